@@ -1,165 +1,110 @@
 package replicamq;
 
+import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.io.IOException;
 import java.io.OutputStream;
-import java.io.PrintStream;
-import java.lang.reflect.Method;
-import java.net.URL;
-import java.net.URLClassLoader;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
-import java.util.Queue;
-import java.util.Set;
-import java.util.concurrent.BlockingQueue;
-import java.util.concurrent.ConcurrentHashMap;
-import java.util.concurrent.ConcurrentLinkedQueue;
-import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.TimeUnit;
-import java.util.stream.IntStream;
 import java.util.stream.Stream;
-import javax.jms.Topic;
+import javax.jms.JMSException;
 import javax.tools.ToolProvider;
 import org.apache.activemq.advisory.AdvisorySupport;
-import org.apache.activemq.command.ActiveMQTopic;
 import org.junit.jupiter.api.AfterEach;
-import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
-import org.junit.jupiter.api.parallel.ResourceLock;
-import org.junit.jupiter.api.parallel.Resources;
+import org.junit.jupiter.api.parallel.Execution;
+import org.junit.jupiter.api.parallel.ExecutionMode;
 
-/**
- * Programs that tutorials print, as they print them: the address alone is put in here, and what they write is what tells
- * whether they work.
- */
-@ResourceLock(Resources.SYSTEM_OUT)
+/** Runs the example programs as separate processes and checks their output and exit status. */
+@Execution(ExecutionMode.SAME_THREAD) // Several JVMs starting at once would slow down the tests that measure time.
 class ProgramsTest extends BrokerTest {
     private static final Path PROGRAMS = Path.of(System.getProperty("programs", "programs"));
+    private static final String JAVA = Path.of(System.getProperty("java.home"), "bin", "java").toString();
 
-    private final PrintStream out = System.out;
-    private final PrintStream err = System.err;
-    private final BlockingQueue<String> lines = new LinkedBlockingQueue<>();
-    private final Queue<String> exceptions = new ConcurrentLinkedQueue<>();
-    private final Set<Thread> programs = ConcurrentHashMap.newKeySet();
+    /** Characters of one, two, three and four bytes in UTF-8. */
+    private static final List<String> LINES =
+            List.of("crate 1 is packed", "Kiste 2 wiegt fünf Kilo", "ящик 3 в пути", "第四箱已到仓库", "crate 5 arrived 📦");
 
     @TempDir
-    Path folder;
+    static Path classes;
 
-    @BeforeEach
-    void listen() {
-        System.setOut(new PrintStream(OutputStream.nullOutputStream()) {
-            @Override
-            public void println(String line) {
-                lines.add(line);
-            }
-        });
-        System.setErr(new PrintStream(OutputStream.nullOutputStream()) {
-            @Override
-            public void println(Object line) {
-                if (programs.contains(Thread.currentThread())) {
-                    exceptions.add(line.toString());
-                }
-            }
-        });
-    }
+    private final List<Process> processes = new ArrayList<>();
 
-    @AfterEach
-    void restore() {
-        System.setOut(out);
-        System.setErr(err);
-    }
-
-    private void compile(String tutorial) throws IOException {
-        List<String> arguments = new ArrayList<>(List.of("-nowarn", "-encoding", "UTF-8", "-d", folder.toString()));
-        try (Stream<Path> sources = Files.list(PROGRAMS.resolve(tutorial))) {
-            for (Path source : sources.toList()) {
-                String ours = Files.readString(source)
-                        .replaceAll("\\(tcp:[^)]*\\)", "(" + BROKERS + ")")
-                        .replaceAll("\"tcp:[^\"]*\"", "\"" + BROKER + "\"");
-                arguments.add(Files.writeString(folder.resolve(source.getFileName()), ours).toString());
-            }
+    @BeforeAll
+    static void compile() throws IOException {
+        List<String> arguments = new ArrayList<>(List.of("-Xlint:all,-path", "-Werror", "-d", classes.toString()));
+        try (Stream<Path> sources = Files.list(PROGRAMS)) {
+            sources.map(Path::toString).filter(source -> source.endsWith(".java")).forEach(arguments::add);
         }
         assertEquals(0, ToolProvider.getSystemJavaCompiler().run(null, null, null, arguments.toArray(String[]::new)));
     }
 
-    private Thread start(String program) throws Exception {
-        Method main = new URLClassLoader(new URL[] {folder.toUri().toURL()}).loadClass(program).getMethod("main", String[].class);
-        Thread thread = new Thread(() -> {
-            try {
-                main.invoke(null, (Object) new String[0]);
-            } catch (ReflectiveOperationException exception) {
-                exception.printStackTrace();
-            }
-        }, program);
-        programs.add(thread);
-        thread.start();
-        return thread;
+    @AfterEach
+    void stopPrograms() {
+        processes.forEach(Process::destroyForcibly);
     }
 
-    private void run(String program) throws Exception {
-        start(program).join(PATIENCE_MS);
-    }
-
-    /** The next lines, and no exception: the programs print these, too. */
-    private void assertPrints(List<String> expected) throws InterruptedException {
-        List<String> printed = new ArrayList<>();
-        for (String ignored : expected) {
-            printed.add(lines.poll(PATIENCE_MS, TimeUnit.MILLISECONDS));
+    /** Starts a program with {@code input} as its standard input. */
+    private Process start(String input, String... programAndArguments) throws IOException {
+        String classPath = classes + ":" + System.getProperty("java.class.path");
+        List<String> command = new ArrayList<>(List.of(JAVA, "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", classPath));
+        command.addAll(List.of(programAndArguments));
+        Process program = new ProcessBuilder(command).start();
+        processes.add(program);
+        try (OutputStream stdin = program.getOutputStream()) {
+            stdin.write(input.getBytes(UTF_8));
         }
-        assertEquals("", String.join("\n", exceptions));
-        assertEquals(expected, printed);
+        return program;
     }
 
-    private static List<String> five(String line) {
-        return IntStream.rangeClosed(1, 5).mapToObj(number -> line + number).toList();
+    /** Waits for the program to succeed and returns the lines that it printed. */
+    private static List<String> output(Process program) throws Exception {
+        assertTrue(program.waitFor(2 * PATIENCE_MS, TimeUnit.MILLISECONDS), "the program did not exit");
+        assertEquals(0, program.exitValue(), new String(program.getErrorStream().readAllBytes(), UTF_8));
+        return new String(program.getInputStream().readAllBytes(), UTF_8).lines().toList();
     }
 
-    /** These receivers wait for more, a hundred seconds long. */
-    private static void end(Thread receiver) throws InterruptedException {
-        receiver.interrupt();
-        receiver.join(PATIENCE_MS);
+    /** Fails if the program left a message unacknowledged: that message would arrive before the marker. */
+    private void assertQueueIsEmpty() throws JMSException {
+        send(queue, "marker");
+        assertEquals("marker", text(session().createConsumer(queue)));
     }
 
-    @Test
-    void first_queue() throws Exception {
-        compile("first-queue");
-        run("Sender");
-        assertPrints(five("发送消息：ActiveMq 发送的消息"));
-        Thread receiver = start("Receiver");
-        assertPrints(five("收到消息发送的消息"));
-        end(receiver);
-    }
-
-    @Test
-    void first_queue_over_failover() throws Exception {
-        compile("failover");
-        run("Sender");
-        assertPrints(five("发送消息：ActiveMq 发送的消息"));
-        Thread receiver = start("Receive");
-        assertPrints(five("收到消息ActiveMq发送的消息"));
-        end(receiver);
+    private void sendAndPrint(String address, String mode) throws Exception {
+        assertEquals(List.of("committed 5"), output(start(String.join("\n", LINES), "SendLines", address, name, mode)));
+        assertEquals(LINES, output(start("", "PrintQueue", address, name, "5")));
+        assertQueueIsEmpty();
     }
 
     @Test
-    void my_queue() throws Exception {
-        compile("my-queue");
-        run("Producer");
-        run("Consumer");
-        assertPrints(List.of("hello,world"));
+    void a_persistent_batch_arrives_in_order() throws Exception {
+        sendAndPrint(BROKER, "persistent");
     }
 
     @Test
-    void first_topic() throws Exception {
-        compile("first-topic");
-        Thread subscriber = start("Subscriber");
-        Topic subscribers = AdvisorySupport.getConsumerAdvisoryTopic(new ActiveMQTopic("first-topic"));
-        receive(session().createConsumer(subscribers));
-        run("Publisher");
-        assertPrints(List.of("今天心情，晴转多云"));
-        subscriber.join(PATIENCE_MS);
+    void a_non_persistent_batch_arrives_in_order_over_failover() throws Exception {
+        sendAndPrint("failover:(" + BROKERS + ")", "non-persistent");
+    }
+
+    @Test
+    void a_queue_keeps_a_note_for_a_transacted_consumer() throws Exception {
+        output(start("gate 4 is open", "Note", BROKER, "post", "queue", name));
+        assertEquals(List.of("gate 4 is open"), output(start("", "Note", BROKER, "await", "queue", name)));
+        assertQueueIsEmpty();
+    }
+
+    @Test
+    void a_topic_passes_a_note_to_a_waiting_subscriber() throws Exception {
+        Process subscriber = start("", "Note", BROKER, "await", "topic", name);
+        receive(session().createConsumer(AdvisorySupport.getConsumerAdvisoryTopic(topic)));
+        output(start("四号门已开，请卸货", "Note", BROKER, "post", "topic", name));
+        assertEquals(List.of("四号门已开，请卸货"), output(subscriber));
     }
 }
