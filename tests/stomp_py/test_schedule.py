@@ -68,7 +68,7 @@ def test_what_waits_is_listed_and_removed(client, queue):
 def test_a_line_that_is_none_is_explained(client, queue):
     one = client()
     one.connection.send(queue, b"m", headers={"AMQ_SCHEDULED_CRON": "0 25 * * *"})
-    assert "the second is an hour" in one.expect_error()
+    assert "second field is an hour" in one.expect_error()
 
 
 def test_a_new_master_delivers_what_the_old_one_was_to_deliver(cluster, client, queue):

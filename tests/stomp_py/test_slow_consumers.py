@@ -23,7 +23,7 @@ def test_who_stays_slow_is_cut_off_where_a_policy_says_so(client, topic_with):
     slow.subscribe(topic, ack="client-individual", **SLOW)
     for _ in range(6):
         producer.send(topic, b"x")
-    assert "slower than the messages came" in slow.expect_error()
+    assert "its consumer was too slow" in slow.expect_error()
 
 
 def test_who_keeps_a_message_of_a_queue_loses_it_to_others_where_a_policy_says_so(
@@ -35,6 +35,6 @@ def test_who_keeps_a_message_of_a_queue_loses_it_to_others_where_a_policy_says_s
     producer.send(queue, b"work")
     assert stuck.take(1)[0].body == b"work"
     other.subscribe(queue)
-    assert "had not acknowledged a message" in stuck.expect_error()
+    assert "did not acknowledge a message" in stuck.expect_error()
     (frame,) = other.take(1)
     assert (frame.body, frame.headers["redelivered"]) == (b"work", "true")

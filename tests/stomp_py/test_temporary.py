@@ -22,7 +22,7 @@ def test_the_answer_finds_who_asked(client, queue):
 def test_nobody_else_receives_answers(client, queue):
     _, answering, question = ask(client, queue)
     answering.connection.subscribe(question.headers["reply-to"], id="2")
-    assert "only the connection that made" in answering.expect_error()
+    assert "only the connection that created" in answering.expect_error()
 
 
 def test_who_answers_too_late_goes_on(client, queue):

@@ -53,13 +53,13 @@ impl<'a> Address<'a> {
         let address = Self::parse_part(text, DestinationKind::Queue, name_bytes_max)?;
         // Taken as a name, it would never get what its sender means by it.
         if address.name.contains(',') {
-            return Err(invalid(text, "a comma joins several, and here goes one"));
-        }
-        if address.is_wild() {
             return Err(invalid(
                 text,
-                "a wildcard stands for several, and here goes one",
+                "a comma-separated list of destinations is not allowed here",
             ));
+        }
+        if address.is_wild() {
+            return Err(invalid(text, "a wildcard is not allowed here"));
         }
         Ok(address)
     }
@@ -89,7 +89,7 @@ impl<'a> Address<'a> {
             all.push(address);
         }
         if all.is_empty() {
-            return Err(invalid(text, "its name is empty"));
+            return Err(invalid(text, "the name is empty"));
         }
         Ok(all)
     }
@@ -110,18 +110,15 @@ impl<'a> Address<'a> {
         let (kind, name) = match known {
             Some(parsed) => parsed,
             None if text.starts_with('/') => {
-                return Err(invalid(
-                    text,
-                    "it starts with / but not with a known prefix",
-                ));
+                return Err(invalid(text, "the prefix is unknown"));
             }
             None if text.contains("://") => {
-                return Err(invalid(text, "it has an unknown scheme before ://"));
+                return Err(invalid(text, "the scheme before :// is unknown"));
             }
             None => (usual, text),
         };
         if name.is_empty() {
-            return Err(invalid(text, "its name is empty"));
+            return Err(invalid(text, "the name is empty"));
         }
         if name.len() > name_bytes_max {
             return Err(Refusal::LimitReached {
@@ -131,19 +128,16 @@ impl<'a> Address<'a> {
             });
         }
         if name.chars().any(char::is_control) {
-            return Err(invalid(text, "its name has a control character"));
+            return Err(invalid(text, "the name contains a control character"));
         }
         if name.split('.').any(is_foreign) {
             return Err(invalid(
                 text,
-                "wildcards are written a.* for one part and a.> for all that follow, with dots between parts",
+                "a wildcard must be a whole dot-separated segment: a.* matches one segment and a.> all remaining segments",
             ));
         }
         if is_wild(name) && Pattern::parse(name).is_err() {
-            return Err(invalid(
-                text,
-                "> stands for all that follows and can only be the last part",
-            ));
+            return Err(invalid(text, "the wildcard > must be the last segment"));
         }
         Ok(Self { kind, name })
     }
@@ -253,7 +247,7 @@ mod tests {
             let refusal = all(text).unwrap_err();
             assert!(refusal.contains("a.>"), "{refusal}");
         }
-        assert!(all("a.>.b").unwrap_err().contains("last part"));
+        assert!(all("a.>.b").unwrap_err().contains("last segment"));
         assert!(all("a/b.*").is_ok());
     }
 

@@ -45,13 +45,13 @@ pub(crate) struct Branches {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum BranchFault {
     /// `XAER_NOTA`.
-    #[error("there is no such branch: it was not started, or has ended")]
+    #[error("unknown transaction branch: it was not started, or has ended")]
     Unknown,
     /// `XAER_DUPID`.
-    #[error("the branch is prepared already: nothing can be added to it")]
+    #[error("the branch is already prepared: nothing can be added to it")]
     Exists,
     /// `XAER_PROTO`.
-    #[error("the branch is prepared already: commit it or roll it back")]
+    #[error("the branch is already prepared: commit it or roll it back")]
     Prepared,
     /// `XAER_PROTO`.
     #[error("the branch is not prepared: prepare it, or commit it in one phase")]

@@ -353,7 +353,7 @@ impl Broker {
             return Err(Refusal::LimitReached {
                 what: "the number of connections",
                 limit: self.limits.connections_max as u64,
-                cure: "close others, or raise connections_max",
+                cure: "close other connections, or raise connections_max",
             });
         }
         if let Some(name) = &name {

@@ -24,28 +24,28 @@ struct Field {
 const MINUTE: Field = Field {
     first: 0,
     last: 59,
-    expected: "five fields of which the first is a minute: 0 to 59, lists (1,5), ranges (1-5), steps (*/5) or *",
+    expected: "a cron expression whose first field is a minute: 0 to 59, lists (1,5), ranges (1-5), steps (*/5) or *",
 };
 const HOUR: Field = Field {
     first: 0,
     last: 23,
-    expected: "five fields of which the second is an hour: 0 to 23, lists (1,5), ranges (1-5), steps (*/5) or *",
+    expected: "a cron expression whose second field is an hour: 0 to 23, lists (1,5), ranges (1-5), steps (*/5) or *",
 };
 const DAY: Field = Field {
     first: 1,
     last: 31,
-    expected: "five fields of which the third is a day of the month: 1 to 31, lists (1,5), ranges (1-5), steps (*/5) or *",
+    expected: "a cron expression whose third field is a day of the month: 1 to 31, lists (1,5), ranges (1-5), steps (*/5) or *",
 };
 const MONTH: Field = Field {
     first: 1,
     last: 12,
-    expected: "five fields of which the fourth is a month: 1 to 12, lists (1,5), ranges (1-5), steps (*/5) or *",
+    expected: "a cron expression whose fourth field is a month: 1 to 12, lists (1,5), ranges (1-5), steps (*/5) or *",
 };
 /// Sunday is 0, and 7 as well.
 const WEEKDAY: Field = Field {
     first: 0,
     last: 7,
-    expected: "five fields of which the fifth is a day of the week: 0 (Sunday) to 6, lists (1,5), ranges (1-5), steps (*/2) or *",
+    expected: "a cron expression whose fifth field is a day of the week: 0 (Sunday) to 6, lists (1,5), ranges (1-5), steps (*/2) or *",
 };
 
 /// A line is none, or names no time that ever comes.
@@ -73,7 +73,7 @@ pub struct Cron {
 impl Cron {
     /// Understands a line such as `0 8 * * 1-5`.
     pub fn parse(text: &str) -> Result<Self, CronError> {
-        let expected = "five fields: minute, hour, day of the month, month, day of the week, such as 0 8 * * 1-5";
+        let expected = "a cron expression of five fields: minute, hour, day of the month, month, day of the week, such as 0 8 * * 1-5";
         let mut fields = text.split_whitespace();
         let five = [(); 5].map(|()| fields.next());
         let (
@@ -90,7 +90,7 @@ impl Cron {
             return Err(CronError { expected });
         };
         if text.len() > TEXT_BYTES_MAX {
-            let expected = "a line of at most 256 bytes";
+            let expected = "a cron expression of at most 256 bytes";
             return Err(CronError { expected });
         }
         let weekdays = WEEKDAY.parse(weekday)?;
@@ -104,7 +104,7 @@ impl Cron {
             either_day: day != "*" && weekday != "*",
         };
         if cron.after(0).is_none() {
-            let expected = "a time that ever comes: its month has no such day";
+            let expected = "a valid date: the month has no such day";
             return Err(CronError { expected });
         }
         Ok(cron)
@@ -250,7 +250,7 @@ mod tests {
             ("* * * 5-3 *", "a month"),
             ("* * * * 1/0", "a day of the week"),
             ("* * * * mon", "a day of the week"),
-            ("0 0 30 2 *", "ever comes"),
+            ("0 0 30 2 *", "no such day"),
             (&"*".repeat(300), "five fields: "),
         ] {
             let error = Cron::parse(line).unwrap_err().to_string();

@@ -106,7 +106,7 @@ pub enum Effect {
 pub enum Note {
     /// A subscriber of a topic began to lose messages.
     #[error(
-        "connection {} is slower than messages come to {destination}: until it has caught up, it loses the oldest",
+        "connection {} is a slow consumer of {destination}: its oldest pending messages are dropped until it catches up",
         connection.0
     )]
     Slow {
@@ -184,14 +184,16 @@ pub enum Refusal {
     },
     /// There is none with this name, and names are not made by use.
     #[error(
-        "there is no destination {address}, and clients may not make it: use one that exists, or set create_destinations in a policy for it"
+        "destination {address} does not exist, and clients may not create it: use an existing one, or set create_destinations in its policy"
     )]
     DestinationUnknown {
         /// What was asked for.
         address: String,
     },
     /// It was temporary, or never was.
-    #[error("there is no {address} any more: its connection has ended, or deleted it")]
+    #[error(
+        "temporary destination {address} does not exist: its connection has closed or deleted it"
+    )]
     DestinationGone {
         /// As written.
         address: String,
@@ -200,7 +202,7 @@ pub enum Refusal {
     #[error("this connection has not been accepted: send CONNECT first")]
     NotConnected,
     /// CONNECT came twice.
-    #[error("this connection was accepted before: send CONNECT once")]
+    #[error("this connection is already established: send CONNECT only once")]
     AlreadyConnected,
     /// The selector does not parse.
     #[error("{0}")]
@@ -248,7 +250,7 @@ pub enum Refusal {
         name: String,
     },
     /// Durable subscriptions and browsers go to one kind of destination each.
-    #[error("{address:?} cannot be used so: {reason}")]
+    #[error("{address:?} cannot be used this way: {reason}")]
     WrongKind {
         /// As written.
         address: String,
@@ -256,18 +258,18 @@ pub enum Refusal {
         reason: &'static str,
     },
     /// No such queue.
-    #[error("there is no {address}: `replicamq queue list` shows those that there are")]
+    #[error("{address} does not exist: `replicamq queue list` shows the existing queues")]
     QueueUnknown {
         /// Its address.
         address: String,
     },
     /// Somebody consumes or browses it, or an open transaction sends to it.
     #[error(
-        "it has consumers, browsers or open transactions: end them first, or pause it and delete its messages"
+        "the queue has consumers, browsers or open transactions: close them first, or pause and purge the queue"
     )]
     QueueInUse,
     /// Somebody uses what is to be deleted.
-    #[error("{address} has consumers, subscriptions or open transactions: end them first")]
+    #[error("{address} has consumers, subscriptions or open transactions: close them first")]
     DestinationInUse {
         /// Its address.
         address: String,
@@ -283,7 +285,7 @@ pub enum Refusal {
     SubscriptionUnknown,
     /// The delivery is not outstanding.
     #[error(
-        "no unacknowledged delivery with this id on this subscription: it was acknowledged before, or went back when its subscription ended"
+        "no unacknowledged delivery with this id on this subscription: it was already acknowledged, or was requeued when its subscription closed"
     )]
     DeliveryUnknown,
     /// The transaction is not open.
@@ -307,13 +309,13 @@ pub enum Refusal {
         reason: String,
     },
     /// A message to the scheduler asks for what it cannot do.
-    #[error("this message to ActiveMQ.Scheduler.Management cannot be followed: {reason}")]
+    #[error("invalid request to ActiveMQ.Scheduler.Management: {reason}")]
     InvalidErrand {
         /// What is missing or wrong.
         reason: &'static str,
     },
     /// A destination, or the store, holds as much as it may.
-    #[error("{place} is full: it holds {limit} {unit}, its {key}: {cure}")]
+    #[error("{place} is full: the limit is {limit} {unit} ({key}): {cure}")]
     Full {
         /// What is full.
         place: String,
@@ -328,7 +330,7 @@ pub enum Refusal {
     },
     /// A subscriber lost messages for longer than its topic's policy allows.
     #[error(
-        "the subscription to {destination} was ended: for {after_ms} ms its consumer was slower than the messages came, and lost {dropped} of them; acknowledge sooner, let several consumers share the subscription, or make it durable"
+        "the subscription to {destination} was closed: its consumer was too slow for {after_ms} ms and lost {dropped} messages; acknowledge sooner, let several consumers share the subscription, or make it durable"
     )]
     TooSlow {
         /// The one that was ended.
@@ -342,7 +344,7 @@ pub enum Refusal {
     },
     /// A consumer kept a message from others for longer than the policy of its destination allows.
     #[error(
-        "the subscription to {destination} was ended: its consumer had not acknowledged a message after {after_ms} ms, and others get it now; acknowledge sooner, let it have fewer at a time, or raise abort_slow_consumer_after"
+        "the subscription to {destination} was closed: its consumer did not acknowledge a message within {after_ms} ms, so the message is redelivered; acknowledge sooner, lower the prefetch, or raise abort_slow_consumer_after"
     )]
     KeptTooLong {
         /// The one that was ended.
@@ -353,7 +355,7 @@ pub enum Refusal {
         after_ms: u64,
     },
     /// A named limit would be passed.
-    #[error("{what} would pass its limit of {limit}: {cure}")]
+    #[error("{what} would exceed the limit of {limit}: {cure}")]
     LimitReached {
         /// What is bounded.
         what: &'static str,

@@ -46,9 +46,9 @@ pub(crate) mod topic;
 pub(crate) enum Damage {
     #[error("the key has an unknown kind or length")]
     Key,
-    #[error("the value does not decode")]
+    #[error("the value cannot be decoded")]
     Value,
-    #[error("the page before it holds some of its keys")]
+    #[error("its keys overlap those of the previous page")]
     Overlap,
 }
 

@@ -21,7 +21,7 @@ pub struct Pattern {
 
 /// What looks like a pattern and is none.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-#[error("> stands for all that follows: it can only be the last part")]
+#[error("the wildcard > must be the last segment")]
 pub struct RestInside;
 
 impl Pattern {

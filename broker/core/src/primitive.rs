@@ -16,7 +16,7 @@ const LIST: u8 = 12;
 
 /// These bytes are no such values.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-#[error("malformed, or nested deeper than 32 times")]
+#[error("malformed, or nested more than 32 levels deep")]
 pub struct Malformed;
 
 /// One value. Java's types have the names that they have there.

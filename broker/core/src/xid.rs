@@ -22,7 +22,7 @@ pub struct Xid {
 /// No name of a branch: `XAER_INVAL`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[error(
-    "no XID: it is written XID:[FORMAT,globalId=HEX,branchId=HEX], with a global id of 1 to 64 bytes and a branch id of up to 64"
+    "not a valid XID: expected XID:[FORMAT,globalId=HEX,branchId=HEX], with a global id of 1 to 64 bytes and a branch id of up to 64"
 )]
 pub struct InvalidXid;
 

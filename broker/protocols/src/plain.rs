@@ -36,9 +36,11 @@ pub(crate) fn is_laborious(message: &Message) -> bool {
 /// What its producer wrote cannot be read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub(crate) enum Unreadable {
-    #[error("the body is not what its producer says it is")]
+    #[error("the body does not match its declared message type")]
     Malformed,
-    #[error("the body cannot be inflated, or is larger than {MESSAGE_BYTES_MAX} bytes then")]
+    #[error(
+        "the body cannot be decompressed, or is larger than {MESSAGE_BYTES_MAX} bytes when decompressed"
+    )]
     Compressed,
 }
 

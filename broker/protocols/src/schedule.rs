@@ -10,7 +10,7 @@ use thiserror::Error;
 pub(crate) const PREFIX: &str = "AMQ_SCHEDULED_";
 
 /// What there is, for who wrote another.
-pub(crate) const KNOWN: &str = "of scheduled deliveries there are DELAY, PERIOD, REPEAT and CRON";
+pub(crate) const KNOWN: &str = "the AMQ_SCHEDULED_ properties are DELAY, PERIOD, REPEAT and CRON";
 
 const DELAY: &str = "AMQ_SCHEDULED_DELAY";
 const PERIOD: &str = "AMQ_SCHEDULED_PERIOD";
@@ -102,13 +102,12 @@ fn repeats(value: Option<&str>, period_ms: u64) -> Result<Repeat, Unclear> {
         Ok(-1) if period_ms > 0 => Ok(Repeat::Forever),
         Ok(-1) => {
             let expected =
-                "possible without AMQ_SCHEDULED_PERIOD, the time between deliveries without end";
+                "allowed without AMQ_SCHEDULED_PERIOD, the interval between repeated deliveries";
             Err(unclear(REPEAT, value, expected))
         }
         Ok(times) if times >= 0 => Ok(Repeat::Times(times.unsigned_abs())),
         _ => {
-            let expected =
-                "a number of deliveries after the first, or -1 for deliveries without end";
+            let expected = "a number of deliveries after the first, or -1 to repeat forever";
             Err(unclear(REPEAT, value, expected))
         }
     }

@@ -324,8 +324,8 @@ impl Service {
             looked.map_err(|error| error.to_string())?
         };
         let looked = tokio::time::timeout(LOOK_TIMEOUT, looked).await;
-        let looked = looked.unwrap_or_else(|_| Err("the disk does not answer".to_owned()));
-        looked.map_err(|why| format!("cannot look at {}: {why}", self.directory.display()))
+        let looked = looked.unwrap_or_else(|_| Err("the disk is not responding".to_owned()));
+        looked.map_err(|why| format!("cannot inspect {}: {why}", self.directory.display()))
     }
 
     async fn ask_master(
@@ -383,7 +383,7 @@ impl Service {
 
     /// Asks the node loop.
     async fn ask<A>(&self, asked: impl FnOnce(oneshot::Sender<A>) -> Asked) -> Result<A, Status> {
-        let stopping = || Status::unavailable("this node is starting or stopping: ask again");
+        let stopping = || Status::unavailable("this node is starting or stopping: try again");
         let (answer, answered) = oneshot::channel();
         let sent = self.asked.send(asked(answer)).await;
         sent.map_err(|_| stopping())?;
@@ -489,7 +489,7 @@ fn no_answer(address: &str, error: &dyn std::fmt::Display) -> String {
 /// What a node advertises may lead back to whoever follows it.
 fn mistaken(master: &str, address: &str, answered: &str) -> String {
     format!(
-        "{master} gives {address} as its admin connector, and {answered} answers there: set `admin` of {master} to an address that the other nodes reach, as in \"tcp://0.0.0.0:8161\""
+        "{master} advertises {address} as its admin connector, but {answered} answers there: set `admin` of {master} to an address that the other nodes can reach, as in \"tcp://0.0.0.0:8161\""
     )
 }
 
@@ -500,7 +500,9 @@ pub(crate) fn listen(
     token: TokenCheck,
 ) -> anyhow::Result<impl Future<Output = ()> + Send> {
     let listener = std::net::TcpListener::bind(address).with_context(|| {
-        format!("listen on {address} for operators; choose another address with the key `admin`")
+        format!(
+            "listen on {address} for admin requests; choose another address with the key `admin`"
+        )
     })?;
     listener.set_nonblocking(true)?;
     let listener = tokio::net::TcpListener::from_std(listener)?;
@@ -510,7 +512,7 @@ pub(crate) fn listen(
         .serve_with_incoming(accept(listener, "admin"));
     Ok(async move {
         if let Err(error) = server.await {
-            tracing::error!("operators are not answered any more: {error}");
+            tracing::error!("the admin server stopped: {error}");
         }
     })
 }

@@ -153,12 +153,12 @@ enum End {
     /// The session wished it: DISCONNECT, or an ERROR was sent.
     #[error("closed")]
     Closed,
-    #[error("the client hung up")]
+    #[error("the client closed the connection")]
     HungUp,
     /// It does not speak WebSocket.
     #[error(transparent)]
     Broken(Violation),
-    #[error("the client takes nothing, and gives no sign of life")]
+    #[error("client stopped reading and sending heartbeats")]
     Stalled,
     #[error(transparent)]
     Socket(#[from] io::Error),
@@ -207,7 +207,7 @@ pub(crate) async fn run(accepted: Accepted, settings: &Settings, inbox: &InboxSe
         Ok(entered) => entered,
         Err(Rejected::HungUp) => return,
         Err(rejected) => {
-            tracing::warn!(connection = connection.0, peer = %address, "let no client in: {rejected}");
+            tracing::warn!(connection = connection.0, peer = %address, "rejected a connection: {rejected}");
             return;
         }
     };
@@ -248,10 +248,10 @@ pub(crate) async fn run(accepted: Accepted, settings: &Settings, inbox: &InboxSe
             tracing::warn!(connection = connection.0, %peer, "closed a connection: {violation}");
         }
         (None, Err(end @ (End::Stalled | End::Socket(_)))) => {
-            tracing::info!(connection = connection.0, %peer, "lost a client: {end}");
+            tracing::info!(connection = connection.0, %peer, "lost a connection: {end}");
         }
         (None, Ok(()) | Err(End::Closed | End::HungUp | End::Retired)) => {
-            tracing::debug!(connection = connection.0, %peer, "a client left");
+            tracing::debug!(connection = connection.0, %peer, "client disconnected");
         }
     }
     // Nobody is left to be told once the node is no longer master.

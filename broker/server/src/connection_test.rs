@@ -499,7 +499,7 @@ async fn a_large_frame_without_room_is_refused_in_time_and_in_words() {
     let taken = free.acquire_many_owned(150_000).await.unwrap();
     client.write_all(&large("late").0).await.unwrap();
     let said = rest(&mut client).await;
-    let why = "found no room within 300 ms: such frames of all connections may take 150000 bytes";
+    let why = "got no buffer space within 300 ms: large frames that are being received share 150000 bytes";
     assert!(said.contains(why), "{said}");
     drop(taken);
     port.room_is(150_000).await;

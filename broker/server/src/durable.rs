@@ -9,10 +9,10 @@ use crate::clock;
 use crate::status::{NodeArgs, durables, operate};
 use crate::terminal;
 
-/// Look at durable subscriptions of topics, and delete those that nobody reads any more.
+/// List and delete durable topic subscriptions.
 ///
-/// A topic keeps each message until its last durable subscription has had it. One that is forgotten fills the store, and
-/// its producers wait in the end. `forget_durable_after` in a policy deletes such subscriptions by itself.
+/// A topic keeps each message until every durable subscription has consumed it. An abandoned subscription fills the store
+/// and eventually blocks producers. The policy setting `forget_durable_after` deletes such subscriptions automatically.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -30,43 +30,44 @@ enum Command {
     Delete(DeleteArgs),
 }
 
-/// Show all durable subscriptions, those first for which most is kept.
+/// List durable subscriptions, largest backlog first.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
   replicamq durable list
   replicamq durable list --json | jq '.[] | select(.consumers == 0)'
 
-WAITING are messages at most: a selector may leave some out. UNUSED FOR is not known where a master died with its consumer.")]
+WAITING is an upper bound on pending messages: a selector may exclude some.
+UNUSED FOR is unknown if the master failed while the consumer was connected.")]
 struct ListArgs {
     #[command(flatten)]
     node: NodeArgs,
 
-    /// One JSON array
+    /// Print a JSON array
     #[arg(long)]
     json: bool,
 }
 
-/// Delete a durable subscription that nobody reads, with what waits for it.
+/// Delete an inactive durable subscription and its pending messages.
 ///
-/// Its client makes a new one when it comes again, which begins with what is sent then.
+/// If the client subscribes again, it gets a new subscription that receives only messages sent from then on.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
   replicamq durable delete invoices --client-id billing --dry-run
-  replicamq durable delete reports      # one that is shared by whoever knows its name")]
+  replicamq durable delete reports      # a shared subscription without a client id")]
 struct DeleteArgs {
     /// The name of the subscription
     name: String,
 
-    /// The client id that it belongs to
+    /// The client id that owns the subscription
     #[arg(long, value_name = "ID", default_value = "", hide_default_value = true)]
     client_id: String,
 
     #[command(flatten)]
     node: NodeArgs,
 
-    /// Only say what would be deleted
+    /// Show what would be deleted without deleting it
     #[arg(long)]
     dry_run: bool,
 }
@@ -83,12 +84,12 @@ async fn list(args: &ListArgs) -> anyhow::Result<Vec<String>> {
     let mut answer = durables(&args.node.access()?).await?;
     if answer.master.is_empty() {
         bail!(
-            "only a master knows them, and there is none: {}",
+            "cannot list durable subscriptions without a master: {}",
             answer.no_master
         );
     }
     if answer.durables.is_empty() && !answer.incomplete.is_empty() {
-        bail!("they are not known: {}", answer.incomplete);
+        bail!("cannot list durable subscriptions: {}", answer.incomplete);
     }
     answer
         .durables
@@ -117,9 +118,7 @@ async fn delete(args: DeleteArgs) -> anyhow::Result<String> {
     };
     let waited = operate(&node.access()?, request).await?.done;
     let done = if dry_run { "Would delete" } else { "Deleted" };
-    Ok(format!(
-        "{done} {name}, for which {waited} messages waited."
-    ))
+    Ok(format!("{done} {name} with {waited} pending messages."))
 }
 
 fn object(one: &DurableStatus) -> serde_json::Value {
@@ -136,7 +135,7 @@ fn object(one: &DurableStatus) -> serde_json::Value {
 
 fn table(known: &[DurableStatus], now_ms: u64) -> Vec<String> {
     if known.is_empty() {
-        return vec!["There is no durable subscription.".to_owned()];
+        return vec!["There are no durable subscriptions.".to_owned()];
     }
     let row = |one: &DurableStatus| {
         let unused = match one.left_ms {
@@ -171,7 +170,7 @@ mod tests {
 
     #[test]
     fn a_subscription_is_a_line() {
-        assert_eq!(table(&[], 0), ["There is no durable subscription."]);
+        assert_eq!(table(&[], 0), ["There are no durable subscriptions."]);
         let one = DurableStatus {
             client_id: "billing".to_owned(),
             name: "invoices".to_owned(),

@@ -34,12 +34,12 @@ pub(crate) struct Places {
 impl Places {
     /// Of all ports together.
     pub(crate) fn of_broker(count: usize) -> Self {
-        let limit = "its setting connections_max";
+        let limit = "connections_max";
         Self::new(count, "this broker", limit)
     }
 
     fn of_connector(count: usize) -> Self {
-        let limit = "its option maximumConnections";
+        let limit = "maximumConnections";
         Self::new(count, "this connector", limit)
     }
 
@@ -47,7 +47,7 @@ impl Places {
         Self {
             free: Arc::new(Semaphore::new(count)),
             full: format!(
-                "{whose} has {count} client connections already, as many as {limit} allows: close others, or raise it"
+                "{whose} has reached its limit of {count} client connections ({limit}): close other connections, or raise the limit"
             ),
         }
     }
@@ -190,7 +190,7 @@ async fn accept(listener: TcpListener, port: Port, places: Places, inbox: InboxS
 
 fn note(ended: Result<(), JoinError>) {
     if let Err(error) = ended {
-        tracing::error!("a connection ended badly: {error}");
+        tracing::error!("a connection task failed: {error}");
     }
 }
 

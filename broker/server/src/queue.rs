@@ -8,10 +8,10 @@ use clap::{Args, Subcommand};
 use crate::status::NodeArgs;
 use work::{Chosen, Work};
 
-/// Look at queues, and move, copy, retry or delete what is in them.
+/// List and manage queues, and move, copy, retry or delete their messages.
 ///
-/// Producers and consumers go on meanwhile. What a consumer has stays with it. Messages go a few hundred at a time, each
-/// in one place or in the other whatever happens: a command that was interrupted is given again.
+/// Producers and consumers keep running. Messages in flight to a consumer are skipped. Messages are moved in atomic batches
+/// of a few hundred, so each is in either the source or the target after a failure. Run an interrupted command again.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -36,7 +36,7 @@ enum Command {
     Delete(DeleteArgs),
 }
 
-/// Delete messages of a queue: all, or those that are chosen.
+/// Delete all or selected messages from a queue.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -63,10 +63,10 @@ Examples:
   replicamq queue move orders orders.north --selector \"region = 'north'\" --dry-run
   replicamq queue move orders /topic/orders --max 1")]
 struct MoveArgs {
-    /// The queue that they are in
+    /// The source queue
     queue: String,
 
-    /// Where they go; made if it is not there
+    /// The target destination; created if it does not exist
     to: String,
 
     #[command(flatten)]
@@ -78,17 +78,17 @@ struct MoveArgs {
 
 /// Copy messages to another queue, or to a topic.
 ///
-/// If it is interrupted, the last few hundred may be there although they were not counted.
+/// If the command is interrupted, up to a few hundred more messages may have been copied than it reports.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
   replicamq queue copy orders orders.test --max 10
   replicamq queue copy orders orders.test --selector \"JMSPriority > 4\"")]
 struct CopyArgs {
-    /// The queue that they are in
+    /// The source queue
     queue: String,
 
-    /// Who gets the copies; made if it is not there
+    /// The target destination; created if it does not exist
     to: String,
 
     #[command(flatten)]
@@ -98,10 +98,10 @@ struct CopyArgs {
     node: NodeArgs,
 }
 
-/// Send dead letters back to where they were sent first.
+/// Send dead letters back to their original destinations.
 ///
-/// Each goes to the destination in its original-destination header, as if it was new. One that came from a durable
-/// subscription goes to the topic, and so to all of its subscribers. Messages without the header stay.
+/// Each message is sent as a new message to the destination in its original-destination header. A message from a durable
+/// subscription goes to the topic, and so to all of its subscribers. Messages without the header are skipped.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -109,7 +109,7 @@ Examples:
   replicamq queue retry --id ID:client-17-1
   replicamq queue retry DLQ.orders --max 1")]
 struct RetryArgs {
-    /// The queue of dead letters
+    /// The dead-letter queue
     #[arg(default_value = "ActiveMQ.DLQ")]
     queue: String,
 
@@ -120,9 +120,9 @@ struct RetryArgs {
     node: NodeArgs,
 }
 
-/// Let the consumers of a queue have nothing new until it is resumed.
+/// Pause delivery to the consumers of a queue.
 ///
-/// Producers go on, and so do browsers. A queue stays paused when another node becomes master.
+/// Producers and browsers are not affected. A queue stays paused when another node becomes master.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -136,7 +136,7 @@ struct PauseArgs {
     node: NodeArgs,
 }
 
-/// Let the consumers of a paused queue have messages again.
+/// Resume delivery to the consumers of a paused queue.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -149,9 +149,9 @@ struct ResumeArgs {
     node: NodeArgs,
 }
 
-/// Delete a queue with all messages in it.
+/// Delete a queue and all of its messages.
 ///
-/// Refused while somebody consumes or browses it. Whoever sends to it later makes it again.
+/// The command fails while the queue has consumers or browsers. A later send creates the queue again.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -164,7 +164,7 @@ struct DeleteArgs {
     #[command(flatten)]
     node: NodeArgs,
 
-    /// Only say what would be deleted
+    /// Show what would be deleted without deleting it
     #[arg(long)]
     dry_run: bool,
 }

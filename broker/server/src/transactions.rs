@@ -8,11 +8,11 @@ use crate::clock;
 use crate::status::{NodeArgs, transactions as ask};
 use crate::terminal;
 
-/// Show the two-phase (XA) transactions that are prepared, or decide about one.
+/// List prepared two-phase (XA) transactions, or complete one heuristically.
 ///
-/// A prepared transaction waits for its manager, who will say whether it is committed. Until then, nobody gets the
-/// messages that were acknowledged in it. Decide in the manager's place only if it will not come back: if it does, it is
-/// told what was decided, and may have decided otherwise elsewhere.
+/// A prepared transaction waits for its transaction manager to commit it or roll it back. Until then, the messages
+/// acknowledged in it are not delivered to any consumer. Complete a transaction by hand only if its manager will not return.
+/// A manager that does return is told the heuristic outcome, which may differ from its decision for other resources.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -25,19 +25,19 @@ pub(crate) struct TransactionsArgs {
     #[command(flatten)]
     node: NodeArgs,
 
-    /// Make everything in this one happen
+    /// Commit a prepared transaction
     #[arg(long, value_name = "XID", group = "decision")]
     commit: Option<String>,
 
-    /// Give back what was acknowledged in this one, and forget what was sent
+    /// Roll back a prepared transaction: requeue the messages it acknowledged and discard those it sent
     #[arg(long, value_name = "XID", group = "decision")]
     rollback: Option<String>,
 
-    /// Keep what was decided about this one no longer for its manager
+    /// Forget a heuristically completed transaction
     #[arg(long, value_name = "XID", group = "decision")]
     forget: Option<String>,
 
-    /// One JSON object
+    /// Print a JSON object
     #[arg(long)]
     json: bool,
 }
@@ -79,7 +79,7 @@ fn object(one: &TransactionStatus) -> serde_json::Value {
 
 fn table(known: &[TransactionStatus], now_ms: u64) -> Vec<String> {
     if known.is_empty() {
-        return vec!["No transaction is prepared.".to_owned()];
+        return vec!["There are no prepared transactions.".to_owned()];
     }
     let row = |one: &TransactionStatus| {
         let seconds = now_ms.saturating_sub(one.prepared_ms) / 1_000;
@@ -101,7 +101,7 @@ mod tests {
 
     #[test]
     fn a_transaction_is_a_line() {
-        assert_eq!(table(&[], 0), ["No transaction is prepared."]);
+        assert_eq!(table(&[], 0), ["There are no prepared transactions."]);
         let one = TransactionStatus {
             xid: "XID:[7,globalId=0a,branchId=]".to_owned(),
             prepared_ms: 1_000,

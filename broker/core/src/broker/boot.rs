@@ -101,7 +101,7 @@ pub enum BootError {
     },
     /// A later build wrote it.
     #[error(
-        "it has format {found}, but this build knows {known}: run the build that wrote it, or a later one"
+        "the store has format {found}, but this version supports format {known}: run the version that wrote it, or a later one"
     )]
     NewerFormat {
         /// Its format.
@@ -480,7 +480,10 @@ mod tests {
         let boot = |format| Boot::new(Limits::default()).add(pair(format));
         assert_eq!(boot(format::FORMAT), Ok(()));
         let refused = boot(format::FORMAT + 1).unwrap_err().to_string();
-        assert!(refused.contains("run the build that wrote it"), "{refused}");
+        assert!(
+            refused.contains("run the version that wrote it"),
+            "{refused}"
+        );
     }
 
     fn begun(pairs: &[(&[u8], Vec<u8>)]) -> Result<Broker, BootError> {
@@ -503,7 +506,7 @@ mod tests {
         let (one, held) = page(0, 5);
         let (two, more) = page(4, 1);
         let error = begun(&[(&one, held.clone()), (&two, more.clone())]).unwrap_err();
-        assert!(error.to_string().contains("the page before it"), "{error}");
+        assert!(error.to_string().contains("the previous page"), "{error}");
         let (three, _) = page(5, 1);
         assert!(begun(&[(&one, held), (&three, more)]).is_ok());
     }

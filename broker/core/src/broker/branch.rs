@@ -176,7 +176,7 @@ impl Broker {
         Err(Refusal::LimitReached {
             what,
             limit: limit as u64,
-            cure: "roll it back; see which ones wait and why: replicamq transactions",
+            cure: "roll it back; list the prepared transactions with: replicamq transactions",
         })
     }
 

@@ -47,7 +47,7 @@ impl fmt::Display for Cause {
                 f,
                 "exceeded the redelivery policy: {redeliveries_max} redeliveries failed"
             ),
-            Self::Poisoned(None) => f.write_str("its consumer refused it for good"),
+            Self::Poisoned(None) => f.write_str("rejected by the consumer"),
             Self::Poisoned(Some(cause)) => f.write_str(cause),
             Self::Expired => f.write_str("expired"),
         }

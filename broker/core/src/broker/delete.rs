@@ -47,7 +47,7 @@ impl Broker {
         if !self.limits.policies.of(address).create_destinations {
             return Err(Refusal::WrongKind {
                 address: address.to_string(),
-                reason: "clients may neither make it nor delete it: its policy says so (create_destinations)",
+                reason: "its policy does not allow clients to create or delete it (create_destinations)",
             });
         }
         let is_deleted = match address.kind {

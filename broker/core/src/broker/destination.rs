@@ -109,7 +109,7 @@ impl Broker {
         Err(Refusal::LimitReached {
             what: "the number of destinations",
             limit: self.limits.destinations_max as u64,
-            cure: "use fewer names, or raise destinations_max",
+            cure: "use fewer destinations, or raise destinations_max",
         })
     }
 }

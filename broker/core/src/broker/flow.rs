@@ -34,10 +34,10 @@ use crate::transaction::{Prepared, Target, Transaction};
 const ADMITTED_MAX: usize = 100;
 
 /// What makes room again.
-const CURE: &str = "its producers wait until some are consumed; or purge it, or raise the limit";
+const CURE: &str = "producers are blocked until messages are consumed; consume or purge messages, or raise the limit";
 
 /// The same for a topic, where each durable subscription keeps messages.
-const TOPIC_CURE: &str = "its producers wait until the last durable subscription has had some; or delete one that nobody reads (replicamq durable list), or raise the limit";
+const TOPIC_CURE: &str = "producers are blocked until the slowest durable subscription consumes messages; delete unused subscriptions (replicamq durable list), or raise the limit";
 
 /// What cannot be stored may take so many times the memory that everything else has to share.
 const MEMORY_FACTOR: u64 = 2;
@@ -317,9 +317,9 @@ impl Broker {
             Place::Queue(queue) => self.address(Target::Queue(queue)).to_string(),
             Place::Topic(topic) => self.address(Target::Topic(topic)).to_string(),
             Place::Store => "the store".to_owned(),
-            Place::Temp => "the store, for what is not persistent,".to_owned(),
+            Place::Temp => "the store for non-persistent messages".to_owned(),
             Place::Memory => "the memory for temporary queues".to_owned(),
-            Place::Batch => "the batch for the log".to_owned(),
+            Place::Batch => "the pending log batch".to_owned(),
         };
         Refusal::Full {
             place,

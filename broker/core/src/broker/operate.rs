@@ -77,9 +77,9 @@ impl Broker {
     ) -> Result<Operating, Refusal> {
         if self.operations.len() >= OPERATIONS_MAX {
             return Err(Refusal::LimitReached {
-                what: "the number of operations at a time",
+                what: "the number of concurrent operations",
                 limit: OPERATIONS_MAX as u64,
-                cure: "wait until others are done",
+                cure: "wait for other operations to finish",
             });
         }
         if let Action::EndDurable { client_id } = &operation.action {
@@ -159,7 +159,7 @@ impl Broker {
         match self.target(address)? {
             Target::Queue(key) if key == from => Err(Refusal::WrongKind {
                 address: address.to_string(),
-                reason: "the messages are there already",
+                reason: "the source and the target are the same queue",
             }),
             Target::Queue(_) | Target::Topic(_) => Ok(()),
         }

@@ -62,9 +62,9 @@ impl Broker {
         let limit = self.limits.connection_producers_max;
         if own.is_some_and(|own| own.len() >= limit) {
             return Err(Refusal::LimitReached {
-                what: "the number of producers of a connection",
+                what: "the number of producers on this connection",
                 limit: limit as u64,
-                cure: "close some, or use one without a destination for several",
+                cure: "close some, or use one anonymous producer for several destinations",
             });
         }
         let aim = match destination {

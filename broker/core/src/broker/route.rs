@@ -80,7 +80,7 @@ impl Broker {
         if let Some(wild) = addresses.iter().find(|address| address.is_wild()) {
             return Err(Refusal::WrongKind {
                 address: wild.to_string(),
-                reason: "a send names its destinations; only subscriptions have wildcards",
+                reason: "wildcards are allowed only in subscriptions, not in sends",
             });
         }
         let mut targets = Vec::with_capacity(addresses.len());

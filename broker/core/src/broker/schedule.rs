@@ -39,7 +39,7 @@ impl Broker {
             return Err(Refusal::LimitReached {
                 what: "the size of a message that is delivered repeatedly",
                 limit: limits.scheduled_repeated_bytes_max as u64,
-                cure: "send it in parts, or each time anew",
+                cure: "split the message, or send each repetition separately",
             });
         }
         let end_ms = self.now_ms.saturating_add(limits.scheduled_ahead_ms_max);
@@ -87,7 +87,7 @@ impl Broker {
         Err(Refusal::LimitReached {
             what,
             limit,
-            cure: "remove some, or send it when others were delivered",
+            cure: "remove some, or retry after others have been delivered",
         })
     }
 

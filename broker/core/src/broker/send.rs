@@ -112,7 +112,7 @@ impl Broker {
             return Err(Refusal::LimitReached {
                 what: "the size of a message",
                 limit: limits.message_bytes_max as u64,
-                cure: "send it in parts",
+                cure: "split it into smaller messages",
             });
         }
         if prepared.copies.is_empty() {
@@ -126,9 +126,9 @@ impl Broker {
         let limit = self.limits.transaction_bytes_max;
         if bytes > limit {
             return Err(Refusal::LimitReached {
-                what: "the size of a message for all its destinations together",
+                what: "the total size of a message across its destinations",
                 limit: limit as u64,
-                cure: "send it to fewer at a time, or in parts",
+                cure: "send it to fewer destinations at a time, or split it into smaller messages",
             });
         }
         Ok(())

@@ -324,9 +324,9 @@ impl Broker {
             return Ok(());
         }
         Err(Refusal::LimitReached {
-            what: "the number of destinations that all subscriptions to several have together",
+            what: "the total number of destinations matched by wildcard and composite subscriptions",
             limit: limit as u64,
-            cure: "subscribe to fewer, or with fewer consumers",
+            cure: "subscribe to fewer destinations, or use fewer consumers",
         })
     }
 
@@ -405,7 +405,7 @@ impl Broker {
 fn check(subscribe: &Subscribe, addresses: &[Address<'_>]) -> Result<(), Refusal> {
     let mut kinds = addresses.iter().map(|one| one.kind);
     let reason = if subscribe.shared.is_some() && subscribe.durable.is_none() {
-        "a shared subscription is to one topic: make one for each"
+        "a shared subscription covers one topic: create one for each topic"
     } else if let Some(reason) = kinds.find_map(|kind| mismatch(kind, subscribe)) {
         reason
     } else {

@@ -32,16 +32,16 @@ impl Broker {
         }
         if subscriptions.len() >= self.limits.connection_subscriptions_max {
             return Err(Refusal::LimitReached {
-                what: "the number of subscriptions of a connection",
+                what: "the number of subscriptions on this connection",
                 limit: self.limits.connection_subscriptions_max as u64,
-                cure: "end some, or spread them over connections",
+                cure: "close some, or spread them over several connections",
             });
         }
         if self.clients.subscriptions.len() >= self.limits.subscriptions_max {
             return Err(Refusal::LimitReached {
-                what: "the number of subscriptions of all connections",
+                what: "the total number of subscriptions",
                 limit: self.limits.subscriptions_max as u64,
-                cure: "end some",
+                cure: "close some",
             });
         }
         if let Some(name) = &subscribe.name {
@@ -103,9 +103,9 @@ impl Broker {
             return Ok(selector);
         }
         Err(Refusal::LimitReached {
-            what: "the size of the selectors of all subscriptions together",
+            what: "the total size of all selectors",
             limit: limit as u64,
-            cure: "use shorter ones, or delete durable subscriptions that nobody uses",
+            cure: "use shorter selectors, or delete unused durable subscriptions",
         })
     }
 
@@ -323,26 +323,26 @@ pub(super) fn mismatch(kind: DestinationKind, subscribe: &Subscribe) -> Option<&
         DestinationKind::Queue => [
             (
                 is_durable,
-                "only subscriptions to topics are durable; a queue keeps its messages anyway",
+                "only topic subscriptions can be durable; a queue always keeps its messages",
             ),
             (
                 is_shared,
-                "only subscriptions to topics are shared; the consumers of a queue share it anyway",
+                "only topic subscriptions can be shared; the consumers of a queue always share it",
             ),
             (
                 subscribe.no_local,
-                "only subscriptions to topics leave out what their own connection sends",
+                "noLocal applies only to topic subscriptions",
             ),
         ],
         DestinationKind::Topic => [
             (subscribe.browse, "only queues can be browsed"),
             (
                 is_shared && subscribe.no_local,
-                "nothing is local to a subscription that several connections may share",
+                "noLocal cannot be used with a shared subscription",
             ),
             (
                 is_durable && subscribe.retroactive,
-                "a durable subscription begins with what comes after it was made",
+                "a durable subscription cannot be retroactive",
             ),
         ],
     };

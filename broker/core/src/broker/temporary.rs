@@ -139,14 +139,16 @@ impl Broker {
         let temporary = self.temporaries.by_address.get(&address);
         let own = temporary.filter(|temporary| temporary.owner == Some(connection));
         let Some(temporary) = own else {
-            return wrong("only the connection that made a temporary destination receives from it");
+            return wrong(
+                "only the connection that created a temporary destination can consume from it",
+            );
         };
         match (temporary.target, subscribe.browse) {
-            _ if subscribe.durable.is_some() || subscribe.shared.is_some() => wrong(
-                "a temporary destination is for its connection and goes with it: nothing of it is shared or lasts",
-            ),
+            _ if subscribe.durable.is_some() || subscribe.shared.is_some() => {
+                wrong("a subscription to a temporary destination cannot be durable or shared")
+            }
             (Target::Queue(_), _) if subscribe.no_local => {
-                wrong("only subscriptions to topics leave out what their own connection sends")
+                wrong("noLocal applies only to topic subscriptions")
             }
             (Target::Queue(queue), false) => Ok(Source::Feed(queue)),
             (Target::Queue(queue), true) => Ok(Source::Browse(queue)),
@@ -205,7 +207,7 @@ impl Broker {
             Some(known) if known.owner == Some(connection) => Ok(()),
             Some(known) if known.owner.is_some() => Err(Refusal::WrongKind {
                 address,
-                reason: "another connection has made it",
+                reason: "another connection created it",
             }),
             _ => {
                 let owners = jms_address(name);
@@ -232,7 +234,7 @@ impl Broker {
         if known.owner != Some(connection) {
             return Err(Refusal::WrongKind {
                 address,
-                reason: "only the connection that made a temporary destination deletes it",
+                reason: "only the connection that created a temporary destination can delete it",
             });
         }
         let target = known.target;
@@ -261,9 +263,9 @@ impl Broker {
         let limit = self.limits.connection_temporaries_max;
         if owned.len() >= limit {
             return Err(Refusal::LimitReached {
-                what: "the number of temporary destinations of a connection",
+                what: "the number of temporary destinations on this connection",
                 limit: limit as u64,
-                cure: "use one for many answers, told apart by correlation-id",
+                cure: "reuse one for many replies, and match them by correlation-id",
             });
         }
         owned.insert(others.clone());

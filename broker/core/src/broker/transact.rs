@@ -47,7 +47,7 @@ impl Broker {
         let known_to = &self.clients.connections[connection];
         if known_to.transactions.len() + known_to.left.len() >= most {
             return Err(Refusal::LimitReached {
-                what: "the number of open transactions of a connection",
+                what: "the number of open transactions on this connection",
                 limit: most as u64,
                 cure: "commit or abort some",
             });

@@ -11,13 +11,13 @@ const SHOWN_CHARACTERS_MAX: usize = 200;
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum SelectorError {
     /// It is longer than allowed.
-    #[error("selector of {bytes} bytes: {SELECTOR_BYTES_MAX} are allowed")]
+    #[error("the selector is {bytes} bytes long; the limit is {SELECTOR_BYTES_MAX}")]
     TooLong {
         /// Its length.
         bytes: usize,
     },
     /// It is not a condition.
-    #[error("invalid selector {text:?}: at column {column} {fault}")]
+    #[error("invalid selector {text:?} at column {column}: {fault}")]
     Invalid {
         /// The selector, cut where it is too long for a message.
         text: String,
@@ -32,13 +32,13 @@ pub enum SelectorError {
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum SelectorFault {
     /// Something is missing at the end.
-    #[error("the text ends where {expected} is expected")]
+    #[error("expected {expected}, found the end of the selector")]
     Ends {
         /// What may stand there.
         expected: &'static str,
     },
     /// Something stands where it may not.
-    #[error("{found:?} stands where {expected} is expected")]
+    #[error("expected {expected}, found {found:?}")]
     Unexpected {
         /// A word, or the expression that is of the wrong type.
         found: String,
@@ -46,13 +46,13 @@ pub enum SelectorFault {
         expected: &'static str,
     },
     /// A quotation mark or a comment that opens and does not close.
-    #[error("{what} begins that does not end")]
+    #[error("{what} is not terminated")]
     Open {
         /// What it is.
         what: &'static str,
     },
     /// No token has such a character.
-    #[error("{character:?} has no meaning")]
+    #[error("unexpected character {character:?}")]
     Character {
         /// The character.
         character: char,
@@ -66,21 +66,21 @@ pub enum SelectorFault {
         reason: &'static str,
     },
     /// An ESCAPE of no or several characters.
-    #[error("an ESCAPE of {characters} characters stands where one of one character is expected")]
+    #[error("ESCAPE must be one character, found {characters}")]
     Escape {
         /// How many.
         characters: usize,
     },
     /// A LIKE that could take too long.
     #[error(
-        "the pattern has more than {SELECTOR_RUN_CHARACTERS_MAX} characters, a '_' among them, without a '%'"
+        "the pattern has a run of more than {SELECTOR_RUN_CHARACTERS_MAX} characters that contains '_' and no '%'"
     )]
     Pattern,
     /// Parentheses, signs and NOT in each other, beyond the limit.
     #[error("the expression is nested more than {SELECTOR_DEPTH_MAX} levels deep")]
     TooDeep,
     /// ActiveMQ's extension.
-    #[error("{found:?} stands, but functions and XPATH are not supported: compare headers")]
+    #[error("found {found:?}, but functions and XPATH are not supported: compare headers instead")]
     Function {
         /// Its name.
         found: String,

@@ -158,7 +158,7 @@ impl<'t> Lexer<'t> {
         let mut end = 1;
         loop {
             let Some(quote) = rest[end..].find('\'') else {
-                let what = "a quoted text";
+                let what = "a quoted string";
                 return Err(self.fault(SelectorFault::Open { what }));
             };
             end += quote + 1;
@@ -217,14 +217,14 @@ fn exact(digits: &str, radix: u32) -> Result<u64, &'static str> {
     let digits = digits.strip_suffix('l').unwrap_or(digits);
     if digits.is_empty() || !digits.chars().all(|digit| digit.is_digit(radix)) {
         return Err(match radix {
-            8 => "one that begins with 0 is octal, and has digits from 0 to 7",
-            16 => "behind 0x stand digits from 0 to 9 and A to F",
-            _ => "an exact one has digits alone",
+            8 => "a number with a leading 0 is octal and allows only the digits 0 to 7",
+            16 => "0x must be followed by the digits 0 to 9 and A to F",
+            _ => "an integer may contain only digits",
         });
     }
     let number = u64::from_str_radix(digits, radix).ok();
     let in_range = number.filter(|number| *number <= EXACT_MAX);
-    in_range.ok_or("an exact one has 64 bits")
+    in_range.ok_or("an integer must fit in 64 bits")
 }
 
 fn approximate(text: &str) -> Result<f64, &'static str> {
@@ -232,7 +232,7 @@ fn approximate(text: &str) -> Result<f64, &'static str> {
     // Rust also reads words, such as `inf`: none begins with a digit or a point.
     let number: f64 = digits
         .parse()
-        .map_err(|_| "an approximate one is written as 1.5, 15. or 1.5E1")?;
+        .map_err(|_| "write a floating-point number as 1.5, 15. or 1.5E1")?;
     let in_range = Some(number).filter(|number| number.is_finite());
     in_range.ok_or("it is too large")
 }

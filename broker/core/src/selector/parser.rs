@@ -51,7 +51,7 @@ const EXTENSIONS: [&str; 2] = ["XPATH", "XQUERY"];
 const A_CONDITION: &str = "a condition";
 const A_NUMBER: &str = "a number";
 const A_VALUE: &str = "a value";
-const A_TEXT: &str = "a text in single quotes";
+const A_TEXT: &str = "a string in single quotes";
 
 #[derive(Debug)]
 pub(super) struct Parser<'t> {
@@ -221,7 +221,7 @@ impl<'t> Parser<'t> {
                 (Type::Condition, Expression::Literal(Literal::Bool(truth)))
             }
             Kind::Keyword(Keyword::Null) => {
-                return Err(self.unexpected("a value (NULL stands behind IS or IS NOT)"));
+                return Err(self.unexpected("a value (NULL is allowed only after IS or IS NOT)"));
             }
             Kind::Text(_)
             | Kind::Exact(_)
@@ -279,7 +279,7 @@ impl<'t> Parser<'t> {
                     at: self.token.from,
                     fault: SelectorFault::Number {
                         found: shown(self.found()),
-                        reason: "an exact one has 64 bits",
+                        reason: "an integer must fit in 64 bits",
                     },
                 });
             }

@@ -57,6 +57,6 @@ fn check_converted(text: &str, headers: Headers<'_>, expected: Option<bool>) {
 fn refused(text: &str, expected: &str) {
     let error = Selector::parse(text, StringNumbers::Convert).expect_err(text);
     let error = error.to_string();
-    let words = error.strip_prefix(&format!("invalid selector {text:?}: "));
+    let words = error.strip_prefix(&format!("invalid selector {text:?} "));
     assert_eq!(words.unwrap_or(&error), expected, "{text}");
 }

@@ -191,7 +191,7 @@ impl Default for Encoder {
 
 /// The peer would not take the frame, and break off.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("a frame of {bytes} bytes would be larger than the {limit} that were agreed upon")]
+#[error("a frame of {bytes} bytes would exceed the negotiated limit of {limit}")]
 pub struct TooLarge {
     pub bytes: usize,
     pub limit: usize,

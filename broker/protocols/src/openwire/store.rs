@@ -31,11 +31,11 @@ const NUMBERS_BYTES: usize = 24;
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum Unfit {
     /// It goes nowhere.
-    #[error("the message has no destination: give the producer one, or each message")]
+    #[error("the message has no destination: set one on the producer or on each message")]
     NoDestination,
     /// Its body was not even kept.
     #[error(
-        "the message takes {bytes} bytes on the wire, and {limit} are allowed: send it in parts, or raise frame_bytes_max, and wireFormat.maxFrameSize where the connector has one"
+        "the message takes {bytes} bytes on the wire, and the limit is {limit}: split it into smaller messages, or raise frame_bytes_max and, if the connector sets it, wireFormat.maxFrameSize"
     )]
     TooLarge {
         /// Its frame's length.
@@ -48,14 +48,14 @@ pub enum Unfit {
     Properties(#[from] Malformed),
     /// Everybody would wait for those who look for one of them.
     #[error(
-        "the message has more than {PROPERTIES_MAX} properties, with those within others: put them into its body"
+        "the message has more than {PROPERTIES_MAX} properties, including nested ones: put the data into the body"
     )]
     TooManyProperties,
     /// When it is to be delivered.
     #[error(transparent)]
     Schedule(#[from] Unclear),
     /// A slip that would change when it is delivered.
-    #[error("{name} is not known: {KNOWN}")]
+    #[error("unknown property {name}: {KNOWN}")]
     Unknown {
         /// The property.
         name: String,

@@ -22,18 +22,18 @@ pub struct Violation {
 pub enum Fault {
     /// It begins with something else.
     #[error(
-        "the first frame is no WireFormatInfo of ActiveMQ: check that client and port speak OpenWire"
+        "the first frame is not an ActiveMQ WireFormatInfo: check that the client and the port both use OpenWire"
     )]
     NotOpenWire,
     /// The client speaks none of our versions.
-    #[error("version {version} of OpenWire is not known: use 1 to 12")]
+    #[error("OpenWire version {version} is not supported: use 1 to 12")]
     UnknownVersion {
         /// As it was offered.
         version: i32,
     },
     /// More than was agreed upon.
     #[error(
-        "it has {bytes} bytes, and {limit} are allowed: send less at once, or raise the limit of the broker"
+        "the size is {bytes} bytes, and the limit is {limit}: send less at once, or raise the broker's limit"
     )]
     FrameTooLarge {
         /// As announced.
@@ -42,44 +42,46 @@ pub enum Fault {
         limit: usize,
     },
     /// The frame ends too soon.
-    #[error("the frame ends before it: both sides may have different versions in mind")]
+    #[error(
+        "the frame is truncated: the client and the broker may be using different OpenWire versions"
+    )]
     Ended,
     /// The frame ends too late.
     #[error(
-        "{bytes} bytes are left at the end of the frame: both sides may have different versions in mind"
+        "{bytes} bytes are left at the end of the frame: the client and the broker may be using different OpenWire versions"
     )]
     LeftOver {
         /// How many.
         bytes: usize,
     },
     /// There is no such structure, or it cannot stand there.
-    #[error("a structure of type {code} cannot be there")]
+    #[error("a structure of type {code} is not allowed here")]
     UnexpectedType {
         /// The code.
         code: u8,
     },
     /// A form that nobody sends.
-    #[error("it was marshalled before, in a way that is not understood")]
+    #[error("pre-marshalled structures are not supported")]
     Marshalled,
     /// Not modified UTF-8.
-    #[error("it is no text in Java's modified UTF-8")]
+    #[error("the string is not valid modified UTF-8")]
     NotText,
     /// Structures within structures.
-    #[error("more than {DEPTH_MAX} structures are within each other")]
+    #[error("structures are nested more than {DEPTH_MAX} levels deep")]
     TooDeep,
     /// Lists in one frame.
-    #[error("the lists of the frame have more than {ELEMENTS_MAX} elements together")]
+    #[error("the lists in the frame have more than {ELEMENTS_MAX} elements in total")]
     TooManyElements,
     /// A value that was to be sent before.
     #[error(
-        "there is nothing at {index} in the cache, or something else: every connection begins with an empty one"
+        "cache entry {index} is empty or has the wrong type: every connection starts with an empty cache"
     )]
     NotCached {
         /// The index.
         index: i16,
     },
     /// An index that was not agreed upon.
-    #[error("the cache has no place {index}: its size is {slots}")]
+    #[error("cache index {index} is out of range: the cache size is {slots}")]
     OutsideCache {
         /// The index.
         index: i16,
@@ -88,11 +90,11 @@ pub enum Fault {
     },
     /// Long names.
     #[error(
-        "the names in the cache would be longer than {NAMES_BYTES_MAX} bytes together: use shorter names, or wireFormat.cacheEnabled=false"
+        "the cached names would exceed {NAMES_BYTES_MAX} bytes in total: use shorter names, or wireFormat.cacheEnabled=false"
     )]
     CacheFull,
     /// The peer's properties cannot be read.
-    #[error("it is no map of simple values")]
+    #[error("the value is not a map of primitive values")]
     NotProperties,
 }
 

@@ -36,12 +36,10 @@ impl fmt::Debug for Login {
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum Denied {
     /// Neither a name nor a password.
-    #[error("this broker asks for a user and a password: give both")]
+    #[error("this broker requires a user name and a password")]
     Anonymous,
     /// One of them is wrong.
-    #[error(
-        "the user {user:?} or the password is wrong: ask for those in the users_file of this broker"
-    )]
+    #[error("the user {user:?} or the password is wrong: check the users_file of this broker")]
     Unknown {
         /// The name that was given.
         user: String,

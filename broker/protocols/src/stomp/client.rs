@@ -117,7 +117,7 @@ pub struct With<'a> {
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum ClientError {
     /// The broker's bytes are not STOMP.
-    #[error("the broker broke the protocol: {0}")]
+    #[error("protocol violation by the broker: {0}")]
     Violation(#[from] Violation),
     /// The broker wants to speak a version that was not offered.
     #[error(
@@ -128,7 +128,7 @@ pub enum ClientError {
         version: String,
     },
     /// No sign of life.
-    #[error("the broker has said nothing for {silence_ms} ms, although it promised heart-beats")]
+    #[error("no data or heart-beat received from the broker for {silence_ms} ms")]
     Silent {
         /// For how long.
         silence_ms: u64,

@@ -42,7 +42,7 @@ pub enum Violation {
     },
     /// Too much header text.
     #[error(
-        "the headers of {verb} are longer than {limit} bytes together: put the data into the body"
+        "the headers of {verb} are longer than {limit} bytes in total: put the data into the body"
     )]
     HeadTooLong {
         /// The frame.
@@ -52,7 +52,7 @@ pub enum Violation {
     },
     /// The body is too long.
     #[error(
-        "the body of {verb} is longer than {limit} bytes: send it in parts, or raise the limit of the broker"
+        "the body of {verb} is longer than {limit} bytes: split it into smaller messages, or raise the broker's limit"
     )]
     BodyTooLong {
         /// The frame.
@@ -62,7 +62,7 @@ pub enum Violation {
     },
     /// NUL before the blank line.
     #[error(
-        "{verb} ended within its headers: a blank line must stand between the headers and the body"
+        "{verb} ended within its headers: a blank line must separate the headers from the body"
     )]
     EndedInHeaders {
         /// The frame.
@@ -91,7 +91,7 @@ pub enum Violation {
         verb: Verb,
     },
     /// A backslash that escapes nothing.
-    #[error("undefined escape {escape:?} in a header of {verb}: STOMP {version} knows {}", escapes(*.version))]
+    #[error("undefined escape {escape:?} in a header of {verb}: STOMP {version} defines {}", escapes(*.version))]
     UndefinedEscape {
         /// The frame.
         verb: Verb,
@@ -110,7 +110,7 @@ pub enum Violation {
     },
     /// The body is longer than announced.
     #[error(
-        "no NUL byte behind the {length} bytes that the content-length of {verb} announced: count bytes, not characters, and end the frame with NUL"
+        "no NUL byte after the {length} bytes that the content-length of {verb} announced: count bytes, not characters, and end the frame with NUL"
     )]
     BodyNotTerminated {
         /// The frame.

@@ -65,13 +65,13 @@ pub enum Refusal {
     #[error("this port speaks STOMP over WebSocket: connect with new WebSocket(url, 'v12.stomp')")]
     NoWebSocket,
     /// A handshake that is not complete.
-    #[error("this is no handshake of WebSocket 13: {problem}")]
+    #[error("invalid WebSocket version 13 handshake: {problem}")]
     Incomplete {
         /// What is wrong with it.
         problem: String,
     },
     /// It began to speak before it was answered.
-    #[error("the client went on before its request was answered")]
+    #[error("the client sent data before the handshake was complete")]
     Early,
     /// There are as many clients as there may be.
     #[error("{why}")]
@@ -81,14 +81,14 @@ pub enum Refusal {
     },
     /// A page of somebody else.
     #[error(
-        "pages from {origin} may not connect: add it to the broker's web_origins if they are meant to"
+        "pages from {origin} may not connect: to allow them, add the origin to the broker's web_origins"
     )]
     Origin {
         /// Where the page came from.
         origin: String,
     },
     /// No subprotocol that is spoken here.
-    #[error("of the subprotocols {offered} none is STOMP: offer v12.stomp, v11.stomp or v10.stomp")]
+    #[error("none of the subprotocols {offered} is STOMP: offer v12.stomp, v11.stomp or v10.stomp")]
     Subprotocol {
         /// Those that the client would speak.
         offered: String,

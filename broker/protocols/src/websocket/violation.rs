@@ -8,28 +8,28 @@ use tungstenite::protocol::frame::coding::CloseCode;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum Violation {
     /// An opcode that there is none of.
-    #[error("there is no such WebSocket frame")]
+    #[error("unknown WebSocket opcode")]
     UnknownFrame,
     /// Reserved bits are set.
-    #[error("no WebSocket extension was agreed upon, so that no reserved bit may be set")]
+    #[error("a reserved bit is set, but no WebSocket extension was negotiated")]
     Extension,
     /// Clients have to mask.
-    #[error("a client must mask what it sends over WebSocket")]
+    #[error("a client must mask its WebSocket frames")]
     Unmasked,
     /// A ping, a pong or a close that is too long, or in several parts.
-    #[error("a WebSocket control frame has up to 125 bytes and comes in one part")]
+    #[error("a WebSocket control frame must be unfragmented and at most 125 bytes long")]
     ControlTooLong,
     /// A message begins within another.
-    #[error("a WebSocket message began before the one before it had ended")]
+    #[error("a WebSocket message started before the previous one ended")]
     MessageUnfinished,
     /// A part of nothing.
-    #[error("a WebSocket message went on that had not begun")]
+    #[error("a WebSocket continuation frame arrived with no message to continue")]
     NothingToContinue,
     /// Text that is no UTF-8.
     #[error("a WebSocket text message is not UTF-8: send such data in binary messages")]
     NotText,
     /// A goodbye that says nonsense.
-    #[error("a WebSocket close has no valid code or reason")]
+    #[error("a WebSocket close frame has an invalid code or reason")]
     InvalidClose,
 }
 

@@ -39,7 +39,7 @@ impl Service {
                 client.operate(request).await
             }
             Outcome::Elsewhere(_) | Outcome::NoMaster => Err(Status::unavailable(
-                "no master serves clients now: try again",
+                "no master is serving clients: try again",
             )),
         }
     }
@@ -59,7 +59,7 @@ fn operation(request: &wire::OperateRequest) -> Result<Operation, Status> {
             client_id: request.client_id.clone(),
         },
         wire::QueueAction::Unspecified => {
-            let reason = "this node does not know what it is asked to do: is the tool newer?";
+            let reason = "unknown operation: the command-line tool may be newer than this node";
             return Err(Status::invalid_argument(reason));
         }
     };

@@ -39,14 +39,14 @@ impl Decisions {
         effects: &mut Vec<NodeEffect>,
     ) {
         if !node.accepts_commands(now()) {
-            let reason = "no node serves clients now: see replicamq status";
+            let reason = "no master is serving clients: see replicamq status";
             return drop(answer.send(Told::Refused(reason.to_owned())));
         }
         let Some((xid, decision)) = decided else {
             return drop(answer.send(Told::Known(known(node))));
         };
         if self.waiting.len() >= ASKED_MAX {
-            let reason = "too many decisions wait for their commit: ask again";
+            let reason = "too many heuristic decisions are pending: try again";
             return drop(answer.send(Told::Refused(reason.to_owned())));
         }
         self.last += 1;
@@ -115,7 +115,7 @@ pub(super) fn decision(
         "rollback" => Decision::Rollback,
         "forget" => Decision::Forget,
         other => {
-            let reason = format!("{other:?} is no decision: commit, rollback or forget");
+            let reason = format!("unknown decision {other:?}: use commit, rollback or forget");
             return Err(Status::failed_precondition(reason));
         }
     };

@@ -35,9 +35,9 @@ pub(super) struct Entered {
 /// Why a client got no session.
 #[derive(Debug, Error)]
 pub(super) enum Rejected {
-    #[error("it hung up before it had said anything")]
+    #[error("the client disconnected before sending any data")]
     HungUp,
-    #[error("its handshake took longer than {ms} ms")]
+    #[error("the handshake took longer than {ms} ms")]
     Late { ms: u64 },
     #[error("this port speaks TLS, but the first bytes look like {found}")]
     WithoutTls { found: Protocol },
@@ -109,7 +109,7 @@ async fn expect_tls(mut socket: TcpStream) -> Result<TcpStream, Rejected> {
         refuse(&mut socket).await?;
     } else {
         let mut told = BytesMut::new();
-        turn_away(found, "TLS wanted", TLS_WANTED, &mut told);
+        turn_away(found, "TLS required", TLS_WANTED, &mut told);
         socket.write_all(&told).await?;
     }
     socket::leave(Stream::Plain(socket)).await;

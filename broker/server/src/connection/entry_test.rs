@@ -138,7 +138,7 @@ async fn whoever_speaks_no_tls_to_its_port_is_told_so() {
     let authority = Authority::new();
     let mut port = open(&authority, Transport::WebSocketTls, false).await;
     for (said, heard) in [
-        (CONNECT, "ERROR\nmessage:TLS wanted\n"),
+        (CONNECT, "ERROR\nmessage:TLS required\n"),
         (UPGRADE.as_bytes(), "HTTP/1.1 400 Bad Request\r\n"),
     ] {
         let mut client = port.dial().await;

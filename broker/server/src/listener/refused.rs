@@ -158,12 +158,12 @@ mod tests {
             (
                 1,
                 1,
-                "this broker has 1 client connections already, as many as its setting connections_max",
+                "this broker has reached its limit of 1 client connections (connections_max)",
             ),
             (
                 1,
                 2,
-                "this connector has 1 client connections already, as many as its option maximumConnections",
+                "this connector has reached its limit of 1 client connections (maximumConnections)",
             ),
         ] {
             let (address, _port, _inputs) = open(of_port, of_broker);

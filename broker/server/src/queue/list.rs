@@ -5,19 +5,19 @@ use clap::Args;
 use crate::status::{Destination, NodeArgs, Report, ask};
 use crate::terminal::{self, bytes, table};
 
-/// Show all queues, with what is in them and who works on them.
+/// List queues with their depth, size, consumers and state.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
   replicamq queue list
   replicamq queue list --json | jq -r '.[] | select(.consumers == 0) | .name'
 
-IN FLIGHT is with consumers and not acknowledged. WAITING are producers for whom there is no room.")]
+IN FLIGHT counts messages delivered but not yet acknowledged. WAITING counts producers blocked by flow control.")]
 pub(super) struct ListArgs {
     #[command(flatten)]
     node: NodeArgs,
 
-    /// One JSON array
+    /// Print a JSON array
     #[arg(long)]
     json: bool,
 }

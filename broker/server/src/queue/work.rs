@@ -20,7 +20,7 @@ const TELL_EVERY: Duration = Duration::from_secs(2);
 /// To which messages.
 #[derive(Debug, Args)]
 pub(super) struct Chosen {
-    /// Only messages whose headers meet this condition, in JMS's syntax
+    /// Only messages that match this JMS selector
     #[arg(long, value_name = "CONDITION")]
     selector: Option<String>,
 
@@ -28,11 +28,11 @@ pub(super) struct Chosen {
     #[arg(long, value_name = "MESSAGE-ID", conflicts_with = "selector")]
     id: Option<String>,
 
-    /// Only the first so many
+    /// Only the first COUNT messages
     #[arg(long, value_name = "COUNT")]
     max: Option<u64>,
 
-    /// Only count them
+    /// Count the matching messages without changing anything
     #[arg(long)]
     dry_run: bool,
 }
@@ -61,7 +61,7 @@ impl Work {
     fn new(action: QueueAction, words: [&'static str; 2], queue: String) -> Self {
         Self {
             words,
-            place: format!("of {queue}"),
+            place: format!("from {queue}"),
             request: OperateRequest {
                 queue,
                 action: action.into(),
@@ -130,7 +130,7 @@ impl Work {
             let answer = match self.step(access).await {
                 Ok(answer) => answer,
                 Err(error) if tally.done > 0 => {
-                    let text = format!("{} before this went wrong", self.count(tally.done));
+                    let text = format!("{} before the error", self.count(tally.done));
                     return Err(anyhow::Error::new(error).context(text));
                 }
                 Err(error) => return Err(error.into()),
@@ -191,12 +191,12 @@ impl Work {
         let mut lines = vec![format!("{}.", self.count(tally.done))];
         if tally.in_flight > 0 {
             let left = tally.in_flight;
-            lines.push(format!("{left} stayed: consumers have them."));
+            lines.push(format!("Skipped {left}: in flight to consumers."));
         }
         if tally.homeless > 0 {
             let left = tally.homeless;
             lines.push(format!(
-                "{left} stayed: they have no original-destination, or it cannot be sent to."
+                "Skipped {left}: original-destination is missing or cannot be sent to."
             ));
         }
         if self.request.dry_run {
@@ -239,7 +239,7 @@ mod tests {
             moving(&all()).lines(&tally),
             [
                 "Moved 1 message from a to b.",
-                "2 stayed: consumers have them."
+                "Skipped 2: in flight to consumers."
             ]
         );
         let dry = Chosen {

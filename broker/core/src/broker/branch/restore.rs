@@ -101,7 +101,7 @@ impl Broker {
             None => Ok(()),
             Some((number, _)) => Err(BootError::Damaged {
                 key: Bytes::copy_from_slice(&branch::part_key(*number, 0)),
-                reason: "its branch has no record".to_owned(),
+                reason: "its transaction branch has no record".to_owned(),
             }),
         }
     }

@@ -44,9 +44,9 @@ impl Broker {
     ) -> Result<Safe, Refusal> {
         if self.agenda.errands.len() >= self.limits.schedule_errands_max {
             return Err(Refusal::LimitReached {
-                what: "the number of questions about scheduled messages",
+                what: "the number of pending scheduler management requests",
                 limit: self.limits.schedule_errands_max as u64,
-                cure: "wait for the receipt of one before the next",
+                cure: "wait for the receipt of each request before sending the next",
             });
         }
         let message = &send.message;
@@ -195,7 +195,7 @@ fn kind(message: &Message) -> Result<ErrandKind, Refusal> {
     match word(message, ACTION).as_deref() {
         Some("BROWSE") => match header(message, "reply-to") {
             Some(reply_to) => Ok(ErrandKind::Browse(reply_to.to_owned())),
-            None => wrong("BROWSE needs a reply-to, where the scheduled messages are sent"),
+            None => wrong("BROWSE needs a reply-to destination for the scheduled messages"),
         },
         Some("REMOVE") => {
             let job = word(message, JOB_ID);
@@ -205,7 +205,7 @@ fn kind(message: &Message) -> Result<ErrandKind, Refusal> {
             }
         }
         Some("REMOVEALL") => Ok(ErrandKind::RemoveAll),
-        _ => wrong("AMQ_SCHEDULER_ACTION is BROWSE, REMOVE or REMOVEALL"),
+        _ => wrong("AMQ_SCHEDULER_ACTION must be BROWSE, REMOVE or REMOVEALL"),
     }
 }
 
@@ -232,6 +232,6 @@ fn time(message: &Message, names: [&str; 2]) -> Result<Option<u64>, Refusal> {
         Some(Value::Long(number)) => u64::try_from(number).ok(),
         Some(Value::Null | Value::Bool(_) | Value::Double(_) | Value::Other) => None,
     };
-    let reason = "ACTION_START_TIME and ACTION_END_TIME are milliseconds since 1970";
+    let reason = "ACTION_START_TIME and ACTION_END_TIME must be milliseconds since 1970";
     time.map(Some).ok_or(Refusal::InvalidErrand { reason })
 }

@@ -142,7 +142,7 @@ fn what_a_consumer_refuses_for_good_is_a_dead_letter_at_once() {
     harness.run();
     let letter = harness.delivered().remove(0);
     let cause = crate::header::header(&letter.message, "dlqDeliveryFailureCause");
-    assert_eq!(cause, Some("its consumer refused it for good"));
+    assert_eq!(cause, Some("rejected by the consumer"));
 }
 
 #[test]

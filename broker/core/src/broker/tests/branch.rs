@@ -362,7 +362,7 @@ fn prepared_branches_have_limits() {
         harness.xa(A, number, XaStep::Prepare);
         harness.run();
         let refused = harness.refusals.pop().map(|refusal| refusal.to_string());
-        let words = limit.map(|limit| format!("its limit of {limit}:"));
+        let words = limit.map(|limit| format!("the limit of {limit}:"));
         assert_eq!(refused.is_some(), words.is_some());
         assert!(refused.is_none_or(|refused| refused.contains(&words.unwrap())));
         if limit.is_some() {

@@ -152,7 +152,7 @@ fn queues_are_not_among_its_topics() {
     wide(&mut harness, "/topic/a.*,/queue/q");
     let refusal = harness.refusals.pop().unwrap().to_string();
     assert!(
-        refusal.contains("only subscriptions to topics are durable"),
+        refusal.contains("only topic subscriptions can be durable"),
         "{refusal}"
     );
 }

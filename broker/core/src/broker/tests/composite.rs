@@ -116,7 +116,7 @@ fn what_not_all_can_take_nobody_gets() {
     harness.send(A, "a,/topic/b.>", "x");
     let refusal = harness.refusals.remove(0).to_string();
     assert!(
-        refusal.contains("only subscriptions have wildcards"),
+        refusal.contains("wildcards are allowed only in subscriptions"),
         "{refusal}"
     );
     harness.run();

@@ -99,10 +99,10 @@ fn who_may_not_make_it_may_not_delete_it() {
     harness.delete(A, "q");
     let refusals: Vec<String> = harness.refusals.iter().map(ToString::to_string).collect();
     assert!(
-        refusals[0].contains("clients may not make it"),
+        refusals[0].contains("clients may not create it"),
         "{refusals:?}"
     );
-    assert!(refusals[1].contains("nor delete it"), "{refusals:?}");
+    assert!(refusals[1].contains("create or delete it"), "{refusals:?}");
 }
 
 #[test]

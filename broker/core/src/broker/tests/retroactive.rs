@@ -132,7 +132,7 @@ fn the_first_consumer_of_a_shared_subscription_brings_them() {
     assert!(
         harness.refusals[0]
             .to_string()
-            .contains("begins with what comes after")
+            .contains("cannot be retroactive")
     );
 }
 

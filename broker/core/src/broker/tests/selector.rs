@@ -433,7 +433,7 @@ fn all_selectors_together_are_bounded() {
     assert_eq!(subscribe(&mut harness, 2, "/queue/>", None), None);
     assert_eq!(subscribe(&mut harness, 3, QUEUE, None), None);
     let refused = subscribe(&mut harness, 4, QUEUE, None).unwrap();
-    assert!(refused.contains("size of the selectors"), "{refused}");
+    assert!(refused.contains("size of all selectors"), "{refused}");
     harness.subscribe(A, 4, QUEUE);
     harness.unsubscribe(A, 2);
     assert_eq!(subscribe(&mut harness, 5, TOPIC, None), None);

@@ -306,7 +306,7 @@ fn joins_are_bounded_and_shared_ones_refused() {
         subscribe.shared = Some("s".to_owned());
     });
     let refusal = harness.refusals.pop().unwrap().to_string();
-    assert!(refusal.contains("make one for each"), "{refusal}");
+    assert!(refusal.contains("create one for each"), "{refusal}");
     assert_eq!(harness.refusals.len(), 1);
 }
 

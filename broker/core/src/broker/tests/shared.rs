@@ -123,7 +123,10 @@ fn a_name_is_for_one_topic_and_selector_and_client_id() {
         "{refusals:?}"
     );
     assert_eq!(refusals[0], refusals[1]);
-    assert!(refusals[2].contains("nothing is local"), "{refusals:?}");
+    assert!(
+        refusals[2].contains("noLocal cannot be used"),
+        "{refusals:?}"
+    );
 }
 
 #[test]

@@ -48,7 +48,7 @@ fn only_its_owner_receives_from_it() {
     harness.subscribe(C, 1, &to);
     let refusal = harness.refusals.remove(0).to_string();
     assert!(
-        refusal.contains("only the connection that made"),
+        refusal.contains("only the connection that created"),
         "{refusal}"
     );
     harness.subscribe(A, 2, &to);

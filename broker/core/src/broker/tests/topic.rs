@@ -153,6 +153,6 @@ fn a_subscriber_may_leave_out_what_its_own_connection_publishes() {
     assert!(
         harness.refusals[0]
             .to_string()
-            .contains("only subscriptions to topics")
+            .contains("only to topic subscriptions")
     );
 }

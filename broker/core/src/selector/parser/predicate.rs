@@ -8,7 +8,7 @@ use crate::selector::expression::{Between, In, Like};
 use crate::selector::like::Pattern;
 
 /// What IN and LIKE look at.
-const TEXT_OR_NUMBER: &str = "a text or a number";
+const TEXT_OR_NUMBER: &str = "a string or a number";
 
 impl Parser<'_> {
     pub(super) fn predicate(&mut self) -> Result<Parsed, Place> {
@@ -89,7 +89,7 @@ impl Parser<'_> {
     }
 
     fn element(&mut self) -> Result<Literal, Place> {
-        let expected = "a text in single quotes or a number";
+        let expected = "a string in single quotes or a number";
         let sign = self.take_one_of(SUM)?;
         let is_minus = sign == Some(Operator::Subtract);
         if let Kind::Exact(magnitude) = self.token.kind {
@@ -106,7 +106,7 @@ impl Parser<'_> {
     }
 
     fn like(&mut self, value: Parsed, negated: bool) -> Result<Expression, Place> {
-        self.check(&value, &[Type::Text], "a text")?;
+        self.check(&value, &[Type::Text], "a string")?;
         let at = self.token.from;
         let pattern = self.text_literal()?;
         let has_escape = self.take(Kind::Keyword(Keyword::Escape))?;

@@ -6,13 +6,13 @@ use crate::{SELECTOR_BYTES_MAX, SELECTOR_DEPTH_MAX};
 
 #[track_caller]
 fn ends(text: &str, column: usize, expected: &str) {
-    let words = format!("at column {column} the text ends where {expected} is expected");
+    let words = format!("at column {column}: expected {expected}, found the end of the selector");
     refused(text, &words);
 }
 
 #[track_caller]
 fn stands(text: &str, column: usize, found: &str, expected: &str) {
-    let words = format!("at column {column} {found:?} stands where {expected} is expected");
+    let words = format!("at column {column}: expected {expected}, found {found:?}");
     refused(text, &words);
 }
 
@@ -44,13 +44,13 @@ fn what_is_missing_may_be_one_word_of_several() {
     ends("a IS", 5, "NULL or NOT NULL");
     ends("a IS NOT", 9, "NULL");
     ends("a NOT", 6, "BETWEEN, IN or LIKE");
-    ends("a LIKE", 7, "a text in single quotes");
-    ends("a LIKE 'x' ESCAPE", 18, "a text in single quotes");
+    ends("a LIKE", 7, "a string in single quotes");
+    ends("a LIKE 'x' ESCAPE", 18, "a string in single quotes");
     ends("a IN", 5, "\"(\" and the list of IN");
-    ends("a IN (", 7, "a text in single quotes or a number");
+    ends("a IN (", 7, "a string in single quotes or a number");
     ends("a IN (-", 8, "a number");
     ends("a IN ('x'", 10, "\",\" or \")\"");
-    ends("a IN ('x',", 11, "a text in single quotes or a number");
+    ends("a IN ('x',", 11, "a string in single quotes or a number");
     ends("a BETWEEN 1", 12, "AND and the upper bound of BETWEEN");
 }
 
@@ -72,11 +72,11 @@ fn what_stands_in_the_wrong_place_is_shown() {
     stands("a IS 1", 6, "1", "NULL or NOT NULL");
     stands("a IS NOT b", 10, "b", "NULL");
     stands("a NOT NULL", 7, "NULL", "BETWEEN, IN or LIKE");
-    stands("a LIKE b", 8, "b", "a text in single quotes");
-    stands("a LIKE 'b' ESCAPE c", 19, "c", "a text in single quotes");
+    stands("a LIKE b", 8, "b", "a string in single quotes");
+    stands("a LIKE 'b' ESCAPE c", 19, "c", "a string in single quotes");
     stands("a IN 'b'", 6, "'b'", "\"(\" and the list of IN");
-    stands("a IN ()", 7, ")", "a text in single quotes or a number");
-    stands("a IN (b)", 7, "b", "a text in single quotes or a number");
+    stands("a IN ()", 7, ")", "a string in single quotes or a number");
+    stands("a IN (b)", 7, "b", "a string in single quotes or a number");
     stands("a IN (-'b')", 8, "'b'", "a number");
     stands("a IN (1 2)", 9, "2", "\",\" or \")\"");
     stands(
@@ -89,21 +89,21 @@ fn what_stands_in_the_wrong_place_is_shown() {
 
 #[test]
 fn a_character_of_no_word_has_no_meaning() {
-    refused("a.b = 1", "at column 2 '.' has no meaning");
-    refused("a != 1", "at column 3 '!' has no meaning");
-    refused("\"a\" = 1", "at column 1 '\"' has no meaning");
-    refused("é = ?", "at column 5 '?' has no meaning");
-    refused("'ö' = 'ö' AND #", "at column 15 '#' has no meaning");
+    refused("a.b = 1", "at column 2: unexpected character '.'");
+    refused("a != 1", "at column 3: unexpected character '!'");
+    refused("\"a\" = 1", "at column 1: unexpected character '\"'");
+    refused("é = ?", "at column 5: unexpected character '?'");
+    refused("'ö' = 'ö' AND #", "at column 15: unexpected character '#'");
 }
 
 #[test]
 fn null_is_a_value_only_behind_is() {
-    let words = "\"NULL\" stands where a value (NULL stands behind IS or IS NOT) is expected";
-    refused("a = NULL", &format!("at column 5 {words}"));
-    refused("NULL", &format!("at column 1 {words}"));
+    let words = "expected a value (NULL is allowed only after IS or IS NOT), found \"NULL\"";
+    refused("a = NULL", &format!("at column 5: {words}"));
+    refused("NULL", &format!("at column 1: {words}"));
     refused(
         "a IN (NULL)",
-        "at column 7 \"NULL\" stands where a text in single quotes or a number is expected",
+        "at column 7: expected a string in single quotes or a number, found \"NULL\"",
     );
 }
 
@@ -129,9 +129,9 @@ fn what_is_no_condition_is_refused() {
         ("a BETWEEN 'a' AND 'b'", 11, "'a'", "a number"),
         ("a BETWEEN 1 AND 'b'", 17, "'b'", "a number"),
         ("'a' BETWEEN 1 AND 2", 1, "'a'", "a number"),
-        ("5 LIKE '5'", 1, "5", "a text"),
-        ("(a = 1) LIKE '5'", 1, "(a = 1)", "a text"),
-        ("TRUE IN ('5')", 1, "TRUE", "a text or a number"),
+        ("5 LIKE '5'", 1, "5", "a string"),
+        ("(a = 1) LIKE '5'", 1, "(a = 1)", "a string"),
+        ("TRUE IN ('5')", 1, "TRUE", "a string or a number"),
     ] {
         stands(text, column, found, expected);
     }
@@ -139,59 +139,51 @@ fn what_is_no_condition_is_refused() {
 
 #[test]
 fn what_opens_must_close() {
-    refused(
-        "a = 'x",
-        "at column 5 a quoted text begins that does not end",
-    );
-    refused(
-        "a = 'x''",
-        "at column 5 a quoted text begins that does not end",
-    );
+    refused("a = 'x", "at column 5: a quoted string is not terminated");
+    refused("a = 'x''", "at column 5: a quoted string is not terminated");
     refused(
         "a LIKE 'x' ESCAPE '''",
-        "at column 19 a quoted text begins that does not end",
+        "at column 19: a quoted string is not terminated",
     );
-    refused(
-        "a = 1 /* x",
-        "at column 7 a comment begins that does not end",
-    );
-    refused(
-        "a = 1 /*/",
-        "at column 7 a comment begins that does not end",
-    );
+    refused("a = 1 /* x", "at column 7: a comment is not terminated");
+    refused("a = 1 /*/", "at column 7: a comment is not terminated");
 }
 
 #[test]
 fn an_escape_is_one_character() {
-    let words = "characters stands where one of one character is expected";
-    refused(
-        "a LIKE 'b' ESCAPE ''",
-        &format!("at column 19 an ESCAPE of 0 {words}"),
-    );
+    let words = "ESCAPE must be one character, found";
+    refused("a LIKE 'b' ESCAPE ''", &format!("at column 19: {words} 0"));
     refused(
         "a LIKE 'b' ESCAPE 'éé'",
-        &format!("at column 19 an ESCAPE of 2 {words}"),
+        &format!("at column 19: {words} 2"),
     );
 }
 
 #[test]
 fn extensions_of_activemq_are_refused_by_name() {
-    let words = "stands, but functions and XPATH are not supported: compare headers";
-    refused("XPATH '//a'", &format!("at column 1 \"XPATH\" {words}"));
+    let words = "but functions and XPATH are not supported: compare headers instead";
+    refused(
+        "XPATH '//a'",
+        &format!("at column 1: found \"XPATH\", {words}"),
+    );
     refused(
         "a = 1 OR xquery 'b'",
-        &format!("at column 10 \"xquery\" {words}"),
+        &format!("at column 10: found \"xquery\", {words}"),
     );
-    refused("REGEX('a', b)", &format!("at column 1 \"REGEX\" {words}"));
+    refused(
+        "REGEX('a', b)",
+        &format!("at column 1: found \"REGEX\", {words}"),
+    );
     refused(
         "NOT regex ('a', b)",
-        &format!("at column 5 \"regex\" {words}"),
+        &format!("at column 5: found \"regex\", {words}"),
     );
 }
 
 #[test]
 fn the_prefix_that_a_protocol_puts_there_is_not_shown() {
-    let words = r#"invalid selector "a >": at column 4 the text ends where a value is expected"#;
+    let words =
+        r#"invalid selector "a >" at column 4: expected a value, found the end of the selector"#;
     refused("convert_string_expressions:a >", words);
 }
 
@@ -253,8 +245,7 @@ fn a_message_shows_a_part_of_what_is_long() {
     let text = format!("{} = 1 AND >", "ü".repeat(3_000));
     let error = Selector::parse(&text, StringNumbers::Keep).expect_err("a value is missing");
     let shown = "ü".repeat(200);
-    let expected = format!(
-        "invalid selector \"{shown}…\": at column 3010 \">\" stands where a value is expected"
-    );
+    let expected =
+        format!("invalid selector \"{shown}…\" at column 3010: expected a value, found \">\"");
     assert_eq!(error.to_string(), expected);
 }

@@ -90,11 +90,11 @@ fn booleans() {
 
 #[test]
 fn what_is_no_number_is_refused_as_a_whole() {
-    let decimal = "an exact one has digits alone";
-    let octal = "one that begins with 0 is octal, and has digits from 0 to 7";
-    let hexadecimal = "behind 0x stand digits from 0 to 9 and A to F";
-    let approximate = "an approximate one is written as 1.5, 15. or 1.5E1";
-    let range = "an exact one has 64 bits";
+    let decimal = "an integer may contain only digits";
+    let octal = "a number with a leading 0 is octal and allows only the digits 0 to 7";
+    let hexadecimal = "0x must be followed by the digits 0 to 9 and A to F";
+    let approximate = "write a floating-point number as 1.5, 15. or 1.5E1";
+    let range = "an integer must fit in 64 bits";
     for (literal, reason) in [
         ("08", octal),
         ("019L", octal),
@@ -117,12 +117,14 @@ fn what_is_no_number_is_refused_as_a_whole() {
         ("18446744073709551616", range),
         ("01777777777777777777777", range),
     ] {
-        let expected = format!("at column 5 {literal:?} is not a number: {reason}");
+        let expected = format!("at column 5: {literal:?} is not a number: {reason}");
         refused(&format!("a = {literal}"), &expected);
     }
-    let beyond = "at column 6 \"9223372036854775809\" is not a number: an exact one has 64 bits";
+    let beyond =
+        "at column 6: \"9223372036854775809\" is not a number: an integer must fit in 64 bits";
     refused("a = -9223372036854775809", beyond);
-    let beyond = "at column 7 \"9223372036854775808\" is not a number: an exact one has 64 bits";
+    let beyond =
+        "at column 7: \"9223372036854775808\" is not a number: an integer must fit in 64 bits";
     refused("a = -(9223372036854775808)", beyond);
 }
 

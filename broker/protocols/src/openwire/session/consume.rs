@@ -37,7 +37,7 @@ impl Session {
         let limit = self.config.subscriptions_max;
         if self.consumers.len() >= limit {
             let message = format!(
-                "this connection has {limit} consumers already: close some first, or use another connection"
+                "this connection already has {limit} consumers: close some first, or use another connection"
             );
             return Err(Exception::new(Class::ResourceAllocation, message).into());
         }
@@ -222,7 +222,9 @@ fn is_topic(destination: &Destination) -> bool {
 /// What a client could not read is not for it: others might, and find it among the dead letters.
 fn unfit(delivery: &Delivery, too_large: &TooLarge) -> Acknowledge {
     Acknowledge {
-        cause: Some(format!("its consumer takes no such message: {too_large}")),
+        cause: Some(format!(
+            "the message is too large for its consumer: {too_large}"
+        )),
         ..Acknowledge::plain(
             delivery.subscription,
             delivery.delivery,

@@ -130,7 +130,7 @@ fn class(refusal: &Refusal) -> Class {
 fn text(refusal: &Refusal) -> String {
     match refusal {
         Refusal::ClientIdMissing => {
-            "a durable subscription needs a client id: call setClientID of the connection first"
+            "a durable subscription needs a client id: call setClientID on the connection first"
                 .to_owned()
         }
         // Java's class has no other place for the code, and ActiveMQ's client looks for it there.

@@ -11,39 +11,41 @@ pub enum Fault {
     #[error(transparent)]
     Violation(#[from] Violation),
     /// Commands before the first frame of both sides.
-    #[error("{command} before WireFormatInfo: both sides begin with that")]
+    #[error("{command} before WireFormatInfo: a connection must start with WireFormatInfo")]
     NotGreeted {
         /// Its name.
         command: &'static str,
     },
     /// A second `WireFormatInfo`.
-    #[error("WireFormatInfo came twice: open another connection to agree upon something else")]
+    #[error(
+        "duplicate WireFormatInfo: open another connection to negotiate a different wire format"
+    )]
     GreetedTwice,
     /// Commands that need a connection.
-    #[error("{command} before ConnectionInfo: say first who you are")]
+    #[error("{command} before ConnectionInfo: send ConnectionInfo first")]
     NotConnected {
         /// Its name.
         command: &'static str,
     },
     /// A second `ConnectionInfo`.
-    #[error("ConnectionInfo came twice: close the first connection, or open another socket")]
+    #[error("duplicate ConnectionInfo: close the first connection, or open another socket")]
     ConnectedTwice,
     /// Another broker wants to forward messages.
     #[error(
-        "{name:?} is a broker that wants to build a network: brokers here are one cluster, and take clients only"
+        "broker {name:?} tried to open a network connector: networks of brokers are not supported, only client connections"
     )]
     Bridge {
         /// What it calls itself.
         name: String,
     },
     /// What only brokers say, or nobody over a stream.
-    #[error("{command} is nothing that a client sends")]
+    #[error("{command} is not a client command")]
     NotForBrokers {
         /// Its name.
         command: &'static str,
     },
     /// A command about something of another connection.
-    #[error("{id} does not belong to the connection that names it")]
+    #[error("{id} does not belong to this connection")]
     Foreign {
         /// The identifier.
         id: String,
@@ -56,7 +58,7 @@ pub enum Fault {
     },
     /// The client would break off if it got the message.
     #[error(
-        "a message cannot be delivered: {0}; raise wireFormat.maxFrameSize in the address that the client uses"
+        "a message cannot be delivered: {0}; raise wireFormat.maxFrameSize in the client's broker URL"
     )]
     TooLarge(#[from] TooLarge),
     /// No `ConnectionInfo` came.
@@ -67,7 +69,7 @@ pub enum Fault {
     },
     /// Nothing came for too long.
     #[error(
-        "nothing was heard for {silence_ms} ms, and a sign of life was due: check the network, or raise wireFormat.maxInactivityDuration"
+        "no data or heartbeat received for {silence_ms} ms: check the network, or raise wireFormat.maxInactivityDuration"
     )]
     Silent {
         /// Since the last byte.
@@ -75,7 +77,7 @@ pub enum Fault {
     },
     /// A large frame took too long to come.
     #[error(
-        "a frame of more than {bytes} bytes did not come whole within {limit_ms} ms: send smaller messages, or over a faster network"
+        "a frame of more than {bytes} bytes was not fully received within {limit_ms} ms: send smaller messages, or use a faster network"
     )]
     FrameTimeout {
         /// [`SessionConfig::large_frame_bytes`](crate::session::SessionConfig::large_frame_bytes).
@@ -85,7 +87,7 @@ pub enum Fault {
     },
     /// Others' large frames took all the room for too long.
     #[error(
-        "no room for a frame of more than {bytes} bytes within {limit_ms} ms: all such frames together may have {limit} bytes; try again, or send smaller messages"
+        "no buffer space for a frame of more than {bytes} bytes within {limit_ms} ms: large frames share {limit} bytes; try again, or send smaller messages"
     )]
     NoRoom {
         /// As in [`Fault::FrameTimeout`].

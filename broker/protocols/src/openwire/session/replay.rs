@@ -170,7 +170,7 @@ impl Session {
             return Ok(());
         }
         let message = format!(
-            "{id} is rolled back: the connection broke when messages had been acknowledged in it, and they come again"
+            "{id} was rolled back: the connection was lost after messages were acknowledged in it, and they will be redelivered"
         );
         Err(match id {
             TransactionId::Local(_) => Exception::new(Class::TransactionRolledBack, message),

@@ -24,7 +24,7 @@ impl Session {
         let limit = self.config.openwire.producers_max;
         if self.producers.len() >= limit {
             let message = format!(
-                "this connection has {limit} producers already: close some first, or use one without a destination for several"
+                "this connection already has {limit} producers: close some first, or use one anonymous producer for several destinations"
             );
             return Err(Exception::new(Class::ResourceAllocation, message).into());
         }

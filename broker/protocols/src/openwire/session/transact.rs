@@ -90,7 +90,7 @@ impl Session {
         let limit = self.config.transactions_max;
         if self.transactions.len() >= limit {
             let message = format!(
-                "this connection has {limit} open transactions already: commit some first, or use another connection"
+                "this connection already has {limit} open transactions: commit some first, or use another connection"
             );
             return Err(Exception::new(Class::ResourceAllocation, message).into());
         }
@@ -187,8 +187,9 @@ impl Session {
 }
 
 fn unknown(id: &TransactionId) -> Exception {
-    let message =
-        format!("transaction {id} is not open on this connection: it was not begun, or has ended");
+    let message = format!(
+        "transaction {id} is not open on this connection: it was not started, or has ended"
+    );
     Exception::new(Class::TransactionRolledBack, message)
 }
 

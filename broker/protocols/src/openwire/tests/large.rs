@@ -113,8 +113,8 @@ fn other_frames_that_are_too_large_end_the_connection() {
     let endless = BytesMut::from(&[0x7f, 0xff, 0xff, 0xff, 24][..]);
     for frame in [names, named, endless] {
         let violation = read(&mut decoder, &frame, 1_000).unwrap_err().to_string();
-        assert!(violation.contains("20000 are allowed"), "{violation}");
+        assert!(violation.contains("the limit is 20000"), "{violation}");
     }
     let early = read(&mut Decoder::default(), &[0, 1, 0, 0, 24], 5);
-    assert!(early.unwrap_err().to_string().contains("8192 are allowed"));
+    assert!(early.unwrap_err().to_string().contains("the limit is 8192"));
 }

@@ -34,7 +34,7 @@ pub enum Fault {
         verb: Verb,
     },
     /// A second CONNECT.
-    #[error("{verb} on a connection that has its session already: open another connection")]
+    #[error("{verb} on a connection that already has a session: open another connection")]
     AlreadyConnected {
         /// The frame.
         verb: Verb,
@@ -54,7 +54,7 @@ pub enum Fault {
         version: Version,
     },
     /// A header that must be there is not.
-    #[error("{verb} lacks its header {name}: {cure}")]
+    #[error("{verb} is missing the header {name}: {cure}")]
     HeaderMissing {
         /// The frame.
         verb: Verb,
@@ -102,7 +102,7 @@ pub enum Fault {
     },
     /// The subscription acknowledges by itself.
     #[error(
-        "{verb} for a message of subscription {name:?}, whose messages need none: subscribe with ack:client or ack:client-individual"
+        "{verb} for a message of subscription {name:?}, which acknowledges automatically: subscribe with ack:client or ack:client-individual"
     )]
     NothingToAcknowledge {
         /// ACK or NACK.
@@ -112,7 +112,7 @@ pub enum Fault {
     },
     /// The message is not outstanding.
     #[error(
-        "{verb} for {id:?}, which is no unacknowledged message of this session: it was acknowledged before, or went back when its subscription ended"
+        "{verb} for {id:?}, which is not an unacknowledged message of this session: it was already acknowledged, or was requeued when its subscription closed"
     )]
     DeliveryUnknown {
         /// ACK or NACK.
@@ -122,7 +122,7 @@ pub enum Fault {
     },
     /// The transaction is open already.
     #[error(
-        "transaction {name:?} is open already on this connection: COMMIT or ABORT it first, or choose another name"
+        "transaction {name:?} is already open on this connection: COMMIT or ABORT it first, or choose another name"
     )]
     TransactionExists {
         /// Its name.
@@ -135,7 +135,7 @@ pub enum Fault {
         name: String,
     },
     /// A bound of the session.
-    #[error("this connection has {limit} {what} already: {cure}")]
+    #[error("this connection already has {limit} {what}: {cure}")]
     LimitReached {
         /// What is bounded.
         what: &'static str,
@@ -155,7 +155,7 @@ pub enum Fault {
     },
     /// A large frame came too slowly.
     #[error(
-        "{verb} is larger than {bytes} bytes and did not come whole within {limit_ms} ms: send it faster, or in parts"
+        "{verb} is larger than {bytes} bytes and was not fully received within {limit_ms} ms: send it faster, or split it into smaller messages"
     )]
     FrameTimeout {
         /// The frame.
@@ -167,7 +167,7 @@ pub enum Fault {
     },
     /// There was no room for a large frame.
     #[error(
-        "{verb} is larger than {bytes} bytes and found no room within {limit_ms} ms: such frames of all connections may take {limit} bytes together until they have come whole; send it again later, or in parts"
+        "{verb} is larger than {bytes} bytes and got no buffer space within {limit_ms} ms: large frames that are being received share {limit} bytes across all connections; try again later, or split it into smaller messages"
     )]
     NoRoom {
         /// The frame.
@@ -180,7 +180,7 @@ pub enum Fault {
         limit: usize,
     },
     /// The client stopped its signs of life.
-    #[error("nothing was heard for {silence_ms} ms, although the client promised heart-beats")]
+    #[error("no data or heart-beat received from the client for {silence_ms} ms")]
     Silent {
         /// For how long.
         silence_ms: u64,
@@ -221,6 +221,7 @@ fn refusal_title(refusal: &Refusal) -> &'static str {
         Refusal::DestinationUnknown { .. } | Refusal::DestinationGone { .. } => {
             "unknown destination"
         }
+        Refusal::InvalidSelector(_) => "invalid selector",
         Refusal::ClientIdInUse { .. } => "client id in use",
         Refusal::ClientIdMissing => "client id missing",
         Refusal::DurableInUse { .. } => "durable subscription in use",

@@ -264,7 +264,7 @@ fn durable_name(frame: &Frame) -> Result<Option<Durable<'_>>, Fault> {
         if let Some(name) = shared_name(frame) {
             return Ok(Some(Durable::Named(name)));
         }
-        let cure = "durable:true names the durable subscription by the id";
+        let cure = "durable:true uses the id as the name of the durable subscription";
         let name = required(frame, "id", cure)?;
         return Ok(Some(Durable::ById(name)));
     }

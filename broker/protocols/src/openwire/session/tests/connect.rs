@@ -224,21 +224,21 @@ fn a_wrong_order_ends_the_connection() {
             "SessionInfo before WireFormatInfo",
         ),
         (greeted(), session(), "SessionInfo before ConnectionInfo"),
-        (
-            greeted(),
-            offer().info().into(),
-            "WireFormatInfo came twice",
-        ),
+        (greeted(), offer().info().into(), "duplicate WireFormatInfo"),
         (
             Talk::connected(),
             introduction(None).into(),
-            "ConnectionInfo came twice",
+            "duplicate ConnectionInfo",
         ),
-        (greeted(), network.into(), "\"other\" is a broker"),
+        (
+            greeted(),
+            network.into(),
+            "broker \"other\" tried to open a network connector",
+        ),
         (
             Talk::connected(),
             ProducerAck::default().into(),
-            "ProducerAck is nothing that a client sends",
+            "ProducerAck is not a client command",
         ),
     ] {
         let has_greeted = talk.session.phase != Phase::Greeting;

@@ -243,7 +243,7 @@ fn a_message_that_is_too_large_for_its_client_is_no_reason_to_part() {
     talk.receive();
     let told = talk.hears().concat();
     assert!(
-        told.starts_with("poison 1-3 cause=its consumer takes no such message"),
+        told.starts_with("poison 1-3 cause=the message is too large for its consumer"),
         "{told}"
     );
     talk.deliver(1, 4, 0);

@@ -37,8 +37,7 @@ fn message(base: BaseCommand, bytes: usize, transaction_id: Option<TransactionId
 }
 
 /// What the client hears of it.
-const REASON: &str =
-    "bytes on the wire, and 20000 are allowed: send it in parts, or raise frame_bytes_max";
+const REASON: &str = "bytes on the wire, and the limit is 20000: split it into smaller messages, or raise frame_bytes_max";
 
 /// With `failover:` it would connect again, and send it again, for ever.
 #[test]

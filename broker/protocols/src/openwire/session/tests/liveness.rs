@@ -47,7 +47,7 @@ fn a_client_that_falls_silent_is_given_up() {
     }
     talk.tick(gone_ms);
     assert!(
-        talk.fault().contains("nothing was heard for"),
+        talk.fault().contains("no data or heartbeat received for"),
         "{}",
         talk.fault()
     );

@@ -206,7 +206,7 @@ fn a_message_that_is_refused_takes_its_transaction_with_it() {
     assert_eq!(
         talk.hears(),
         [
-            r#"spoil 1 "the message has no destination: give the producer one, or each message""#,
+            r#"spoil 1 "the message has no destination: set one on the producer or on each message""#,
             r#"spoil 1 "messages were acknowledged after their consumer was closed""#,
         ]
     );

@@ -89,7 +89,7 @@ fn in_1_1_subscription_and_message_id_do() {
     talk.says("ACK\nsubscription:s\nmessage-id:m\\c1\n\n\0");
     assert!(
         talk.error()
-            .contains(r#"ACK for "m:1", which is no unacknowledged"#)
+            .contains(r#"ACK for "m:1", which is not an unacknowledged"#)
     );
 }
 
@@ -130,31 +130,31 @@ const IN_VAIN: [(Version, &str, &str, &str); 14] = [
         Version::V1_0,
         "client",
         "ACK\n\n\0",
-        "ACK lacks its header message-id",
+        "ACK is missing the header message-id",
     ),
     (
         Version::V1_0,
         "client",
         "ACK\nmessage-id:x\n\n\0",
-        r#"ACK for "x", which is no"#,
+        r#"ACK for "x", which is not"#,
     ),
     (
         Version::V1_0,
         "auto",
         "ACK\nmessage-id:m:1\n\n\0",
-        r#"ACK for "m:1", which is no"#,
+        r#"ACK for "m:1", which is not"#,
     ),
     (
         Version::V1_1,
         "client",
         "ACK\nmessage-id:x\n\n\0",
-        "ACK lacks its header subscription",
+        "ACK is missing the header subscription",
     ),
     (
         Version::V1_1,
         "client",
         "NACK\nsubscription:s\n\n\0",
-        "NACK lacks its header message-id",
+        "NACK is missing the header message-id",
     ),
     (
         Version::V1_1,
@@ -166,25 +166,25 @@ const IN_VAIN: [(Version, &str, &str, &str); 14] = [
         Version::V1_1,
         "auto",
         "ACK\nsubscription:s\nmessage-id:m:1\n\n\0",
-        r#"ACK for a message of subscription "s", whose messages need none"#,
+        r#"ACK for a message of subscription "s", which acknowledges automatically"#,
     ),
     (
         Version::V1_2,
         "client",
         "ACK\nmessage-id:m\n\n\0",
-        "ACK lacks its header id: copy the ack header",
+        "ACK is missing the header id: copy the ack header",
     ),
     (
         Version::V1_2,
         "client",
         "ACK\nid:m\n\n\0",
-        r#"ACK for "m", which is no"#,
+        r#"ACK for "m", which is not"#,
     ),
     (
         Version::V1_2,
         "client",
         "ACK\nid:2-11\n\n\0",
-        r#"ACK for "2-11", which is no"#,
+        r#"ACK for "2-11", which is not"#,
     ),
     (
         Version::V1_2,
@@ -196,7 +196,7 @@ const IN_VAIN: [(Version, &str, &str, &str); 14] = [
         Version::V1_2,
         "auto",
         "NACK\nid:1-11\n\n\0",
-        r#"NACK for a message of subscription "s", whose"#,
+        r#"NACK for a message of subscription "s", which acknowledges"#,
     ),
     (
         Version::V1_2,

@@ -31,7 +31,7 @@ fn a_session_begins_when_the_core_agrees() {
 fn who_is_denied_hears_why() {
     for (headers, why) in [
         ("login:a\npasscode:b\n", "the user \"a\" or the password"),
-        ("passcode:b\n", "give both"),
+        ("passcode:b\n", "requires a user name and a password"),
     ] {
         let mut talk = Talk::fresh();
         talk.says(&format!(

@@ -85,7 +85,7 @@ fn a_large_frame_that_does_not_end_is_given_up() {
         let error = talk.error();
         let title = "message:frame timeout\nreceipt-id:r\n";
         assert!(error.contains(title), "{error}");
-        let why = "SEND is larger than 100 bytes and did not come whole within 60000 ms";
+        let why = "SEND is larger than 100 bytes and was not fully received within 60000 ms";
         assert!(error.contains(why), "{error}");
         assert_eq!(talk.session.room(), 0, "{phase}");
     }
@@ -106,7 +106,7 @@ fn who_waits_for_room_is_not_silent_and_is_told_what_the_limit_is() {
     talk.tick(due_ms);
     let error = talk.error();
     assert!(error.contains("message:limit reached\n"), "{error}");
-    let why = "found no room within 60000 ms: such frames of all connections may take 5000 bytes";
+    let why = "got no buffer space within 60000 ms: large frames that are being received share 5000 bytes";
     assert!(error.contains(why), "{error}");
 }
 

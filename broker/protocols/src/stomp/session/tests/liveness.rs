@@ -81,7 +81,10 @@ fn a_client_that_promised_beats_and_falls_silent_is_closed() {
         talk.tick(START_MS + 22_000);
         let error = talk.error();
         assert!(error.contains("message:heart-beat timeout\n"), "{error}");
-        assert!(error.contains("nothing was heard for 12000 ms"), "{error}");
+        assert!(
+            error.contains("no data or heart-beat received from the client for 12000 ms"),
+            "{error}"
+        );
     }
 }
 

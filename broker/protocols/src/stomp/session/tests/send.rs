@@ -178,8 +178,8 @@ fn a_message_may_wait_for_its_time() {
 #[test]
 fn wrong_headers_are_named() {
     for (headers, words) in [
-        ("", "SEND lacks its header destination"),
-        ("destination:\n", "SEND lacks its header destination"),
+        ("", "SEND is missing the header destination"),
+        ("destination:\n", "SEND is missing the header destination"),
         (
             "destination:/queue/a\npriority:high\n",
             "header priority:high of SEND is not a number from 0 to 9",
@@ -198,15 +198,15 @@ fn wrong_headers_are_named() {
         ),
         (
             "destination:/queue/a\nAMQ_SCHEDULED_TIMES:1\n",
-            "there are DELAY, PERIOD, REPEAT and CRON",
+            "properties are DELAY, PERIOD, REPEAT and CRON",
         ),
         (
             "destination:/queue/a\nAMQ_SCHEDULED_REPEAT:-1\n",
-            "is not possible without AMQ_SCHEDULED_PERIOD",
+            "is not allowed without AMQ_SCHEDULED_PERIOD",
         ),
         (
             "destination:/queue/a\nAMQ_SCHEDULED_CRON:* 24 * * *\n",
-            "five fields of which the second is an hour",
+            "a cron expression whose second field is an hour",
         ),
         (
             "destination:/queue/a\ntransaction:t\n",
@@ -295,10 +295,10 @@ fn transactions_are_numbered_by_name() {
 #[test]
 fn transactions_out_of_place_are_refused() {
     for (text, words) in [
-        ("BEGIN\n\n\0", "BEGIN lacks its header transaction"),
+        ("BEGIN\n\n\0", "BEGIN is missing the header transaction"),
         (
             "BEGIN\ntransaction:t\n\n\0BEGIN\ntransaction:t\n\n\0",
-            r#"transaction "t" is open already"#,
+            r#"transaction "t" is already open"#,
         ),
         (
             "COMMIT\ntransaction:t\n\n\0",
@@ -324,5 +324,5 @@ fn transactions_out_of_place_are_refused() {
     }
     assert!(!talk.session.is_closing());
     talk.says("BEGIN\ntransaction:c\n\n\0");
-    assert!(talk.error().contains("has 2 open transactions already"));
+    assert!(talk.error().contains("already has 2 open transactions"));
 }

@@ -130,8 +130,11 @@ fn names_that_are_kept_have_a_limit() {
 #[test]
 fn wrong_subscriptions_are_named() {
     for (headers, words) in [
-        ("id:s\n", "SUBSCRIBE lacks its header destination"),
-        ("destination:/queue/a\n", "SUBSCRIBE lacks its header id"),
+        ("id:s\n", "SUBSCRIBE is missing the header destination"),
+        (
+            "destination:/queue/a\n",
+            "SUBSCRIBE is missing the header id",
+        ),
         (
             "ack:always\n",
             "header ack:always of SUBSCRIBE is not auto, client or client-individual",
@@ -188,7 +191,7 @@ fn ids_are_unique_and_their_number_is_bounded() {
     for id in 0..3 {
         talk.says(&format!("SUBSCRIBE\nid:{id}\ndestination:/queue/a\n\n\0"));
     }
-    assert!(talk.error().contains("has 2 subscriptions already"));
+    assert!(talk.error().contains("already has 2 subscriptions"));
 }
 
 #[test]
@@ -373,7 +376,7 @@ fn a_message_of_a_jms_client_is_headers_and_a_body() {
         (
             BodyType::Text,
             b"\0\0",
-            "transformation-error:the body is not what its producer says it is\n\n^@",
+            "transformation-error:the body does not match its declared message type\n\n^@",
         ),
     ] {
         let message = Message {
@@ -430,4 +433,19 @@ fn a_body_that_takes_long_to_inflate_may_be_made_before() {
     talk.effect(&large);
     let text = talk.gets();
     assert!(text.contains("transformation-error:"), "{text}");
+}
+
+#[test]
+fn an_invalid_selector_is_named_in_the_message_header() {
+    use replicamq_core::{Selector, StringNumbers};
+
+    let mut talk = Talk::connected(Version::V1_2);
+    talk.says("SUBSCRIBE\nid:s\ndestination:/queue/a\nselector:price >\nreceipt:r\n\n\0");
+    let invalid = Selector::parse("price >", StringNumbers::Keep).expect_err("a value is missing");
+    talk.refused(Some(1), Refusal::InvalidSelector(invalid));
+    let error = talk.error();
+    assert!(
+        error.starts_with("ERROR\nmessage:invalid selector\n"),
+        "{error}"
+    );
 }
