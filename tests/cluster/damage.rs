@@ -41,8 +41,8 @@ fn a_replica_finds_its_damage_names_it_and_is_repaired_while_the_cluster_serves(
         let named = cluster.nodes[hurts].says(hurt.path.to_str().unwrap());
         assert!(hurt.is_told_by(&named), "{what}: {hurt:?}: {named}");
         load.goes_on(50);
-        cluster.nodes[hurts].says("a checkpoint replaced the store");
-        cluster.nodes[hurts].says("filled");
+        cluster.nodes[hurts].says("snapshot installed");
+        cluster.nodes[hurts].says("resynchronized up to");
         cluster.complete();
         assert!(cluster.nodes[hurts].runs(), "{what}");
         // It counts again: without the other one it makes the quorum.
@@ -87,7 +87,7 @@ fn a_master_whose_disk_rots_steps_aside_and_is_repaired_without_a_restart() {
     let named = cluster.nodes[rotten].says(path.file_name().unwrap().to_str().unwrap());
     assert!(named.contains("damaged"), "{named}");
     load.goes_on(100);
-    cluster.nodes[rotten].says("a checkpoint replaced the store");
+    cluster.nodes[rotten].says("snapshot installed");
     cluster.complete();
     assert_eq!(cluster.nodes[rotten].pid(), process);
     assert!(cluster.nodes[rotten].runs());
@@ -129,10 +129,7 @@ fn when_every_log_is_damaged_each_node_says_where_and_the_accepted_rest_is_serve
     // Those that hold most.
     for node in &cluster.nodes[1..] {
         let (done, said) = node.operate(&["accept-loss"]);
-        assert!(
-            done && said.contains("counts from its next start"),
-            "{said}"
-        );
+        assert!(done && said.contains("is treated as in sync"), "{said}");
     }
     cluster.start_all();
     let found = load::take_all(&cluster.addresses(), queue);
@@ -166,7 +163,7 @@ fn a_checkpoint_of_a_rotten_master_is_refused_and_its_cause_is_found() {
         cluster.nodes[node].terminate();
         cluster.nodes[node].start(&TOLD_SCRUB);
         cluster.complete();
-        cluster.nodes[node].says("everything on the disk was read and is whole");
+        cluster.nodes[node].says("scrub finished: no corruption found");
     }
     let master = cluster.master();
     let [emptied, _] = cluster.replicas();
@@ -175,7 +172,7 @@ fn a_checkpoint_of_a_rotten_master_is_refused_and_its_cause_is_found() {
     let path = largest(&cluster.nodes[master].directory, ".sst");
     rot(&path, 1000);
     cluster.nodes[emptied].start(&[]);
-    let refused = cluster.nodes[emptied].says("are damaged, as they are on the master's disk");
+    let refused = cluster.nodes[emptied].says("are damaged, and so are the master's");
     let name = path.file_name().unwrap().to_str().unwrap();
     assert!(
         refused.contains(name) && refused.contains("offset"),
@@ -186,9 +183,7 @@ fn a_checkpoint_of_a_rotten_master_is_refused_and_its_cause_is_found() {
     let found = cluster.nodes[master].says(path.to_str().unwrap());
     assert!(found.contains("is damaged"), "{found}");
     assert!(
-        !cluster.nodes[emptied]
-            .log()
-            .contains("a checkpoint replaced the store"),
+        !cluster.nodes[emptied].log().contains("snapshot installed"),
         "it was put in place all the same"
     );
 }

@@ -54,7 +54,7 @@ fn full(leads: bool, disk: fn(&Node) -> SmallDisk) {
         cluster.nodes[chosen].has_ended()
     });
     assert_eq!(ended.code(), Some(1), "{ended}");
-    let said = cluster.nodes[chosen].says("the disk cannot be trusted any more");
+    let said = cluster.nodes[chosen].says("fatal storage error");
     assert!(
         said.contains("cannot ") && said.contains(disk.cure()),
         "{said}"
@@ -165,7 +165,7 @@ fn a_directory_that_cannot_be_written_is_named_with_the_cure() {
     assert!(said.contains(file.to_str().unwrap()), "{said}");
     let said = refused(Path::new("/proc/replicamq"));
     assert!(
-        said.contains("cannot make the directory /proc/replicamq"),
+        said.contains("cannot create the directory /proc/replicamq"),
         "{said}"
     );
 
@@ -200,7 +200,7 @@ fn a_master_that_can_make_no_checkpoint_says_why_and_is_asked_ever_more_rarely()
     fs::write(&outgoing, "in the way").unwrap();
 
     cluster.nodes[wiped].start(&[]);
-    let failed = "no checkpoint could be fetched";
+    let failed = "snapshot download failed";
     let said = cluster.nodes[wiped].says(failed);
     assert!(said.contains("Not a directory"), "{said}");
     assert!(said.contains(outgoing.to_str().unwrap()), "{said}");
@@ -210,7 +210,7 @@ fn a_master_that_can_make_no_checkpoint_says_why_and_is_asked_ever_more_rarely()
     cluster.nodes[wiped].says("attempts=4");
     let log = cluster.nodes[wiped].log();
     assert_eq!(log.matches(failed).count(), 3, "{log}");
-    assert_eq!(log.matches("fetching a checkpoint").count(), 1, "{log}");
+    assert_eq!(log.matches("downloading a snapshot").count(), 1, "{log}");
     let after = wait::until("the node tells of its elections", elections);
     assert_eq!(after, before, "the master was there all the time");
 

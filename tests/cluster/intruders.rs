@@ -21,14 +21,14 @@ fn a_node_with_a_wrong_token_stays_outside() {
     cluster.nodes[replica].start(&["--security-token", "guessed"]);
     let master = &cluster.nodes[cluster.master()];
     master.says("refused a node with a wrong or missing security_token");
-    let said = cluster.nodes[replica].says("a node refused us");
+    let said = cluster.nodes[replica].says("refused by another node");
     assert!(
         said.contains("set the same security_token on every node"),
         "{said}"
     );
     // It tries again and again, and says so now and then.
     let without = cluster.nodes[replica].says("no master for");
-    assert!(without.contains("do not answer this node"), "{without}");
+    assert!(without.contains("do not respond to this node"), "{without}");
     let log = cluster.nodes[replica].log();
     let tries = log.lines().filter(|line| line.contains("role: "));
     assert!(tries.count() <= 8, "{log}");
@@ -63,10 +63,10 @@ fn a_node_of_another_cluster_is_refused_and_told_why() {
     let mut other = Cluster::prepare(&cluster.zookeeper, "");
     let address = format!("tcp://{}", master.replication);
     other.nodes[1].start(&["--advertise-replication", &address]);
-    other.nodes[1].says("open for replication");
+    other.nodes[1].says("listening for replication");
     other.nodes[0].start(&["--weight", "9"]);
     master.says("refused a node: node broker-1 belongs to cluster");
-    let said = other.nodes[0].says("a node refused us: node broker-1 belongs to cluster");
+    let said = other.nodes[0].says("refused by another node: node broker-1 belongs to cluster");
     assert!(said.contains("check the addresses"), "{said}");
 
     // Another cluster's data, brought here by a wrong path.
@@ -102,8 +102,8 @@ fn a_fourth_node_and_a_second_of_one_name_end_with_the_cure() {
     double.start(&["--node", "broker-1"]);
     let ended = double.ended();
     assert_eq!(ended.code(), Some(1), "{ended}");
-    let said = double.says("another live process calls itself broker-1");
-    assert!(said.contains("give every node an id of its own"), "{said}");
+    let said = double.says("another running process uses node id broker-1");
+    assert!(said.contains("give every node a unique id"), "{said}");
 
     load.goes_on(100);
     cluster.complete();
@@ -132,12 +132,12 @@ fn a_copy_of_a_live_nodes_directory_takes_nothing_from_it() {
     copy.start(&["--node", &original.name]);
     let ended = copy.ended();
     assert_eq!(ended.code(), Some(1), "{ended}");
-    let said = copy.says("another live process calls itself");
+    let said = copy.says("another running process uses node id");
     assert!(said.contains("never copy a data directory"), "{said}");
     load.goes_on(100);
     cluster.complete();
     let log = cluster.nodes[copied].log();
-    assert!(!log.contains("our znode is gone"), "{log}");
+    assert!(!log.contains("this node's znode is missing"), "{log}");
     load.nothing_is_lost();
 }
 
@@ -151,7 +151,7 @@ fn a_process_whose_place_another_had_meanwhile_counts_only_when_it_is_filled() {
     cluster.nodes[still].signal("STOP");
     let mut successor = cluster.node("successor", "");
     successor.start(&["--node", &cluster.nodes[still].name]);
-    successor.says("this store is filled and known to the cluster");
+    successor.says("this store is in sync and registered with the cluster");
     cluster.nodes[absent].terminate();
     // The master and the successor have these, and nobody else.
     load.goes_on(500);
@@ -160,7 +160,7 @@ fn a_process_whose_place_another_had_meanwhile_counts_only_when_it_is_filled() {
 
     cluster.nodes[still].signal("CONT");
     cluster.nodes[absent].start(&[]);
-    cluster.nodes[still].says("another process ran under its name");
+    cluster.nodes[still].says("another process ran with its node id");
     let led = wait::within(Duration::from_secs(3), || {
         cluster.addresses().into_iter().find(|one| accepts(*one))
     });

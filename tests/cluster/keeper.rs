@@ -37,7 +37,7 @@ fn a_zookeeper_whose_name_nobody_knows_is_named_and_waited_for() {
     node.start(&["--zk-address", "no-such-host.invalid:2181"]);
     let said = node.says("waiting for ZooKeeper at");
     assert!(
-        said.contains("the name no-such-host.invalid has no address"),
+        said.contains("cannot resolve no-such-host.invalid"),
         "{said}"
     );
     assert!(said.contains("correct zk_address"), "{said}");
@@ -53,7 +53,7 @@ fn without_zookeeper_the_master_goes_on_and_with_it_elections_do() {
     let epoch = cluster.epoch();
     cluster.keeper().stop();
     for node in &cluster.nodes {
-        node.says("ZooKeeper is out of reach: a master goes on with its quorum");
+        node.says("ZooKeeper is unreachable: a master that has a quorum keeps serving");
     }
     load.goes_on(1_000);
     assert_eq!(cluster.epoch(), epoch, "the master stayed");
@@ -116,7 +116,7 @@ fn a_zookeeper_that_stands_still_costs_the_master_nothing() {
     let epoch = cluster.epoch();
     cluster.keeper().pause().unwrap();
     for node in &cluster.nodes {
-        node.says("ZooKeeper is out of reach");
+        node.says("ZooKeeper is unreachable");
     }
     load.goes_on(500);
     cluster.keeper().resume().unwrap();

@@ -16,4 +16,3 @@ mod operator;
 mod power;
 mod replicas;
 mod syncs;
-mod upgrade;

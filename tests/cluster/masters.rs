@@ -52,13 +52,13 @@ fn a_node_that_is_left_alone_says_what_is_missing() {
     cluster.nodes[dead].kill();
     cluster.nodes[master].kill();
     let survivor = &cluster.nodes[alone];
-    let said = survivor.says("are not there: start them");
+    let said = survivor.says("are absent: start them");
     assert!(
         said.contains("WARN") && said.contains("no master for"),
         "{said}"
     );
     assert!(
-        said.contains("1 of 3 nodes would vote for one, 2 are needed"),
+        said.contains("1 of 3 nodes can vote, 2 are needed"),
         "{said}"
     );
     let told = status(survivor.admin).expect("it answers operators");
@@ -69,7 +69,7 @@ fn a_node_that_is_left_alone_says_what_is_missing() {
         "{told}"
     );
     let reason = told["no_master"].as_str().unwrap_or_default();
-    assert!(reason.contains("are not there: start them"), "{told}");
+    assert!(reason.contains("are absent: start them"), "{told}");
     for gone in [dead, master] {
         let gone = member(&told, &cluster.nodes[gone].name).expect("it has a place");
         assert_eq!(
@@ -133,7 +133,7 @@ fn without_a_quorum_nothing_is_acknowledged_and_the_heal_needs_no_operator() {
     // They are gone.
     let master = cluster.master();
     // That nobody hears it for a moment, it may have said just before.
-    let text = "ends here";
+    let text = "stepping down as master of epoch";
     let told = |cluster: &Cluster| cluster.nodes[master].log().matches(text).count();
     let before = told(&cluster);
     for replica in cluster.replicas() {
@@ -187,7 +187,7 @@ fn any_two_of_five_nodes_may_die_at_once_and_no_third() {
         cluster.start_all();
     }
     let master = cluster.master();
-    let alone = "no quorum hears this node as master";
+    let alone = "quorum lost; client requests are paused";
     let told = |cluster: &Cluster| cluster.nodes[master].log().matches(alone).count();
     let before = told(&cluster);
     let replicas = (0..5).filter(|node| *node != master);

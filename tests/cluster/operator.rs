@@ -30,7 +30,7 @@ fn a_dead_node_is_replaced_and_its_successor_counts() {
         node.operate(&words)
     };
     let (done, said) = replace(&cluster.nodes[other], &[]);
-    assert!(!done && said.contains("is alive"), "{said}");
+    assert!(!done && said.contains("is running at"), "{said}");
     cluster.nodes[dead].kill();
     wait::until("the dead node is known to be dead", || {
         let (done, said) = cluster.nodes[other].operate(&["nodes"]);
@@ -41,13 +41,13 @@ fn a_dead_node_is_replaced_and_its_successor_counts() {
     let (done, said) = replace(&cluster.nodes[other], &["--dry-run"]);
     assert!(done && said.contains("Nothing was changed"), "{said}");
     let (done, said) = replace(&cluster.nodes[other], &[]);
-    assert!(done && said.contains("has the place of"), "{said}");
+    assert!(done && said.contains("has replaced"), "{said}");
     let (done, said) = replace(&cluster.nodes[other], &[]);
-    assert!(!done && said.contains("has no place"), "{said}");
+    assert!(!done && said.contains("is not a member"), "{said}");
 
     let mut replaced = std::mem::replace(&mut cluster.nodes[dead], newcomer);
     cluster.nodes[dead].start(&[]);
-    cluster.nodes[dead].says("this store is filled and known to the cluster");
+    cluster.nodes[dead].says("this store is in sync and registered with the cluster");
     cluster.complete();
     replaced.start(&[]);
     let ended = replaced.ended();
@@ -101,14 +101,14 @@ fn the_mastership_goes_to_whom_the_operator_names() {
     let master = cluster.master();
     let own = cluster.nodes[master].name.clone();
     let (done, said) = transfer(&cluster.nodes[other], &[&own]);
-    assert!(!done && said.contains("is master already"), "{said}");
+    assert!(!done && said.contains("is already master"), "{said}");
     let [dead, _] = cluster.replicas();
     let gone = cluster.nodes[dead].name.clone();
     cluster.nodes[dead].kill();
     load.goes_on(100);
     let (done, said) = transfer(&cluster.nodes[master], &[&gone]);
     assert!(
-        !done && said.contains("does not follow this master"),
+        !done && said.contains("is not a replica of this master"),
         "{said}"
     );
     load.goes_on(100);
@@ -142,17 +142,14 @@ fn when_every_copy_is_damaged_nobody_leads_until_the_loss_is_accepted() {
         node.terminate();
         let (done, said) = node.operate(&["accept-loss", "--dry-run"]);
         assert!(
-            done && said.contains("unfilled: it neither votes nor leads"),
+            done && said.contains("out of sync: cannot vote or become master"),
             "{said}"
         );
         assert!(said.contains("Nothing was accepted"), "{said}");
     }
     for node in &cluster.nodes[..2] {
         let (done, said) = node.operate(&["accept-loss"]);
-        assert!(
-            done && said.contains("counts from its next start"),
-            "{said}"
-        );
+        assert!(done && said.contains("is treated as in sync"), "{said}");
     }
     cluster.start_all();
     let found = load::take_all(&cluster.addresses(), queue);
@@ -312,7 +309,7 @@ fn what_a_disk_can_read_is_salvaged_when_an_operator_says_so() {
         assert!(!done && said.contains("add --salvage"), "{said}");
         let (done, said) = alone.accept_loss(&["--salvage"]);
         assert!(
-            done && said.contains("can be read took its place"),
+            done && said.contains("replaced by a copy of its readable parts"),
             "{said}"
         );
         disk.heal();
@@ -391,7 +388,7 @@ fn a_directory_goes_neither_from_a_cluster_to_a_lone_broker_nor_back() {
     cluster.nodes[strayed].start(&[&directory]);
     let ended = cluster.nodes[strayed].ended();
     assert_eq!(ended.code(), Some(1), "{ended}");
-    cluster.nodes[strayed].says("stood alone");
+    cluster.nodes[strayed].says("belongs to a standalone broker");
     cluster.start_all();
     load.nothing_is_lost();
 }

@@ -41,7 +41,7 @@ fn a_replica_that_was_away_catches_up_from_the_log() {
     load.goes_on(1_000);
     cluster.start_all();
     assert!(
-        !cluster.nodes[away].log().contains("checkpoint"),
+        !cluster.nodes[away].log().contains("snapshot"),
         "the log reached back"
     );
     // It counts: without the other one it makes the quorum, and it has everything.
@@ -71,7 +71,7 @@ fn a_killed_replica_is_back_long_before_its_session_ends() {
     cluster.nodes[killed].kill();
     cluster.nodes[killed].start(&LONG);
     // Once more, on its way back: the third one knows both that were before it.
-    cluster.nodes[killed].says("the store is open");
+    cluster.nodes[killed].says("store opened");
     cluster.nodes[killed].kill();
     cluster.nodes[killed].start(&LONG);
     cluster.nodes[killed].says("joined the cluster at");
@@ -122,7 +122,7 @@ fn a_wiped_replica_is_refilled_and_only_then_counts() {
     fs::remove_dir_all(&cluster.nodes[wiped].directory).unwrap();
     cluster.nodes[wiped].start(&[]);
     cluster.nodes[other].start(&[]);
-    cluster.nodes[wiped].says("it will be filled by the master before it votes");
+    cluster.nodes[wiped].says("it will resynchronize from the master before it votes");
     // A connection that does not close must not keep the store from being replaced.
     let replication = cluster.nodes[wiped].replication;
     let held = wait::until("it is open for replication", || {
@@ -138,8 +138,8 @@ fn a_wiped_replica_is_refilled_and_only_then_counts() {
     cluster.complete();
 
     let log = cluster.nodes[wiped].log();
-    let replaced = log.find("a checkpoint replaced the store");
-    let counts = log.find("this store is filled and known to the cluster");
+    let replaced = log.find("snapshot installed");
+    let counts = log.find("this store is in sync and registered with the cluster");
     assert!(replaced.is_some() && replaced < counts, "{log}");
     drop(held);
     // Now it does count: with the one that was behind it goes on without the third.
@@ -173,7 +173,7 @@ fn an_older_copy_of_a_directory_does_not_count_before_it_is_refilled() {
     copy(&backup, &directory);
     cluster.nodes[restored].start(&[]);
     cluster.nodes[other].start(&[]);
-    cluster.nodes[restored].says("this directory is an older copy of itself");
+    cluster.nodes[restored].says("this data directory is outdated");
     // An election among these two would lose what the third one has.
     let led = wait::within(Duration::from_secs(4), || {
         cluster.addresses().into_iter().find(|one| accepts(*one))
@@ -182,7 +182,7 @@ fn an_older_copy_of_a_directory_does_not_count_before_it_is_refilled() {
     cluster.nodes[master].start(&[]);
     load.goes_on(100);
     cluster.complete();
-    cluster.nodes[restored].says("this node counts as a voter");
+    cluster.nodes[restored].says("this node can vote again");
     let master = cluster.master();
     cluster.nodes[master].kill();
     load.goes_on(200);
@@ -208,18 +208,14 @@ fn a_replica_whose_master_dies_in_mid_checkpoint_votes_and_takes_another() {
 
     let master = cluster.master();
     cluster.nodes[away].start(&[]);
-    cluster.nodes[away].says("fetching a checkpoint");
+    cluster.nodes[away].says("downloading a snapshot");
     cluster.nodes[master].signal("STOP");
     // It lags but is whole: without its vote and its disk these two serve nobody.
     load.goes_on(100);
     let log = cluster.nodes[away].log();
-    let fetches = log.matches("fetching a checkpoint").count();
+    let fetches = log.matches("downloading a snapshot").count();
     assert!(fetches >= 2, "the second master's log reached back: {log}");
-    assert_eq!(
-        log.matches("a checkpoint replaced the store").count(),
-        1,
-        "{log}"
-    );
+    assert_eq!(log.matches("snapshot installed").count(), 1, "{log}");
 
     cluster.nodes[master].kill();
     cluster.start_all();
@@ -265,8 +261,11 @@ fn what_only_a_dead_master_had_is_cut_when_it_returns() {
     let mut client = load::connect(&cluster.addresses());
     client.send(queue, "of the next epoch").unwrap();
     cluster.nodes[master].start(&[]);
-    let said = cluster.nodes[master].says("cutting the log from");
-    assert!(said.contains("what follows was never committed"), "{said}");
+    let said = cluster.nodes[master].says("truncating the log from");
+    assert!(
+        said.contains("the removed entries were never committed"),
+        "{said}"
+    );
     cluster.complete();
     // What it lacked it has, and what it alone had it has not.
     let new = cluster.master();

@@ -48,7 +48,7 @@ fn fails(leads: bool) {
     disks[hurt].fail_syncs();
     let ended = cluster.nodes[hurt].ended();
     assert_eq!(ended.code(), Some(1), "{ended}");
-    let said = cluster.nodes[hurt].says("the disk cannot be trusted any more");
+    let said = cluster.nodes[hurt].says("fatal storage error");
     assert!(said.contains("cannot sync"), "{said}");
     load.goes_on(200);
     // What it wrote and could not sync is gone, though it was read as if it were there.
@@ -121,8 +121,8 @@ fn a_node_that_cannot_read_its_log_at_a_start_is_filled_again() {
     cluster.nodes[hurt].kill();
     disks[hurt].fail_reads_of(&largest(&cluster.nodes[hurt].directory, ".segment"));
     cluster.nodes[hurt].start(&[]);
-    cluster.nodes[hurt].says("looking whether other nodes can fill this one again");
-    cluster.nodes[hurt].says("a checkpoint replaced the store");
+    cluster.nodes[hurt].says("checking whether this node can resynchronize from other nodes");
+    cluster.nodes[hurt].says("snapshot installed");
     cluster.complete();
     disks[hurt].heal();
     load.nothing_is_lost();
@@ -172,9 +172,9 @@ fn a_master_that_cannot_read_a_message_has_its_store_filled_again() {
     disks[hurt].fail_reads_of(&largest(&cluster.nodes[hurt].directory, ".sst"));
     let mut consumer = load::connect(&cluster.addresses());
     consumer.subscribe(QUEUE).unwrap();
-    cluster.nodes[hurt].says("a master fills it again");
+    cluster.nodes[hurt].says("closing the store to resynchronize from the master");
     disks[hurt].heal();
-    cluster.nodes[hurt].says("a checkpoint replaced the store");
+    cluster.nodes[hurt].says("snapshot installed");
     cluster.complete();
     assert_eq!(cluster.nodes[hurt].pid(), process);
     drop(consumer);
@@ -192,7 +192,7 @@ fn a_master_whose_reads_hang_leaves_its_clients_to_another() {
     disks[hurt].hang_reads_of(&largest(&cluster.nodes[hurt].directory, ".sst"));
     let mut consumer = load::connect(&cluster.addresses());
     consumer.subscribe(QUEUE).unwrap();
-    cluster.nodes[hurt].says("store has not answered for");
+    cluster.nodes[hurt].says("store has not responded for");
     assert_ne!(cluster.master_but(Some(hurt)), hurt);
     drop(consumer);
     all_are_there(&cluster, QUEUE, &bodies);

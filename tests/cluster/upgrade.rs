@@ -5,24 +5,21 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use replicamq_harness::cluster::{Cluster, not_tested, shared_zookeeper};
+use replicamq_harness::cluster::{Cluster, shared_zookeeper};
 use replicamq_harness::load::Load;
 use replicamq_harness::process;
 
 /// Until chance has made each build master.
 const FAILOVERS_MAX: usize = 12;
 
-fn earlier() -> Option<PathBuf> {
-    let path = std::env::var_os("REPLICAMQ_EARLIER").filter(|path| !path.is_empty());
-    if path.is_none() {
-        not_tested("an upgrade needs REPLICAMQ_EARLIER, as `make test-rust` sets it");
-    }
-    path.map(PathBuf::from)
+fn earlier() -> PathBuf {
+    let path = std::env::var_os("REPLICAMQ_EARLIER");
+    PathBuf::from(path.expect("REPLICAMQ_EARLIER is set, as by `make test-upgrade`"))
 }
 
 #[test]
 fn a_rolling_upgrade_and_the_way_back_lose_nothing() {
-    let Some(earlier) = earlier() else { return };
+    let earlier = earlier();
     let mut cluster = Cluster::prepare(&shared_zookeeper(), "");
     for node in &mut cluster.nodes {
         node.binary.clone_from(&earlier);

@@ -224,7 +224,7 @@ impl Cluster {
         let why = status["last_election_reason"].as_str();
         assert_eq!(
             why,
-            Some(format!("{name} hands the mastership over").as_str()),
+            Some(format!("{name} is handing over the master role").as_str()),
             "{status}"
         );
     }

@@ -202,7 +202,7 @@ impl World {
                     self.cluster.was_handed_over_by(master);
                 }
                 // The master may not have found ZooKeeper again since the fault before.
-                let is_alone = said.contains("ZooKeeper cannot be reached");
+                let is_alone = said.contains("ZooKeeper is unreachable");
                 assert!(done || is_alone || self.refusals() > refusals, "{said}");
             }
             Kind::FailSyncsOfMaster => self.fail_syncs(master),
@@ -311,7 +311,7 @@ impl World {
             }
             _ => return self.take_ballast(),
         };
-        self.cluster.nodes[wiped].says("it will be filled by the master before it votes");
+        self.cluster.nodes[wiped].says("it will resynchronize from the master before it votes");
     }
 
     /// It ends by itself; what it wrote since is gone, though it could be read.
@@ -319,7 +319,7 @@ impl World {
         self.syncs[index].fail_syncs();
         let ended = self.cluster.nodes[index].ended();
         assert_eq!(ended.code(), Some(1), "broker-{}: {ended}", index + 1);
-        self.cluster.nodes[index].says("the disk cannot be trusted any more");
+        self.cluster.nodes[index].says("fatal storage error");
         self.syncs[index].lose_power();
     }
 
@@ -348,13 +348,13 @@ impl World {
     /// How often a master began to hand over.
     fn tries(&self, index: usize) -> usize {
         let log = self.cluster.nodes[index].log();
-        log.matches("handing the mastership over to").count()
+        log.matches("handing over the master role to").count()
     }
 
     /// How often a replica could not take over, for want of ZooKeeper for instance.
     fn refusals(&self) -> usize {
         let logs = self.cluster.nodes.iter().map(Node::log);
-        logs.map(|log| log.matches("would hand the mastership over, but").count())
+        logs.map(|log| log.matches("cannot take over the master role from").count())
             .sum()
     }
 
@@ -373,7 +373,7 @@ impl World {
             self.cluster.nodes[index].has_ended()
         });
         assert_eq!(ended.code(), Some(1), "{name}: {ended}");
-        self.cluster.nodes[index].says("the disk cannot be trusted any more");
+        self.cluster.nodes[index].says("fatal storage error");
     }
 
     fn damage(&mut self, index: usize, choice: Choice) {
@@ -396,7 +396,7 @@ impl World {
         node.start(&FAST_SCRUB);
         let line = node.says(hurt.path.to_str().expect("our paths are text"));
         assert!(hurt.is_told_by(&line), "{hurt:?}: {line}");
-        node.says("a checkpoint replaced the store");
+        node.says("snapshot installed");
     }
 
     fn wipe(&mut self, index: usize) {

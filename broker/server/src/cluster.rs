@@ -13,14 +13,16 @@ use replicamq_cluster::{ClusterView, KeeperAccess, Operator, Place};
 use replicamq_quorum::{NodeId, Position, majority};
 
 use crate::config::{self, Address, Cluster, Config, Secret};
+use crate::status::role_label;
 use crate::terminal::{self, print};
 
 /// ZooKeeper's answers; it may elect a leader of its own in the meantime.
 const KEEPER_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Look at the nodes of a cluster, replace one, make another one master, or accept a loss.
+/// List the nodes of a cluster, replace a node, move the master role, or accept data loss.
 ///
-/// All but transfer work on ZooKeeper and on a node's directory, not through a node: they help where no node leads.
+/// Except for transfer, these commands access ZooKeeper and a node's directory directly, so they also work when the
+/// cluster has no master.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -49,11 +51,11 @@ struct KeeperArgs {
     #[arg(long, value_name = "FILE", conflicts_with_all = ["zk_address", "zk_path", "zk_password_file"])]
     config: Option<PathBuf>,
 
-    /// Where ZooKeeper is
+    /// Addresses of the ZooKeeper servers
     #[arg(long, default_value = "127.0.0.1:2181", value_name = "HOST:PORT,…")]
     zk_address: String,
 
-    /// Where the cluster lives in it
+    /// The cluster's path in ZooKeeper
     #[arg(long, default_value = config::ZK_PATH_DEFAULT, value_name = "PATH")]
     zk_path: String,
 
@@ -62,47 +64,47 @@ struct KeeperArgs {
     zk_password_file: Option<PathBuf>,
 }
 
-/// Show who has a place in the cluster, who of them is alive, and who holds the messages.
+/// List the members of the cluster, and show which are running and in sync.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
   replicamq cluster nodes --config /etc/replicamq/node.toml
   replicamq cluster nodes --zk-address zk1:2181 --json
 
-FILLED says whether the node holds what it acknowledged; one that does not is filled by the master before it counts.
-HELD is what it last told ZooKeeper to hold for good, as epoch/sequence: a directory that ends before it is an older copy, as is
-one that has joined the cluster less often than its node.")]
+IN SYNC shows whether the node has everything that it acknowledged. If not, it resynchronizes from the master before it votes.
+LAST POSITION is the last durable log position that the node reported to ZooKeeper, as epoch/sequence. A data directory is
+outdated if its log ends before that position, or if it has joined the cluster fewer times than its node.")]
 struct NodesArgs {
     #[command(flatten)]
     keeper: KeeperArgs,
 
-    /// One JSON object
+    /// Print one JSON object
     #[arg(long)]
     json: bool,
 }
 
-/// Give the place of a dead node to a new one.
+/// Replace a dead node with a new one.
 ///
-/// Stop the old process first, and see to it that it does not come back: dead means only that ZooKeeper does not hear
-/// it. From then on the others refuse it and count nothing that it says. The new node starts with an empty directory
-/// and is filled by the master; until then it does not count. Refused while the old node is alive, and if too few of
-/// the others hold the messages.
+/// Stop the old process first and make sure that it does not restart: a node is considered dead as soon as it has no
+/// ZooKeeper session. After the replacement, the other nodes refuse the old node. The new node starts with an empty
+/// directory and cannot vote until it has resynchronized from the master. The command fails if the old node is
+/// running, or if too few of the other nodes are in sync.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
   replicamq cluster replace broker-3 broker-4 --config /etc/replicamq/node.toml --dry-run
   replicamq cluster replace broker-3 broker-4 --config /etc/replicamq/node.toml")]
 struct ReplaceArgs {
-    /// The node that will not come back
+    /// The id of the node to remove
     old: String,
 
-    /// The id of the node that takes its place
+    /// The id of the new node
     new: String,
 
     #[command(flatten)]
     keeper: KeeperArgs,
 
-    /// Only say what would be done
+    /// Show what would be done, without changing anything
     #[arg(long)]
     dry_run: bool,
 }
@@ -136,7 +138,7 @@ impl KeeperArgs {
 fn clustered(config: Config) -> anyhow::Result<(Config, Cluster)> {
     match config.cluster.clone() {
         Some(cluster) => Ok((config, cluster)),
-        None => bail!("this configuration is that of a standalone broker: it has no zk_address"),
+        None => bail!("this configuration is for a standalone broker: it has no zk_address"),
     }
 }
 
@@ -159,7 +161,7 @@ async fn nodes(args: &NodesArgs) -> anyhow::Result<()> {
     if args.json {
         return print(&[json(&view).to_string()]);
     }
-    let master = view.master.as_ref().map_or("nobody yet", NodeId::as_str);
+    let master = view.master.as_ref().map_or("no node yet", NodeId::as_str);
     let mut lines = vec![
         format!("cluster {}, replicas = {}", view.cluster, view.replicas),
         format!("epoch {}, claimed by {master}", view.epoch),
@@ -167,21 +169,24 @@ async fn nodes(args: &NodesArgs) -> anyhow::Result<()> {
     ];
     let rows: Vec<Vec<String>> = view.places.iter().map(row).collect();
     lines.extend(terminal::table(
-        &["NODE", "STATE", "FILLED", "HELD", "REPLICATION"],
+        &["NODE", "STATE", "IN SYNC", "LAST POSITION", "REPLICATION"],
         &rows,
     ));
     let free = view.replicas.saturating_sub(view.places.len());
     if free > 0 {
-        lines.push(format!("{free} of {} places are free", view.replicas));
+        lines.push(format!(
+            "{free} of {} members have not joined yet",
+            view.replicas
+        ));
     }
     print(&lines)
 }
 
 fn row(place: &Place) -> Vec<String> {
-    let state = place.role.as_deref().unwrap_or("dead");
+    let state = place.role.as_deref().map_or("dead", role_label);
     let filled = if place.filled { "yes" } else { "no" };
     let address = match place.replication_address.as_str() {
-        "" => "has not come yet",
+        "" => "not joined yet",
         address => address,
     };
     let held = held(place).map_or_else(|| "-".to_owned(), |held| held.to_string());
@@ -229,9 +234,9 @@ async fn replace(args: &ReplaceArgs) -> anyhow::Result<()> {
             .iter()
             .filter(|one| one.filled && one.node != old);
         return print(&[
-            format!("Would give the place of {old} to {new}."),
+            format!("Would replace {old} with {new}."),
             format!(
-                "{} of {} nodes hold the messages without {old}; a quorum is {}.",
+                "{} of {} nodes are in sync without {old}; a quorum is {}.",
                 holders.count(),
                 view.replicas,
                 majority(view.replicas)
@@ -241,9 +246,9 @@ async fn replace(args: &ReplaceArgs) -> anyhow::Result<()> {
     }
     operator.replace(&old, &new).await?;
     print(&[
-        format!("{new} has the place of {old}, which is refused from now on."),
+        format!("{new} has replaced {old}, which can no longer join the cluster."),
         format!(
-            "Start {new} with node = \"{new}\" and an empty directory: the master will fill it."
+            "Start {new} with node = \"{new}\" and an empty directory; it will resynchronize from the master."
         ),
     ])
 }

@@ -67,7 +67,7 @@ fn leave_files(config: &mut Config) {
     let wanted = &mut config.limits.connections_max;
     if places < *wanted {
         tracing::warn!(
-            "only {places} clients can be connected at a time, and not connections_max = {wanted}: the system lets this process open {files} files; raise that with ulimit -n, LimitNOFILE= or --ulimit nofile="
+            "client connections are limited to {places} instead of connections_max = {wanted}, because the open file limit is {files}; raise it with ulimit -n, LimitNOFILE= or --ulimit nofile="
         );
         *wanted = places;
     }
@@ -86,7 +86,7 @@ pub(crate) async fn serve(mut config: Config, moderation: Arc<Moderation>) -> an
         let service = admin::Service::new(asking, token, directory);
         let token = config.security_token.as_ref().map(Secret::reveal);
         tasks.spawn(admin::listen(address, service, TokenCheck::admin(token)?)?);
-        tracing::info!(%address, "answering operators: replicamq status --node {address}");
+        tracing::info!(%address, "admin listening on {address}");
     }
     let incarnation = format!("{:016x}", rand::random::<u64>());
     let (addresses, told) = watch::channel(Addresses::default());
@@ -124,8 +124,8 @@ pub(crate) async fn serve(mut config: Config, moderation: Arc<Moderation>) -> an
                     replicamq_store::install(&directory, &staging, &info, held)
                 })
                 .await?
-                .context("put the fetched checkpoint in place")?;
-                tracing::info!(%applied, "a checkpoint replaced the store");
+                .context("install the downloaded snapshot")?;
+                tracing::info!(%applied, "snapshot installed");
             }
         }
     }

@@ -11,15 +11,15 @@ use clap::Args;
 use tokio::time::sleep;
 
 pub(crate) use ask::{Access, AskError, ask, durables, operate, transactions, transfer};
-pub(crate) use report::{Destination, Report};
+pub(crate) use report::{Destination, Report, role_label};
 
 use crate::config::{self, Address, Interval};
 use crate::terminal;
 
-/// Show the cluster as any of its nodes sees it.
+/// Show the status of the cluster.
 ///
-/// Who is master and in which epoch, how far each replica is behind, and what waits in the queues. Any node answers; a
-/// replica asks the master for what only the master knows.
+/// Shows the master and its epoch, the lag of each replica, and the depth of each destination. Any node can be queried;
+/// a replica gets the missing details from the master.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -29,20 +29,20 @@ Examples:
   replicamq status --watch
   replicamq status --json | jq '.members[] | {node, role, lag_ms}'
 
-LAG is what the master has in its log, committed or not, and the node does not yet have on disk.")]
+LAG is the number of entries in the master's log, committed or not, that the node does not yet have on disk.")]
 pub(crate) struct StatusArgs {
     #[command(flatten)]
     node: NodeArgs,
 
-    /// What the node knows by itself, without asking the master
+    /// Show only the node's own view, without querying the master
     #[arg(long)]
     local: bool,
 
-    /// One JSON object
+    /// Print one JSON object
     #[arg(long)]
     json: bool,
 
-    /// Show it again and again
+    /// Refresh the status at this interval
     #[arg(
         long,
         value_name = "TIME",
@@ -55,7 +55,7 @@ pub(crate) struct StatusArgs {
 /// Which node to ask.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct NodeArgs {
-    /// The admin connector of any node
+    /// The admin address of any node
     #[arg(
         long,
         env = "REPLICAMQ_NODE_ADMIN",

@@ -16,10 +16,10 @@ pub enum Malformed {
     #[error("{0} is missing")]
     Missing(&'static str),
     /// Something that comes once came again.
-    #[error("a second {0}")]
+    #[error("duplicate {0}")]
     Repeated(&'static str),
     /// Epochs and sequences of a history do not rise.
-    #[error("the epoch history does not rise")]
+    #[error("the epoch history is not in ascending order")]
     History,
     /// Entries that do not follow one another.
     #[error("entry {found} follows {previous}")]
@@ -30,7 +30,7 @@ pub enum Malformed {
         found: Position,
     },
     /// Batches that are to come in pieces, and are too large.
-    #[error("batches of {bytes} bytes are to come, and {bytes_max} may")]
+    #[error("the announced batches of {bytes} bytes exceed the limit of {bytes_max}")]
     TooLarge {
         /// What was announced.
         bytes: usize,
@@ -38,13 +38,13 @@ pub enum Malformed {
         bytes_max: usize,
     },
     /// Pieces with more in them than was to come.
-    #[error("a piece brings {bytes} bytes too many")]
+    #[error("a fragment exceeds the announced size by {bytes} bytes")]
     TooMuch {
         /// What is left over.
         bytes: usize,
     },
     /// A piece of another epoch than the entries that it belongs to.
-    #[error("a piece of epoch {found} follows entries of epoch {epoch}")]
+    #[error("a fragment of epoch {found} follows entries of epoch {epoch}")]
     OtherEpoch {
         /// That of the entries.
         epoch: Epoch,
@@ -52,7 +52,7 @@ pub enum Malformed {
         found: Epoch,
     },
     /// A message between the pieces of another.
-    #[error("another message came while {bytes} bytes in pieces were to come")]
+    #[error("another message arrived while {bytes} bytes of fragments were outstanding")]
     Interrupted {
         /// What is missing.
         bytes: usize,
@@ -254,7 +254,7 @@ pub(crate) fn read_from_master(message: wire::FromMaster) -> Result<Message, Mal
         Kind::Lead(lead) => Message::Lead {
             epoch: Epoch(lead.epoch),
         },
-        Kind::Piece(_) => return Err(Malformed::Missing("what a piece belongs to")),
+        Kind::Piece(_) => return Err(Malformed::Missing("the start of a fragmented message")),
     })
 }
 

@@ -98,7 +98,7 @@ pub fn accept(
                     Err(error) => {
                         // It may be that no more files can be opened, and whoever serves asks again at once.
                         if quiet.allows("failed") {
-                            tracing::warn!(port, "could not take a connection: {error}");
+                            tracing::warn!(port, "cannot accept a connection: {error}");
                         }
                         tokio::time::sleep(ACCEPT_PAUSE).await;
                         continue;

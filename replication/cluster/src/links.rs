@@ -149,7 +149,7 @@ impl Links {
         if token.is_none() && !address.ip().is_loopback() {
             tracing::warn!(
                 %address,
-                "replication is open to everybody who reaches this address: set security_token, or bind to loopback"
+                "replication is unauthenticated and open to anyone who can reach this address: set security_token, or bind to loopback"
             );
         }
         let (sender, items) = mpsc::channel(EVENTS_MAX);
@@ -222,7 +222,7 @@ impl Links {
         let replaced = opened.filter(|(node, opened)| !processes.admits(node, &opened.incarnation));
         let replaced = replaced.map(|(node, opened)| (node.clone(), opened.generation));
         for (node, generation) in replaced.collect::<Vec<_>>() {
-            tracing::info!(%node, "closed the stream of a process in whose place ZooKeeper names another");
+            tracing::info!(%node, "closed a replication stream: ZooKeeper has a different process registered for this node");
             if let Some(opened) = state.close(&node, generation) {
                 opened.reader.abort();
             }
@@ -242,7 +242,9 @@ impl Links {
             Message::Ask | Message::Promise { .. } => self.call(to, message),
             Message::AskAnswer(answer) => self.answer_ask(to, answer),
             Message::PromiseAnswer(answer) => self.answer_promise(to, answer),
-            Message::Hello(_) => tracing::debug!(%to, "a hello is sent by follow"),
+            Message::Hello(_) => {
+                tracing::debug!(%to, "ignored a hello outside a replication stream")
+            }
             Message::Appended(appended) => {
                 let mut state = self.shared.state();
                 let master = state.master.as_ref().filter(|master| master.node == *to);
@@ -324,7 +326,7 @@ impl Links {
         // The files go on other threads.
         let gone = self.shared.places.acquire_many(SNAPSHOTS_MAX);
         if tokio::time::timeout(STOP_TIMEOUT, gone).await.is_err() {
-            tracing::warn!("a checkpoint for a replica is still being made or removed");
+            tracing::warn!("a snapshot for a replica is still being created or removed");
         }
     }
 
@@ -334,7 +336,7 @@ impl Links {
             Arc::clone(if promise { &peer.promises } else { &peer.asks })
         });
         let Some(place) = places.and_then(|places| places.try_acquire_owned().ok()) else {
-            tracing::debug!(%to, "its address is not known, or too many questions to it are open");
+            tracing::debug!(%to, "request dropped: the node's address is unknown, or too many requests to it are pending");
             return;
         };
         let call = peer::call(Arc::clone(&self.shared), to.clone(), message);
@@ -347,7 +349,7 @@ impl Links {
     fn answer_ask(&self, to: &NodeId, answer: AskAnswer) {
         let asked = self.shared.state().asks.remove(to);
         if asked.is_none_or(|asked| asked.send(answer).is_err()) {
-            tracing::debug!(%to, "nobody waits for this answer any more");
+            tracing::debug!(%to, "response dropped: the request is no longer pending");
         }
     }
 
@@ -358,7 +360,7 @@ impl Links {
         let fits = state.promises.get(to).is_some_and(fits);
         let asked = fits.then(|| state.promises.remove(to)).flatten();
         if asked.is_none_or(|(_, asked)| asked.send(answer).is_err()) {
-            tracing::debug!(%to, "nobody waits for this answer any more");
+            tracing::debug!(%to, "response dropped: the request is no longer pending");
         }
     }
 
@@ -372,7 +374,7 @@ impl Links {
     ) {
         let Err(error) = sent else { return };
         if matches!(error, TrySendError::Full(_)) && self.shared.quiet.allows(to.as_str()) {
-            tracing::warn!(%to, "the other end takes nothing any more: closed its stream");
+            tracing::warn!(%to, "closed a replication stream: the peer stopped reading");
         }
         state.forget(to, generation);
         state.dropped.push(to.clone());

@@ -180,7 +180,7 @@ pub enum MembershipEvent {
 pub enum RefusedMembership {
     /// All places are taken.
     #[error(
-        "the cluster at {path} already has its {replicas} nodes ({voters}): node {node} is not one of them; to give it the place of a dead one: replicamq cluster replace <the dead node> {node}"
+        "the cluster at {path} already has its {replicas} nodes ({voters}), and node {node} is not a member; to replace a dead member with it: replicamq cluster replace <the dead node> {node}"
     )]
     Stranger {
         /// This node.
@@ -206,7 +206,7 @@ pub enum RefusedMembership {
     },
     /// Nodes disagree on how many they are; quorums would not intersect.
     #[error(
-        "the cluster at {path} was made with replicas = {keeper}, but this node is configured with replicas = {node}: set the same number on every node"
+        "the cluster at {path} was created with replicas = {keeper}, but this node is configured with replicas = {node}: set the same number on every node"
     )]
     Replicas {
         /// Where.
@@ -218,7 +218,7 @@ pub enum RefusedMembership {
     },
     /// Somebody else lives under our name.
     #[error(
-        "another live process calls itself {node} (it replicates at {address}): give every node an id of its own, and never copy a data directory"
+        "another running process uses node id {node} (replication address {address}): give every node a unique id, and never copy a data directory"
     )]
     Duplicate {
         /// The name.
@@ -228,7 +228,7 @@ pub enum RefusedMembership {
     },
     /// The access list does not admit us.
     #[error(
-        "ZooKeeper denies access to {path}: set the zk_password with which it was made, on every node"
+        "ZooKeeper denies access to {path}: on every node, set the zk_password that the cluster was created with"
     )]
     Denied {
         /// Where.
@@ -236,7 +236,7 @@ pub enum RefusedMembership {
     },
     /// What lies in `ZooKeeper` was laid out by a later build.
     #[error(
-        "{path} was written in format {found}, but this build knows {known}: run the build that wrote it, or a later one"
+        "{path} has format {found}, but this version supports up to {known}: run the version that wrote it, or a later one"
     )]
     NewerFormat {
         /// Where.
@@ -307,7 +307,7 @@ impl Membership {
     /// Claims an epoch if the `epoch` znode still has this version.
     pub fn claim(&self, epoch: Epoch, version: i32) {
         if self.claims.try_send((epoch, version)).is_err() {
-            tracing::warn!(%epoch, "the claim is dropped: ZooKeeper has not answered the last ones");
+            tracing::warn!(%epoch, "epoch claim dropped: ZooKeeper has not answered the previous claims");
         }
     }
 

@@ -87,7 +87,7 @@ async fn within<T>(
     timeout: Duration,
     call: impl Future<Output = Result<T, Status>>,
 ) -> Result<T, Status> {
-    let late = |_| Err(Status::deadline_exceeded("no answer in time"));
+    let late = |_| Err(Status::deadline_exceeded("timed out"));
     tokio::time::timeout(timeout, call)
         .await
         .unwrap_or_else(late)
@@ -111,10 +111,10 @@ fn report(shared: &Shared, node: &NodeId, status: &Status) {
         tracing::warn!(
             %node,
             address,
-            "what listens there is not a node's replication port ({text}): check `bind` and `advertise_replication` of that node"
+            "the address is not a node's replication port ({text}): check `bind` and `advertise_replication` of that node"
         );
     } else if refused && shared.quiet.allows(&format!("{node} {text}")) {
-        tracing::warn!(%node, code = ?status.code(), "a node refused us: {text}");
+        tracing::warn!(%node, code = ?status.code(), "refused by another node: {text}");
     } else {
         tracing::debug!(%node, code = ?status.code(), "no answer: {text}");
     }

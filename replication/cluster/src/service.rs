@@ -67,7 +67,7 @@ impl Service {
         }
         if sender.node == ours.node.as_str() {
             return Err(Status::already_exists(format!(
-                "another process calls itself {}: every node needs an id of its own",
+                "another process uses node id {}: every node needs a unique id",
                 sender.node
             )));
         }
@@ -76,7 +76,7 @@ impl Service {
         let state = self.shared.state();
         if !state.peers.contains_key(&node) {
             return Err(Status::permission_denied(format!(
-                "node {node} is not a member of this cluster as node {} sees it",
+                "node {node} is not a member of this cluster according to node {}",
                 ours.node
             )));
         }
@@ -84,7 +84,7 @@ impl Service {
             && opened.incarnation != sender.incarnation
         {
             return Err(Status::already_exists(format!(
-                "node {node} is linked already, by another process: every node needs an id of its own"
+                "node {node} is already connected from another process: every node needs a unique id"
             )));
         }
         Ok((node, sender.incarnation))
@@ -101,7 +101,7 @@ impl Service {
         let stopping = |_| Status::unavailable("the node is stopping");
         let ask = async {
             self.shared.items.send(item).await.map_err(stopping)?;
-            let newer = |_| Status::aborted("a newer question took its place");
+            let newer = |_| Status::aborted("superseded by a newer request");
             answer.await.map_err(newer)
         };
         let late = |_| Status::deadline_exceeded("the node did not answer in time");
@@ -192,7 +192,7 @@ pub(crate) fn appended(message: &wire::FromReplica) -> Result<Message, Malformed
 
 /// The first message of a replica's stream.
 async fn first(inbound: &mut Streaming<wire::FromReplica>) -> Result<wire::Hello, Status> {
-    let late = |_| Status::deadline_exceeded("no hello in time");
+    let late = |_| Status::deadline_exceeded("timed out waiting for a hello");
     let first = tokio::time::timeout(HELLO_TIMEOUT, inbound.message()).await;
     match first.map_err(late)??.and_then(|message| message.kind) {
         Some(wire::from_replica::Kind::Hello(hello)) => Ok(hello),

@@ -198,7 +198,7 @@ impl Shared {
 /// What a process hears in whose place another one is.
 pub(crate) fn replaced(node: &NodeId) -> Status {
     Status::already_exists(format!(
-        "ZooKeeper names another process for node {node}: it was started again elsewhere, and only one may run"
+        "ZooKeeper has a different process registered for node {node}: the node was restarted elsewhere, and only one process may run"
     ))
 }
 

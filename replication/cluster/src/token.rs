@@ -58,7 +58,7 @@ impl Door {
                 "wrong or missing token: set the same security_token on every node"
             }
             Self::Admin => {
-                "wrong or missing token: a status request needs the security_token of the node that it asks"
+                "wrong or missing token: a status request needs the security_token of the queried node"
             }
         }
     }

@@ -20,13 +20,13 @@ pub(crate) fn check(sender: &wire::Sender) -> Result<(), String> {
     let node = &sender.node;
     if sender.protocol_min > PROTOCOL {
         return Err(format!(
-            "node {node} is too new: it needs protocol {} or later, this build speaks {PROTOCOL}: run builds in between first, or upgrade this node",
+            "node {node} is too new: it needs protocol {} or later, this version speaks {PROTOCOL}: upgrade this node, or upgrade through the intermediate versions first",
             sender.protocol_min
         ));
     }
     if theirs < PROTOCOL_MIN {
         return Err(format!(
-            "node {node} is too old: it speaks protocol {theirs}, this build needs {PROTOCOL_MIN} or later: upgrade that node"
+            "node {node} is too old: it speaks protocol {theirs}, this version needs {PROTOCOL_MIN} or later: upgrade that node"
         ));
     }
     Ok(())

@@ -9,7 +9,7 @@ use thiserror::Error;
 /// The first thing that was found. The log opens all the same, as far as it is good.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum Damage {
-    #[error("log entry {sequence} in {} at byte {offset} is damaged, and good entries follow it", .path.display())]
+    #[error("log entry {sequence} in {} at byte {offset} is damaged, and intact entries follow it", .path.display())]
     LogEntry {
         /// The segment.
         path: PathBuf,

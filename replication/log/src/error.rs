@@ -57,7 +57,7 @@ fn cure(error: &io::Error) -> String {
             "if the disk is mounted, the file was removed: restore it, or start with an empty directory".to_owned()
         }
         None => {
-            "check the disk (dmesg, smartctl); replace a bad one and start with an empty directory: the master fills it".to_owned()
+            "check the disk (dmesg, smartctl); if it is faulty, replace it and start with an empty directory to resynchronize from the master".to_owned()
         }
     }
 }
@@ -143,7 +143,7 @@ pub enum LogError {
     },
     /// An order to cut what is not there, or what is applied already.
     #[error(
-        "the log cannot be cut after {keep}: it holds {first} to {last}, and everything up to {applied} is applied; this is a defect: report it"
+        "the log cannot be truncated after {keep}: it holds {first} to {last}, and everything up to {applied} is applied; this is a defect: report it"
     )]
     CutRefused {
         /// The last entry that was to stay.
@@ -164,7 +164,7 @@ pub enum OpenError {
     #[error(transparent)]
     Disk(#[from] DiskError),
     /// Written by a later version.
-    #[error("{} has format {found}, and this version knows up to {known}; start the version that wrote it, or a later one", .path.display())]
+    #[error("{} has format {found}, but this version supports up to {known}; start the version that wrote it, or a later one", .path.display())]
     NewerFormat {
         /// Which file.
         path: PathBuf,

@@ -293,11 +293,11 @@ impl Quorum {
             return;
         }
         if !won {
-            self.give_up(format!("epoch {epoch} went to another"), effects);
+            self.give_up(format!("another node claimed epoch {epoch}"), effects);
             return;
         }
         if epoch <= self.promised {
-            self.give_up(format!("epoch {epoch} came too late"), effects);
+            self.give_up(format!("epoch {epoch} was claimed too late"), effects);
             return;
         }
         candidate.won = true;
@@ -330,7 +330,7 @@ impl Quorum {
             return;
         };
         if answer.epoch > candidate.epoch {
-            let reason = format!("{from} promised epoch {}", answer.epoch);
+            let reason = format!("{from} has voted in epoch {}", answer.epoch);
             self.learn(answer.epoch, None);
             self.give_up(reason, effects);
             return;
@@ -341,7 +341,7 @@ impl Quorum {
         if answer.durable > last {
             // What it has beyond us may be committed, as far as it and we know: only a
             // quorum of promises without its own tells that it is not.
-            let reason = format!("{from} is further on, at {}", answer.durable);
+            let reason = format!("{from} has a more recent log, ending at {}", answer.durable);
             candidate.ahead.insert(from);
             let left = self.config.replicas - candidate.ahead.len();
             if left < majority(self.config.replicas) {
@@ -371,7 +371,7 @@ impl Quorum {
             return;
         }
         effects.push(Effect::Note(format!(
-            "elected master in epoch {epoch} by {promises} promises"
+            "elected master in epoch {epoch} with {promises} votes"
         )));
         self.elections_failed = 0;
         self.state = State::Master(Master::new(
@@ -394,7 +394,7 @@ impl Quorum {
         // A promise takes two syncs. Where disks are slow, the next attempt gives them longer.
         let patience_ms = limits.election_ms << self.elections_failed.min(8);
         if self.now_ms >= candidate.since_ms + patience_ms.min(limits.disk_stall_ms) {
-            let reason = format!("no quorum promised epoch {} in time", candidate.epoch);
+            let reason = format!("the election for epoch {} timed out", candidate.epoch);
             self.elections_failed += 1;
             self.give_up(reason, effects);
         }

@@ -134,7 +134,7 @@ impl Quorum {
     /// A replica opened its stream.
     pub(crate) fn greeted(&mut self, from: NodeId, hello: Hello, effects: &mut Vec<Effect>) {
         if !self.is_voter(&from) {
-            let reason = format!("{from} has no place in this cluster");
+            let reason = format!("{from} is not a member of this cluster");
             self.refuse(from, reason, effects);
             return;
         }
@@ -167,7 +167,7 @@ impl Quorum {
         };
         let epoch = master.epoch;
         if hello.epoch != epoch {
-            let reason = format!("this is epoch {epoch}, not {}", hello.epoch);
+            let reason = format!("the current epoch is {epoch}, not {}", hello.epoch);
             self.refuse(node, reason, effects);
             return;
         }
@@ -182,7 +182,7 @@ impl Quorum {
         if hello.unfilled || !reaches {
             progress.snapshot = true;
             effects.push(Effect::Note(format!(
-                "replica {node} at {} needs a checkpoint: our log begins at {}",
+                "replica {node} at {} needs a snapshot: the master's log begins at {}",
                 hello.last, self.log.first
             )));
             effects.push(Effect::Send {
@@ -191,7 +191,7 @@ impl Quorum {
             });
         } else {
             effects.push(Effect::Note(format!(
-                "replica {node} joins at {common}; its log ended at {}, ours at {}",
+                "replica {node} joins at {common}; its log ended at {}, the master's at {}",
                 hello.last, self.log.last
             )));
             if hello.last != common {
@@ -483,7 +483,7 @@ impl Quorum {
         }
         if self.is_deserted(master) {
             let reason = format!(
-                "no quorum answered for {} ms: epoch {} ends here",
+                "no quorum answered for {} ms: stepping down as master of epoch {}",
                 limits.step_down_ms, master.epoch
             );
             self.give_up(reason, effects);
@@ -493,7 +493,10 @@ impl Quorum {
         if self.config.replicas > 1
             && let Some(stalled) = self.disk_stalled().or_else(|| self.store_left())
         {
-            let reason = format!("{stalled}: epoch {} ends here", master.epoch);
+            let reason = format!(
+                "{stalled}: stepping down as master of epoch {}",
+                master.epoch
+            );
             self.give_up(reason, effects);
             return;
         }

@@ -6,6 +6,8 @@ use crate::quorum::State;
 use crate::{NodeId, Quorum, majority};
 
 /// What a node says that would vote if its store were whole.
+///
+/// Other nodes, including those of 0.1.0, compare this text, so it must not change. It is not shown to operators.
 pub const UNFILLED: &str = "this node's store is not filled yet";
 
 /// What a node that neither leads nor hears a master knows of the others.

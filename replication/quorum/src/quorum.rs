@@ -315,7 +315,7 @@ impl Quorum {
                 State::Replica(_) => {}
             }
             effects.push(Effect::Note(format!(
-                "{node} has no place in the cluster any more: it does not count"
+                "{node} is no longer a member of the cluster and does not count toward the quorum"
             )));
             effects.push(Effect::Unlink { node });
         }
@@ -329,7 +329,7 @@ impl Quorum {
             promising.to = None;
         }
         if !matches!(self.state, State::Electing(_)) {
-            self.give_up("this store must be filled first".to_owned(), effects);
+            self.give_up("this node must resynchronize first".to_owned(), effects);
         }
         self.prove(effects);
     }
@@ -386,7 +386,7 @@ impl Quorum {
         } else if matches!(self.state, State::Candidate(_)) {
             Some("this node is a candidate itself".to_owned())
         } else if matches!(&self.state, State::Replica(replica) if replica.lead == Lead::Told) {
-            Some("this node has just promised another".to_owned())
+            Some("this node has just voted for another candidate".to_owned())
         } else {
             self.disk_stalled()
         };
@@ -408,11 +408,11 @@ impl Quorum {
     fn promise_wanted(&mut self, from: NodeId, epoch: Epoch, effects: &mut Vec<Effect>) {
         let again = epoch == self.promised && self.promised_to.as_ref() == Some(&from);
         let refusal = if !self.is_voter(&from) {
-            Some(format!("{from} has no place in this cluster"))
+            Some(format!("{from} is not a member of this cluster"))
         } else if !self.may_promise() {
             Some(UNFILLED.to_owned())
         } else if epoch <= self.promised && !again {
-            Some(format!("epoch {} was promised", self.promised))
+            Some(format!("already voted in epoch {}", self.promised))
         } else {
             None
         };
@@ -548,9 +548,9 @@ impl Quorum {
             State::Replica(replica) => {
                 if replica.master == *node && !replica.waiting {
                     let reason = if replica.heard {
-                        format!("the stream to master {node} broke")
+                        format!("lost the connection to master {node}")
                     } else {
-                        format!("{node} takes no replicas")
+                        format!("{node} is not accepting replicas")
                     };
                     self.give_up(reason, effects);
                 }

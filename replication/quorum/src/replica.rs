@@ -142,7 +142,7 @@ impl Quorum {
         if message.previous != last || !contiguous(&message) {
             self.give_up(
                 format!(
-                    "entries from {from} after {} do not continue our log at {last}",
+                    "entries from {from} after {} do not continue this node's log at {last}",
                     message.previous
                 ),
                 effects,
@@ -197,7 +197,7 @@ impl Quorum {
             self.filled = Filled::Yes;
             effects.push(Effect::Filled);
             effects.push(Effect::Note(format!(
-                "the store is filled again, up to {durable}; this node counts as a voter"
+                "resynchronized up to {durable}; this node can vote again"
             )));
         }
         effects.push(Effect::Send {
@@ -227,7 +227,7 @@ impl Quorum {
         if replica.stamp_ms.is_some() {
             // It answers an earlier greeting of ours, which the master took together with our
             // last one. What came since, and what we answered, may be committed.
-            let reason = format!("{from} wants a cut after {keep}, which came too late");
+            let reason = format!("{from} asked too late to truncate the log after {keep}");
             self.give_up(reason, effects);
             return;
         }
@@ -242,7 +242,7 @@ impl Quorum {
                 return;
             }
             effects.push(Effect::Note(format!(
-                "{found}, as can be in this sync mode: a checkpoint replaces them"
+                "{found}, which is possible in this sync mode: a snapshot will replace them"
             )));
             self.outvoted_in = Some(epoch);
             effects.push(Effect::Unfollow);
@@ -250,7 +250,7 @@ impl Quorum {
             return;
         }
         effects.push(Effect::Note(format!(
-            "cutting the log from {last} back to {keep}: what follows was never committed"
+            "truncating the log from {last} back to {keep}: the removed entries were never committed"
         )));
         self.log.truncate(keep, effects);
     }
@@ -285,7 +285,7 @@ impl Quorum {
         };
         if replica.master == *from {
             self.learn(epoch, None);
-            self.give_up(format!("{from} refused us: {reason}"), effects);
+            self.give_up(format!("{from} refused this node: {reason}"), effects);
         }
     }
 
@@ -295,7 +295,7 @@ impl Quorum {
         };
         let silent_ms = self.now_ms.saturating_sub(replica.heard_ms);
         if silent_ms > self.config.limits.suspicion_ms {
-            let reason = format!("heard nothing from {} for {silent_ms} ms", replica.master);
+            let reason = format!("no heartbeat from {} for {silent_ms} ms", replica.master);
             self.give_up(reason, effects);
         }
     }

@@ -63,7 +63,7 @@ impl Quorum {
         let ms = self.store.stall.ms(self.now_ms);
         let has_others = self.config.replicas > 1 && self.keeper.is_some();
         (has_others && ms > self.config.limits.store_stall_ms)
-            .then(|| format!("this node's store has not answered for {ms} ms"))
+            .then(|| format!("this node's store has not responded for {ms} ms"))
     }
 
     /// The same, once the others have all that this master took in: one of them can lead then.
@@ -83,11 +83,11 @@ impl Quorum {
         self.stall.told = stalled;
         effects.push(Effect::Note(if stalled {
             format!(
-                "this node's disk owes an answer for {} ms: until it comes, this node neither leads nor counts as a promise",
+                "this node's disk has not responded for {} ms: until it does, this node cannot be master or vote",
                 self.stall.ms(self.now_ms)
             )
         } else {
-            format!("this node's disk answers again, after {was_ms} ms")
+            format!("this node's disk is responding again after {was_ms} ms")
         }));
     }
 
@@ -95,7 +95,7 @@ impl Quorum {
     pub(crate) fn disk_stalled(&self) -> Option<String> {
         let ms = self.stall.ms(self.now_ms);
         (ms > self.config.limits.disk_stall_ms)
-            .then(|| format!("this node's disk has not answered for {ms} ms"))
+            .then(|| format!("this node's disk has not responded for {ms} ms"))
     }
 }
 

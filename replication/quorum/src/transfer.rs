@@ -29,19 +29,19 @@ pub enum TransferError {
     #[error("this node is not master")]
     NotMaster,
     /// An election needs it.
-    #[error("ZooKeeper cannot be reached: no other master could be elected")]
+    #[error("ZooKeeper is unreachable: no other master can be elected")]
     KeeperLost,
     /// It would hand over to itself.
-    #[error("{0} is master already")]
+    #[error("{0} is already master")]
     Already(NodeId),
     /// Whoever was named could not take over now.
-    #[error("{0} does not follow this master, or is being filled: see `replicamq status`")]
+    #[error("{0} is not a replica of this master, or is resynchronizing: see `replicamq status`")]
     NotReady(NodeId),
     /// No replica could.
-    #[error("no other node follows this master and is whole: see `replicamq status`")]
+    #[error("no replica is in sync: see `replicamq status`")]
     Nobody,
     /// One at a time.
-    #[error("this master is handing over to {0} already")]
+    #[error("this master is already handing over to {0}")]
     UnderWay(NodeId),
 }
 
@@ -63,7 +63,7 @@ impl Quorum {
             });
         }
         effects.push(Effect::Note(format!(
-            "handing the mastership over to {successor}"
+            "handing over the master role to {successor}"
         )));
         self.tick_transfer(effects);
         Ok(successor)
@@ -131,7 +131,7 @@ impl Quorum {
         };
         if gone || self.now_ms >= leaving.until_ms {
             let why = if gone {
-                "is gone"
+                "disconnected"
             } else {
                 "did not take over in time"
             };
@@ -184,13 +184,15 @@ impl Quorum {
             return;
         }
         if !able {
-            let why = "this node is being filled, its store hangs, or ZooKeeper cannot be reached";
-            let note = format!("{from} would hand the mastership over, but {why}");
+            let why = "this node is resynchronizing, its store is not responding, or ZooKeeper is unreachable";
+            let note = format!("cannot take over the master role from {from}: {why}");
             effects.push(Effect::Note(note));
             return;
         }
         self.leave(effects);
-        effects.push(Effect::Note(format!("{from} hands the mastership over")));
+        effects.push(Effect::Note(format!(
+            "{from} is handing over the master role"
+        )));
         self.state = State::Electing(Electing::designated(self.now_ms, from.clone()));
     }
 }

@@ -310,7 +310,7 @@ impl Directory {
             return files::remove_tree(&old);
         }
         files::remove_tree(&aside)?;
-        fs::rename(&old, &aside).context("put aside", &old)?;
+        fs::rename(&old, &aside).context("set aside", &old)?;
         files::sync_directory(&self.path)
     }
 
@@ -319,7 +319,7 @@ impl Directory {
         let (aside, current) = (self.path.join(ASIDE), self.generation_path());
         rustix::fs::renameat_with(CWD, &aside, CWD, &current, RenameFlags::EXCHANGE)
             .map_err(io::Error::from)
-            .context("bring back", &aside)?;
+            .context("restore", &aside)?;
         files::sync_directory(&self.path)?;
         files::remove_tree(&aside)
     }
@@ -347,11 +347,11 @@ impl Directory {
             },
             secret: rand::random(),
         };
-        fs::create_dir_all(&log_options.directory).context("make the directory", &path)?;
+        fs::create_dir_all(&log_options.directory).context("create the directory", &path)?;
         drop(Log::create(log_options, floor.applied, floor.history)?);
         files::sync_tree(staging)?;
         let store = path.join(STORE);
-        fs::rename(staging, &store).context("move the checkpoint to", &store)?;
+        fs::rename(staging, &store).context("move the snapshot to", &store)?;
         files::sync_directory(&path)?;
         let fill = if whole { Fill::Filled } else { Fill::Filling };
         self.switch(generation, fill)?;
@@ -465,7 +465,7 @@ fn create(path: &Path, options: &Options) -> Result<(), OpenError> {
 fn make_generation(path: &Path, options: &Options) -> Result<(), OpenError> {
     let log_options = log_options(path, options);
     let floor = Floor::default();
-    fs::create_dir_all(&log_options.directory).context("make the directory", path)?;
+    fs::create_dir_all(&log_options.directory).context("create the directory", path)?;
     drop(Log::create(
         log_options,
         floor.applied,

@@ -143,7 +143,7 @@ pub enum OpenError {
     #[error(transparent)]
     Disk(#[from] DiskError),
     /// Another process has it open.
-    #[error("{} is in use by process {}; stop that one, or choose another directory", .directory.display(), .holder)]
+    #[error("{} is in use by process {}; stop that process, or choose another directory", .directory.display(), .holder)]
     Locked {
         /// Which directory.
         directory: PathBuf,
@@ -161,7 +161,7 @@ pub enum OpenError {
         wanted: String,
     },
     /// Written by a later version.
-    #[error("{} has format {found}, and this version knows up to {known}; start the version that wrote it, or a later one", .path.display())]
+    #[error("{} has format {found}, but this version supports up to {known}; start the version that wrote it, or a later one", .path.display())]
     NewerFormat {
         /// Which file.
         path: PathBuf,
@@ -171,19 +171,19 @@ pub enum OpenError {
         known: u32,
     },
     /// One of the files that say what the directory is.
-    #[error("{} is missing or damaged, so that it cannot be told what the directory holds; move the directory away: a node of a cluster starts with an empty one, which the master fills, and a broker that stands alone with a backup", .path.display())]
+    #[error("{} is missing or damaged, so the contents of the directory cannot be identified; move the directory away, then start a cluster node with an empty directory to resynchronize from the master, or restore a standalone broker from a backup", .path.display())]
     Unreadable {
         /// Which file.
         path: PathBuf,
     },
     /// Whose directory it is.
-    #[error("{} is missing or damaged, so that it cannot be told whose directory this is; if it is this broker's, make it that again: replicamq cluster accept-loss --directory {}, or with the --config that it is served with", .path.display(), .path.parent().unwrap_or(.path).display())]
+    #[error("{} is missing or damaged, so the owner of the directory is unknown; if it belongs to this broker, reclaim it with replicamq cluster accept-loss --directory {}, or with the broker's --config", .path.display(), .path.parent().unwrap_or(.path).display())]
     Unidentified {
         /// Which file.
         path: PathBuf,
     },
     /// RocksDB does not open, for a reason other than damage.
-    #[error("cannot open the store in {}: {reason}; {}, then start the node again", .path.display(), remedy_in(.reason).unwrap_or("see the reason"))]
+    #[error("cannot open the store in {}: {reason}; {}, then start the node again", .path.display(), remedy_in(.reason).unwrap_or("fix the cause"))]
     Store {
         /// Its directory.
         path: PathBuf,
@@ -238,7 +238,7 @@ pub enum ClusterError {
 #[derive(Debug, Error)]
 pub enum CheckpointError {
     /// The system refused what a checkpoint needs.
-    #[error("cannot make a checkpoint in {}: {reason}; {}", .directory.display(), remedy_in(.reason).unwrap_or("see that the disk is mounted and that nobody but the node changes its directory"))]
+    #[error("cannot create a snapshot in {}: {reason}; {}", .directory.display(), remedy_in(.reason).unwrap_or("check that the disk is mounted and that no other process changes the node's directory"))]
     Refused {
         /// Where it was to be.
         directory: PathBuf,
@@ -254,7 +254,7 @@ pub enum CheckpointError {
         reason: String,
     },
     /// The store is damaged, or could not be flushed: the node stops.
-    #[error("this node stops: {0}")]
+    #[error("this node is stopping: {0}")]
     Fatal(String),
 }
 
@@ -265,7 +265,7 @@ pub enum InstallError {
     #[error(transparent)]
     Open(#[from] OpenError),
     /// The staged files are not the checkpoint that was announced.
-    #[error("the checkpoint in {} is not what was announced: {reason}; fetch it again", .staging.display())]
+    #[error("the snapshot in {} does not match its description: {reason}; download it again", .staging.display())]
     NotAsAnnounced {
         /// Where it was staged.
         staging: PathBuf,
@@ -273,7 +273,7 @@ pub enum InstallError {
         reason: String,
     },
     /// The tables are damaged.
-    #[error("the tables of the checkpoint in {} are damaged, as they are on the master's disk: {reason}", .staging.display())]
+    #[error("the tables of the snapshot in {} are damaged, and so are the master's: {reason}", .staging.display())]
     Rotten {
         /// Where it was staged.
         staging: PathBuf,

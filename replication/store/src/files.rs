@@ -20,7 +20,7 @@ pub(crate) fn create_directories(path: &Path) -> Result<(), DiskError> {
         .filter(|path| !path.as_os_str().is_empty())
         .take_while(|path| !path.exists())
         .count();
-    fs::create_dir_all(path).context("make the directory", path)?;
+    fs::create_dir_all(path).context("create the directory", path)?;
     for made in path.ancestors().take(missing) {
         let parent = match made.parent() {
             Some(parent) if !parent.as_os_str().is_empty() => parent,

@@ -61,7 +61,7 @@ impl Lock {
             .open(&path)
             .context("open", &path)?;
         let file = hold(file, &path, directory)?;
-        let place = place(&file.0).context("look at", &path)?;
+        let place = place(&file.0).context("inspect", &path)?;
         let text = read(&file.0).context("read", &path)?;
         let lock = Self {
             incarnation: None,

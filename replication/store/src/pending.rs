@@ -83,7 +83,7 @@ impl Pending {
                 Some(Kind::Put(put)) => self.put(put),
                 Some(Kind::Delete(key)) => self.delete(&key),
                 Some(Kind::DeleteRange(range)) => self.delete_range(&range),
-                None => return Err(invalid("an op has no kind".to_owned())),
+                None => return Err(invalid("an operation has no kind".to_owned())),
             }
         }
         Ok(())

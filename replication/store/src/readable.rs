@@ -38,7 +38,7 @@ fn all_in(directory: &Path) -> Result<Vec<PathBuf>, DiskError> {
     for entry in fs::read_dir(directory).context("list", directory)? {
         let entry = entry.context("list", directory)?;
         let path = entry.path();
-        let kind = entry.file_type().context("look at", &path)?;
+        let kind = entry.file_type().context("inspect", &path)?;
         if kind.is_dir() {
             found.append(&mut all_in(&path)?);
         } else if kind.is_file() {

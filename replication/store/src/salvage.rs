@@ -27,7 +27,7 @@ pub fn check_tables(options: &Options) -> Result<Option<Damage>, OpenError> {
     let damage = found(&path, Table::verify(&path))?.err();
     let put_aside = || Damage::Store {
         path: path.clone(),
-        reason: "it could not be read once, and an empty one took its place".to_owned(),
+        reason: "it was unreadable earlier and was replaced by an empty store".to_owned(),
     };
     Ok(damage.or_else(|| (path != current).then(put_aside)))
 }

@@ -123,7 +123,7 @@ impl Store {
         let pending = Pending::new(!table.is_salvaged().map_err(refused)?);
         let log_options = directory.log_options(&options);
         fs::create_dir_all(&log_options.directory)
-            .context("make the directory", &log_options.directory)?;
+            .context("create the directory", &log_options.directory)?;
         let recovery =
             directory
                 .notes()

@@ -70,7 +70,7 @@ impl TableError {
         match self {
             Self::Damaged(reason) | Self::Missing(reason) | Self::Failed(reason) => reason,
             Self::Newer(found) => {
-                format!("it has format {found}, but this build knows {FORMAT}")
+                format!("it has format {found}, but this version supports up to {FORMAT}")
             }
         }
     }
@@ -447,7 +447,7 @@ fn floor(db: &DB, meta: &ColumnFamily, options: &ReadOptions) -> Result<Floor, T
 }
 
 fn no_meta() -> TableError {
-    TableError::Damaged("it does not say which entries it holds".to_owned())
+    TableError::Damaged("the record of its applied entries is missing".to_owned())
 }
 
 /// RocksDB has one error for all; its kind and text tell damage from the rest.

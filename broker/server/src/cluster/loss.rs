@@ -15,40 +15,41 @@ use super::{access, print};
 use crate::config::{self, Cluster, Config};
 use crate::run::ALONE;
 
-/// Let a damaged or emptied node count again with what it holds.
+/// Accept data loss, so that a damaged or emptied node can vote again.
 ///
-/// A node that lost something neither votes nor leads until a master has filled it. If so many nodes lost something
-/// that no master can be elected any more, and none of them can be repaired, this declares what a node still holds to
-/// be all there is. Messages that only the lost part held are gone for good.
+/// A node that has lost data cannot vote or become master until it has resynchronized from a master. If so many nodes
+/// have lost data that no master can be elected, and none of them can be repaired, this command declares a node's
+/// remaining data to be complete. Messages that existed only in the lost data are lost permanently.
 ///
-/// First stop all nodes and look at each with --dry-run. Accept the loss on the one whose log ends furthest, and on
-/// as many others as make a quorum. The rest is filled by the new master. A broker that stands alone needs only itself.
+/// First stop all nodes and inspect each with --dry-run. Accept the loss on the node with the most recent log, and on
+/// enough other nodes to form a quorum. The rest resynchronize from the new master. A standalone broker needs no other
+/// node.
 ///
-/// Where tables of the store are damaged, --salvage leaves out the files of which some cannot be read, and applies all
-/// that the log still has once more. Messages that only those files held are gone; some that were consumed may come again.
-/// The same goes for what the disk cannot read any more.
+/// If tables of the store are damaged, --salvage drops the files that are partly unreadable and replays the remaining
+/// log. Messages that existed only in those files are lost, and some consumed messages may be delivered again. The same
+/// applies to unreadable disk sectors.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
   replicamq cluster accept-loss --config /etc/replicamq/node.toml --dry-run
   replicamq cluster accept-loss --config /etc/replicamq/node.toml
   replicamq cluster accept-loss --config /etc/replicamq/node.toml --salvage
-  replicamq cluster accept-loss --directory /var/lib/replicamq      # a broker that stands alone")]
+  replicamq cluster accept-loss --directory /var/lib/replicamq      # a standalone broker")]
 pub(super) struct AcceptLossArgs {
-    /// The configuration of the node, which must not run
+    /// The node's configuration file; the node must be stopped
     #[arg(long, value_name = "FILE", required_unless_present = "directory")]
     config: Option<PathBuf>,
 
-    /// The data of a broker that stands alone and has no configuration; beside --config, the node's data where the file
-    /// does not name them
+    /// The data directory of a standalone broker without a configuration file; with --config, the node's data
+    /// directory if the file does not set it
     #[arg(long, value_name = "DIR")]
     directory: Option<PathBuf>,
 
-    /// Make do with what can be read of damaged tables, or of a damaged disk
+    /// Keep the readable data of damaged tables or a damaged disk, and drop the rest
     #[arg(long, conflicts_with = "dry_run")]
     salvage: bool,
 
-    /// Only show what the node holds and misses; changes nothing in its directory
+    /// Show the state of the node's data, without changing its directory
     #[arg(long)]
     dry_run: bool,
 }
@@ -68,14 +69,14 @@ pub(super) async fn accept_loss(args: &AcceptLossArgs) -> anyhow::Result<()> {
     }
     let Some(seen) = advised(look(&options))? else {
         bail!(
-            "there is no store in {}: start the node once, so that one is made, and stop it",
+            "there is no store in {}: start the node once to create one, then stop it",
             directory.display()
         );
     };
     let whose = seen.identity.cluster.as_deref();
     if let Some(cluster) = whose.filter(|whose| config.cluster.is_none() && *whose != ALONE) {
         bail!(
-            "these are the data of a node of cluster {cluster}: name its configuration with --config, so that ZooKeeper hears of it, too"
+            "this directory belongs to a node of cluster {cluster}: pass its configuration with --config, so that ZooKeeper is updated too"
         );
     }
     print(&report(&seen, directory, &node))?;
@@ -85,11 +86,11 @@ pub(super) async fn accept_loss(args: &AcceptLossArgs) -> anyhow::Result<()> {
     };
     let is_outdated = here(&seen).lacks(&past);
     if is_outdated {
-        print(&[format!("  older copy   this node once had {past}")])?;
+        print(&[format!("  outdated     this node previously had {past}")])?;
     }
     if seen.fill == Fill::Filled && !is_outdated && !args.salvage {
         return print(&[format!(
-            "{node} counts: it misses nothing that it knows of. Nothing to accept."
+            "{node} is in sync and has no known data loss. Nothing to accept."
         )]);
     }
     make_do(args, &options)?;
@@ -103,16 +104,16 @@ pub(super) async fn accept_loss(args: &AcceptLossArgs) -> anyhow::Result<()> {
         Some(cluster) => Some(Operator::connect(access(cluster)).await?),
         None => None,
     };
-    store.mark_filled().context("mark the store as filled")?;
+    store.mark_filled().context("mark the store as in sync")?;
     let mut said = vec![format!(
-        "Accepted: {node} counts from its next start, with what it holds."
+        "Accepted: from its next start, {node} is treated as in sync with the data that it has."
     )];
     if let (Some(operator), Some(cluster)) = (operator, &config.cluster) {
         // ZooKeeper may forget that it was told to.
         store.record_join(past.joins)?;
         operator.adopt(&node, &store.identity().store).await?;
         said.push(format!(
-            "{} of {} nodes must count before a master can be elected.",
+            "{} of {} nodes must be in sync before a master can be elected.",
             majority(cluster.replicas as usize),
             cluster.replicas
         ));
@@ -124,7 +125,7 @@ fn node_config(args: &AcceptLossArgs) -> anyhow::Result<Config> {
     let mut config = match (&args.config, &args.directory) {
         (Some(file), _) => config::load_file(file)?,
         (None, Some(directory)) => config::load_directory(directory)?,
-        (None, None) => bail!("give --config or --directory"),
+        (None, None) => bail!("specify --config or --directory"),
     };
     if let Some(directory) = &args.directory {
         config.directory.clone_from(directory);
@@ -138,11 +139,11 @@ fn node_config(args: &AcceptLossArgs) -> anyhow::Result<Config> {
 }
 
 fn leave_bad_sectors(directory: &Path) -> anyhow::Result<()> {
-    print(&["Reading all files; that takes a while if there is much.".to_owned()])?;
+    print(&["Reading all files; this can take a while for a large store.".to_owned()])?;
     for file in copy_readable(directory)? {
         let file = file.display();
         print(&[format!(
-            "  unreadable   {file}: a copy with what can be read took its place"
+            "  unreadable   {file}: replaced by a copy of its readable parts"
         )])?;
     }
     Ok(())
@@ -150,7 +151,7 @@ fn leave_bad_sectors(directory: &Path) -> anyhow::Result<()> {
 
 /// Nobody accepts an empty store by mistake for one whose tables are damaged.
 fn make_do(args: &AcceptLossArgs, options: &Options) -> anyhow::Result<()> {
-    print(&["Reading all tables; that takes a while if there is much.".to_owned()])?;
+    print(&["Reading all tables; this can take a while for a large store.".to_owned()])?;
     let damage = advised(check_tables(options))?;
     if let Some(damage) = &damage {
         print(&[format!("  tables       {damage}")])?;
@@ -161,12 +162,12 @@ fn make_do(args: &AcceptLossArgs, options: &Options) -> anyhow::Result<()> {
     }
     if !args.salvage {
         bail!(
-            "to accept this would lose all that the store holds: add --salvage to keep what can be read of it. In a cluster do so on one node only, whose store will differ from the others': empty their directories, start and stop one of them, and accept the loss there, too"
+            "accepting the loss would discard the entire store: add --salvage to keep its readable data. In a cluster, salvage only one node, because its store will differ from the others. Then empty the other nodes' directories, start and stop one of them, and accept the loss on that node too"
         );
     }
     let lost = salvage(options)?;
     print(&[format!(
-        "Salvaged. Files of which some could not be read are in {}, if there are any: keep them, or delete them.",
+        "Salvaged. Any partly unreadable files were moved to {}; you can keep or delete them.",
         lost.display()
     )])
 }
@@ -177,7 +178,7 @@ fn advised<T>(read: Result<T, OpenError>) -> anyhow::Result<T> {
     let read = read.map_err(anyhow::Error::new);
     if is_unreadable {
         return read.context(
-            "the disk cannot read all of it: add --salvage to go on with the rest; or copy the directory to a good disk first, with a tool that tries again",
+            "part of the directory is unreadable: add --salvage to continue with the readable data, or first copy the directory to a healthy disk with a tool that retries failed reads",
         );
     }
     read
@@ -201,19 +202,19 @@ fn here(seen: &Seen) -> Past {
 
 fn report(seen: &Seen, directory: &Path, node: &NodeId) -> Vec<String> {
     let state = match seen.fill {
-        Fill::Filling => "being filled: it neither votes nor leads",
-        Fill::Unfilled => "unfilled: it neither votes nor leads",
-        Fill::Filled => "filled: it counts",
+        Fill::Filling => "resynchronizing: cannot vote or become master",
+        Fill::Unfilled => "out of sync: cannot vote or become master",
+        Fill::Filled => "in sync",
     };
     let cluster = seen.identity.cluster.as_deref();
     let mut lines = vec![
         format!("node {node} in {}", directory.display()),
         format!("  cluster      {}", cluster.unwrap_or("none yet")),
         format!("  state        {state}"),
-        format!("  promised     epoch {}", seen.promised),
+        format!("  last vote    epoch {}", seen.promised),
         format!("  joined       the cluster {} times", seen.identity.joins),
         format!("  log ends at  {}", seen.last),
-        format!("  store holds  entries up to {}", seen.applied),
+        format!("  applied      entries up to {}", seen.applied),
     ];
     if let Some(damage) = &seen.damage {
         lines.push(format!("  damage       {damage}"));
@@ -221,7 +222,7 @@ fn report(seen: &Seen, directory: &Path, node: &NodeId) -> Vec<String> {
     let aside = directory.join("damaged");
     if aside.exists() {
         lines.push(format!(
-            "  put aside    {} (what could not be opened)",
+            "  set aside    {} (files that could not be opened)",
             aside.display()
         ));
     }

@@ -17,11 +17,11 @@ const PATIENCE: Duration = Duration::from_secs(5);
 /// Between two looks at who is master.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 
-/// Make another node master, for instance before the machine of this one is restarted.
+/// Move the master role to another node, for example before restarting the master's machine.
 ///
-/// The master takes no more messages, waits until the other one has everything, and leaves its place to it: nothing is
-/// lost, and clients with failover: are out for a fraction of a second. If the other one does not take over within a
-/// second, the master goes on. A master that is stopped with SIGTERM does the same by itself.
+/// The master stops accepting messages, waits until the other node has caught up, and hands over. No messages are lost,
+/// and clients with a failover: URI pause for a fraction of a second. If the other node does not take over within a
+/// second, the master resumes. A master that receives SIGTERM hands over in the same way.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -29,13 +29,13 @@ Examples:
   replicamq cluster transfer broker-2 --config /etc/replicamq/node.toml
   replicamq cluster transfer broker-2 --node broker-1:8161 --security-token-file /etc/replicamq/token")]
 pub(super) struct TransferArgs {
-    /// The node that is to be master [default: the one that is furthest on]
+    /// The node that becomes master [default: the most up-to-date replica]
     to: Option<String>,
 
     #[command(flatten)]
     node: NodeArgs,
 
-    /// Only say who would take over
+    /// Show which node would take over, without changing anything
     #[arg(long)]
     dry_run: bool,
 }
@@ -62,7 +62,7 @@ pub(super) async fn transfer(args: &TransferArgs) -> anyhow::Result<()> {
         {
             if master != begun.to {
                 bail!(
-                    "{master} is master now, in epoch {}, and not {}: see the log of {}",
+                    "{master} became master in epoch {} instead of {}: see the log of {}",
                     status.epoch,
                     begun.to,
                     begun.to

@@ -77,7 +77,7 @@ impl Clients {
         for port in reserved {
             let (language, address) = (port.language(), port.endpoint());
             ports.push(port.open(places.clone(), sender.clone())?);
-            tracing::info!(%address, "open for {language} clients");
+            tracing::info!(%address, "listening for {language} clients");
         }
         self.ports = Ports::Open { ports, inputs };
         Ok(())
@@ -102,7 +102,7 @@ impl Clients {
             reserved.push(port.close().await?);
         }
         if !reserved.is_empty() {
-            tracing::info!(connections, "closed to clients");
+            tracing::info!(connections, "client ports closed");
         }
         self.ports = Ports::Reserved(reserved);
         Ok(())
@@ -189,7 +189,7 @@ impl Clients {
                 // Dropping the outbox ends the connection.
                 tracing::warn!(
                     connection = connection.0,
-                    "dropped a client that does not read what it asked for"
+                    "disconnected a client that is not reading its responses"
                 );
                 self.outboxes.remove(&connection);
             }

@@ -43,10 +43,10 @@ impl Process {
         let Some(cluster) = &self.config.cluster else {
             let directory = self.config.directory.display();
             return Err(error.context(format!(
-                "a broker that stands alone has no master to fill it again: restore a backup of {directory}, or go on with what can be read: replicamq cluster accept-loss --salvage --directory {directory}"
+                "a standalone broker has no master to resynchronize from: restore a backup of {directory}, or continue with the readable data: replicamq cluster accept-loss --salvage --directory {directory}"
             )));
         };
-        tracing::error!("{error:#}; looking whether other nodes can fill this one again");
+        tracing::error!("{error:#}; checking whether this node can resynchronize from other nodes");
         let own = NodeId::new(&self.config.node);
         // Both arms only wait, or look.
         let others_lead = tokio::select! {
@@ -56,18 +56,20 @@ impl Process {
         match others_lead {
             Ok(true) => {}
             Ok(false) => {
-                return Err(error.context("no other nodes lead that could fill this one again"));
+                return Err(error.context(
+                    "cannot resynchronize: the other nodes have no master with an in-sync quorum",
+                ));
             }
             Err(unknown) => {
-                return Err(
-                    error.context(format!("who could fill this node is not known: {unknown}"))
-                );
+                return Err(error.context(format!(
+                    "cannot determine whether this node can resynchronize: {unknown}"
+                )));
             }
         }
         let directory = self.config.directory.clone();
         tokio::task::spawn_blocking(move || give_up(&directory))
             .await?
-            .context("note that this store is to be filled again")?;
+            .context("mark the store for resynchronization")?;
         self.open_store(events).await.map(Some)
     }
 }
@@ -127,12 +129,12 @@ impl Engine {
     fn last_words(&self, error: FatalError) -> anyhow::Error {
         let cure = match self.network {
             Network::Standalone { .. } if error.unreadable().is_some() => {
-                "; a broker that stands alone can go on with what can be read: see replicamq cluster accept-loss --help"
+                "; a standalone broker can continue with the readable data: see replicamq cluster accept-loss --help"
             }
             Network::Standalone { .. } | Network::Cluster(_) => "",
         };
         let error = self.repairable(error);
-        let context = format!("the disk cannot be trusted any more{cure}");
+        let context = format!("fatal storage error{cure}");
         anyhow::Error::new(error).context(context)
     }
 
@@ -152,7 +154,7 @@ impl Engine {
     /// do without it.
     pub(super) fn on_rotten(&mut self, error: FatalError) {
         tracing::error!(
-            "found while scrubbing: {error}; this copy is used for as long as the other nodes cannot do without it: see that all of them are up. Until then its store is not compacted, and grows. A broker that stands alone has no other: make a backup, and restore it on a good disk"
+            "scrub found corruption: {error}; this copy stays in use until the other nodes can do without it, so make sure that all of them are running. Until then the store is not compacted and will grow. On a standalone broker, make a backup and restore it on a healthy disk"
         );
         self.store.keep_rotten(true);
         self.rotten = Some(error);
@@ -164,6 +166,6 @@ impl Engine {
             return Ok(());
         };
         self.store.note_damage();
-        Err(anyhow::Error::new(error).context("found while scrubbing"))
+        Err(anyhow::Error::new(error).context("scrub found corruption"))
     }
 }

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use replicamq_cluster::SnapshotError;
-use replicamq_core::{Command, ConnectionId, Effect as ClientEffect};
+use replicamq_core::{Command, ConnectionId, DestinationKind, Effect as ClientEffect};
 use replicamq_node::{Effect, Event, Node, Now};
 use replicamq_quorum::{
     Effect as QuorumEffect, Epoch, Event as QuorumEvent, NodeId, Position, Role, TransferError,
@@ -40,6 +40,9 @@ const FINISH_MAX: Duration = Duration::from_secs(1);
 
 /// Connections hear of the lease when it is so much longer: it is with each answer of a replica.
 const LEASE_NEWS_MS: u64 = 20;
+
+/// How the quorum's notes about a stalled disk begin. Its other notes concern elections and replicas.
+const DISK_NOTE: &str = "this node's disk ";
 
 /// How the loop ended.
 #[derive(Debug)]
@@ -121,7 +124,7 @@ impl Engine {
                 input = self.clients.next(), if accepts => self.on_input(input),
                 Some(asked) = asked.recv() => self.on_asked(asked),
                 Some(fetched) = self.fetching.join_next() => {
-                    if let Some(ended) = self.on_fetched(fetched.context("fetch a checkpoint")?) {
+                    if let Some(ended) = self.on_fetched(fetched.context("download a snapshot")?) {
                         return Ok(ended);
                     }
                 }
@@ -159,7 +162,9 @@ impl Engine {
         if let Ok(done) = timeout(FINISH_MAX, finished).await {
             done?;
         } else {
-            tracing::warn!("stopped before another node had everything and led");
+            tracing::warn!(
+                "handover timed out: stopping before another node caught up and became master"
+            );
         }
         // The store gets all that is committed: it needs the log no more for that.
         self.on_quorum(QuorumEvent::Tick);
@@ -232,8 +237,12 @@ impl Engine {
         let now_ms = clock::monotonic_ms();
         let without = quorum.serving_master().is_none();
         if let Some(passed) = self.reminder.due(without, now_ms) {
-            let reason = without_master::reason(quorum);
-            tracing::warn!("no master for {} s: {reason}", passed.as_secs());
+            if self.is_standalone() {
+                tracing::warn!("still recovering the store after {} s", passed.as_secs());
+            } else {
+                let reason = without_master::reason(quorum);
+                tracing::warn!("no master for {} s: {reason}", passed.as_secs());
+            }
         }
     }
 
@@ -260,7 +269,7 @@ impl Engine {
                 return Ok(());
             }
             StoreEvent::Scrubbed => {
-                tracing::debug!("everything on the disk was read and is whole");
+                tracing::debug!("scrub finished: no corruption found");
                 if self.rotten.take().is_some() {
                     self.store.keep_rotten(false);
                 }
@@ -297,7 +306,7 @@ impl Engine {
     fn on_replaced(&mut self) -> anyhow::Result<()> {
         if self.node.quorum().is_filled() {
             tracing::error!(
-                "while this node was cut off from ZooKeeper, another process ran under its name, and acknowledged messages that are not here: the master will fill this store before it votes. Stop a node before you start it elsewhere"
+                "while this node was disconnected from ZooKeeper, another process ran with its node id and acknowledged messages that are missing here; this node will resynchronize from the master before it votes. Stop a node before you start it elsewhere"
             );
             self.store.mark_unfilled()?;
             self.on_quorum(QuorumEvent::Unfilled);
@@ -352,10 +361,7 @@ impl Engine {
                 self.attempts.lacks_room = snapshot.is_some_and(SnapshotError::is_lack_of_room);
                 self.board.no_checkpoint(&reason);
                 if let Some(attempts) = self.attempts.failed(&reason) {
-                    tracing::warn!(
-                        attempts,
-                        "no checkpoint could be fetched: {reason}; trying again"
-                    );
+                    tracing::warn!(attempts, "snapshot download failed: {reason}; retrying");
                 }
                 // The stream to the master lives: otherwise this had been abandoned.
                 if let Role::Replica { master, epoch } = self.node.quorum().role().clone() {
@@ -392,7 +398,7 @@ impl Engine {
                     bytes_max: request.bytes_max,
                 }),
                 Effect::Serve { epoch } => {
-                    tracing::info!(%epoch, "this node is master");
+                    self.log_serving(epoch);
                     self.clients.open()?;
                 }
                 Effect::Retire => {
@@ -444,7 +450,7 @@ impl Engine {
                     connection = connection.0,
                     address,
                     user,
-                    "a producer waits: {reason}"
+                    "producer blocked: {reason}"
                 );
             }
         }
@@ -480,27 +486,29 @@ impl Engine {
             QuorumEffect::Filled => {
                 self.store
                     .mark_filled()
-                    .context("mark the store as filled")?;
+                    .context("mark the store as in sync")?;
                 self.network.confirm_filled();
             }
             QuorumEffect::GiveUpCopy => self.give_up_copy()?,
             QuorumEffect::Role(role) => self.role_changed(&role),
             QuorumEffect::Committed { .. } => {}
             QuorumEffect::Lease { held } => {
-                if held {
-                    tracing::info!("a quorum hears this master: it answers clients");
+                if self.is_standalone() {
+                    tracing::debug!(held, "lease changed");
+                } else if held {
+                    tracing::info!("quorum established; serving client requests");
                 } else {
-                    tracing::warn!(
-                        "no quorum hears this node as master: it answers nobody until one does"
-                    );
+                    tracing::warn!("quorum lost; client requests are paused");
                 }
             }
             QuorumEffect::Diverged(found) => anyhow::bail!(
-                "{found}: acknowledged messages are at stake, and this node keeps what it has. Most likely an old copy of a directory was restored on another node. If the master is right, empty this node's directory; if this node is right, stop the others, empty theirs, and see `replicamq cluster accept-loss --help`"
+                "{found}: acknowledged messages are at risk, so this node keeps its data and stops. The most likely cause is that an old backup was restored on another node. If the master's data is correct, empty this node's directory; if this node's data is correct, stop the other nodes, empty their directories, and see `replicamq cluster accept-loss --help`"
             ),
             QuorumEffect::Note(note) => {
                 self.board.note(&note);
-                self.say(&note);
+                if !self.is_standalone() || note.starts_with(DISK_NOTE) {
+                    self.say(&note);
+                }
             }
         }
         Ok(())
@@ -513,7 +521,7 @@ impl Engine {
         };
         let pause = self.attempts.pause(master, epoch);
         if pause.is_zero() {
-            tracing::warn!(%master, "fetching a checkpoint: this store cannot be continued from the log");
+            tracing::warn!(%master, "downloading a snapshot: this node cannot catch up from the log");
         }
         self.fetching.spawn(async move {
             tokio::time::sleep(pause).await;
@@ -535,7 +543,9 @@ impl Engine {
             Role::Rising { epoch } => format!("elected in epoch {epoch}, preparing to serve"),
             Role::Master { epoch } => format!("master in epoch {epoch}"),
         };
-        self.say(&format!("role: {text}"));
+        if !self.is_standalone() {
+            self.say(&format!("role: {text}"));
+        }
         systemd::status(&text);
         self.board.role(role);
         self.advertise();
@@ -549,6 +559,25 @@ impl Engine {
         } else {
             tracing::debug!("{text}");
         }
+    }
+
+    /// A standalone broker elects itself, which is of no interest to its operator.
+    fn is_standalone(&self) -> bool {
+        matches!(self.network, Network::Standalone { .. })
+    }
+
+    /// Logs what the broker recovered before it serves clients.
+    fn log_serving(&self, epoch: Epoch) {
+        if !self.is_standalone() {
+            tracing::info!(%epoch, "this node is master");
+        }
+        let mut queues = self.node.destinations(None, usize::MAX);
+        queues.retain(|destination| destination.kind == DestinationKind::Queue);
+        let messages: u64 = queues.iter().map(|queue| queue.depth).sum();
+        tracing::info!(
+            "recovered {messages} message(s) in {} queue(s)",
+            queues.len()
+        );
     }
 
     fn role_name(&self) -> &'static str {

@@ -11,7 +11,8 @@ use sysinfo::{
 /// The size of the disk that a directory lies on.
 pub(super) fn disk_bytes(directory: &Path) -> anyhow::Result<u64> {
     let disk = rustix::fs::statvfs(directory);
-    let disk = disk.with_context(|| format!("ask for the size of {}", directory.display()))?;
+    let disk =
+        disk.with_context(|| format!("get the file system size of {}", directory.display()))?;
     Ok(disk.f_blocks.saturating_mul(disk.f_frsize))
 }
 
@@ -19,7 +20,7 @@ pub(super) fn disk_bytes(directory: &Path) -> anyhow::Result<u64> {
 pub(super) fn memory_bytes() -> anyhow::Result<u64> {
     let memory = MemoryRefreshKind::nothing().with_ram();
     let system = System::new_with_specifics(RefreshKind::nothing().with_memory(memory));
-    let mut system = system.context("ask how much memory there is")?;
+    let mut system = system.context("get the memory size")?;
     let own = Pid::from_u32(std::process::id());
     let which = ProcessesToUpdate::Some(&[own]);
     system.refresh_processes_specifics(which, false, ProcessRefreshKind::nothing());

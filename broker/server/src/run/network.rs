@@ -170,7 +170,7 @@ impl Network {
             let (staged, announced) = (staging.clone(), info.clone());
             tokio::task::spawn_blocking(move || verify(&staged, &announced))
                 .await?
-                .with_context(|| format!("look through the checkpoint of {master}"))?;
+                .with_context(|| format!("verify the snapshot from {master}"))?;
             Ok((staging, info))
         }))
     }
@@ -259,7 +259,7 @@ impl ClusterNetwork {
                 self.connected = false;
                 self.links.processes(None);
                 tracing::warn!(
-                    "ZooKeeper is out of reach: a master goes on with its quorum; elections wait"
+                    "ZooKeeper is unreachable: a master that has a quorum keeps serving, but no election is possible"
                 );
                 Some(Happened::Quorum(QuorumEvent::KeeperLost))
             }

@@ -111,7 +111,7 @@ impl Process {
             store_events,
             network,
             clients: self.clients(std::mem::take(ports)),
-            group_commit: GroupCommit::new().context("make a timer")?,
+            group_commit: GroupCommit::new().context("create a timer")?,
             board,
             addresses: self.addresses.clone(),
             lease: self.lease.clone(),
@@ -141,7 +141,7 @@ impl Process {
         let ended = match ended {
             // Once: what is damaged again before it was filled is not for a master to repair.
             Err(error) if repairable && is_damage(&error) => {
-                tracing::error!("{error:#}; the store is closed, and a master fills it again");
+                tracing::error!("{error:#}; closing the store to resynchronize from the master");
                 Ended::Damaged
             }
             ended => ended?,
@@ -156,18 +156,18 @@ impl Process {
         let unfilled = opened.recovered.unfilled;
         if let Some(damage) = &opened.damage {
             tracing::error!(
-                "the store is damaged: {damage}; it does not count until a master has filled it again"
+                "the store is damaged: {damage}; this node cannot vote until it has resynchronized from a master"
             );
         }
         if std::mem::take(&mut self.damaged) && !unfilled {
             return Err(anyhow!(
-                "the damage cannot be noted in {directory}: empty it, and start the node again"
+                "cannot record the damage in {directory}: empty the directory, then start the node again"
             ));
         }
         self.check_whose(opened.identity.cluster.as_deref())?;
         if unfilled && self.config.cluster.is_none() {
             return Err(anyhow!(
-                "a broker that stands alone has no master to fill it again: restore a backup of {directory}, or go on with what is left: replicamq cluster accept-loss --directory {directory}"
+                "a standalone broker has no master to resynchronize from: restore a backup of {directory}, or continue with the remaining data: replicamq cluster accept-loss --directory {directory}"
             ));
         }
         if self.config.cluster.is_none() {
@@ -183,10 +183,10 @@ impl Process {
         match (&self.config.cluster, cluster) {
             (_, None) | (None, Some(ALONE)) => Ok(()),
             (None, Some(cluster)) => Err(anyhow!(
-                "{directory} belongs to cluster {cluster}, and without zk_address its node would go on alone: set zk_address, or serve another directory"
+                "directory {directory} belongs to cluster {cluster} and cannot be used by a standalone broker: set zk_address, or use another directory"
             )),
             (Some(_), Some(ALONE)) => Err(anyhow!(
-                "{directory} is that of a broker that stood alone: give the node an empty directory; to keep the messages, serve the old one without zk_address and move them with `replicamq receive` and `replicamq send`"
+                "directory {directory} belongs to a standalone broker: give this node an empty directory; to keep the messages, serve the old directory without zk_address and move them with `replicamq receive` and `replicamq send`"
             )),
             (Some(_), Some(_)) => Ok(()),
         }
@@ -222,12 +222,15 @@ impl Process {
         let notify = move |event| drop(events.blocking_send(event));
         let opened =
             tokio::task::spawn_blocking(move || Store::open(options, Arc::new(notify))).await??;
-        tracing::info!(
-            log_ends = %opened.recovered.last,
-            applied = %opened.recovered.applied,
-            promised = %opened.recovered.promised,
-            "the store is open"
-        );
+        // A standalone broker reports its recovered messages instead, once it serves.
+        if config.cluster.is_some() {
+            tracing::info!(
+                log_ends = %opened.recovered.last,
+                applied = %opened.recovered.applied,
+                promised = %opened.recovered.promised,
+                "store opened"
+            );
+        }
         Ok(opened)
     }
 
@@ -285,7 +288,7 @@ impl Process {
         let checkpoints = checkpoints(Arc::clone(lent), outgoing.clone())
             .with_context(|| format!("prepare {}", outgoing.display()))?;
         let (links, link_events) = Links::start(config, checkpoints, Routes::default())?;
-        tracing::info!(cluster = id, address = %links.address(), "open for replication");
+        tracing::info!(cluster = id, address = %links.address(), "listening for replication");
         board.cluster(id);
         Ok(Joined::Network(Box::new(Network::Cluster(Box::new(
             ClusterNetwork {
@@ -393,14 +396,14 @@ fn settle(
         // It lost its IDENTITY, or this would have shown before.
         Standing::New if recovered.unfilled => {
             return Err(anyhow!(
-                "this node is new to the cluster, but its directory holds entries up to {} of nobody knows whom: give it an empty directory",
+                "this node is new to the cluster, but its directory contains entries of unknown origin, up to {}: give it an empty directory",
                 recovered.last
             ));
         }
         Standing::Unfilled if !recovered.filling => {
             tracing::warn!(
                 directory = %directory.display(),
-                "ZooKeeper knows this node with another store: it will be filled by the master before it votes"
+                "ZooKeeper has a different store registered for this node; it will resynchronize from the master before it votes"
             );
             store.mark_unfilled()?;
             recovered.unfilled = true;
@@ -408,7 +411,7 @@ fn settle(
         Standing::Outdated(past) if !recovered.filling && !recovered.unfilled => {
             tracing::error!(
                 directory = %directory.display(),
-                "this directory is an older copy of itself: it has {} behind it, and once had {past}; was a backup put back? It will be filled by the master before it votes. Never restore one node of a cluster: start it with an empty directory",
+                "this data directory is outdated: it has {}, but this node previously had {past}. Was a backup restored? The node will resynchronize from the master before it votes. Never restore a single node of a cluster from a backup: start it with an empty directory",
                 self::past(store, recovered)
             );
             store.mark_unfilled()?;
@@ -511,7 +514,7 @@ impl Drop for Outgoing {
                 io::ErrorKind::NotFound | io::ErrorKind::NotADirectory
             )
         {
-            tracing::warn!(directory = %self.0.display(), "cannot remove a checkpoint: {error}");
+            tracing::warn!(directory = %self.0.display(), "cannot remove a snapshot: {error}");
         }
     }
 }

@@ -39,7 +39,7 @@ pub(crate) fn reason(quorum: &Quorum) -> String {
     match (quorum.outlook(), quorum.role()) {
         (Some(outlook), _) => explain(&outlook),
         (None, Role::Rising { epoch }) => {
-            format!("this node was elected in epoch {epoch} and prepares to serve")
+            format!("this node was elected in epoch {epoch} and is preparing to serve")
         }
         (None, _) => String::new(),
     }
@@ -47,16 +47,16 @@ pub(crate) fn reason(quorum: &Quorum) -> String {
 
 fn explain(outlook: &Outlook) -> String {
     if !outlook.keeper {
-        return "ZooKeeper is out of reach, and without it nobody is elected: start it, or correct zk_address".to_owned();
+        return "ZooKeeper is unreachable, so no master can be elected: start ZooKeeper, or correct zk_address".to_owned();
     }
     let mut said = vec![format!(
-        "{} of {} nodes would vote for one, {} needed",
+        "{} of {} nodes can vote, {} needed",
         outlook.willing.len(),
         outlook.replicas,
         are(outlook.needed)
     )];
     if outlook.willing.len() >= outlook.needed {
-        said.push("an election is under way".to_owned());
+        said.push("an election is in progress".to_owned());
     }
     if !outlook.absent.is_empty() {
         let (are, them) = match outlook.absent.len() {
@@ -64,7 +64,7 @@ fn explain(outlook: &Outlook) -> String {
             _ => ("are", "them"),
         };
         said.push(format!(
-            "{} {are} not there: start {them}",
+            "{} {are} absent: start {them}",
             list(&outlook.absent)
         ));
     }
@@ -81,15 +81,19 @@ fn explain(outlook: &Outlook) -> String {
             "do"
         };
         said.push(format!(
-            "{} {does} not answer this node: check that it runs, that the nodes reach each other's replication address, and that all have the same security_token",
+            "{} {does} not respond to this node: check that the nodes are running, can reach each other's replication address, and have the same security_token",
             list(&outlook.silent)
         ));
     }
     for (node, reason) in &outlook.unwilling {
-        said.push(format!("{node} would not: {reason}"));
+        let reason = match reason.as_str() {
+            UNFILLED => "it must resynchronize first",
+            reason => reason,
+        };
+        said.push(format!("{node} cannot vote: {reason}"));
     }
     if is_beyond_repair(outlook) {
-        said.push("nobody is left who could fill them: their logs say since their start which file is damaged; bring back a node or a disk that is whole, or see `replicamq cluster accept-loss --help`".to_owned());
+        said.push("too few nodes are in sync to elect a master: each node's log names its damaged file at startup; bring back a node or disk with intact data, or see `replicamq cluster accept-loss --help`".to_owned());
     }
     said.join("; ")
 }
@@ -152,7 +156,7 @@ mod tests {
         };
         assert_eq!(
             explain(&outlook),
-            "1 of 3 nodes would vote for one, 2 are needed; b-2 and b-3 are not there: start them"
+            "1 of 3 nodes can vote, 2 are needed; b-2 and b-3 are absent: start them"
         );
         let others = Outlook {
             silent: vec![node("b-2")],
@@ -163,9 +167,9 @@ mod tests {
         };
         let said = explain(&others);
         for part in [
-            "b-2 does not answer",
+            "b-2 does not respond",
             "security_token",
-            "b-3 would not: its store",
+            "b-3 cannot vote: its store",
             "1 never joined",
         ] {
             assert!(said.contains(part), "{part}: {said}");
@@ -178,10 +182,11 @@ mod tests {
             ..outlook.clone()
         };
         assert!(explain(&damaged).contains("accept-loss --help"));
+        assert!(explain(&damaged).contains("b-2 cannot vote: it must resynchronize first"));
         let cut_off = Outlook {
             keeper: false,
             ..outlook
         };
-        assert!(explain(&cut_off).starts_with("ZooKeeper is out of reach"));
+        assert!(explain(&cut_off).starts_with("ZooKeeper is unreachable"));
     }
 }

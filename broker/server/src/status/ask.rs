@@ -29,7 +29,7 @@ pub(crate) struct Access {
 
 /// Why a configuration file does not lead to a node.
 #[derive(Debug, Error)]
-#[error("{path} switches the admin connector off (admin = \"none\"): nobody can ask this node")]
+#[error("{path} disables the admin connector (admin = \"none\"), so this node cannot be queried")]
 struct Off {
     path: String,
 }
@@ -58,11 +58,11 @@ impl Access {
 #[derive(Debug, Error)]
 pub(crate) enum AskError {
     #[error(
-        "nobody answers at {address} ({reason}): is the node running, and is this its `admin` address?"
+        "cannot connect to {address} ({reason}): is the node running, and is this its `admin` address?"
     )]
     Unreachable { address: String, reason: String },
     #[error(
-        "{address} wants the cluster's security token: give --security-token-file, or --config with the node's own file"
+        "{address} requires the cluster's security token: pass --security-token-file, or --config with the node's configuration file"
     )]
     TokenWanted { address: String },
     #[error(
@@ -72,7 +72,7 @@ pub(crate) enum AskError {
     #[error("{reason}")]
     Refused { reason: String },
     #[error(
-        "{address} does not answer as a node's `admin` address does ({reason}): name that (port 8161 by default), not `openwire` (61616), `stomp` (61613) or `bind` (61619)"
+        "{address} is not a node's `admin` address ({reason}): use the admin port (port 8161 by default), not `openwire` (61616), `stomp` (61613) or `bind` (61619)"
     )]
     OtherPort { address: String, reason: String },
     #[error("{address} did not answer: {reason}")]
@@ -168,7 +168,7 @@ fn answer<T>(access: &Access, answer: Result<Response<T>, Status>) -> Result<T, 
             },
             Code::Unimplemented => AskError::OtherPort {
                 address,
-                reason: "it knows no status".to_owned(),
+                reason: "it does not implement the status call".to_owned(),
             },
             _ if speaks_otherwise(&status) => AskError::OtherPort {
                 address,

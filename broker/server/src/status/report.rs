@@ -226,12 +226,12 @@ impl Report {
         if self.master.is_empty() {
             lines.push(format!("no master: {}", known(&self.no_master)));
             if !self.claimed_by.is_empty() {
-                lines.push(format!("the last one was {}", self.claimed_by));
+                lines.push(format!("last master: {}", self.claimed_by));
             }
         }
         if self.elections > 0 {
             lines.push(format!(
-                "elections since {} started: {}; the last one because {}",
+                "elections since {} started: {}; last reason: {}",
                 self.node,
                 self.elections,
                 known(&self.last_election_reason)
@@ -254,6 +254,14 @@ impl Report {
         }
         lines.extend(self.waiting.iter().map(Waiting::line));
         lines
+    }
+}
+
+/// A role as tables show it. JSON keeps the value `unfilled`, on which programs rely.
+pub(crate) fn role_label(role: &str) -> &str {
+    match role {
+        "unfilled" => "resyncing",
+        role => role,
     }
 }
 
@@ -295,7 +303,7 @@ impl Member {
             .map(|(what, held)| format!("{what} {}", bytes(*held)))
             .collect();
         Some(format!(
-            "beside log and store {} holds: {}",
+            "other disk usage on {}: {}",
             self.node,
             held.join(", ")
         ))
@@ -303,7 +311,7 @@ impl Member {
 
     fn unfilled_line(&self) -> Option<String> {
         let reason = &self.no_checkpoint;
-        (!reason.is_empty()).then(|| format!("{} cannot be filled: {reason}", self.node))
+        (!reason.is_empty()).then(|| format!("{} cannot resynchronize: {reason}", self.node))
     }
 
     fn cells(&self) -> Vec<String> {
@@ -323,7 +331,7 @@ impl Member {
         let role = match (self.role.as_str(), self.connected) {
             ("", _) => "-".to_owned(),
             ("replica", false) => "replica (not connected)".to_owned(),
-            (role, _) => role.to_owned(),
+            (role, _) => role_label(role).to_owned(),
         };
         vec![
             self.node.clone(),
@@ -456,9 +464,9 @@ mod tests {
         assert!(lines[4].contains("3.0 MiB"), "{lines:?}");
         assert_eq!(
             lines[5],
-            "beside log and store b-1 holds: damaged 3.0 MiB, staging 2.0 MiB, spare 1.0 MiB"
+            "other disk usage on b-1: damaged 3.0 MiB, staging 2.0 MiB, spare 1.0 MiB"
         );
-        assert_eq!(lines[6], "b-1 cannot be filled: the disk is full");
+        assert_eq!(lines[6], "b-1 cannot resynchronize: the disk is full");
         let json = serde_json::to_value(&report).unwrap();
         assert_eq!(json["members"][0]["damaged_bytes"], 3 << 20);
         assert_eq!(json["members"][0]["outgoing_bytes"], 0);
@@ -495,7 +503,7 @@ mod tests {
         let lines = report.lines();
         assert!(lines[0].contains("epoch 7  master none"), "{lines:?}");
         assert_eq!(lines[1], "no master: 1 of 3 nodes would vote");
-        assert_eq!(lines[2], "the last one was b-2");
+        assert_eq!(lines[2], "last master: b-2");
     }
 
     #[test]

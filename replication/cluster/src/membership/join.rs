@@ -349,7 +349,7 @@ impl Runner {
                     tracing::info!(
                         node = %self.config.node,
                         znode = %found.path,
-                        "taking away the znode of an earlier process on this data directory, which is gone; its session need not expire first"
+                        "removing the znode of a terminated process that used this data directory, without waiting for its session to expire"
                     );
                     self.delete(session, &found.path).await?;
                 } else {
@@ -437,7 +437,7 @@ impl Runner {
         tracing::warn!(
             node = %self.config.node,
             znode = %other.path,
-            "another process is registered under this node's id; waiting up to {} ms for its session to expire, in case it is ours and crashed",
+            "another process is registered with this node's id; waiting up to {} ms for its session to expire, in case it is a crashed run of this node",
             left.as_millis()
         );
         let client = session.client.clone();
@@ -464,7 +464,7 @@ fn parse<'a, T: serde::Deserialize<'a>>(path: &str, data: &'a [u8]) -> Result<T,
         Broken::Refused(RefusedMembership::Config {
             name: "zk_path",
             value: path.to_owned(),
-            why: format!("what lies there is not ours: {error}"),
+            why: format!("the znode does not contain ReplicaMQ data: {error}"),
         })
     })
 }

@@ -14,8 +14,8 @@ pub(super) async fn unresolved(hosts: &str) -> Vec<String> {
         let host = server.rsplit_once(':').map_or(server, |(host, _)| host);
         match tokio::time::timeout(LOOKUP_TIMEOUT, lookup_host(server)).await {
             Ok(Ok(_)) => {}
-            Ok(Err(error)) => unresolved.push(format!("the name {host} has no address ({error})")),
-            Err(_) => unresolved.push(format!("no name server tells the address of {host}")),
+            Ok(Err(error)) => unresolved.push(format!("cannot resolve {host} ({error})")),
+            Err(_) => unresolved.push(format!("no name server answered for {host}")),
         }
     }
     unresolved

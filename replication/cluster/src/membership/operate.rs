@@ -60,7 +60,7 @@ pub enum OperateError {
         path: String,
     },
     /// It cannot be replaced.
-    #[error("node {node} has no place in this cluster; its nodes are {voters}")]
+    #[error("node {node} is not a member of this cluster; the members are {voters}")]
     NotAVoter {
         /// The name that was given.
         node: NodeId,
@@ -68,13 +68,13 @@ pub enum OperateError {
         voters: String,
     },
     /// It cannot come in twice.
-    #[error("node {node} has a place already: give the new node an id of its own")]
+    #[error("node {node} is already a member: give the new node a unique id")]
     AVoter {
         /// The name that was given.
         node: NodeId,
     },
     /// A node that lives need not be replaced, and its messages would be lost with it.
-    #[error("node {node} is alive at {address}: stop it before another one takes its place")]
+    #[error("node {node} is running at {address}: stop it before you replace it")]
     Alive {
         /// Which.
         node: NodeId,
@@ -83,7 +83,7 @@ pub enum OperateError {
     },
     /// The rest could not elect a master.
     #[error(
-        "without node {node} only {left} of {replicas} nodes would hold the messages ({holders}), and {needed} must, for the newcomer counts only once it is filled: bring another one back first; if that cannot be, see `replicamq cluster accept-loss --help`"
+        "without node {node} only {left} of {replicas} nodes would be in sync ({holders}), but {needed} are required, because the new node cannot vote until it has resynchronized: bring another node back first; if that is impossible, see `replicamq cluster accept-loss --help`"
     )]
     TooFew {
         /// The one to be replaced.
@@ -99,7 +99,7 @@ pub enum OperateError {
     },
     /// The rest could once those are filled that live.
     #[error(
-        "without node {node} only {left} of {replicas} nodes would hold the messages ({holders}), and {needed} must: {emptied} has yet to be filled. Wait until it is, and start {node} again if no master is there to fill it; if that cannot be, see `replicamq cluster accept-loss --help`"
+        "without node {node} only {left} of {replicas} nodes would be in sync ({holders}), but {needed} are required: {emptied} has not resynchronized yet. Wait until it has, and start {node} again if there is no master to resynchronize from; if that is impossible, see `replicamq cluster accept-loss --help`"
     )]
     Emptied {
         /// The one to be replaced.
@@ -116,7 +116,7 @@ pub enum OperateError {
         needed: usize,
     },
     /// Somebody else was faster.
-    #[error("the cluster changed in the meantime: look at it again")]
+    #[error("the cluster changed during the operation: check its state and try again")]
     Changed,
     /// What lies there is not ours.
     #[error("{path} in ZooKeeper cannot be read: {reason}")]
@@ -244,7 +244,7 @@ impl Operator {
         };
         let connected = tokio::time::timeout(access.timeout, connector.connect(&paths.hosts)).await;
         let client = connected
-            .map_err(|_| unreachable("no answer in time".to_owned()))?
+            .map_err(|_| unreachable("timed out".to_owned()))?
             .map_err(|error| unreachable(error.to_string()))?;
         Ok(Self {
             access,
@@ -265,7 +265,7 @@ impl Operator {
         let done = tokio::time::timeout(self.access.timeout, operation).await;
         let late = |_| OperateError::Unreachable {
             address: self.access.address.clone(),
-            reason: "no answer in time".to_owned(),
+            reason: "timed out".to_owned(),
         };
         done.map_err(late)?.map_err(|error| match error {
             zk::Error::NoNode => OperateError::NoCluster {
@@ -423,9 +423,9 @@ mod tests {
         let dead = || place("c", true, false);
         let well = || places(place("b", true, true), dead());
         assert_eq!(refused(well(), "c", "d"), "");
-        assert!(refused(well(), "x", "d").contains("its nodes are a, b, c"));
-        assert!(refused(well(), "c", "b").contains("has a place already"));
-        assert!(refused(well(), "b", "d").contains("is alive"));
+        assert!(refused(well(), "x", "d").contains("the members are a, b, c"));
+        assert!(refused(well(), "c", "b").contains("is already a member"));
+        assert!(refused(well(), "b", "d").contains("is running at"));
         let few = places(place("b", false, false), dead());
         let said = refused(few, "c", "d");
         assert!(
@@ -435,7 +435,7 @@ mod tests {
         let emptied = places(place("b", false, true), dead());
         let said = refused(emptied, "c", "d");
         assert!(
-            said.contains("b has yet to be filled") && said.contains("start c again"),
+            said.contains("b has not resynchronized yet") && said.contains("start c again"),
             "{said}"
         );
         // One that is not filled may always go: nothing depends on it.

@@ -42,7 +42,7 @@ impl fmt::Display for Past {
         } = self;
         write!(
             f,
-            "entries up to {held}, the promise of epoch {promised} and {joins} joins of the cluster"
+            "entries up to {held}, a vote in epoch {promised} and a join count of {joins}"
         )
     }
 }

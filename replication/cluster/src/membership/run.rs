@@ -201,7 +201,7 @@ impl Runner {
             match broken {
                 Broken::State(zk::SessionState::Disconnected) => {
                     tracing::warn!(
-                        "the connection to ZooKeeper is gone; a master that has its quorum goes on, elections wait"
+                        "lost the connection to ZooKeeper; a master that has a quorum keeps serving, but no election is possible"
                     );
                     self.lost().await;
                     let state = loop {
@@ -217,7 +217,7 @@ impl Runner {
                 }
                 Broken::State(state) => {
                     if self.quiet.allows("session") {
-                        tracing::warn!("the ZooKeeper session is over: {state}");
+                        tracing::warn!("the ZooKeeper session ended: {state}");
                     }
                     tokio::time::sleep(BACKOFF.0).await;
                     return None;
@@ -225,7 +225,9 @@ impl Runner {
                 Broken::Refused(refused) => return Some(refused),
                 Broken::Rejoin => {
                     if self.quiet.allows("rejoin") {
-                        tracing::warn!("our znode is gone from ZooKeeper: registering again");
+                        tracing::warn!(
+                            "this node's znode is missing from ZooKeeper: registering again"
+                        );
                     }
                     tokio::time::sleep(BACKOFF.0).await;
                 }
@@ -235,7 +237,7 @@ impl Runner {
                 }
                 Broken::Error(error) => {
                     if self.quiet.allows("operation") {
-                        tracing::warn!("an operation in ZooKeeper failed, trying again: {error}");
+                        tracing::warn!("a ZooKeeper operation failed, retrying: {error}");
                     }
                     tokio::time::sleep(backoff).await;
                     backoff = (backoff * 2).min(BACKOFF.1);
@@ -259,7 +261,7 @@ impl Runner {
             {
                 Ok(Ok(client)) => return client,
                 Ok(Err(error)) => error.to_string(),
-                Err(_) => "no answer in time".to_owned(),
+                Err(_) => "timed out".to_owned(),
             };
             if self.quiet.allows("connect") {
                 let mut unresolved = unresolved(&paths.hosts).await;
@@ -418,7 +420,7 @@ impl Runner {
         if let Some((_, standing)) = &mut self.joined {
             *standing = Standing::Known;
         }
-        tracing::info!(node = %self.config.node, "this store is filled and known to the cluster");
+        tracing::info!(node = %self.config.node, "this store is in sync and registered with the cluster");
         Ok(())
     }
 
@@ -447,14 +449,14 @@ impl Runner {
             if let Some(member) = self.member.take()
                 && let Err(error) = client.delete(&member, None).await
             {
-                tracing::debug!("our znode stays until the session ends: {error}");
+                tracing::debug!("this node's znode remains until the session ends: {error}");
             }
             drop(client);
             while !state.changed().await.is_terminated() {}
         };
         if tokio::time::timeout(STOP_TIMEOUT, leave).await.is_err() {
             tracing::info!(
-                "ZooKeeper does not answer: our znode stays until the session times out"
+                "ZooKeeper does not answer: this node's znode remains until the session times out"
             );
         }
     }

@@ -158,7 +158,7 @@ impl Runner {
         let client = session.client.clone();
         let paths = session.paths.clone();
         let Some(view) = session.during(read(&client, &paths, watches)).await? else {
-            tracing::warn!("{} is gone or damaged in ZooKeeper", paths.epoch);
+            tracing::warn!("{} is missing or damaged in ZooKeeper", paths.epoch);
             return Err(Broken::Rejoin);
         };
         let ours = |(name, _): &(String, Vec<u8>)| Some(paths.member(name)) == self.member;
@@ -196,7 +196,7 @@ impl Runner {
             let (rank, member) = match (rank(&name), read) {
                 (Some(rank), Ok(member)) => (rank, member),
                 (None, _) => {
-                    self.strange(&name, "not a member's name");
+                    self.strange(&name, "not a valid member name");
                     continue;
                 }
                 (_, Err(error)) => {
@@ -244,7 +244,7 @@ impl Runner {
 
     fn strange(&self, name: &str, why: &str) {
         if self.quiet.allows(name) {
-            tracing::warn!("left out {name} in ZooKeeper, which cannot be read: {why}");
+            tracing::warn!("ignoring unreadable znode {name} in ZooKeeper: {why}");
         }
     }
 }

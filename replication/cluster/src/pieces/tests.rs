@@ -81,27 +81,30 @@ fn first(message: &mut wire::FromMaster) -> &mut wire::Entry {
 #[test]
 fn pieces_that_do_not_fit_are_refused_in_words() {
     let too_much = refusal(|left| piece(&mut left[3]).parts.push(Bytes::from_static(b"more")));
-    assert_eq!(too_much, "a piece brings 4 bytes too many");
+    assert_eq!(too_much, "a fragment exceeds the announced size by 4 bytes");
 
     let other_epoch = refusal(|left| piece(&mut left[2]).epoch = 4);
-    assert_eq!(other_epoch, "a piece of epoch 4 follows entries of epoch 3");
+    assert_eq!(
+        other_epoch,
+        "a fragment of epoch 4 follows entries of epoch 3"
+    );
 
     let interrupted = refusal(|left| left.insert(2, left[0].clone()));
     let missing = PIECE_BYTES + 700;
     assert_eq!(
         interrupted,
-        format!("another message came while {missing} bytes in pieces were to come")
+        format!("another message arrived while {missing} bytes of fragments were outstanding")
     );
 
     let nothing = refusal(|left| drop(left.remove(0)));
-    assert_eq!(nothing, "what a piece belongs to is missing");
+    assert_eq!(nothing, "the start of a fragmented message is missing");
 
     let twice = refusal(|left| first(&mut left[0]).batch = Bytes::from_static(b"here"));
-    assert_eq!(twice, "a second batch");
+    assert_eq!(twice, "duplicate batch");
 
     let too_large = refusal(|left| first(&mut left[0]).bytes_to_come = u64::MAX);
     assert!(
-        too_large.ends_with("are to come, and 1048576 may"),
+        too_large.ends_with("bytes exceed the limit of 1048576"),
         "{too_large}"
     );
 }

@@ -22,10 +22,10 @@ use crate::token::sign;
 #[derive(Debug, thiserror::Error)]
 pub enum SnapshotError {
     /// The master does not give one, or went away.
-    #[error("the master gives no snapshot: {}", .0.message())]
+    #[error("the master did not provide a snapshot: {}", .0.message())]
     Master(Box<Status>),
     /// Nothing came for a long time.
-    #[error("the snapshot stands still")]
+    #[error("the snapshot transfer stalled")]
     Idle,
     /// It ended early.
     #[error("the snapshot ended after {received} of {total} bytes")]
@@ -36,7 +36,7 @@ pub enum SnapshotError {
         total: u64,
     },
     /// The list of files is not acceptable.
-    #[error("the snapshot's manifest is not acceptable: {0}")]
+    #[error("invalid snapshot manifest: {0}")]
     Manifest(String),
     /// A chunk is not what it says.
     #[error("the snapshot is damaged: file {file} at {offset}: {why}")]
@@ -49,7 +49,7 @@ pub enum SnapshotError {
         why: &'static str,
     },
     /// What lies in the staging directory is not what was put there.
-    #[error("the staging directory {} does not hold what came: {why}; is another process at work in it?", .directory.display())]
+    #[error("the staging directory {} does not match the received data: {why}; is another process using it?", .directory.display())]
     Staging {
         /// The directory.
         directory: PathBuf,
@@ -57,7 +57,7 @@ pub enum SnapshotError {
         why: String,
     },
     /// It would fill the disk.
-    #[error("the master's checkpoint needs {needed} bytes more in {}, and {free} are free: make room there. This node's old store goes only once the new one is whole; if all others are whole, this node can be stopped instead, and started with an empty directory", .directory.display())]
+    #[error("not enough disk space for a snapshot: {needed} more bytes are needed in {}, and {free} are free. Free some space; the old store is deleted only after the new one is complete. If all other nodes are in sync, you can instead stop this node and start it with an empty directory", .directory.display())]
     NoRoom {
         /// Where it is put together.
         directory: PathBuf,
@@ -146,7 +146,7 @@ impl Snapshots {
         tokio::time::sleep(CHECKPOINT_KEPT).await;
         self.shared.state().staged = None;
         if let Err(error) = staging::empty(&staging).await {
-            tracing::warn!("a snapshot that is of no use any more stays: {error}");
+            tracing::warn!("cannot remove an obsolete snapshot: {error}");
         }
     }
 
@@ -175,7 +175,7 @@ impl Snapshots {
             Some(staged) if *staged.manifest() == manifest => staged,
             earlier => {
                 if earlier.is_some() {
-                    tracing::info!(%master, "the master has another checkpoint by now: beginning anew");
+                    tracing::info!(%master, "the master has a different snapshot: restarting the download");
                     self.shared.state().staged = None;
                     staging::empty(staging).await?;
                 }
@@ -212,7 +212,7 @@ async fn first(
     chunks: &mut Streaming<wire::SnapshotChunk>,
 ) -> Result<SnapshotManifest, SnapshotError> {
     let first = next(chunks).await?.and_then(|chunk| chunk.manifest);
-    let none = || SnapshotError::Manifest("the first chunk has none".to_owned());
+    let none = || SnapshotError::Manifest("missing from the first chunk".to_owned());
     SnapshotManifest::from_wire(first.ok_or_else(none)?).map_err(SnapshotError::Manifest)
 }
 

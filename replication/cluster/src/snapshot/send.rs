@@ -108,12 +108,12 @@ impl SnapshotSender {
         let checkpoint = checkpoint.map_err(|why| {
             // The receiver asks again and again, and the reason has numbers in it.
             if shared.quiet.allows(&format!("no checkpoint for {to}")) {
-                tracing::error!(%to, "a checkpoint is wanted and cannot be made: {why}");
+                tracing::error!(%to, "cannot create the requested snapshot: {why}");
             }
             Status::failed_precondition(why)
         })?;
         let unreadable =
-            |error| Status::internal(format!("the checkpoint cannot be listed: {error}"));
+            |error| Status::internal(format!("cannot list the snapshot's files: {error}"));
         let manifest = SnapshotManifest {
             checkpoint: rand::random::<NonZeroU64>().get(),
             epoch,
@@ -133,7 +133,9 @@ fn stopping() -> Status {
 /// A place for one more checkpoint. What this replica no longer asks for makes room,
 /// and what another one left and did not come back for.
 async fn place(shared: &Shared, to: &NodeId) -> Result<OwnedSemaphorePermit, Status> {
-    let busy = || Status::resource_exhausted("enough snapshots are being sent: try later");
+    let busy = || {
+        Status::resource_exhausted("too many snapshot transfers are in progress: try again later")
+    };
     let dropped = shared.state().outgoing.drop_of(to);
     if let Ok(place) = Arc::clone(&shared.places).try_acquire_owned() {
         return Ok(place);
@@ -166,7 +168,7 @@ async fn run(shared: Arc<Shared>, sending: Sending, chunks: Chunks, rate: Option
             if shared.state().outgoing.keep(to, *number) {
                 tracing::warn!(
                     %to,
-                    "the receiver of a snapshot went away, or takes nothing any more: the checkpoint is kept for a minute"
+                    "the snapshot receiver disconnected or stopped reading; keeping the snapshot for a minute"
                 );
                 tokio::time::sleep(CHECKPOINT_KEPT).await;
             }

@@ -203,7 +203,7 @@ impl<'a> Transfer<'a> {
             &mut self.writer,
         ) else {
             return Err(SnapshotError::Manifest(
-                "more came than it lists".to_owned(),
+                "received more files than it lists".to_owned(),
             ));
         };
         let damaged = |why| SnapshotError::Damaged {
@@ -223,7 +223,7 @@ impl<'a> Transfer<'a> {
             return Err(damaged("the file is longer than announced"));
         }
         if crc32c::crc32c(&chunk.data) != chunk.crc32c {
-            return Err(damaged("the checksum does not agree"));
+            return Err(damaged("checksum mismatch"));
         }
         writer
             .file
@@ -287,7 +287,7 @@ impl<'a> Transfer<'a> {
             found += 1;
             if found > files.len() {
                 let name = entry.file_name();
-                return Err(differs(format!("{} is one file too many", name.display())));
+                return Err(differs(format!("unexpected file {}", name.display())));
             }
         }
         Ok(())

@@ -331,7 +331,7 @@ impl Examined {
         }
         for path in &self.aside {
             disk.rename(path, &path.with_extension("damaged"))
-                .context("put aside", path)?;
+                .context("set aside", path)?;
         }
         let Some((_, active)) = self.kept.last().cloned() else {
             let mark = Mark::create(&*disk, &self.options.directory, self.floor.applied)?;

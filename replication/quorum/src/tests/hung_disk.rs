@@ -60,7 +60,7 @@ fn a_master_whose_disk_hangs_gives_up_and_does_not_stand_before_it_answers() {
         let mut notes = effects.iter();
         notes.any(|effect| matches!(effect, Effect::Note(note) if note.contains(part)))
     };
-    assert!(notes("disk has not answered for"), "{effects:?}");
+    assert!(notes("disk has not responded for"), "{effects:?}");
     assert!(asked(&mut node, 2_200).unwilling.is_some());
     let two_willing = |node: &mut Quorum, now_ms| {
         step(node, received("c", willing(Position::new(1, 5))), now_ms);

@@ -302,6 +302,6 @@ async fn no_more_checkpoints_are_kept_than_are_sent() {
     // Those that are being sent make none.
     let resume = Some((of_b.checkpoint, 3));
     let busy = a.asked(&b, 3, resume).await.unwrap_err();
-    assert!(busy.message().contains("try later"), "{busy}");
+    assert!(busy.message().contains("try again later"), "{busy}");
     assert_eq!((a.made(), a.pinned()), (3, all));
 }
