@@ -1,9 +1,9 @@
-# ZooKeeper and three brokers. Started by `make compose-up`, or from this folder by `docker compose up -d`
-# once REPLICAMQ_SECURITY_TOKEN is in .env.
+# ZooKeeper and three brokers. Start them with `make compose-up`, or set REPLICAMQ_SECURITY_TOKEN in .env and run
+# `docker compose up -d` in this directory.
 #
-# Brokers and ZooKeeper meet on a network of their own that nothing outside reaches; a second one exists for the
-# ports that clients on this machine use. A broker's name is known on the first network alone, so that cutting it
-# off there (docker network disconnect) really cuts it off.
+# The brokers and ZooKeeper communicate over the internal `cluster` network. The `clients` network carries the ports
+# published to clients on this machine. A broker's host name resolves only on the `cluster` network, so disconnecting
+# it from that network (docker network disconnect) isolates it from the other nodes.
 
 x-broker: &broker
   image: replicamq:local
@@ -25,7 +25,7 @@ x-environment: &environment
   REPLICAMQ_ZK_ADDRESS: zookeeper:2181
   REPLICAMQ_ZK_PATH: /replicamq
   REPLICAMQ_BIND: tcp://0.0.0.0:61619
-  REPLICAMQ_SECURITY_TOKEN: ${REPLICAMQ_SECURITY_TOKEN:?put a long random one into .env, the same for all brokers}
+  REPLICAMQ_SECURITY_TOKEN: ${REPLICAMQ_SECURITY_TOKEN:?set a long random token in .env, the same for all brokers}
 
 services:
   zookeeper:

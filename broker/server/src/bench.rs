@@ -37,13 +37,13 @@ const CONNECTIONS_MAX: u32 = 10_000;
 /// How often it is looked whether everything has arrived.
 const DRAIN_CHECK: Duration = Duration::from_millis(20);
 
-/// Measure a STOMP broker: throughput, and latency of sends and deliveries.
+/// Measure the throughput and latency of a STOMP broker.
 ///
-/// Producers send with receipts and keep --in-flight messages on their way; consumers acknowledge what they get. The
-/// latency of a send ends with its receipt, that of a delivery with its arrival at the consumer. Warm-up is not
-/// measured. Everything that was sent is received again, and counted: lost and duplicated messages are shown.
+/// Producers send with receipts and keep --in-flight messages outstanding; consumers acknowledge each delivery. Send
+/// latency is measured until the receipt arrives, and delivery latency until the consumer has the message. Warm-up is not
+/// measured. Every message sent is consumed and counted, and the result reports lost and duplicated messages.
 ///
-/// A queue with messages of others is left alone, unless with --force.
+/// The benchmark refuses to use a queue that contains other applications' messages, unless --force is given.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -53,21 +53,21 @@ Examples:
   replicamq bench --broker tcp://127.0.0.1:61614 --label activemq --json > activemq.json
   replicamq bench --consumers 0 --count 1000000 --in-flight 500   # fill a queue
 
-Exit code 1 if an acknowledged message did not arrive.")]
+The exit code is 1 if an acknowledged message did not arrive.")]
 pub(crate) struct BenchArgs {
-    /// Connections that send
+    /// Number of producer connections
     #[arg(long, default_value = "1", value_name = "N")]
     producers: NonZeroU32,
 
-    /// Connections that receive; 0: nobody does
+    /// Number of consumer connections; 0 leaves the messages in the queues
     #[arg(long, default_value_t = 1, value_name = "N")]
     consumers: u32,
 
-    /// Bytes of each body
+    /// Message body size in bytes
     #[arg(long, default_value_t = 1024, value_name = "BYTES")]
     size: u32,
 
-    /// Messages of each producer that may wait for their receipts at a time
+    /// Maximum number of messages awaiting a receipt, per producer
     #[arg(long, default_value = "1", value_name = "N")]
     in_flight: NonZeroU32,
 
@@ -79,7 +79,7 @@ pub(crate) struct BenchArgs {
     #[arg(long, default_value = "10s", value_name = "TIME")]
     duration: Interval,
 
-    /// Measure so many messages, however long it takes
+    /// Measure this many messages instead of a fixed duration
     #[arg(long, value_name = "N", conflicts_with = "duration")]
     count: Option<u64>,
 
@@ -87,15 +87,15 @@ pub(crate) struct BenchArgs {
     #[arg(long, default_value = "2s", value_name = "TIME")]
     warmup: Interval,
 
-    /// The queues' name; with several, they are numbered
+    /// Queue name; with several queues, a number is appended to each
     #[arg(long, default_value = "/queue/bench", value_parser = queue, value_name = "QUEUE")]
     destination: String,
 
-    /// Spread the connections over so many queues [default: one for each pair of producer and consumer]
+    /// Spread the connections over this many queues [default: one for each pair of producer and consumer]
     #[arg(long, value_name = "N")]
     queues: Option<NonZeroU32>,
 
-    /// Also take what no bench has sent out of the queues
+    /// Also consume and discard messages that the benchmark did not send
     #[arg(long)]
     force: bool,
 
@@ -103,11 +103,11 @@ pub(crate) struct BenchArgs {
     #[arg(long, value_enum, default_value_t = Ack::Individual)]
     ack: Ack,
 
-    /// Deliveries of each consumer that may wait for their acknowledgement
+    /// Maximum number of unacknowledged messages, per consumer
     #[arg(long, default_value = "1000", value_name = "N")]
     prefetch: NonZeroU32,
 
-    /// Give up on messages that do not come for so long
+    /// Count the remaining messages as lost when none has arrived for this long
     #[arg(long, default_value = "10s", value_name = "TIME")]
     drain_timeout: Interval,
 
@@ -125,11 +125,11 @@ pub(crate) struct BenchArgs {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Ack {
-    /// By the broker, as soon as it has sent them
+    /// The broker acknowledges each message on delivery
     Auto,
-    /// One acknowledgement for everything that came together
+    /// One cumulative acknowledgement for each batch of messages received
     Client,
-    /// One by one
+    /// One acknowledgement for each message
     Individual,
 }
 
@@ -168,16 +168,16 @@ impl BenchArgs {
 pub(crate) async fn bench(args: BenchArgs) -> anyhow::Result<()> {
     if (args.size as usize) < STAMP_BYTES {
         bail!(
-            "--size {} is too small: each body carries {STAMP_BYTES} bytes by which it is recognised",
+            "--size {} is too small: each body needs {STAMP_BYTES} bytes to identify the message",
             args.size
         );
     }
     if args.producers.get().saturating_add(args.consumers) > CONNECTIONS_MAX {
-        bail!("more than {CONNECTIONS_MAX} connections: a bench opens at most so many");
+        bail!("more than {CONNECTIONS_MAX} connections: reduce --producers or --consumers");
     }
     if args.consumers > 0 && args.queues() > args.consumers {
         bail!(
-            "--queues {} is more than --consumers {}: nobody would receive from some of them",
+            "--queues {} is more than --consumers {}: some queues would have no consumer",
             args.queues(),
             args.consumers
         );
@@ -222,7 +222,7 @@ async fn measure(args: &BenchArgs) -> anyhow::Result<Report> {
         done = finish(args, &tally, (producers, consumers), drained) => done?,
         () = progress.show() => {}
         _ = tokio::signal::ctrl_c() => {
-            bail!("interrupted: a part of the messages may still be in {}", args.destination)
+            bail!("interrupted: some messages may still be in {}", args.destination)
         }
     }
     progress.finish();
@@ -270,12 +270,12 @@ async fn finish(
     drained: CancellationToken,
 ) -> anyhow::Result<()> {
     while let Some(done) = producers.join_next().await {
-        done.context("a producer broke down")?.context("send")?;
+        done.context("a producer failed")?.context("send")?;
     }
     drain(args, tally, &mut consumers).await?;
     drained.cancel();
     while let Some(done) = consumers.join_next().await {
-        done.context("a consumer broke down")?.context("receive")?;
+        done.context("a consumer failed")?.context("receive")?;
     }
     Ok(())
 }
@@ -308,8 +308,8 @@ async fn drain(args: &BenchArgs, tally: &Tally, consumers: &mut Tasks) -> anyhow
         tokio::select! {
             () = sleep(DRAIN_CHECK) => {}
             Some(done) = consumers.join_next() => {
-                done.context("a consumer broke down")?.context("receive")?;
-                bail!("a consumer ended before everything had arrived");
+                done.context("a consumer failed")?.context("receive")?;
+                bail!("a consumer stopped before all messages had arrived");
             }
         }
         let now_ms = clock::monotonic_ms();

@@ -39,7 +39,7 @@ fn each_pair_has_a_queue_unless_told_otherwise() {
 async fn what_cannot_be_measured_is_refused() {
     for (flags, reason) in [
         (&["--size", "31"][..], "is too small"),
-        (&["--queues", "2"], "nobody would receive"),
+        (&["--queues", "2"], "would have no consumer"),
         (&["--producers", "10000"], "more than 10000 connections"),
     ] {
         let error = bench(args(flags)).await.unwrap_err().to_string();
@@ -172,7 +172,7 @@ async fn a_queue_with_messages_of_others_is_left_alone() {
     let done = tokio::time::timeout(Duration::from_secs(10), bench(args)).await;
     let error = done.expect("it ends").unwrap_err().to_string();
     assert!(
-        error.contains("/queue/bench holds messages that are not"),
+        error.contains("/queue/bench contains messages that this benchmark did not"),
         "{error}"
     );
     tasks.join_next().await.unwrap().unwrap();
@@ -207,7 +207,7 @@ async fn a_message_of_others_behind_the_first_is_left_alone() {
     let (error, verbs) = both.expect("it ends");
     let error = error.unwrap_err().to_string();
     assert!(
-        error.contains("/queue/q holds messages that are not"),
+        error.contains("/queue/q contains messages that this benchmark did not"),
         "{error}"
     );
     assert_eq!(verbs, [], "it is not acknowledged");

@@ -14,7 +14,7 @@ use clap::{Args, Subcommand, ValueEnum};
 use crate::config::{Address, Interval};
 use crate::status::TokenArgs;
 
-/// Break a cluster on purpose and count what that costs.
+/// Inject failures into a cluster and measure their effect.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -31,44 +31,44 @@ enum Drill {
     KillMaster(KillMasterArgs),
 }
 
-/// Kill the master under load, again and again.
+/// Repeatedly kill the master under load, and measure each failover.
 ///
-/// Each round: producers and consumers work; the master gets the signal; the time is taken until a new master has
-/// acknowledged a send and until one has delivered a message; the old master is started again; the load stops, and
-/// everything acknowledged must have arrived, once and in order; the round ends when every node has caught up and the
+/// In each round, the drill runs producers and consumers, signals the master, and measures the time until a new master
+/// acknowledges a send and delivers a message. It then restarts the old master, stops the load, and checks that every
+/// acknowledged message arrived once and in order. The round ends when every node has caught up and the
 /// queues are empty.
 ///
-/// A message counts as lost if its send was acknowledged and it never arrived; as duplicated if it came twice without
-/// the redelivered mark, or again after its acknowledgement was confirmed; as reordered if it came first after a later
-/// one of the same producer; as unknown if nobody sent it.
+/// A message is lost if its send was acknowledged but it never arrived. It is duplicated if it arrived twice without the
+/// redelivered flag, or again after its acknowledgement was confirmed. It is reordered if it first arrived after a later
+/// message from the same producer, and unknown if the drill did not send it.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
-  replicamq drill kill-master --rounds 50 --local-dir .demo       # a cluster by deploy/local-cluster
+  replicamq drill kill-master --rounds 50 --local-dir .demo       # a cluster started by deploy/local-cluster
   replicamq drill kill-master --rounds 10 --signal stop --local-dir .demo
   replicamq drill kill-master --rounds 10 --signal terminate --local-dir .demo
   replicamq drill kill-master --rounds 10 --target compose --compose-file deploy/docker/docker-compose.yml
   sudo replicamq drill kill-master --rounds 10 --target systemd
 
-Exit code 1 if anything was lost, duplicated, reordered or unknown, or if a round did not end.")]
+The exit code is 1 if any message was lost, duplicated, reordered or unknown, or if a round did not finish.")]
 struct KillMasterArgs {
-    /// How often
+    /// Number of rounds
     #[arg(long, default_value = "10", value_name = "N")]
     rounds: NonZeroU32,
 
-    /// What the master gets
+    /// Signal to send to the master
     #[arg(long, value_enum, default_value_t = Fault::Kill)]
     signal: Fault,
 
-    /// With --signal stop: how long the master hangs before it goes on
+    /// With --signal stop: how long the master stays suspended
     #[arg(long, default_value = "5s", value_name = "TIME")]
     stop_for: Interval,
 
-    /// What runs the cluster
+    /// How the cluster is deployed
     #[arg(long, value_enum, default_value_t = TargetKind::Local)]
     target: TargetKind,
 
-    /// local: the folder of a cluster by deploy/local-cluster
+    /// For --target local: the directory of a cluster started by deploy/local-cluster
     #[arg(
         long,
         default_value = ".demo",
@@ -77,7 +77,7 @@ struct KillMasterArgs {
     )]
     local_dir: PathBuf,
 
-    /// compose: its file
+    /// For --target compose: the Compose file
     #[arg(
         long,
         default_value = "deploy/docker/docker-compose.yml",
@@ -86,7 +86,7 @@ struct KillMasterArgs {
     )]
     compose_file: PathBuf,
 
-    /// compose: the services that are brokers; each is also the name of its node
+    /// For --target compose: the broker services; each service name must also be its node name
     #[arg(
         long,
         value_delimiter = ',',
@@ -96,7 +96,7 @@ struct KillMasterArgs {
     )]
     services: Vec<String>,
 
-    /// systemd: the folder of the units' configurations, NODE.toml each
+    /// For --target systemd: the directory with a NODE.toml file for each unit
     #[arg(
         long,
         default_value = "/etc/replicamq",
@@ -108,15 +108,15 @@ struct KillMasterArgs {
     #[command(flatten)]
     token: TokenArgs,
 
-    /// Queues, each with one producer and one consumer
+    /// Number of queues, each with one producer and one consumer
     #[arg(long, default_value = "2", value_name = "N", help_heading = "Load")]
     pairs: NonZeroU32,
 
-    /// Messages of each producer that may wait for their receipts at a time
+    /// Maximum number of messages awaiting a receipt, per producer
     #[arg(long, default_value = "8", value_name = "N", help_heading = "Load")]
     in_flight: NonZeroUsize,
 
-    /// Bytes of each body
+    /// Message body size in bytes
     #[arg(
         long,
         default_value_t = 1024,
@@ -125,11 +125,11 @@ struct KillMasterArgs {
     )]
     size: u32,
 
-    /// How long the load runs before the signal, and again before the old master is started
+    /// How long the load runs before the signal, and again before the old master is restarted
     #[arg(long, default_value = "1s", value_name = "TIME", help_heading = "Load")]
     load: Interval,
 
-    /// Signs of life between clients and broker: how soon clients see a master that hangs
+    /// Heartbeat interval between clients and broker, which determines how soon clients detect a hung master
     #[arg(
         long,
         default_value = "250ms",
@@ -138,32 +138,32 @@ struct KillMasterArgs {
     )]
     heart_beat: Interval,
 
-    /// Fail if there is no new master, or not every message, after this
+    /// Fail if there is no new master, or messages are still missing, after this long
     #[arg(long, default_value = "30s", value_name = "TIME")]
     timeout: Interval,
 
-    /// Fail if the nodes have not caught up after this
+    /// Fail if the nodes have not caught up after this long
     #[arg(long, default_value = "2m", value_name = "TIME")]
     catch_up_timeout: Interval,
 
-    /// A JSON object for each round and one for the summary
+    /// Print a JSON object for each round and one for the summary
     #[arg(long)]
     json: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Fault {
-    /// SIGKILL: it is gone at once
+    /// SIGKILL: the master dies immediately
     Kill,
-    /// SIGTERM: it hands over first, as for a planned restart
+    /// SIGTERM: the master hands over to a replica first, as in a planned restart
     Terminate,
-    /// SIGSTOP, later SIGCONT: it hangs, keeps its connections, and wakes up as if nothing had been
+    /// SIGSTOP, later SIGCONT: the master hangs with its connections open, and then resumes
     Stop,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum TargetKind {
-    /// Processes of this machine
+    /// Processes on this machine
     Local,
     /// Containers, through docker compose
     Compose,

@@ -10,17 +10,17 @@ use crate::terminal::{self, Output};
 /// No password is longer.
 const PASSWORD_BYTES_MAX: u64 = 4096;
 
-/// Write a line for a broker's file of users: a name, and a password that cannot be read from it.
+/// Print a line for the users file: a user name and a password hash.
 ///
-/// Asks for the password, or takes the first line of what is piped into it. A broker that runs sees the new line within
-/// seconds.
+/// Prompts for the password, or reads the first line of stdin if stdin is not a terminal. A running broker picks up changes
+/// to the users file within seconds.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
   replicamq hash-password shop | sudo tee -a /etc/replicamq/users >/dev/null
   openssl rand -hex 16 | tee shop.secret | replicamq hash-password shop >> users")]
 pub(crate) struct HashPasswordArgs {
-    /// The user
+    /// User name
     #[arg(value_name = "NAME", value_parser = name)]
     name: String,
 }
@@ -32,14 +32,17 @@ fn name(text: &str) -> Result<String, String> {
         || text.trim() != text
         || !text.chars().all(is_plain)
     {
-        return Err("a name has no colon, no blanks around it, and no # in front".to_owned());
+        return Err("a user name must not be empty, start with #, start or end with whitespace, or contain a colon or control character".to_owned());
     }
     Ok(text.to_owned())
 }
 
 pub(crate) fn hash_password(args: &HashPasswordArgs) -> anyhow::Result<()> {
     let password = password().context("read the password")?;
-    ensure!(!password.is_empty(), "the password is empty: give one");
+    ensure!(
+        !password.is_empty(),
+        "the password is empty: enter a password"
+    );
     let hash = password_auth::generate_hash(password);
     terminal::line(&format!("{}:{hash}", args.name)).map_err(Output)?;
     Ok(())

@@ -124,10 +124,13 @@ where
         match read {
             Ok(value) => {
                 current.value = value;
-                tracing::info!("{} on the disk is new, and counts from now on", self.name);
+                tracing::info!("reloaded {}", self.name);
             }
             Err(unusable) => {
-                tracing::error!("{} stays as it was: {unusable}", self.name);
+                tracing::error!(
+                    "cannot reload {}, keeping the previous version: {unusable}",
+                    self.name
+                );
             }
         }
     }

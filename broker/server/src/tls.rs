@@ -28,7 +28,9 @@ fn refusal(error: &io::Error) -> Option<&Error> {
 pub(crate) fn reason(error: &io::Error) -> String {
     let Some(inner) = refusal(error) else {
         return match error.kind() {
-            io::ErrorKind::UnexpectedEof => "the other side hung up in the middle of it".to_owned(),
+            io::ErrorKind::UnexpectedEof => {
+                "the peer closed the connection during the handshake".to_owned()
+            }
             _ => error.to_string(),
         };
     };
@@ -37,12 +39,14 @@ pub(crate) fn reason(error: &io::Error) -> String {
             AlertDescription::UnknownCA
             | AlertDescription::BadCertificate
             | AlertDescription::CertificateUnknown,
-        ) => "the other side does not trust our certificate: give it the authority that signed it",
+        ) => {
+            "the peer does not trust our certificate: configure it with the CA that signed the certificate"
+        }
         Error::AlertReceived(AlertDescription::CertificateRequired) => {
-            "the broker wants a certificate of its clients: name yours"
+            "the broker requires a client certificate: use --tls-certificate and --tls-key"
         }
         Error::NoCertificatesPresented => {
-            "the client showed no certificate, and tls_client_auth = need asks for one"
+            "the client presented no certificate, but tls_client_auth = need requires one"
         }
         // The last two where an authority of the same name has another key.
         Error::InvalidCertificate(
@@ -50,11 +54,11 @@ pub(crate) fn reason(error: &io::Error) -> String {
             | CertificateError::BadSignature
             | CertificateError::UnsupportedSignatureAlgorithmForPublicKeyContext { .. },
         ) => {
-            "no authority that counts here has signed it: name the right one (--tls-ca of a client, tls_client_ca of a broker)"
+            "the certificate is not signed by a trusted CA: specify the CA with --tls-ca on a client or tls_client_ca on a broker"
         }
         Error::InvalidCertificate(
             CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. },
-        ) => "the certificate is for other names than the one that was connected to",
+        ) => "the certificate does not match the host name used to connect",
         _ => return inner.to_string(),
     };
     format!("{inner}: {hint}")

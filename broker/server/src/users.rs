@@ -71,7 +71,7 @@ impl Users {
         let read = move || Table::read(&path).map(Arc::new);
         Ok(Self {
             anonymous: logins.anonymous,
-            table: Renewed::new("the file of users", paths, read)?,
+            table: Renewed::new("the users file", paths, read)?,
             turns: Semaphore::new(
                 available_parallelism().map_or(1, |cores| cores.get().div_ceil(2)),
             ),
@@ -105,7 +105,7 @@ impl Table {
             cure,
         };
         let text = read_text(path, FILE_BYTES_MAX)
-            .map_err(|problem| unusable((problem, "name a file that this user may read")))?;
+            .map_err(|problem| unusable((problem, "specify a file that this user can read")))?;
         Self::parse(&text).map_err(unusable)
     }
 
@@ -117,19 +117,22 @@ impl Table {
             }
             let Some((name, hash)) = line.split_once(':').filter(|(name, _)| !name.is_empty())
             else {
-                let problem = format!("line {number} is no NAME:HASH");
-                return Err((problem, "write it with `replicamq hash-password NAME`"));
-            };
-            if is_hash_obsolete(hash).is_err() {
-                let problem = format!("line {number} has no hash of a password for {name}");
+                let problem = format!("line {number} is not in the form NAME:HASH");
                 return Err((
                     problem,
-                    "write the line with `replicamq hash-password NAME`",
+                    "generate the line with `replicamq hash-password NAME`",
+                ));
+            };
+            if is_hash_obsolete(hash).is_err() {
+                let problem = format!("line {number} has no valid password hash for {name}");
+                return Err((
+                    problem,
+                    "generate the line with `replicamq hash-password NAME`",
                 ));
             }
             if hashes.insert(name.to_owned(), hash.to_owned()).is_some() {
-                let problem = format!("line {number} has {name} once more");
-                return Err((problem, "keep one of the lines"));
+                let problem = format!("line {number} repeats the user {name}");
+                return Err((problem, "remove one of the lines"));
             }
         }
         Ok(Self {
@@ -218,13 +221,13 @@ mod tests {
     fn what_is_no_list_of_users_is_refused_with_its_line() {
         let hash = generate_hash("x");
         for (text, problem) in [
-            ("shop".to_owned(), "line 1 is no NAME:HASH"),
-            (format!("\n:{hash}"), "line 2 is no NAME:HASH"),
+            ("shop".to_owned(), "line 1 is not in the form NAME:HASH"),
+            (format!("\n:{hash}"), "line 2 is not in the form NAME:HASH"),
             (
                 "a:plain".to_owned(),
-                "line 1 has no hash of a password for a",
+                "line 1 has no valid password hash for a",
             ),
-            (format!("a:{hash}\na:{hash}"), "line 2 has a once more"),
+            (format!("a:{hash}\na:{hash}"), "line 2 repeats the user a"),
         ] {
             assert_eq!(Table::parse(&text).unwrap_err().0, problem);
         }

@@ -15,7 +15,7 @@ const LOOK_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Error)]
 #[error(
-    "{queue} holds messages that are not of this bench: name a queue of its own with --destination, or take them out for good with --force"
+    "{queue} contains messages that this benchmark did not send: choose another queue with --destination, or delete them permanently with --force"
 )]
 pub(super) struct Foreign {
     queue: String,

@@ -192,7 +192,7 @@ impl Report {
         ));
         if self.foreign > 0 {
             lines.push(format!(
-                "removed {} messages of other runs from the queues: they cost time, measure again",
+                "removed {} messages left by other runs, which affects the result: run the benchmark again",
                 self.foreign
             ));
         }

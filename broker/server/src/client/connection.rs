@@ -79,10 +79,10 @@ pub(crate) enum ConnectionError {
     )]
     ClosedAtOnce,
     #[error(
-        "it speaks HTTP, not STOMP: name the broker's `stomp` address (port 61613 by default), not its `bind` (61619) or `admin` (8161)"
+        "the server speaks HTTP, not STOMP: use the broker's `stomp` address (port 61613 by default), not its `bind` (61619) or `admin` (8161)"
     )]
     Http,
-    #[error("the connection broke")]
+    #[error("the connection failed")]
     Broken(#[source] io::Error),
     #[error(transparent)]
     Protocol(#[from] ClientError),
@@ -325,7 +325,7 @@ fn reason(frame: &Frame) -> String {
     let body = String::from_utf8_lossy(&frame.body);
     let first_line = body.lines().next().unwrap_or_default().trim();
     match (message, first_line) {
-        ("", "") => "it gave no reason".to_owned(),
+        ("", "") => "no reason given".to_owned(),
         (message, "") => message.to_owned(),
         ("", line) => line.to_owned(),
         (message, line) if line.contains(message) => line.to_owned(),
@@ -346,6 +346,6 @@ mod tests {
         assert_eq!(error("no such thing", ""), "no such thing");
         assert_eq!(error("no", "no such thing\n  at line 1"), "no such thing");
         assert_eq!(error("bad frame", "line 7"), "bad frame: line 7");
-        assert_eq!(error("", ""), "it gave no reason");
+        assert_eq!(error("", ""), "no reason given");
     }
 }

@@ -13,7 +13,7 @@ use crate::tls::Trust;
 /// Which broker, and as whom.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct ClientOptions {
-    /// The broker, or the nodes of a cluster of which the client finds the master:
+    /// Broker URI; for a cluster, list all nodes and the client finds the master:
     /// failover:(tcp://a:61613,tcp://b:61613,tcp://c:61613)
     #[arg(
         long,
@@ -38,11 +38,11 @@ pub(crate) struct ClientOptions {
     )]
     pub(crate) passcode: Option<String>,
 
-    /// The PEM file of the authority that signed the certificates of brokers at ssl:// [default: those that this machine trusts]
+    /// PEM file with the CA certificates used to verify ssl:// brokers [default: the system trust store]
     #[arg(long, value_name = "FILE", help_heading = "Connection")]
     pub(crate) tls_ca: Option<PathBuf>,
 
-    /// The PEM file of this client's certificate, for brokers that ask for one
+    /// PEM file with the client certificate, for brokers that request one
     #[arg(
         long,
         value_name = "FILE",
@@ -51,7 +51,7 @@ pub(crate) struct ClientOptions {
     )]
     pub(crate) tls_certificate: Option<PathBuf>,
 
-    /// The PEM file of its private key
+    /// PEM file with the private key for --tls-certificate
     #[arg(
         long,
         value_name = "FILE",
@@ -60,11 +60,11 @@ pub(crate) struct ClientOptions {
     )]
     pub(crate) tls_key: Option<PathBuf>,
 
-    /// This client's own name, which makes durable subscriptions possible
+    /// Client ID, required for durable subscriptions
     #[arg(long, value_name = "NAME", help_heading = "Connection")]
     pub(crate) client_id: Option<String>,
 
-    /// Signs of life in both directions; after twice this without one the broker counts as gone; 0: none
+    /// Heartbeat interval in both directions; the connection is considered lost after two silent intervals; 0 disables heartbeats
     #[arg(
         long,
         default_value = "10s",
@@ -73,7 +73,7 @@ pub(crate) struct ClientOptions {
     )]
     pub(crate) heart_beat: Interval,
 
-    /// How long one broker may take to accept a connection
+    /// Timeout for each connection attempt
     #[arg(
         long,
         default_value = "3s",

@@ -27,8 +27,8 @@ const SETTLE: Duration = Duration::from_secs(5);
 
 /// Receive messages from a queue or a topic, and print their bodies.
 ///
-/// A message is acknowledged after it was printed, so that an interrupted command loses nothing. With --count it ends
-/// after so many messages, with --timeout once nothing has come for so long; otherwise Ctrl-C ends it.
+/// Each message is acknowledged after it is printed, so an interrupted command loses no messages. The command stops after
+/// --count messages, when no message has arrived for --timeout, or on Ctrl-C.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -40,18 +40,18 @@ Examples:
   replicamq receive /topic/news --durable reader --client-id kiosk-7
   replicamq receive /queue/orders --broker 'failover:(tcp://a:61613,tcp://b:61613,tcp://c:61613)'
 
-Exit code 1 if it ended before --count messages had come or while there was no broker, or if some were printed of which it is not known
-whether their acknowledgements arrived: they may come again.")]
+The exit code is 1 if the command stopped before --count messages arrived or while it was disconnected, or if the broker did not
+confirm the acknowledgement of a printed message. Such a message may be redelivered.")]
 pub(crate) struct ReceiveArgs {
-    /// Where from: /queue/NAME or /topic/NAME
+    /// Destination to receive from: /queue/NAME or /topic/NAME
     #[arg(value_parser = destination)]
     destination: String,
 
-    /// End after so many messages
+    /// Stop after this many messages
     #[arg(long, short = 'n', value_name = "N")]
     count: Option<NonZeroU64>,
 
-    /// End once nothing has come, or no broker was found, for so long
+    /// Stop when no message has arrived, or no broker was reachable, for this long
     #[arg(long, value_name = "TIME")]
     timeout: Option<Interval>,
 
@@ -59,7 +59,7 @@ pub(crate) struct ReceiveArgs {
     #[arg(long, value_enum, default_value_t = Ack::Individual)]
     ack: Ack,
 
-    /// Acknowledge so many messages in each transaction, at most 10000
+    /// Acknowledge messages in transactions of this size, at most 10000
     #[arg(long, value_name = "N")]
     transaction: Option<NonZeroU64>,
 
@@ -67,7 +67,7 @@ pub(crate) struct ReceiveArgs {
     #[arg(long, value_name = "NAME", requires = "client_id")]
     durable: Option<String>,
 
-    /// Deliveries that may wait here for being printed
+    /// Maximum number of unacknowledged messages that the broker may deliver
     #[arg(long, default_value_t = NonZeroU32::new(PREFETCH).expect("it is not zero"), value_name = "N")]
     prefetch: NonZeroU32,
 
@@ -78,7 +78,7 @@ pub(crate) struct ReceiveArgs {
     client: ClientOptions,
 }
 
-/// Look at the messages of a queue without taking them.
+/// Print the messages in a queue without consuming them.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -86,15 +86,15 @@ Examples:
   replicamq browse /queue/orders --count 10 --show-headers
   replicamq browse /queue/orders --json | jq -r .message_id")]
 pub(crate) struct BrowseArgs {
-    /// Which queue: /queue/NAME
+    /// Queue to browse: /queue/NAME
     #[arg(value_parser = destination)]
     destination: String,
 
-    /// End after so many messages
+    /// Stop after this many messages
     #[arg(long, short = 'n', value_name = "N")]
     count: Option<NonZeroU64>,
 
-    /// End if nothing has come, or no broker was found, for so long
+    /// Fail if no message has arrived, or no broker was reachable, for this long
     #[arg(long, default_value = "10s", value_name = "TIME")]
     timeout: Interval,
 
@@ -107,11 +107,11 @@ pub(crate) struct BrowseArgs {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Ack {
-    /// By the broker, as soon as it has sent them: what is on its way is lost with this command
+    /// The broker acknowledges each message on delivery; messages in transit are lost if this command stops
     Auto,
-    /// By this command; each acknowledgement covers all messages before it
+    /// This command acknowledges cumulatively: each acknowledgement covers all earlier messages
     Client,
-    /// By this command, one by one
+    /// This command acknowledges each message individually
     Individual,
 }
 
@@ -142,11 +142,11 @@ pub(crate) async fn receive(args: ReceiveArgs) -> anyhow::Result<()> {
     let topic = args.destination.starts_with("/topic/") && args.durable.is_none();
     if args.ack == Ack::Auto && args.count.is_some() && !topic {
         bail!(
-            "--ack auto with --count would lose the messages that the broker sends beyond the count: leave --ack out"
+            "--ack auto with --count would lose the messages that the broker sends beyond the count: omit --ack"
         );
     }
     if args.ack == Ack::Auto && args.transaction.is_some() {
-        bail!("--ack auto leaves nothing to acknowledge in a --transaction: leave --ack out");
+        bail!("--ack auto leaves nothing to acknowledge in a --transaction: omit --ack");
     }
     let limit = args.timeout.map(|Interval(limit)| limit);
     let (broker, opening) = (args.client.broker.clone(), args.client.opening()?);
@@ -188,7 +188,7 @@ pub(crate) async fn receive(args: ReceiveArgs) -> anyhow::Result<()> {
     printing?;
     if unknown > 0 {
         bail!(
-            "{printed} messages were printed, and of {unknown} it is not known whether their acknowledgements arrived: they may come again"
+            "{printed} messages were printed, but {unknown} acknowledgements were not confirmed: those messages may be redelivered"
         );
     }
     if lost {
@@ -301,7 +301,7 @@ impl<'a, P: FnMut(&Frame) -> anyhow::Result<()>> Receiver<'a, P> {
         let prefetch = self.args.prefetch.get();
         if self.waiting.len() >= prefetch as usize {
             bail!(
-                "the broker sends more than the {prefetch} unacknowledged messages of --prefetch"
+                "the broker sent more than the {prefetch} unacknowledged messages allowed by --prefetch"
             );
         }
         self.waiting.push_back(message);
@@ -314,7 +314,7 @@ impl<'a, P: FnMut(&Frame) -> anyhow::Result<()>> Receiver<'a, P> {
         self.waiting.clear();
         self.unconfirmed.disconnected();
         let address = self.session.address();
-        terminal::remark(&format!("connection lost; now at {address}"));
+        terminal::remark(&format!("connection lost; reconnected to {address}"));
     }
 
     /// Waits until everything printed is known to be acknowledged, or no more is heard of it.
@@ -353,7 +353,7 @@ impl<'a, P: FnMut(&Frame) -> anyhow::Result<()>> Receiver<'a, P> {
 
 pub(crate) async fn browse(args: BrowseArgs) -> anyhow::Result<()> {
     if !args.destination.starts_with("/queue/") {
-        bail!("only a queue can be browsed: a topic keeps nothing to look at");
+        bail!("only a queue can be browsed: use /queue/NAME");
     }
     let (broker, opening) = (args.client.broker.clone(), args.client.opening()?);
     let mut session = Session::open_within(broker, opening, Some(args.timeout.0)).await?;
@@ -370,7 +370,7 @@ pub(crate) async fn browse(args: BrowseArgs) -> anyhow::Result<()> {
     while printed < count {
         let Ok(event) = timeout(args.timeout.0, session.next()).await else {
             bail!(
-                "the broker did not say that this was all, and nothing came for {}",
+                "the broker did not signal the end of the queue, and no message arrived for {}",
                 args.timeout
             );
         };

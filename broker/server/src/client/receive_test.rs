@@ -162,7 +162,10 @@ async fn an_acknowledgement_without_a_receipt_is_an_error() {
     let args = args(&["--broker", &uri, "--count", "1"]);
     let received = timeout(PATIENCE, receive(args)).await.expect("it ends");
     let error = received.unwrap_err().to_string();
-    assert!(error.contains("of 1 it is not known"), "{error}");
+    assert!(
+        error.contains("but 1 acknowledgements were not confirmed"),
+        "{error}"
+    );
 }
 
 #[tokio::test]

@@ -22,9 +22,9 @@ const UNSENT_BYTES_MAX: usize = 256 << 10;
 
 /// Send messages to a queue or a topic.
 ///
-/// A send is done when the broker's receipt has come: on a cluster the message is then on the disks of more than half
-/// of the nodes. When the master dies meanwhile, whatever has no receipt is sent again to the new one, which
-/// recognises by the message-id what it has already.
+/// A send is complete when the broker's receipt arrives. In a cluster, the message is then on disk on a majority of the
+/// nodes. If the master fails, messages without a receipt are resent to the new master, which discards duplicates by
+/// their message-id.
 #[derive(Debug, Args)]
 #[expect(
     clippy::struct_excessive_bools,
@@ -39,25 +39,25 @@ Examples:
   replicamq send /queue/orders --transaction 10 --stdin-lines < orders.txt
   replicamq send /topic/news 'hello' --broker 'failover:(tcp://a:61613,tcp://b:61613,tcp://c:61613)'
 
-Exit code 1 if it broke off; it then says how many messages were acknowledged.")]
+The exit code is 1 if sending stopped early; the error reports how many messages were acknowledged.")]
 pub(crate) struct SendArgs {
-    /// Where to: /queue/NAME or /topic/NAME
+    /// Destination to send to: /queue/NAME or /topic/NAME
     #[arg(value_parser = destination)]
     destination: String,
 
-    /// The messages, one each; without any, stdin is the message
+    /// Message bodies, one per argument; if none is given, stdin is sent as one message
     #[arg(value_name = "BODY", conflicts_with_all = ["stdin_lines", "size"])]
     bodies: Vec<String>,
 
-    /// Each line of stdin is a message
+    /// Send each line of stdin as a message
     #[arg(long, conflicts_with = "size")]
     stdin_lines: bool,
 
-    /// Make up messages of this many bytes
+    /// Generate message bodies of this many bytes
     #[arg(long, value_name = "BYTES")]
     size: Option<u32>,
 
-    /// Send everything so many times
+    /// Send each message this many times
     #[arg(
         long,
         default_value = "1",
@@ -66,7 +66,7 @@ pub(crate) struct SendArgs {
     )]
     count: u64,
 
-    /// A header of each message, as name=value; may be repeated
+    /// Header to set on each message, as name=value; may be repeated
     #[arg(long = "header", short = 'H', value_parser = header, value_name = "NAME=VALUE")]
     headers: Vec<(String, String)>,
 
@@ -78,15 +78,15 @@ pub(crate) struct SendArgs {
     #[arg(long, default_value_t = true, action = ArgAction::Set, value_name = "BOOL")]
     receipt: bool,
 
-    /// Send so many messages in each transaction
+    /// Send messages in transactions of this size
     #[arg(long, value_name = "N")]
     transaction: Option<NonZeroUsize>,
 
-    /// Messages (or transactions) that may wait for their receipts at a time
+    /// Maximum number of messages (or transactions) awaiting a receipt
     #[arg(long, default_value = "100", value_name = "N")]
     in_flight: NonZeroUsize,
 
-    /// Do not say how many were sent
+    /// Do not print the number of messages sent or reconnection notices
     #[arg(long, short)]
     quiet: bool,
 
@@ -168,7 +168,7 @@ async fn whole_stdin() -> anyhow::Result<Bytes> {
     stdin.read_to_end(&mut body).await.context("read stdin")?;
     if body.len() as u64 > BODY_BYTES_MAX {
         bail!(
-            "stdin holds more than {BODY_BYTES_MAX} bytes, the most that a message can have: send it in parts, or line by line with --stdin-lines"
+            "stdin exceeds the maximum message size of {BODY_BYTES_MAX} bytes: split it, or send it line by line with --stdin-lines"
         );
     }
     Ok(Bytes::from(body))
@@ -248,13 +248,13 @@ impl Sender<'_> {
     fn so_far(&self) -> String {
         let sent = self.sent;
         if !self.args.receipt && self.args.transaction.is_none() {
-            return format!("broke off after {sent} messages, without receipts for them");
+            return format!("stopped after {sent} messages, sent without receipts");
         }
         let acknowledged = self.acknowledged;
         match sent - acknowledged {
-            0 => format!("broke off after {sent} messages, all acknowledged"),
+            0 => format!("stopped after {sent} messages, all acknowledged"),
             unknown => format!(
-                "broke off after {sent} messages: {acknowledged} were acknowledged, of {unknown} it is not known whether they arrived"
+                "stopped after {sent} messages: {acknowledged} were acknowledged, {unknown} may or may not have arrived"
             ),
         }
     }
@@ -351,12 +351,12 @@ impl Sender<'_> {
                 if !self.args.quiet {
                     let (address, again) = (self.session.address(), self.session.unsafe_len());
                     terminal::remark(&format!(
-                        "connection lost; now at {address}, sending {again} again"
+                        "connection lost; reconnected to {address}, resending {again}"
                     ));
                 }
                 Ok(())
             }
-            Event::Message(_) => bail!("the broker delivered a message that nobody asked for"),
+            Event::Message(_) => bail!("the broker delivered a message without a subscription"),
         }
     }
 }
@@ -417,14 +417,14 @@ mod tests {
         };
         let said = refused(&["--count", "10", "--in-flight", "1"], 3).await;
         assert!(
-            said.starts_with("broke off after 4 messages: 3 were acknowledged, of 1 it is not"),
+            said.starts_with("stopped after 4 messages: 3 were acknowledged, 1 may or may not"),
             "{said}"
         );
         assert!(said.ends_with("the broker refused: no more"), "{said}");
         let flags = &["--count", "10", "--transaction", "4", "--in-flight", "1"];
         let said = refused(flags, 1).await;
         assert!(
-            said.starts_with("broke off after 8 messages: 4 were acknowledged"),
+            said.starts_with("stopped after 8 messages: 4 were acknowledged"),
             "{said}"
         );
     }

@@ -68,7 +68,7 @@ pub(crate) enum SessionError {
         source: ConnectionError,
     },
     #[error(
-        "{address} speaks STOMP {now}, the broker before it spoke {before}: what was not yet acknowledged cannot be sent again"
+        "{address} uses STOMP {now}, but the previous broker used {before}: unconfirmed messages cannot be resent"
     )]
     OtherVersion {
         address: Endpoint,

@@ -138,8 +138,8 @@ async fn a_port_that_is_not_stomps_is_told_apart() {
     let settings: &[u8] = b"\0\0\x06\x04\0\0\0\0\0\0\x03\0\0\0\x64";
     let old: &[u8] = b"HTTP/1.1 400 Bad Request\r\n\r\n";
     for (answer, told) in [
-        (settings, "it speaks HTTP, not STOMP"),
-        (old, "it speaks HTTP, not STOMP"),
+        (settings, "the server speaks HTTP, not STOMP"),
+        (old, "the server speaks HTTP, not STOMP"),
         (b"", "closed without an answer to CONNECT"),
     ] {
         let other = listener().await;

@@ -11,11 +11,11 @@ use crate::terminal;
 /// How a delivery is printed.
 #[derive(Debug, Clone, Copy, Args)]
 pub(super) struct Show {
-    /// One JSON object a line, with headers and body
+    /// Print one JSON object per line, with headers and body
     #[arg(long)]
     json: bool,
 
-    /// Print the headers above each body, and a blank line between
+    /// Print the headers above each body, separated by a blank line
     #[arg(long = "show-headers", conflicts_with = "json")]
     headers: bool,
 

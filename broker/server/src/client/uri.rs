@@ -101,7 +101,7 @@ impl FromStr for BrokerUri {
         match text.strip_prefix("failover:") {
             Some(rest) => failover(rest.strip_prefix("//").unwrap_or(rest)),
             None if text.contains(',') => Err(format!(
-                "`{text}` names several brokers: to try each of them, write 'failover:({text})'"
+                "`{text}` lists several brokers: to try each of them, use 'failover:({text})'"
             )),
             None => Ok(Self {
                 addresses: vec![address(text)?],
@@ -116,7 +116,7 @@ fn failover(text: &str) -> Result<BrokerUri, String> {
         Some(rest) => {
             let (list, after) = rest
                 .rsplit_once(')')
-                .ok_or_else(|| format!("`failover:{text}` lacks the closing parenthesis"))?;
+                .ok_or_else(|| format!("`failover:{text}` has no closing parenthesis"))?;
             match after.strip_prefix('?') {
                 Some(query) => (list, query),
                 None if after.is_empty() => (list, ""),
@@ -135,7 +135,7 @@ fn failover(text: &str) -> Result<BrokerUri, String> {
         .collect::<Result<Vec<Endpoint>, String>>()?;
     if addresses.len() > ADDRESSES_MAX {
         return Err(format!(
-            "a broker URI may name up to {ADDRESSES_MAX} brokers"
+            "a broker URI can list at most {ADDRESSES_MAX} brokers"
         ));
     }
     Ok(BrokerUri {
@@ -157,11 +157,11 @@ fn address(text: &str) -> Result<Endpoint, String> {
     let found: Endpoint = text.parse()?;
     if found.transport.is_web() {
         return Err(format!(
-            "`{text}` is for browsers: this client speaks tcp:// and ssl://"
+            "`{text}` is a WebSocket address: this client supports only tcp:// and ssl://"
         ));
     }
     if found.address.port == 0 {
-        return Err(format!("`{text}`: nobody listens on port 0"));
+        return Err(format!("`{text}`: cannot connect to port 0"));
     }
     Ok(found)
 }
@@ -226,7 +226,7 @@ fn set(failover: &mut Failover, name: &str, value: &str) -> Result<(), String> {
             return Err(match closest(name, &KNOWN) {
                 Some(near) => format!("unknown failover option `{name}`: did you mean `{near}`?"),
                 None => format!(
-                    "unknown failover option `{name}`: this client knows {}",
+                    "unknown failover option `{name}`: this client supports {}",
                     KNOWN.join(", ")
                 ),
             });
@@ -326,13 +326,13 @@ mod tests {
         for (text, reason) in [
             ("failover:()", "a broker's address is missing"),
             ("failover:(tcp://a:1,)", "a broker's address is missing"),
-            ("failover:(tcp://a:1", "lacks the closing parenthesis"),
+            ("failover:(tcp://a:1", "has no closing parenthesis"),
             ("failover:(tcp://a:1)x", "options begin with ?"),
             (
                 "failover:(tcp://a:1)?randomise=false&maxReconectAttempts=3",
                 "did you mean `maxReconnectAttempts`?",
             ),
-            ("failover:(tcp://a:1)?colour=red", "this client knows"),
+            ("failover:(tcp://a:1)?colour=red", "this client supports"),
             (
                 "failover:(tcp://a:1)?randomize=perhaps",
                 "must be true or false",
@@ -343,11 +343,11 @@ mod tests {
                 "from 1 to 100",
             ),
             ("failover:(tcp://a)", "the port is missing"),
-            ("wss://a:61614", "is for browsers"),
+            ("wss://a:61614", "is a WebSocket address"),
             ("tcp://a:0", "port 0"),
             (
                 "tcp://a:1,tcp://b:2",
-                "several brokers: to try each of them, write 'failover:(tcp://a:1,tcp://b:2)'",
+                "several brokers: to try each of them, use 'failover:(tcp://a:1,tcp://b:2)'",
             ),
             ("http://a:80", "use tcp://"),
         ] {

@@ -59,7 +59,7 @@ impl Address {
     /// Reads `host:port`, without a scheme.
     pub(crate) fn from_authority(text: &str) -> Result<Self, String> {
         let refused = |reason: &str| {
-            format!("`{text}` is not an address: {reason}; write it like tcp://127.0.0.1:61613")
+            format!("`{text}` is not an address: {reason}; use the form tcp://127.0.0.1:61613")
         };
         let (host, port) = match text.strip_prefix('[') {
             Some(rest) => {
@@ -85,7 +85,7 @@ impl Address {
             .chars()
             .all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '.' | '_' | ':'))
         {
-            return Err(refused("the host has a character that no host name has"));
+            return Err(refused("the host name contains an invalid character"));
         }
         let port = port
             .parse()
@@ -103,7 +103,7 @@ impl FromStr for Address {
             None => Self::from_authority(text),
             Some(("tcp", authority)) => Self::from_authority(authority),
             Some((scheme, _)) => Err(format!(
-                "`{text}` has the scheme {scheme}://, which is not known here: use tcp://"
+                "`{text}` has the unsupported scheme {scheme}://: use tcp://"
             )),
         }
     }
@@ -179,11 +179,11 @@ impl FromStr for ZkAddress {
                     Address::from_authority(&format!("{server}:{ZK_PORT}"))
                 } else if server.contains('/') {
                     Err(format!(
-                        "`{server}` is not a ZooKeeper server: write host:port alone, and a path into zk_path"
+                        "`{server}` is not a ZooKeeper server: use host:port only, and put the path in zk_path"
                     ))
                 } else {
                     Address::from_authority(server).map_err(|_| {
-                        format!("`{server}` is not a ZooKeeper server: write host:port, as in \"zk1:2181,zk2:2181\"")
+                        format!("`{server}` is not a ZooKeeper server: use host:port, as in \"zk1:2181,zk2:2181\"")
                     })
                 }
             })
@@ -218,7 +218,7 @@ impl FromStr for ZkPath {
         match text.strip_prefix('/') {
             Some(parts) if parts.split('/').all(clean) => Ok(Self(text.to_owned())),
             _ => Err(format!(
-                "`{text}` is not a ZooKeeper path for a cluster: write it like /replicamq or /brokers/orders"
+                "`{text}` is not a valid ZooKeeper path for a cluster: use a path such as /replicamq or /brokers/orders"
             )),
         }
     }
@@ -245,7 +245,7 @@ impl FromStr for HostName {
             return Ok(Self(text.to_owned()));
         }
         Err(format!(
-            "`{text}` is neither a host name nor an address, as in broker-1.example.com or 192.0.2.7"
+            "`{text}` is not a host name or IP address, such as broker-1.example.com or 192.0.2.7"
         ))
     }
 }
@@ -282,7 +282,7 @@ impl FromStr for NodeName {
             return Ok(Self(text.to_owned()));
         }
         Err(format!(
-            "`{text}` is not a node's name: use up to {NODE_NAME_BYTES_MAX} letters, digits, '-', '_' or '.', as in broker-1"
+            "`{text}` is not a valid node name: use up to {NODE_NAME_BYTES_MAX} letters, digits, '-', '_' or '.', as in broker-1"
         ))
     }
 }
@@ -325,7 +325,7 @@ mod tests {
             ("[::1]", "the port is missing"),
             ("ssl://a:61613", "use tcp://"),
             ("tcp://a:61613/path", "the port must be a number"),
-            ("a b:61613", "no host name has"),
+            ("a b:61613", "an invalid character"),
         ] {
             let error = text.parse::<Address>().unwrap_err();
             assert!(error.contains(reason), "{text}: {error}");

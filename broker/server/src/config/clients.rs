@@ -37,7 +37,7 @@ fn origin(text: &str) -> Result<String, String> {
         return Ok(text.to_ascii_lowercase());
     }
     Err(format!(
-        "`{text}` is not the origin of a page: write it like https://shop.example.com, without a path, or * for every page"
+        "`{text}` is not a web origin: use the form https://shop.example.com, without a path, or * for any origin"
     ))
 }
 
@@ -49,7 +49,7 @@ impl fmt::Display for WebOrigins {
 
 reads_like_a_flag!(
     WebOrigins,
-    "origins of pages such as \"https://shop.example.com\", or \"*\""
+    "web origins such as \"https://shop.example.com\", or \"*\""
 );
 
 /// Whether TLS clients prove who they are.
@@ -72,7 +72,7 @@ impl FromStr for ClientAuth {
             "want" => Ok(Self::Want),
             "need" => Ok(Self::Need),
             other => Err(format!(
-                "`{other}` is not a way to ask for certificates: use none, want or need"
+                "`{other}` is not a client authentication mode: use none, want or need"
             )),
         }
     }

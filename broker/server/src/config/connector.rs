@@ -60,7 +60,7 @@ impl ConnectorOptions {
             INACTIVITY => self.inactivity_ms = Some(number(name, value, 0)?),
             _ => {
                 return Err(format!(
-                    "the option `{name}` does nothing here: {}",
+                    "the option `{name}` is not supported: {}",
                     cure(name)
                 ));
             }
@@ -77,11 +77,11 @@ fn number(name: &str, value: &str, least: u64) -> Result<u64, String> {
 fn cure(name: &str) -> String {
     let bare = name.strip_prefix("transport.").unwrap_or(name);
     if let Some((_, key)) = KEYS.iter().find(|(option, _)| *option == bare) {
-        return format!("set {key} in its place");
+        return format!("set {key} instead");
     }
     match closest(name, &KNOWN) {
         Some(near) => format!("did you mean `{near}`?"),
-        None => "leave it out".to_owned(),
+        None => "remove it".to_owned(),
     }
 }
 
@@ -180,9 +180,9 @@ mod tests {
             refused(
                 "ssl://a:1?transport.needClientAuth=true&maximumConections=3&transport.trace=true"
             ),
-            "the option `transport.needClientAuth` does nothing here: set tls_client_auth = \"need\" in its place; \
-             the option `maximumConections` does nothing here: did you mean `maximumConnections`?; \
-             the option `transport.trace` does nothing here: leave it out"
+            "the option `transport.needClientAuth` is not supported: set tls_client_auth = \"need\" instead; \
+             the option `maximumConections` is not supported: did you mean `maximumConnections`?; \
+             the option `transport.trace` is not supported: remove it"
         );
         for (text, reason) in [
             ("a:1?maximumConnections", "has no value"),

@@ -96,7 +96,7 @@ impl FromStr for Endpoint {
         let known = SCHEMES.iter().find(|(known, _)| *known == scheme);
         let Some((_, transport)) = known else {
             return Err(format!(
-                "`{text}` has the scheme {scheme}://, which is not known here: use tcp://, ssl://, ws:// or wss://"
+                "`{text}` has the unsupported scheme {scheme}://: use tcp://, ssl://, ws:// or wss://"
             ));
         };
         Ok(Self {

@@ -22,7 +22,7 @@ pub(super) fn read(path: &Path, origins: &mut Origins) -> Result<Keys, Refusal> 
     let text = read_text(path, FILE_BYTES_MAX).map_err(|problem| {
         let place = path.display().to_string();
         Refusal::new(place, format!("cannot read the configuration: {problem}"))
-            .cure("give --config a TOML file that this user may read")
+            .cure("pass --config a TOML file that this user can read")
     })?;
     parse(&text, path, origins)
 }
@@ -34,7 +34,7 @@ pub(crate) fn read_text(path: &Path, bytes_max: u64) -> Result<String, String> {
         .and_then(|file| file.take(bytes_max + 1).read_to_string(&mut text))
         .map_err(|error| error.to_string())?;
     if text.len() as u64 > bytes_max {
-        return Err(format!("it holds more than {bytes_max} bytes"));
+        return Err(format!("the file is larger than {bytes_max} bytes"));
     }
     Ok(text)
 }
@@ -47,7 +47,7 @@ pub(super) fn parse(text: &str, path: &Path, origins: &mut Origins) -> Result<Ke
     let broken = |error: &toml::de::Error| {
         let line = Line::at(text, error.span().unwrap_or(0..0));
         let problem = if line.is_secret() {
-            "this is not a secret: write it as text in quotes".to_owned()
+            "invalid secret: it must be a quoted string".to_owned()
         } else {
             in_words(error.message())
         };
@@ -76,8 +76,8 @@ fn check_policies(
     origins: &mut Origins,
 ) -> Result<(), Refusal> {
     let no_table = |span| {
-        Refusal::at(&place(span), "a policy is a table".to_owned())
-            .cure("write [[policy]], with two brackets, above the settings of each")
+        Refusal::at(&place(span), "policy must be an array of tables".to_owned())
+            .cure("write [[policy]], with two brackets, above the settings of each policy")
     };
     let DeValue::Array(policies) = value.get_ref() else {
         return Err(no_table(value.span()));
@@ -101,12 +101,12 @@ fn unknown_setting(name: &str, place: &Origin) -> Refusal {
     let is_key = KEYS.iter().any(|(key, _)| *key == name);
     let cure = match closest(name, SETTINGS) {
         _ if is_key => {
-            format!("`{name}` is a key of the node: write it above the first [[policy]]")
+            format!("`{name}` is a top-level key: move it above the first [[policy]]")
         }
         Some(near) => format!("did you mean `{near}`?"),
         None => format!("use {}", SETTINGS.join(", ")),
     };
-    Refusal::at(place, format!("a policy has no setting `{name}`")).cure(&cure)
+    Refusal::at(place, format!("unknown policy setting `{name}`")).cure(&cure)
 }
 
 fn unknown(name: &str, value: &DeValue<'_>, place: &Origin) -> Refusal {
@@ -115,7 +115,7 @@ fn unknown(name: &str, value: &DeValue<'_>, place: &Origin) -> Refusal {
     let cure = match (closest(name, &names), value) {
         (Some(near), _) => format!("did you mean `{near}`?"),
         (None, DeValue::Table(_)) => {
-            "the file has no [sections] but [[policy]]: write every key at the top".to_owned()
+            "only [[policy]] sections are supported: put all other keys at the top level".to_owned()
         }
         (None, _) => "see `replicamq serve --help` for the keys".to_owned(),
     };
@@ -165,10 +165,10 @@ mod tests {
     fn a_misspelt_key_is_refused_with_its_line_and_the_right_one() {
         assert_eq!(
             refused("replicas = 3\nwieght = 5\n"),
-            "node.toml:2: unknown key `wieght`\n  2 | wieght = 5\n    | ^^^^^^\n  cure: did you mean `weight`?"
+            "node.toml:2: unknown key `wieght`\n  2 | wieght = 5\n    | ^^^^^^\n  hint: did you mean `weight`?"
         );
         assert!(refused("zkAddress = \"a:1\"").contains("did you mean `zk_address`?"));
-        assert!(refused("[broker]\nx = 1").contains("the file has no [sections]"));
+        assert!(refused("[broker]\nx = 1").contains("only [[policy]] sections are supported"));
         assert!(refused("colour = 1").contains("see `replicamq serve --help`"));
     }
 
@@ -183,11 +183,11 @@ mod tests {
         ));
         assert!(refused("weight = -1").contains("node.toml:1: invalid value: integer `-1`"));
         assert!(refused("bind = \"0.0.0.0\"").contains(
-            "`0.0.0.0` is not an address: the port is missing; write it like tcp://127.0.0.1:61613"
+            "`0.0.0.0` is not an address: the port is missing; use the form tcp://127.0.0.1:61613"
         ));
         let bare = refused("lease = 500");
-        assert!(bare.contains("write \"500s\" or \"500ms\""), "{bare}");
-        assert!(refused("heartbeat = \"often\"").contains("`often` is not a length of time"));
+        assert!(bare.contains("use \"500s\" or \"500ms\""), "{bare}");
+        assert!(refused("heartbeat = \"often\"").contains("`often` is not a duration"));
     }
 
     #[test]
@@ -202,16 +202,16 @@ mod tests {
     fn a_policy_that_cannot_be_is_refused_with_its_line() {
         assert_eq!(
             refused("[[policy]]\nqueue = \"a\"\nredelivery_max = 1\n"),
-            "node.toml:3: a policy has no setting `redelivery_max`\n  3 | redelivery_max = 1\n    | ^^^^^^^^^^^^^^\n  cure: did you mean `redeliveries_max`?"
+            "node.toml:3: unknown policy setting `redelivery_max`\n  3 | redelivery_max = 1\n    | ^^^^^^^^^^^^^^\n  hint: did you mean `redeliveries_max`?"
         );
         for (text, said) in [
-            ("weight = 2", "write it above the first [[policy]]"),
-            ("colour = 1", "cure: use queue, topic, redeliveries_max, "),
+            ("weight = 2", "move it above the first [[policy]]"),
+            ("colour = 1", "hint: use queue, topic, redeliveries_max, "),
             ("redeliveries_max = \"x\"", "expected a whole number"),
             ("redeliveries_max = -2", "write 0 or more, or -1 for no end"),
-            ("redelivery_delay = 5", "lacks its unit"),
-            ("redelivery_backoff = 0.5", "write 1 for no longer"),
-            ("redelivery_spread = 15", "a part such as"),
+            ("redelivery_delay = 5", "has no unit"),
+            ("redelivery_backoff = 0.5", "use a factor from 1 to 100"),
+            ("redelivery_spread = 15", "a percentage such as"),
             ("redelivery_spread = \"101%\"", "\"0%\" to \"100%\""),
             (
                 "queue = 1",
@@ -240,13 +240,13 @@ mod tests {
         let mut origins = Origins::default();
         let endless = read(Path::new("/dev/zero"), &mut origins).unwrap_err();
         assert!(
-            endless.to_string().contains("it holds more than"),
+            endless.to_string().contains("the file is larger than"),
             "{endless}"
         );
         let missing = read(Path::new("/nonexistent.toml"), &mut origins).unwrap_err();
         assert_eq!(
             missing.to_string(),
-            "/nonexistent.toml: cannot read the configuration: No such file or directory (os error 2)\n  cure: give --config a TOML file that this user may read"
+            "/nonexistent.toml: cannot read the configuration: No such file or directory (os error 2)\n  hint: pass --config a TOML file that this user can read"
         );
     }
 
@@ -254,7 +254,7 @@ mod tests {
     fn a_badly_written_secret_is_not_repeated() {
         let refusal = refused("security_token = 1234567890");
         assert!(refusal.starts_with("node.toml:1: "), "{refusal}");
-        assert!(refusal.contains("write it as text in quotes"), "{refusal}");
+        assert!(refusal.contains("it must be a quoted string"), "{refusal}");
         assert!(!refusal.contains("1234567890"), "{refusal}");
     }
 }

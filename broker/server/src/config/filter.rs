@@ -31,7 +31,7 @@ fn check(word: &str) -> Result<(), String> {
     }
     if target.is_empty() || !target.chars().all(is_of_a_target) {
         return Err(format!(
-            "`{word}` is not a log filter: a target is the name of a module"
+            "`{word}` is not a log filter: the target must be a module name"
         ));
     }
     Ok(())

@@ -47,109 +47,109 @@ macro_rules! keys {
 
 keys! {
     "Node" {
-        /// The name or address under which the other nodes and the clients reach this machine [default: its host name]
+        /// Host name or IP address at which other nodes and clients reach this machine [default: the machine's host name]
         hostname: HostName, "REPLICAMQ_HOSTNAME", "NAME";
-        /// This node's name in the cluster; it stays with its directory for good [default: the hostname]
+        /// Name of this node in the cluster; it is recorded in the data directory and cannot be changed later [default: the hostname]
         node: NodeName, "REPLICAMQ_NODE", "NAME";
-        /// Where messages are kept [default: replicamq/NODE in $XDG_DATA_HOME, that is ~/.local/share]
+        /// Data directory, created if it is missing [default: replicamq/NODE, or replicamq/standalone without zk_address, in $XDG_DATA_HOME or ~/.local/share]
         directory: PathBuf, "REPLICAMQ_DIRECTORY", "DIR";
-        /// Which messages are logged: a level, or target=level pairs [default: info,zookeeper_client=error]
+        /// Log filter: a level (off, error, warn, info, debug or trace), target=level pairs, or both, comma-separated [default: info,zookeeper_client=error]
         log: String, "REPLICAMQ_LOG", "FILTER";
-        /// How log lines look: text or json [default: text]
+        /// Log format: text or json [default: text]
         log_format: LogFormat, "REPLICAMQ_LOG_FORMAT", "FORMAT";
     }
     "Connectors" {
-        /// Where JMS clients connect, and all others who speak ActiveMQ's OpenWire, with commas between, or none: tcp:// and ssl:// (TLS) [default: tcp://127.0.0.1:61616]
+        /// Listen addresses for JMS and other OpenWire clients, comma-separated, or none; the schemes are tcp:// and ssl:// (TLS) [default: tcp://127.0.0.1:61616]
         openwire: List<ClientConnector>, "REPLICAMQ_OPENWIRE", "URI,…";
-        /// Where STOMP clients connect, with commas between, or none: tcp://, ssl:// (TLS), ws:// and wss:// (browsers) [default: tcp://127.0.0.1:61613]
+        /// Listen addresses for STOMP clients, comma-separated, or none; the schemes are tcp://, ssl:// (TLS), ws:// and wss:// (WebSocket) [default: tcp://127.0.0.1:61613]
         stomp: List<ClientConnector>, "REPLICAMQ_STOMP", "URI,…";
-        /// Where `replicamq status` and the other tools connect (gRPC), or none [default: tcp://127.0.0.1:8161]
+        /// Listen address of the gRPC admin API, which `replicamq status` and the other admin commands use, or none [default: tcp://127.0.0.1:8161]
         admin: Connector, "REPLICAMQ_ADMIN", "URI";
-        /// What OpenWire clients are told to connect to, one for each of openwire [default: from openwire and hostname]
+        /// Addresses advertised to OpenWire clients, one for each address in openwire and in the same order [default: openwire, with hostname in place of 0.0.0.0]
         advertise_openwire: List<Endpoint>, "REPLICAMQ_ADVERTISE_OPENWIRE", "URI,…";
-        /// Whether OpenWire clients with failover: hear where all nodes are, beside those that they name themselves: true or false [default: true in a cluster]
+        /// Whether OpenWire clients that use a failover: URI are sent the advertised addresses of all nodes: true or false [default: true in a cluster]
         update_cluster_clients: bool, "REPLICAMQ_UPDATE_CLUSTER_CLIENTS", "BOOL";
-        /// What STOMP clients are told to connect to, one for each of stomp [default: from stomp and hostname]
+        /// Addresses advertised for STOMP clients, one for each address in stomp and in the same order [default: stomp, with hostname in place of 0.0.0.0]
         advertise_stomp: List<Endpoint>, "REPLICAMQ_ADVERTISE_STOMP", "URI,…";
-        /// Where the other nodes reach this one's admin connector [default: from admin and hostname]
+        /// Address at which other nodes reach this node's admin API [default: admin, with hostname in place of 0.0.0.0]
         advertise_admin: Address, "REPLICAMQ_ADVERTISE_ADMIN", "URI";
-        /// Pages from which browsers may connect, beside those of the connector's own host: `https://shop.example.com`, or * for all
+        /// Origins allowed to open WebSocket connections in addition to the connector's own host, comma-separated, such as `https://shop.example.com`; * allows any origin
         web_origins: WebOrigins, "REPLICAMQ_WEB_ORIGINS", "ORIGIN,…";
-        /// The PEM file of the certificate that ssl:// and wss:// show, with those between it and its authority; a renewed one counts without a restart
+        /// PEM file with the server certificate for ssl:// and wss://, followed by any intermediate certificates; a renewed certificate takes effect without a restart
         tls_certificate: PathBuf, "REPLICAMQ_TLS_CERTIFICATE", "FILE";
-        /// The PEM file of its private key
+        /// PEM file with the unencrypted private key for tls_certificate
         tls_key: PathBuf, "REPLICAMQ_TLS_KEY", "FILE";
-        /// The PEM file of the authorities whose certificates count, where clients show one
+        /// PEM file with the CA certificates used to verify client certificates
         tls_client_ca: PathBuf, "REPLICAMQ_TLS_CLIENT_CA", "FILE";
-        /// Whether TLS clients are asked for a certificate: none, want or need [default: need with tls_client_ca]
+        /// Whether TLS clients must present a certificate: none (not requested), want (optional) or need (required) [default: need with tls_client_ca, otherwise none]
         tls_client_auth: ClientAuth, "REPLICAMQ_TLS_CLIENT_AUTH", "HOW";
-        /// A file with a line for each user that may connect, from `replicamq hash-password`; without it anybody may
+        /// File of users allowed to connect, one line each as printed by `replicamq hash-password`; changes take effect without a restart; if unset, clients are not authenticated
         users_file: PathBuf, "REPLICAMQ_USERS_FILE", "FILE";
-        /// Whether clients that name no user may connect all the same: true or false [default: false with users_file]
+        /// Whether clients without a user name and password may connect when users_file is set: true or false [default: false with users_file]
         anonymous_access: bool, "REPLICAMQ_ANONYMOUS_ACCESS", "BOOL";
     }
     "Cluster" {
-        /// ZooKeeper's servers; this makes the node a cluster node
+        /// ZooKeeper servers, comma-separated; if unset, the broker runs standalone
         zk_address: ZkAddress, "REPLICAMQ_ZK_ADDRESS", "HOST:PORT,…";
-        /// The cluster's place in ZooKeeper [default: /replicamq]
+        /// ZooKeeper path for the cluster's znodes; each cluster needs its own [default: /replicamq]
         zk_path: ZkPath, "REPLICAMQ_ZK_PATH", "PATH";
-        /// Closes the cluster's znodes to everybody without this password
+        /// Password that restricts access to the cluster's znodes; it must be the same on every node and set before the first start
         zk_password: Secret, "REPLICAMQ_ZK_PASSWORD", "SECRET";
-        /// A file that holds the zk_password
+        /// File containing the ZooKeeper password, as an alternative to zk_password
         zk_password_file: PathBuf, "REPLICAMQ_ZK_PASSWORD_FILE", "FILE";
-        /// ZooKeeper forgets a silent node after this [default: 6s]
+        /// Time after which ZooKeeper expires the session of an unresponsive node; failover does not wait for it [default: 6s]
         zk_session_timeout: Interval, "REPLICAMQ_ZK_SESSION_TIMEOUT", "TIME";
-        /// How many nodes the cluster has; a send is safe on more than half of them [default: 3]
+        /// Number of nodes in the cluster, 1 to 9, the same on every node; a majority of them is a quorum [default: 3]
         replicas: u32, "REPLICAMQ_REPLICAS", "COUNT";
-        /// Where the other nodes connect for replication [default: tcp://0.0.0.0:61619]
+        /// Listen address for replication between nodes [default: tcp://0.0.0.0:61619]
         bind: Address, "REPLICAMQ_BIND", "URI";
-        /// Where the other nodes reach this one's replication [default: from bind and hostname]
+        /// Address at which other nodes reach this node for replication [default: bind, with hostname in place of 0.0.0.0]
         advertise_replication: Address, "REPLICAMQ_ADVERTISE_REPLICATION", "URI";
-        /// The higher one becomes master among nodes that are equally far on [default: 1]
+        /// Election priority: among nodes that are equally up to date, the one with the highest weight becomes master [default: 1]
         weight: u32, "REPLICAMQ_WEIGHT", "NUMBER";
-        /// When a send is safe: quorum_disk, quorum_mem, or local_mem, local_disk, remote_mem, remote_disk, comma-separated [default: quorum_disk]
+        /// Where a persistent message must be stored before its send is confirmed: quorum_disk, quorum_mem, or a comma-separated combination of local_mem, local_disk, remote_mem and remote_disk [default: quorum_disk]
         sync: SyncMode, "REPLICAMQ_SYNC", "MODE";
-        /// The nodes prove to each other that they know it; the same on every node
+        /// Shared secret that authenticates nodes to each other and admin commands to nodes; it must be the same on every node
         security_token: Secret, "REPLICAMQ_SECURITY_TOKEN", "SECRET";
-        /// A file that holds the security_token
+        /// File containing the security token, as an alternative to security_token
         security_token_file: PathBuf, "REPLICAMQ_SECURITY_TOKEN_FILE", "FILE";
-        /// The master lets the others hear from it at least this often [default: 50ms]
+        /// Maximum interval between heartbeats from the master to the replicas; must be shorter than lease [default: 50ms]
         heartbeat: Interval, "REPLICAMQ_HEARTBEAT", "TIME";
-        /// A master that hears no quorum for so long stops answering [default: 500ms]
+        /// Time without contact with a quorum after which the master stops serving clients; must be shorter than suspicion [default: 500ms]
         lease: Interval, "REPLICAMQ_LEASE", "TIME";
-        /// A node that hears no master for so long lets another be elected; longer than the lease [default: 800ms]
+        /// Time without contact with the master after which a replica allows a new election; must be longer than lease [default: 800ms]
         suspicion: Interval, "REPLICAMQ_SUSPICION", "TIME";
     }
     "Limits" {
-        /// The largest frame, and so the largest message, that a client may send [default: 16MiB]
+        /// Maximum size of a client frame, and therefore of a message, 1KiB to 31MiB [default: 16MiB]
         frame_bytes_max: Bytes, "REPLICAMQ_FRAME_BYTES_MAX", "BYTES";
-        /// Client connections at a time [default: 10000]
+        /// Maximum number of concurrent client connections across all connectors [default: 10000]
         connections_max: u32, "REPLICAMQ_CONNECTIONS_MAX", "COUNT";
-        /// How long a client may take from its connection to its CONNECT frame [default: 30s]
+        /// Time allowed between opening a connection and sending the CONNECT frame, 1s to 10m [default: 30s]
         connect_timeout: Interval, "REPLICAMQ_CONNECT_TIMEOUT", "TIME";
-        /// A client that is silent for so many times the interval of its heart-beats counts as gone [default: 2]
+        /// Number of heartbeat intervals, 1 to 100, after which a silent STOMP client is disconnected; fractions such as 1.5 are allowed [default: 2]
         heart_beat_grace: Factor, "REPLICAMQ_HEART_BEAT_GRACE", "FACTOR";
-        /// A send that is repeated is known again within so many stored sends; one costs about 30 bytes of memory [default: 400000]
+        /// Number of recent persistent sends remembered for duplicate detection, 1024 to 16777216; each uses about 30 bytes of memory [default: 400000]
         duplicate_window: u32, "REPLICAMQ_DUPLICATE_WINDOW", "COUNT";
-        /// Queues and topics at a time; unused ones are forgotten after ten minutes [default: 10000]
+        /// Maximum number of queues and topics, 1 to 1000000; by default, empty and unused ones are deleted after ten minutes [default: 10000]
         destinations_max: u32, "REPLICAMQ_DESTINATIONS_MAX", "COUNT";
-        /// Durable subscriptions, connected or not [default: 10000]
+        /// Maximum number of durable subscriptions, active or inactive, 1 to 1000000 [default: 10000]
         durables_max: u32, "REPLICAMQ_DURABLES_MAX", "COUNT";
-        /// Messages in memory, in bytes or as a part of what the process may have: half for those that are not persistent, of which more are written to the store, half for those that consumers get next [default: 128MiB]
+        /// Memory for messages, as a size (at least 16MiB) or a percentage of the memory available to the process; half holds non-persistent messages, which overflow to the store, and half caches messages that are next for delivery [default: 128MiB]
         memory_bytes_max: Share, "REPLICAMQ_MEMORY_BYTES_MAX", "SIZE";
-        /// All stored messages together, in bytes or as a part of the disk; then producers wait; 0: no limit [default: 40%]
+        /// Maximum total size of stored messages, as a size or a percentage of the disk; producers block at the limit; 0 means no limit [default: 40%]
         store_bytes_max: Share, "REPLICAMQ_STORE_BYTES_MAX", "SIZE";
-        /// Messages that are not persistent are written to the store only while it holds less than this, in bytes or as a part of the disk; then their producers wait; 0: as store_bytes_max says [default: 0]
+        /// Store usage, as a size or a percentage of the disk, at which non-persistent messages stop overflowing to the store and their producers block; 0 means that only store_bytes_max applies [default: 0]
         temp_bytes_max: Share, "REPLICAMQ_TEMP_BYTES_MAX", "SIZE";
-        /// The size of one log file [default: 64MiB]
+        /// Size of each segment file of the replication log, at least 1MiB [default: 64MiB]
         log_segment_bytes: Bytes, "REPLICAMQ_LOG_SEGMENT_BYTES", "BYTES";
-        /// How much log is kept for nodes that were away; beyond it they take a snapshot [default: 1GiB]
+        /// Amount of replication log kept so that replicas can catch up; a replica that is further behind resynchronizes from a snapshot [default: 1GiB]
         log_retention_bytes: Bytes, "REPLICAMQ_LOG_RETENTION_BYTES", "BYTES";
-        /// A log file goes, too, once a later one was begun so long ago; 1m or more [default: 7d]
+        /// Time, at least 1m, for which a replication log segment is kept after the next one is started, even if log_retention_bytes is not reached [default: 7d]
         log_retention_age: Interval, "REPLICAMQ_LOG_RETENTION_AGE", "TIME";
-        /// What a snapshot for another node may take in a second, so that clients do not feel it; 0: as much as goes [default: 64MiB]
+        /// Maximum bytes per second for sending a snapshot to another node, at least 64KiB, to limit the impact on clients; 0 means no limit [default: 64MiB]
         snapshot_rate: Bytes, "REPLICAMQ_SNAPSHOT_RATE", "BYTES";
-        /// Everything on the disk is read once an hour, at most so much a second, to see that it is whole; 0: never [default: 4MiB]
+        /// Maximum bytes per second read by the hourly scrub, which checks all stored data for corruption; 0 disables scrubbing [default: 4MiB]
         scrub_rate: Bytes, "REPLICAMQ_SCRUB_RATE", "BYTES";
     }
 }

@@ -67,7 +67,7 @@ impl fmt::Display for Refusal {
             }
         }
         if let Some(cure) = &self.cure {
-            write!(f, "\n  cure: {cure}")?;
+            write!(f, "\n  hint: {cure}")?;
         }
         Ok(())
     }

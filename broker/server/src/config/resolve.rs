@@ -137,10 +137,10 @@ impl Resolver {
         ];
         for (key, path) in paths {
             if let Some(path) = path.as_ref().filter(|path| path.to_str().is_none()) {
-                let problem = format!("{key} = {} is not text in UTF-8", path.display());
+                let problem = format!("{key} = {} is not valid UTF-8", path.display());
                 return Err(self
                     .refuse(key, problem)
-                    .cure("name a path that can be written in a file, or a link to this one"));
+                    .cure("use a UTF-8 path, such as a symbolic link to this one"));
             }
         }
         Ok(())
@@ -149,15 +149,15 @@ impl Resolver {
     /// It need not be there yet; what cannot become a directory is said here.
     fn check_directory(&self, directory: &Path) -> Result<(), Refusal> {
         let problem = if directory.as_os_str().is_empty() {
-            "directory is empty: messages need a place".to_owned()
+            "directory is empty: a path is required".to_owned()
         } else if fs::metadata(directory).is_ok_and(|found| !found.is_dir()) {
             format!("directory = {} is a file", directory.display())
         } else {
             return Ok(());
         };
-        Err(self
-            .refuse("directory", problem)
-            .cure("name a directory, as in \"/var/lib/replicamq\"; it is made if it is missing"))
+        Err(self.refuse("directory", problem).cure(
+            "specify a directory, such as \"/var/lib/replicamq\"; it is created if it is missing",
+        ))
     }
 
     fn policies(&self) -> Result<Policies, Refusal> {
@@ -171,7 +171,7 @@ impl Resolver {
     fn filter(&self, log: &str) -> Result<String, Refusal> {
         filter::normal(log).map_err(|problem| {
             self.refuse("log", problem).cure(&format!(
-                "write a level ({}), or target=level pairs with commas between",
+                "use a level ({}) or comma-separated target=level pairs",
                 LEVELS.join(", ")
             ))
         })
@@ -197,8 +197,8 @@ impl Resolver {
         let keys = &self.keys;
         if let Some(replicas @ 2..) = keys.replicas {
             return Err(self
-                .refuse("replicas", format!("replicas = {replicas} needs ZooKeeper, and zk_address is not set"))
-                .cure("set zk_address, as in \"127.0.0.1:2181\", or leave replicas out for a standalone broker"));
+                .refuse("replicas", format!("replicas = {replicas} needs ZooKeeper, but zk_address is not set"))
+                .cure("set zk_address, such as \"127.0.0.1:2181\", or remove replicas for a standalone broker"));
         }
         let meant = [
             ("zk_path", keys.zk_path.is_some()),
@@ -213,8 +213,8 @@ impl Resolver {
         ];
         if let Some((key, _)) = meant.iter().find(|(_, set)| *set) {
             return Err(self
-                .refuse(key, format!("{key} belongs to a cluster node, and zk_address is not set"))
-                .cure(&format!("set zk_address, as in \"127.0.0.1:2181\", or leave {key} out for a standalone broker")));
+                .refuse(key, format!("{key} applies only to a cluster node, but zk_address is not set"))
+                .cure(&format!("set zk_address, such as \"127.0.0.1:2181\", or remove {key} for a standalone broker")));
         }
         if let Some(sync) = keys.sync.filter(|sync| sync.local == Durability::None) {
             return Err(self
@@ -273,12 +273,15 @@ impl Resolver {
         if key == "advertise_replication" && advertised.port == 0 {
             return Err(self
                 .refuse(key, "the other nodes cannot connect to port 0".to_owned())
-                .cure("give bind a port of its own, as in \"0.0.0.0:61619\""));
+                .cure("set a fixed port in bind, such as \"0.0.0.0:61619\""));
         }
         if advertised.is_unspecified() {
             return Err(self
-                .refuse(key, format!("nobody can connect to {advertised}: it means every interface of the own machine"))
-                .cure("name the address or host name under which this machine is reached"));
+                .refuse(
+                    key,
+                    format!("cannot advertise {advertised}: it is a wildcard address"),
+                )
+                .cure("use the IP address or host name at which this machine can be reached"));
         }
         Ok(Some(Listen {
             bind: bind.clone(),
@@ -294,7 +297,7 @@ impl Resolver {
                     "replicas",
                     format!("replicas = {replicas}: a cluster has 1 to {REPLICAS_MAX} nodes"),
                 )
-                .cure("use 3, which stays safe without any one node, or 5, without any two"));
+                .cure("use 3 to tolerate the loss of one node, or 5 to tolerate the loss of two"));
         }
         let bind = self
             .keys
@@ -313,7 +316,7 @@ impl Resolver {
             return Err(self
                 .refuse(
                     "zk_session_timeout",
-                    format!("zk_session_timeout = {timeout} would let every pause end the session"),
+                    format!("zk_session_timeout = {timeout} is too short: any brief pause would expire the session"),
                 )
                 .cure("use 2s or more; failover does not wait for it"));
         }
@@ -340,7 +343,7 @@ impl Resolver {
                 let file = self.shown(file_key, path.display());
                 Err(self
                     .refuse(key, format!("{key} and {file} are both set"))
-                    .cure("keep one of them"))
+                    .cure("set only one of them"))
             }
             (Some(secret), None) => Ok(Some(secret.clone())),
             (None, None) => Ok(None),
@@ -349,7 +352,7 @@ impl Resolver {
                     file_key,
                     format!("{file_key} = {}: {problem}", path.display()),
                 )
-                .cure("the file must hold the secret on one line and be readable by this user")
+                .cure("the file must contain the secret on one line and be readable by this user")
             }),
         }
     }
@@ -366,8 +369,8 @@ impl Resolver {
             "security_token_file"
         };
         Err(self
-            .refuse(key, "the security token has characters that cannot travel".to_owned())
-            .cure("use letters, digits and punctuation without blanks, as from `openssl rand -hex 32`"))
+            .refuse(key, "the security token must contain only visible ASCII characters".to_owned())
+            .cure("use letters, digits and punctuation without spaces, such as the output of `openssl rand -hex 32`"))
     }
 
     fn intervals(&mut self, clustered: bool) -> Result<Intervals, Refusal> {
@@ -393,7 +396,7 @@ impl Resolver {
                 lease,
                 "suspicion",
                 suspicion,
-                "another node could be elected while the old master still answers",
+                "another node could be elected while the old master is still serving clients",
             ),
         ];
         for (shorter, short, longer, long, why) in pairs {
@@ -409,7 +412,7 @@ impl Resolver {
                         format!("{shorter} must be shorter than {longer}: {short}; {long}"),
                     )
                     .cure(&format!(
-                        "lengthen {longer} or shorten {shorter}; otherwise {why}"
+                        "increase {longer} or decrease {shorter}; otherwise {why}"
                     )));
             }
         }
@@ -417,14 +420,14 @@ impl Resolver {
             return Err(self
                 .refuse(
                     "heartbeat",
-                    "heartbeat = 0ms would do nothing but beat".to_owned(),
+                    "heartbeat = 0ms is invalid: the interval must be greater than zero".to_owned(),
                 )
                 .cure("use 50ms"));
         }
         if clustered {
             if lease.as_ms() < 3 * heartbeat.as_ms() {
                 self.warnings.push(format!(
-                    "lease = {lease} leaves room for fewer than three heartbeats of {heartbeat}: a short pause will stop the master"
+                    "lease = {lease} allows fewer than three heartbeats of {heartbeat}: a short pause will make the master stop serving clients"
                 ));
             }
             self.keys.heartbeat = Some(heartbeat);
@@ -452,7 +455,7 @@ impl Resolver {
                 return Err(self
                     .refuse(
                         key,
-                        format!("{key} and {other} want the same port: {one}; {two}"),
+                        format!("{key} and {other} use the same port: {one}; {two}"),
                     )
                     .cure("give each its own port"));
             }
@@ -468,32 +471,32 @@ impl Resolver {
         let mut warn = |text: String| self.warnings.push(text);
         if cluster.replicas.is_multiple_of(2) {
             warn(format!(
-                "replicas = {} bears the loss of no more nodes than {} would: use an odd number",
+                "replicas = {} tolerates no more node failures than {} would: use an odd number",
                 cluster.replicas,
                 cluster.replicas - 1
             ));
         }
         if cluster.replicas > 1 && config.sync.remote == Durability::None {
             warn(format!(
-                "sync = {} answers before any other node has the message: what was acknowledged is lost with the master",
+                "sync = {} confirms a send before any other node has the message: confirmed messages can be lost if the master fails",
                 config.sync
             ));
         } else if config.sync.remote == Durability::Mem || config.sync.local != Durability::Disk {
             warn(format!(
-                "sync = {} may lose acknowledged messages when several nodes lose power together",
+                "sync = {} may lose confirmed messages if several nodes lose power at the same time",
                 config.sync
             ));
         }
         let beyond = !cluster.replication.bind.is_loopback();
         if beyond && config.security_token.is_none() {
             warn(format!(
-                "replication listens on {} without a security_token: whoever reaches it can read and write every message",
+                "replication listens on {} without a security_token: anyone who can reach it can read and write every message",
                 cluster.replication.bind
             ));
         }
         if beyond && cluster.replication.advertised.host == "localhost" {
             warn(
-                "hostname is localhost: other machines will not reach this node under it"
+                "hostname is localhost: other machines cannot reach this node by that name"
                     .to_owned(),
             );
         }
@@ -502,7 +505,7 @@ impl Resolver {
             && admin.bind.is_loopback()
         {
             warn(format!(
-                "admin listens on {} only: operators of this node can ask it, and those of others cannot while it is master (admin = \"tcp://0.0.0.0:{}\" would let them; set a security_token with it)",
+                "admin listens on {} only: while this node is master, admin requests from other machines cannot reach it (to allow them, set admin = \"tcp://0.0.0.0:{}\" and a security_token)",
                 admin.bind, admin.bind.port
             ));
         }
@@ -512,7 +515,7 @@ impl Resolver {
             && config.clients.iter().all(here_only)
         {
             warn(format!(
-                "{} listens on {} only: clients on other machines cannot connect (tcp://0.0.0.0:{} would let them)",
+                "{} listens on {} only: clients on other machines cannot connect (use tcp://0.0.0.0:{} to allow them)",
                 first.language.key(),
                 first.listen.bind,
                 first.listen.bind.port

@@ -51,7 +51,7 @@ fn a_path_that_is_no_text_is_refused() {
     let refusal = resolve(keys, Origins::default(), &surroundings()).unwrap_err();
     let text = refusal.to_string();
     assert!(
-        text.contains("directory = /data/\u{fffd} is not text in UTF-8"),
+        text.contains("directory = /data/\u{fffd} is not valid UTF-8"),
         "{text}"
     );
 }
@@ -113,7 +113,7 @@ fn with_zookeeper_it_is_a_node_of_three() {
 fn replicas_without_zookeeper_are_refused() {
     assert_eq!(
         refused("# three\nreplicas = 3\n"),
-        "node.toml:2: replicas = 3 needs ZooKeeper, and zk_address is not set\n  2 | replicas = 3\n    | ^^^^^^^^\n  cure: set zk_address, as in \"127.0.0.1:2181\", or leave replicas out for a standalone broker"
+        "node.toml:2: replicas = 3 needs ZooKeeper, but zk_address is not set\n  2 | replicas = 3\n    | ^^^^^^^^\n  hint: set zk_address, such as \"127.0.0.1:2181\", or remove replicas for a standalone broker"
     );
     assert!(resolved("replicas = 1").is_ok());
 }
@@ -129,7 +129,7 @@ fn a_cluster_key_without_zookeeper_is_refused() {
     ] {
         let text = refused(toml);
         assert!(
-            text.contains("belongs to a cluster node, and zk_address is not set"),
+            text.contains("applies only to a cluster node, but zk_address is not set"),
             "{text}"
         );
     }
@@ -156,18 +156,21 @@ fn a_count_that_cannot_be_a_cluster_is_refused() {
     assert!(refused(&format!("{CLUSTER}replicas = 0")).contains("a cluster has 1 to 9 nodes"));
     assert!(refused(&format!("{CLUSTER}replicas = 10")).contains("a cluster has 1 to 9 nodes"));
     let even = warnings(&format!("{CLUSTER}replicas = 4"));
-    assert!(even[0].contains("no more nodes than 3 would"), "{even:?}");
+    assert!(
+        even[0].contains("no more node failures than 3 would"),
+        "{even:?}"
+    );
 }
 
 #[test]
 fn two_listeners_on_one_port_are_refused() {
     let text = refused("admin = \"127.0.0.1:61613\"");
     assert!(
-        text.starts_with("node.toml:1: admin and stomp want the same port: admin = tcp://127.0.0.1:61613 (node.toml:1); stomp = tcp://127.0.0.1:61613, the default"),
+        text.starts_with("node.toml:1: admin and stomp use the same port: admin = tcp://127.0.0.1:61613 (node.toml:1); stomp = tcp://127.0.0.1:61613, the default"),
         "{text}"
     );
     let text = refused(&format!("{CLUSTER}stomp = \"0.0.0.0:61619\""));
-    assert!(text.contains("bind and stomp want the same port"), "{text}");
+    assert!(text.contains("bind and stomp use the same port"), "{text}");
 }
 
 #[test]
@@ -188,7 +191,7 @@ fn a_secret_is_said_once() {
 fn a_token_that_cannot_travel_is_refused() {
     for token in ["two words", "schlüssel"] {
         let text = refused(&format!("security_token = \"{token}\""));
-        assert!(text.contains("characters that cannot travel"), "{text}");
+        assert!(text.contains("only visible ASCII characters"), "{text}");
         assert!(!text.contains(token), "{text}");
     }
 }
@@ -219,24 +222,30 @@ fn an_open_replication_port_without_a_token_is_warned_of() {
 #[test]
 fn weak_sync_modes_are_warned_of() {
     let alone = warnings(&format!("{CLUSTER}sync = \"local_disk\""));
-    assert!(alone[0].contains("lost with the master"), "{alone:?}");
+    assert!(alone[0].contains("lost if the master fails"), "{alone:?}");
     let memory = warnings(&format!("{CLUSTER}sync = \"quorum_mem\""));
-    assert!(memory[0].contains("lose power together"), "{memory:?}");
+    assert!(
+        memory[0].contains("lose power at the same time"),
+        "{memory:?}"
+    );
 }
 
 #[test]
 fn limits_that_cannot_work_are_refused() {
     for bytes in ["10", "\"1023\"", "\"32MiB\"", "\"31745k\""] {
         let said = refused(&format!("frame_bytes_max = {bytes}"));
-        assert!(said.contains("use 1KiB to 31MiB; larger"), "{said}");
+        assert!(
+            said.contains("use 1KiB to 31MiB; clients must split larger"),
+            "{said}"
+        );
     }
     assert!(resolved("frame_bytes_max = \"31MiB\"").is_ok());
-    assert!(refused("connections_max = 0").contains("lets nobody in"));
+    assert!(refused("connections_max = 0").contains("would refuse every client"));
     for (time, why) in [
-        ("0", "no time"),
-        ("999ms", "no time"),
-        ("601s", "keep others out"),
-        ("1h", "keep others out"),
+        ("0", "is too short"),
+        ("999ms", "is too short"),
+        ("601s", "is too long"),
+        ("1h", "is too long"),
     ] {
         let said = refused(&format!("connect_timeout = \"{time}\""));
         assert!(
@@ -245,14 +254,14 @@ fn limits_that_cannot_work_are_refused() {
         );
     }
     for window in [0, 1_023, 16_777_217] {
-        assert!(refused(&format!("duplicate_window = {window}")).contains("is out of bounds"));
+        assert!(refused(&format!("duplicate_window = {window}")).contains("is out of range"));
     }
     assert!(refused("log_segment_bytes = \"1KiB\"").contains("is too small"));
-    assert!(refused("log_retention_bytes = \"1MiB\"").contains("less than one log file"));
+    assert!(refused("log_retention_bytes = \"1MiB\"").contains("less than one log segment"));
     assert!(refused("log_retention_age = \"59s\"").contains("use 1m or more"));
-    assert!(refused("snapshot_rate = \"1KiB\"").contains("seems to stand still"));
+    assert!(refused("snapshot_rate = \"1KiB\"").contains("appear to be stalled"));
     assert!(refused("log = \"replicamq=loud\"").contains("is not a log filter"));
-    assert!(refused("advertise_stomp = \"0.0.0.0:61613\"").contains("nobody can connect to"));
+    assert!(refused("advertise_stomp = \"0.0.0.0:61613\"").contains("cannot advertise"));
 }
 
 #[test]
@@ -280,7 +289,7 @@ fn a_silent_client_has_twice_its_interval_or_as_long_as_is_said() {
     assert_eq!(grace("heart_beat_grace = 1.5"), 150);
     assert_eq!(grace("heart_beat_grace = 3"), 300);
     let shorter = toml::from_str::<Keys>("heart_beat_grace = 0.5").unwrap_err();
-    assert!(shorter.message().contains("write 1 for no longer"));
+    assert!(shorter.message().contains("use a factor from 1 to 100"));
 }
 
 /// Whether our own lines, and the ZooKeeper client's, are logged at info and at error.
@@ -319,7 +328,7 @@ fn a_policy_is_for_something_and_says_something() {
     let nobody = refused("node = \"a\"\n[[policy]]\nredeliveries_max = 1");
     assert_eq!(
         nobody,
-        "node.toml:2: this [[policy]] is for no destination\n  2 | [[policy]]\n    | ^^^^^^^^^^\n  cure: add queue = \"orders.>\" or topic = \"…\"; \">\" alone is for all"
+        "node.toml:2: this [[policy]] is for no destination\n  2 | [[policy]]\n    | ^^^^^^^^^^\n  hint: add queue = \"orders.>\" or topic = \"…\"; \">\" alone is for all"
     );
     let nothing = refused("[[policy]]\nqueue = \"a\"");
     assert!(nothing.contains("sets nothing"), "{nothing}");
@@ -371,7 +380,7 @@ fn the_effective_configuration_names_its_sources() {
 #[test]
 fn a_directory_that_cannot_be_one_is_refused() {
     let empty = refused("directory = \"\"");
-    assert!(empty.contains("directory is empty") && empty.contains("cure: name a directory"));
+    assert!(empty.contains("directory is empty") && empty.contains("hint: specify a directory"));
     let file = refused("directory = \"/proc/self/cmdline\"");
     assert!(
         file.contains("directory = /proc/self/cmdline is a file"),
@@ -395,7 +404,7 @@ fn a_log_filter_names_levels_that_there_are() {
     ] {
         let said = refused(&format!("log = \"{log}\""));
         assert!(
-            said.contains("write a level (off, error, warn, info, debug, trace)"),
+            said.contains("use a level (off, error, warn, info, debug, trace)"),
             "{log}: {said}"
         );
     }
@@ -421,10 +430,10 @@ fn how_many_destinations_and_durables_there_may_be_is_bounded() {
         for count in [0, 1_000_001] {
             let said = refused(&format!("{key} = {count}"));
             assert!(
-                said.contains(&format!("{key} = {count} is out of bounds")),
+                said.contains(&format!("{key} = {count} is out of range")),
                 "{said}"
             );
-            assert!(said.contains("cure: use 1 to 1000000"), "{said}");
+            assert!(said.contains("hint: use 1 to 1000000"), "{said}");
         }
     }
 }
@@ -457,23 +466,18 @@ fn clients_may_have_several_connectors() {
 fn a_connector_with_tls_needs_a_certificate_and_its_key() {
     let text = refused(TLS);
     assert!(
-        text.starts_with(
-            "node.toml:1: stomp names a connector with TLS, and tls_certificate is not set"
-        ),
+        text.starts_with("node.toml:1: stomp has a TLS connector, but tls_certificate is not set"),
         "{text}"
     );
     let text = refused(&format!("{TLS}tls_certificate = \"/c.pem\""));
-    assert!(text.contains("and tls_key is not set"), "{text}");
+    assert!(text.contains("but tls_key is not set"), "{text}");
     let text = refused("tls_client_ca = \"/ca.pem\"");
     assert!(
-        text.contains("tls_client_ca belongs to a connector with TLS, and neither"),
+        text.contains("tls_client_ca requires a TLS connector, but neither"),
         "{text}"
     );
     let text = refused("web_origins = \"*\"");
-    assert!(
-        text.contains("belongs to a connector for browsers"),
-        "{text}"
-    );
+    assert!(text.contains("requires a WebSocket connector"), "{text}");
 }
 
 #[test]
@@ -493,11 +497,11 @@ fn clients_are_asked_for_certificates_where_something_says_whose_count() {
     for (more, why) in [
         (
             "tls_client_auth = \"need\"".to_owned(),
-            "nothing says whose count",
+            "but tls_client_ca is not set",
         ),
         (
             format!("{ca}tls_client_auth = \"none\""),
-            "whose would count",
+            "but tls_client_ca is set",
         ),
     ] {
         let text = refused(&format!("{files}{more}"));
@@ -508,13 +512,10 @@ fn clients_are_asked_for_certificates_where_something_says_whose_count() {
 #[test]
 fn what_is_advertised_is_what_there_is() {
     let text = refused("advertise_stomp = \"ssl://a:1\"");
-    assert!(text.contains("does not name what stomp does"), "{text}");
+    assert!(text.contains("does not match stomp"), "{text}");
     assert!(resolved("advertise_stomp = \"a:1\"").is_ok());
     let text = refused("stomp = \"127.0.0.1:1,127.0.0.1:1\"");
-    assert!(
-        text.contains("stomp and stomp want the same port"),
-        "{text}"
-    );
+    assert!(text.contains("stomp and stomp use the same port"), "{text}");
 }
 
 #[test]
@@ -531,21 +532,21 @@ fn clients_of_openwire_have_connectors_of_their_own() {
     assert_eq!(addresses(&told), "tcp://out:1,ssl://out:2");
     let text = refused("openwire = \"tcp://a:1,ws://a:2\"");
     assert!(
-        text.contains("ws://a:2 is for browsers, and they speak STOMP"),
+        text.contains("ws://a:2 is a WebSocket address, and WebSocket supports only STOMP"),
         "{text}"
     );
     let text = refused("openwire = \"ssl://a:1\"");
     assert!(
-        text.contains("openwire names a connector with TLS, and tls_certificate"),
+        text.contains("openwire has a TLS connector, but tls_certificate"),
         "{text}"
     );
     let text = refused("openwire = \"127.0.0.1:61613\"");
     assert!(
-        text.contains("openwire and stomp want the same port"),
+        text.contains("openwire and stomp use the same port"),
         "{text}"
     );
     let text = refused("advertise_openwire = \"0.0.0.0:61616\"");
-    assert!(text.contains("nobody can connect to"), "{text}");
+    assert!(text.contains("cannot advertise"), "{text}");
 }
 
 #[test]
@@ -561,7 +562,7 @@ fn a_connector_may_let_in_less_than_all_together_and_never_more() {
     assert_eq!(
         loaded.warnings,
         [
-            "the options of tcp://a:1 allow 104857600, but frame_bytes_max = 16777216 counts for all connectors"
+            "the options of tcp://a:1 allow 104857600, but frame_bytes_max = 16777216 limits all connectors"
         ]
     );
     let shown = loaded.to_toml();

@@ -67,7 +67,7 @@ impl FromStr for Interval {
     fn from_str(text: &str) -> Result<Self, String> {
         let refused = || {
             format!(
-                "`{text}` is not a length of time: write for example \"500ms\", \"2s\", \"1m\" or \"7d\""
+                "`{text}` is not a duration: use a value such as \"500ms\", \"2s\", \"1m\" or \"7d\""
             )
         };
         let text = text.trim();
@@ -78,7 +78,7 @@ impl FromStr for Interval {
         let unit_ms = match text[digits..].trim() {
             "" if number > 0 => {
                 return Err(format!(
-                    "`{text}` lacks its unit: write \"{text}s\" or \"{text}ms\""
+                    "`{text}` has no unit: use \"{text}s\" or \"{text}ms\""
                 ));
             }
             "" | "ms" => 1,
@@ -105,7 +105,7 @@ impl fmt::Display for Interval {
     }
 }
 
-reads_like_a_flag!(Interval, "a length of time such as \"500ms\" or \"2s\"" or number);
+reads_like_a_flag!(Interval, "a duration such as \"500ms\" or \"2s\"" or number);
 
 /// By how much something is longer than something else, in hundredths.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -122,7 +122,7 @@ impl TryFrom<f64> for Factor {
     fn try_from(factor: f64) -> Result<Self, String> {
         if !(1.0..=100.0).contains(&factor) {
             return Err(format!(
-                "`{factor}` is out of bounds: write 1 for no longer, 2 for twice as long, 100 at most"
+                "`{factor}` is out of range: use a factor from 1 to 100"
             ));
         }
         #[expect(
@@ -138,9 +138,10 @@ impl FromStr for Factor {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let number: f64 = text.trim().parse().map_err(|_| {
-            format!("`{text}` is not a number: write for example 2 for twice as long, or 1.5")
-        })?;
+        let number: f64 = text
+            .trim()
+            .parse()
+            .map_err(|_| format!("`{text}` is not a number: use a factor such as 2 or 1.5"))?;
         number.try_into()
     }
 }
@@ -169,7 +170,7 @@ impl FromStr for Percent {
         let percent = number.parse().ok().filter(|percent| *percent <= 100);
         percent
             .map(Self)
-            .ok_or_else(|| format!("`{text}` is no part: write \"0%\" to \"100%\""))
+            .ok_or_else(|| format!("`{text}` is not a valid percentage: use \"0%\" to \"100%\""))
     }
 }
 
@@ -179,7 +180,7 @@ impl fmt::Display for Percent {
     }
 }
 
-reads_like_a_flag!(Percent, "a part such as \"15%\"");
+reads_like_a_flag!(Percent, "a percentage such as \"15%\"");
 
 impl From<Percent> for u32 {
     fn from(percent: Percent) -> Self {
@@ -215,7 +216,7 @@ impl FromStr for Share {
         let percent = percent.filter(|percent| (1..=100).contains(percent));
         percent
             .map(Self::Percent)
-            .ok_or_else(|| format!("`{text}` is no part of a whole: write \"1%\" to \"100%\""))
+            .ok_or_else(|| format!("`{text}` is not a valid percentage: use \"1%\" to \"100%\""))
     }
 }
 
@@ -228,7 +229,7 @@ impl fmt::Display for Share {
     }
 }
 
-reads_like_a_flag!(Share, "a part such as \"70%\", or a size such as \"100GiB\"" or number);
+reads_like_a_flag!(Share, "a percentage such as \"70%\", or a size such as \"100GiB\"" or number);
 
 /// A number of bytes: `64MiB`, `100k`, or a bare number. `k`, `M` and `G` are powers of 1024, as in ActiveMQ.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -242,7 +243,7 @@ impl FromStr for Bytes {
     fn from_str(text: &str) -> Result<Self, String> {
         let refused = || {
             format!(
-                "`{text}` is not a number of bytes: write for example 65536, \"64KiB\" or \"1GiB\""
+                "`{text}` is not a number of bytes: use a value such as 65536, \"64KiB\" or \"1GiB\""
             )
         };
         let text = text.trim();
@@ -302,7 +303,7 @@ const SYNC_MODES: [(&str, Durability, Durability); 6] = [
 ];
 
 /// No guess at what was meant: it decides what a power cut takes.
-const SYNC_WORDS: &str = "quorum_disk (on the disks of a quorum: safe), quorum_mem (in the memory of a quorum: what several nodes lose together is lost), or a combination of local_disk, local_mem, remote_disk and remote_mem";
+const SYNC_WORDS: &str = "quorum_disk (on disk on a quorum; safe), quorum_mem (in memory on a quorum; messages can be lost if several nodes fail together), or a combination of local_disk, local_mem, remote_disk and remote_mem";
 
 impl SyncMode {
     pub(crate) const QUORUM_DISK: Self = Self {
@@ -396,11 +397,11 @@ impl FromStr for Secret {
 
     fn from_str(text: &str) -> Result<Self, String> {
         if text.is_empty() {
-            return Err("a secret must not be empty: give one, or leave the key out".to_owned());
+            return Err("a secret must not be empty: set a value or remove the key".to_owned());
         }
         if text.chars().any(char::is_control) {
             return Err(
-                "a secret must not contain control characters such as line ends".to_owned(),
+                "a secret must not contain control characters such as line breaks".to_owned(),
             );
         }
         Ok(Self(text.to_owned()))
@@ -474,11 +475,11 @@ mod tests {
         }
         assert_eq!(
             "2".parse::<Interval>().unwrap_err(),
-            "`2` lacks its unit: write \"2s\" or \"2ms\""
+            "`2` has no unit: use \"2s\" or \"2ms\""
         );
         assert_eq!(
             "soon".parse::<Interval>().unwrap_err(),
-            "`soon` is not a length of time: write for example \"500ms\", \"2s\", \"1m\" or \"7d\""
+            "`soon` is not a duration: use a value such as \"500ms\", \"2s\", \"1m\" or \"7d\""
         );
     }
 
@@ -508,8 +509,8 @@ mod tests {
         for text in ["quorum", "quorum_disc", ""] {
             let refused = text.parse::<SyncMode>().unwrap_err();
             assert!(refused.starts_with(&format!("`{text}` is not a sync mode")));
-            assert!(refused.contains("quorum_disk (on the disks of a quorum"));
-            assert!(refused.contains("quorum_mem (in the memory of a quorum"));
+            assert!(refused.contains("quorum_disk (on disk on a quorum"));
+            assert!(refused.contains("quorum_mem (in memory on a quorum"));
         }
     }
 

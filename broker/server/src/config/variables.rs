@@ -30,11 +30,13 @@ pub(super) fn check(names: impl Iterator<Item = String>) -> Result<Vec<String>, 
             .map(|name| &name[PREFIX.len()..])
             .collect();
         if let Some(near) = closest(&name[PREFIX.len()..], &known) {
-            return Err(Refusal::new(name, "no key has this variable".to_owned())
-                .cure(&format!("did you mean {PREFIX}{near}?")));
+            return Err(
+                Refusal::new(name, "unknown environment variable".to_owned())
+                    .cure(&format!("did you mean {PREFIX}{near}?")),
+            );
         }
         warnings.push(format!(
-            "{name} is set, and no key has this variable: see `replicamq serve --help`"
+            "{name} is set but matches no configuration key: see `replicamq serve --help`"
         ));
     }
     Ok(warnings)
@@ -53,7 +55,7 @@ mod tests {
         let misspelt = ["PATH", "REPLICAMQ_REPLICAS", "REPLICAMQ_ZK_ADRESS"];
         assert_eq!(
             checked(&misspelt).unwrap_err(),
-            "REPLICAMQ_ZK_ADRESS: no key has this variable\n  cure: did you mean REPLICAMQ_ZK_ADDRESS?"
+            "REPLICAMQ_ZK_ADRESS: unknown environment variable\n  hint: did you mean REPLICAMQ_ZK_ADDRESS?"
         );
     }
 

@@ -200,8 +200,10 @@ impl Load {
     pub(super) async fn failure(&mut self) -> anyhow::Error {
         match self.tasks.join_next().await {
             Some(Ok(Err(error))) => error,
-            Some(Ok(Ok(()))) | None => anyhow::anyhow!("the load ended before the drill did"),
-            Some(Err(panic)) => anyhow::Error::new(panic).context("the load broke down"),
+            Some(Ok(Ok(()))) | None => {
+                anyhow::anyhow!("the load generator stopped before the drill finished")
+            }
+            Some(Err(panic)) => anyhow::Error::new(panic).context("the load generator failed"),
         }
     }
 
@@ -209,7 +211,7 @@ impl Load {
     pub(super) async fn end(mut self) -> anyhow::Result<()> {
         self.set(Gate::End);
         while let Some(task) = self.tasks.join_next().await {
-            task.context("the load broke down")??;
+            task.context("the load generator failed")??;
         }
         Ok(())
     }
@@ -247,7 +249,7 @@ impl Producer {
         self.session
             .close()
             .await
-            .context("a producer could not say goodbye")
+            .context("a producer could not disconnect cleanly")
     }
 
     fn fill(&mut self) {
@@ -278,7 +280,7 @@ impl Producer {
                 }
             }
             Event::Reconnected => self.moved = board.timeline.armed,
-            Event::Message(_) => bail!("a producer got a message"),
+            Event::Message(_) => bail!("a producer received an unexpected message"),
         }
         board.waiting[self.lane] = self.session.unsafe_len();
         Ok(())
@@ -323,7 +325,7 @@ impl Consumer {
         self.session
             .close()
             .await
-            .context("a consumer could not say goodbye")
+            .context("a consumer could not disconnect cleanly")
     }
 
     fn acknowledge_held(&mut self) {

@@ -42,7 +42,7 @@ pub(super) async fn run(args: KillMasterArgs) -> anyhow::Result<()> {
     ));
     caught_up(&nodes, args.catch_up_timeout.0)
         .await
-        .context("the cluster is not complete")?;
+        .context("the cluster is not ready")?;
     let plan = LoadPlan {
         broker: BrokerUri {
             addresses: nodes
@@ -111,7 +111,7 @@ impl Rounds<'_> {
         let began_ns = clock::monotonic_ns();
         self.victim = Some(old_master.clone());
         let exact = self.target.fault(&old_master, self.args.signal).await?;
-        self.wait("a new master serves every client", Load::has_moved)
+        self.wait("a new master to serve every client", Load::has_moved)
             .await?;
         let timeline = self.load.timeline();
         // Where the signal takes its time to arrive, the old master's last answer tells when it did.
@@ -132,7 +132,7 @@ impl Rounds<'_> {
         self.work(self.args.load.0).await?;
         self.load.set(Gate::Pause);
         let drained = self
-            .wait("everything acknowledged has arrived", Load::is_drained)
+            .wait("all acknowledged messages to arrive", Load::is_drained)
             .await;
         caught_up(&self.nodes, self.args.catch_up_timeout.0).await?;
         let caught_up_ms = (clock::monotonic_ns() - healed_ns) / 1_000_000;
@@ -174,9 +174,9 @@ impl Rounds<'_> {
                 return Ok(());
             }
             if clock::monotonic_ms() - began_ms > self.args.timeout.as_ms() {
-                let left = left.map_or("no master tells".to_owned(), |left| left.join("; "));
+                let left = left.map_or("no master responded".to_owned(), |left| left.join("; "));
                 bail!(
-                    "not within {}: the queues are empty ({left})",
+                    "timed out after {} waiting for the queues to empty ({left})",
                     self.args.timeout
                 );
             }
@@ -199,7 +199,7 @@ impl Rounds<'_> {
             if clock::monotonic_ms() - began_ms > self.args.timeout.as_ms() {
                 let counts = self.load.counts();
                 bail!(
-                    "not within {}: {what} (sent {}, acknowledged {}, received {}, missing {})",
+                    "timed out after {} waiting for {what} (sent {}, acknowledged {}, received {}, missing {})",
                     self.args.timeout,
                     counts.sent,
                     counts.confirmed,
@@ -233,7 +233,7 @@ impl Rounds<'_> {
             return Ok(());
         }
         bail!(
-            "promises were broken: {} lost, {} duplicated, {} reordered, {} unknown",
+            "delivery guarantees were violated: {} lost, {} duplicated, {} reordered, {} unknown",
             counts.missing,
             counts.duplicated,
             counts.reordered,
@@ -293,7 +293,7 @@ async fn master(nodes: &[DrillNode]) -> anyhow::Result<(String, u64)> {
             found = Some((node.name.clone(), report.epoch));
         }
     }
-    found.context("no node says that it is master")
+    found.context("no node reports that it is master")
 }
 
 /// Waits until every node follows one master and misses nothing.
@@ -306,10 +306,10 @@ async fn caught_up(nodes: &[DrillNode], limit: Duration) -> anyhow::Result<()> {
         if u128::from(clock::monotonic_ms() - began_ms) > limit.as_millis() {
             let Some(last) = report(nodes, |_| true).await else {
                 let reason = match ask(&nodes[0].admin, false).await {
-                    Ok(_) => "it answers now".to_owned(),
+                    Ok(_) => "it has just started responding".to_owned(),
                     Err(error) => error.to_string(),
                 };
-                bail!("no node answers, the first one because: {reason}");
+                bail!("no node responds; first node: {reason}");
             };
             bail!(
                 "not every node has caught up after {} s:\n{}",

@@ -151,9 +151,9 @@ impl Summary {
         vec![
             format!("{} rounds", self.rounds),
             time("signal to first acknowledged send", self.acknowledged_ms),
-            time("signal to one of every producer", self.all_acknowledged_ms),
+            time("signal to all producers resumed", self.all_acknowledged_ms),
             time("signal to first delivery", self.delivered_ms),
-            time("start to caught up", self.caught_up_ms),
+            time("restart to caught up", self.caught_up_ms),
             format!(
                 "sent {}, acknowledged {}, received {}; lost {}, duplicated {}, reordered {}, unknown {}; redelivered {}",
                 self.sent,

@@ -48,7 +48,7 @@ impl Target {
         }
         if nodes.len() < 2 {
             bail!(
-                "{} node: a master can only be replaced where there are others",
+                "found {} node: a failover drill needs at least two",
                 nodes.len()
             );
         }

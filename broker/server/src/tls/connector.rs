@@ -51,7 +51,7 @@ fn of_this_machine() -> anyhow::Result<RootCertStore> {
         roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
     if added == 0 {
         bail!(
-            "this machine trusts no authority: name the one that signed the broker's certificate with --tls-ca, or install the package ca-certificates"
+            "no trusted CA certificates found on this machine: specify the broker's CA with --tls-ca, or install the ca-certificates package"
         );
     }
     Ok(roots)

@@ -49,20 +49,23 @@ impl<'p> Pem<'p> {
         File::open(path)
             .and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes))
             .map_err(|error| {
-                unusable(error.to_string(), "name a PEM file that this user may read")
+                unusable(
+                    error.to_string(),
+                    "specify a PEM file that this user can read",
+                )
             })?;
         if bytes.len() as u64 > FILE_BYTES_MAX {
-            let problem = format!("it holds more than {FILE_BYTES_MAX} bytes");
-            return Err(unusable(problem, "name a PEM file"));
+            let problem = format!("the file is larger than {FILE_BYTES_MAX} bytes");
+            return Err(unusable(problem, "specify a PEM file"));
         }
         if let Some((found, cure)) = foreign(&bytes) {
-            return Err(unusable(format!("it holds {found}"), cure));
+            return Err(unusable(format!("the file contains {found}"), cure));
         }
         let sections = PemObject::pem_slice_iter(&bytes).collect::<Result<Vec<_>, _>>();
         let sections = sections.map_err(|error| {
             unusable(
-                format!("it is damaged: {error}"),
-                "make it anew, or copy it whole",
+                format!("the file is not valid PEM: {error}"),
+                "generate or copy the file again",
             )
         })?;
         Ok(Self {
@@ -95,8 +98,8 @@ impl<'p> Pem<'p> {
             roots.add(certificate).map_err(|error| Unusable {
                 role,
                 path: path.to_owned(),
-                problem: format!("a certificate in it is no authority's: {error}"),
-                cure: "name the file of the authority that signs".to_owned(),
+                problem: format!("the file contains an invalid CA certificate: {error}"),
+                cure: "specify the certificate file of the signing CA".to_owned(),
             })?;
         }
         Ok(roots)
@@ -104,7 +107,7 @@ impl<'p> Pem<'p> {
 
     fn lacks(&self, what: &str) -> Unusable {
         let found = match self.sections.first() {
-            None => "nothing in PEM".to_owned(),
+            None => "no PEM data".to_owned(),
             Some((SectionKind::Certificate, _)) => "a certificate".to_owned(),
             Some((
                 SectionKind::PrivateKey | SectionKind::RsaPrivateKey | SectionKind::EcPrivateKey,
@@ -115,11 +118,11 @@ impl<'p> Pem<'p> {
         Unusable {
             role: self.role,
             path: self.path.to_owned(),
-            problem: format!("it holds {what} but {found}"),
+            problem: format!("the file contains {what} (found {found})"),
             cure: match self.role {
-                Role::Key => "name the file of the private key (-----BEGIN PRIVATE KEY-----)",
+                Role::Key => "specify the private key file (-----BEGIN PRIVATE KEY-----)",
                 Role::Certificate | Role::Authorities => {
-                    "name the file of the certificate (-----BEGIN CERTIFICATE-----)"
+                    "specify the certificate file (-----BEGIN CERTIFICATE-----)"
                 }
             }
             .to_owned(),
@@ -135,17 +138,17 @@ fn foreign(bytes: &[u8]) -> Option<(&'static str, &'static str)> {
     if bytes.starts_with(&JAVA_KEY_STORE) {
         Some((
             "a Java key store",
-            "write it as PEM: `keytool -importkeystore -srckeystore FILE -destkeystore FILE.p12`, then `openssl pkcs12 -in FILE.p12 -nodes`",
+            "convert it to PEM: `keytool -importkeystore -srckeystore FILE -destkeystore FILE.p12`, then `openssl pkcs12 -in FILE.p12 -nodes`",
         ))
     } else if bytes.first() == Some(&DER_SEQUENCE) {
         Some((
             "binary data, DER or PKCS #12",
-            "write it as PEM with `openssl x509 -inform DER`, `openssl pkey -inform DER` or `openssl pkcs12 -nodes`",
+            "convert it to PEM with `openssl x509 -inform DER`, `openssl pkey -inform DER` or `openssl pkcs12 -nodes`",
         ))
     } else if text.contains("BEGIN ENCRYPTED PRIVATE KEY") || text.contains(",ENCRYPTED") {
         Some((
-            "a private key under a passphrase",
-            "write it without one, for this user's eyes alone: `openssl pkey -in FILE -out FILE.key`",
+            "an encrypted private key",
+            "decrypt it into a file that only this user can read: `openssl pkey -in FILE -out FILE.key`",
         ))
     } else {
         None

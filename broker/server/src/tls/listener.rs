@@ -79,11 +79,11 @@ impl Age {
         let (path, end) = &*self.words;
         if self.ends_ms < now_ms {
             Some(format!(
-                "the certificate in {path} ended on {end}: clients refuse it"
+                "the certificate in {path} expired on {end}: clients will reject it"
             ))
         } else if self.ends_ms < now_ms.saturating_add(self.soon_ms) {
             Some(format!(
-                "the certificate in {path} ends on {end}: renew it, or clients will refuse it"
+                "the certificate in {path} expires on {end}: renew it, or clients will reject it"
             ))
         } else {
             None
@@ -116,7 +116,7 @@ impl Acceptor {
         let paths = paths.chain(authorities).cloned().collect();
         let read = move || read(&files);
         Ok(Self {
-            acceptors: Renewed::new("the certificate for TLS", paths, read)?,
+            acceptors: Renewed::new("the TLS certificate", paths, read)?,
             age_told_ms: AtomicU64::new(clock::unix_ms()),
         })
     }
@@ -205,16 +205,16 @@ fn mismatched(files: &Tls, error: &Error) -> Unusable {
             role: Role::Key,
             path: files.key.clone(),
             problem: format!(
-                "it is not the key of the certificate in {}",
+                "the key does not match the certificate in {}",
                 files.certificate.display()
             ),
-            cure: "name the two files that belong together".to_owned(),
+            cure: "specify a matching certificate and key".to_owned(),
         },
         error => Unusable {
             role: Role::Certificate,
             path: files.certificate.clone(),
-            problem: format!("it cannot be used: {error}"),
-            cure: "have it made anew, with an RSA, ECDSA or Ed25519 key".to_owned(),
+            problem: format!("the certificate cannot be used: {error}"),
+            cure: "reissue it with an RSA, ECDSA or Ed25519 key".to_owned(),
         },
     }
 }

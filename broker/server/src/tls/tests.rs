@@ -34,15 +34,15 @@ fn a_file_in_the_place_of_another_is_told_what_it_is() {
     for (tls, says) in [
         (
             key(good.certificate.clone()),
-            "no private key but a certificate",
+            "no private key (found a certificate)",
         ),
         (
             certificate(good.key.clone()),
-            "no certificate but a private key",
+            "no certificate (found a private key)",
         ),
         (
             key(other.key.clone()),
-            "it is not the key of the certificate in",
+            "the key does not match the certificate in",
         ),
         (
             certificate("/nonexistent.pem".into()),
@@ -50,22 +50,22 @@ fn a_file_in_the_place_of_another_is_told_what_it_is() {
         ),
         (
             key(write("jks", b"\xfe\xed\xfe\xed\0")),
-            "a Java key store; write it as PEM",
+            "a Java key store; convert it to PEM",
         ),
         (key(write("der", b"\x30\x82\0\0")), "openssl pkcs12 -nodes"),
         (
             key(write("sealed", sealed.as_bytes())),
-            "under a passphrase",
+            "an encrypted private key",
         ),
         (
             certificate(write("text", b"hello\n")),
-            "no certificate but nothing in PEM",
+            "no certificate (found no PEM data)",
         ),
         (
             certificate(write("cut", b"-----BEGIN CERTIFICATE-----\nAAAA\n")),
-            "it is damaged",
+            "the file is not valid PEM",
         ),
-        (certificate("/dev/zero".into()), "it holds more than"),
+        (certificate("/dev/zero".into()), "the file is larger than"),
     ] {
         let said = refused(&tls);
         assert!(said.contains(says), "{said}");
@@ -75,5 +75,8 @@ fn a_file_in_the_place_of_another_is_told_what_it_is() {
         are_needed: true,
     });
     let said = refused(&Tls { clients, ..good });
-    assert!(said.contains("one.key: it holds no certificate"), "{said}");
+    assert!(
+        said.contains("one.key: the file contains no certificate"),
+        "{said}"
+    );
 }

@@ -65,9 +65,9 @@ impl Resolver {
             Some(web) if language == Language::OpenWire => Err(self
                 .refuse(
                     "openwire",
-                    format!("{web} is for browsers, and they speak STOMP"),
+                    format!("{web} is a WebSocket address, and WebSocket supports only STOMP"),
                 )
-                .cure("name it in stomp")),
+                .cure("move it to the stomp key")),
             _ => Ok(bound),
         }
     }
@@ -95,8 +95,11 @@ impl Resolver {
         let (key, advertise_key) = (language.key(), language.advertise_key());
         if let Some(nowhere) = told.iter().find(|told| told.address.is_unspecified()) {
             return Err(self
-                .refuse(advertise_key, format!("nobody can connect to {nowhere}: it means every interface of the own machine"))
-                .cure("name the address or host name under which this machine is reached"));
+                .refuse(
+                    advertise_key,
+                    format!("cannot advertise {nowhere}: it is a wildcard address"),
+                )
+                .cure("use the IP address or host name at which this machine can be reached"));
         }
         let listened = bound.iter().map(|one| one.endpoint.transport);
         if listened.eq(told.iter().map(|one| one.transport)) {
@@ -107,9 +110,9 @@ impl Resolver {
         Err(self
             .refuse(
                 advertise_key,
-                format!("{advertise_key} = {told} does not name what {key} does: {bound}"),
+                format!("{advertise_key} = {told} does not match {key}: {bound}"),
             )
-            .cure("name as many addresses, with the same schemes and in the same order"))
+            .cure("list the same number of addresses, with the same schemes and in the same order"))
     }
 
     fn client_port(
@@ -151,7 +154,7 @@ impl Resolver {
         let lower = usize::try_from(said).ok().filter(|said| *said <= most);
         lower.unwrap_or_else(|| {
             self.warnings.push(format!(
-                "the options of {at} allow {said}, but {key} = {most} counts for all connectors"
+                "the options of {at} allow {said}, but {key} = {most} limits all connectors"
             ));
             most
         })
@@ -170,8 +173,8 @@ impl Resolver {
             return match useless.iter().find(|(_, set)| *set) {
                 None => Ok(None),
                 Some((key, _)) => Err(self
-                    .refuse(key, format!("{key} belongs to a connector with TLS, and neither openwire nor stomp names one"))
-                    .cure(&format!("add one, as in stomp = \"tcp://127.0.0.1:61613,ssl://0.0.0.0:61614\", or leave {key} out"))),
+                    .refuse(key, format!("{key} requires a TLS connector, but neither openwire nor stomp has one"))
+                    .cure(&format!("add one, such as stomp = \"tcp://127.0.0.1:61613,ssl://0.0.0.0:61614\", or remove {key}"))),
             };
         };
         let (Some(certificate), Some(key)) = (&keys.tls_certificate, &keys.tls_key) else {
@@ -182,7 +185,7 @@ impl Resolver {
             };
             let named = secure.language.key();
             return Err(self
-                .refuse(named, format!("{named} names a connector with TLS, and {missing} is not set"))
+                .refuse(named, format!("{named} has a TLS connector, but {missing} is not set"))
                 .cure("set tls_certificate and tls_key to the PEM files of this node's certificate and private key"));
         };
         let (certificate, key) = (certificate.clone(), key.clone());
@@ -202,11 +205,11 @@ impl Resolver {
         match (auth, self.keys.tls_client_ca.clone()) {
             (ClientAuth::None, None) => Ok(None),
             (ClientAuth::None, Some(_)) => Err(self
-                .refuse("tls_client_auth", "tls_client_auth = none asks nobody for a certificate, and tls_client_ca says whose would count".to_owned())
-                .cure("use want or need, or leave tls_client_ca out")),
+                .refuse("tls_client_auth", "tls_client_auth = none disables client certificates, but tls_client_ca is set".to_owned())
+                .cure("use want or need, or remove tls_client_ca")),
             (ClientAuth::Want | ClientAuth::Need, None) => Err(self
-                .refuse("tls_client_auth", format!("tls_client_auth = {auth} asks clients for certificates, and nothing says whose count"))
-                .cure("set tls_client_ca to the PEM file of the authority that signs them")),
+                .refuse("tls_client_auth", format!("tls_client_auth = {auth} requests client certificates, but tls_client_ca is not set"))
+                .cure("set tls_client_ca to the PEM file of the CA that signs them")),
             (ClientAuth::Want | ClientAuth::Need, Some(ca)) => Ok(Some(TlsClients {
                 ca,
                 are_needed: auth == ClientAuth::Need,
@@ -221,10 +224,10 @@ impl Resolver {
                 Some(_) => Err(self
                     .refuse(
                         "anonymous_access",
-                        "anonymous_access belongs to users_file, without which anybody may connect"
+                        "anonymous_access requires users_file; without that file, clients are not authenticated"
                             .to_owned(),
                     )
-                    .cure("set users_file, or leave anonymous_access out")),
+                    .cure("set users_file, or remove anonymous_access")),
             };
         };
         Ok(Some(Logins {
@@ -241,7 +244,7 @@ impl Resolver {
             return Ok(origins.0.clone());
         }
         Err(self
-            .refuse("web_origins", "web_origins belongs to a connector for browsers, and stomp names none".to_owned())
-            .cure("add one to stomp, as in \"tcp://127.0.0.1:61613,ws://0.0.0.0:61615\", or leave web_origins out"))
+            .refuse("web_origins", "web_origins requires a WebSocket connector, but stomp has none".to_owned())
+            .cure("add one to stomp, such as \"tcp://127.0.0.1:61613,ws://0.0.0.0:61615\", or remove web_origins"))
     }
 }

@@ -69,9 +69,9 @@ impl Resolver {
         if (FRAME_BYTES_MIN..=FRAME_BYTES_MAX).contains(&frame.0) {
             return Ok(usize::try_from(frame.0).expect("it is at most FRAME_BYTES_MAX"));
         }
-        let problem = format!("frame_bytes_max = {frame} is outside what a broker can promise");
+        let problem = format!("frame_bytes_max = {frame} is out of range");
         let cure = format!(
-            "use {} to {}; larger messages are sent in parts",
+            "use {} to {}; clients must split larger messages",
             Bytes(FRAME_BYTES_MIN),
             Bytes(FRAME_BYTES_MAX)
         );
@@ -83,9 +83,9 @@ impl Resolver {
         if connections > 0 {
             return Ok(usize::try_from(connections).expect("a usize has 32 bits"));
         }
-        let problem = "connections_max = 0 lets nobody in".to_owned();
+        let problem = "connections_max = 0 would refuse every client".to_owned();
         Err(self.refuse("connections_max", problem).cure(
-            "use 1 or more, or openwire = \"none\" and stomp = \"none\" to close the connectors",
+            "use 1 or more, or openwire = \"none\" and stomp = \"none\" to disable the connectors",
         ))
     }
 
@@ -101,9 +101,9 @@ impl Resolver {
         if retention < segment {
             let other = self.shown("log_segment_bytes", segment);
             let problem =
-                format!("log_retention_bytes = {retention} is less than one log file: {other}");
+                format!("log_retention_bytes = {retention} is less than one log segment: {other}");
             let refusal = self.refuse("log_retention_bytes", problem);
-            return Err(refusal.cure("keep several log files, as with 1GiB"));
+            return Err(refusal.cure("use a size that holds several segments, such as 1GiB"));
         }
         Ok((segment.0, retention.0))
     }
@@ -119,10 +119,10 @@ impl Resolver {
             Share::Bytes(bytes) if bytes < MEMORY_BYTES_MIN => Err(self
                 .refuse(
                     "memory_bytes_max",
-                    format!("memory_bytes_max = {bytes} has no room for large messages"),
+                    format!("memory_bytes_max = {bytes} is too small for large messages"),
                 )
                 .cure(&format!(
-                    "use {MEMORY_BYTES_MIN} or more, or a part of the memory such as \"25%\""
+                    "use {MEMORY_BYTES_MIN} or more, or a percentage of memory such as \"25%\""
                 ))),
             _ => Ok(share),
         }
@@ -140,7 +140,7 @@ impl Resolver {
             return Ok(age.0);
         }
         let problem =
-            format!("log_retention_age = {age} is less than a node needs to take a snapshot");
+            format!("log_retention_age = {age} is too short for a node to receive a snapshot");
         let cure = format!("use {LOG_RETENTION_AGE_MIN} or more");
         Err(self.refuse("log_retention_age", problem).cure(&cure))
     }
@@ -150,10 +150,11 @@ impl Resolver {
         if rate.0 == 0 || rate.0 >= SNAPSHOT_RATE_MIN {
             return Ok(rate.0);
         }
-        let problem =
-            format!("snapshot_rate = {rate} is so slow that a snapshot seems to stand still");
+        let problem = format!(
+            "snapshot_rate = {rate} is too low: a snapshot transfer would appear to be stalled"
+        );
         let cure = format!(
-            "use {} or more, or 0 for as much as goes",
+            "use {} or more, or 0 for no limit",
             Bytes(SNAPSHOT_RATE_MIN)
         );
         Err(self.refuse("snapshot_rate", problem).cure(&cure))
@@ -163,9 +164,9 @@ impl Resolver {
         let usual = || Interval::from_ms(30_000);
         let timeout = *self.keys.connect_timeout.get_or_insert_with(usual);
         let problem = if timeout < CONNECT_TIMEOUT_MIN {
-            "leaves a client on a slow line no time to connect"
+            "is too short for clients on a slow network"
         } else if timeout > CONNECT_TIMEOUT_MAX {
-            "lets connections that say nothing keep others out for long"
+            "is too long: silent connections could use up the connection slots"
         } else {
             return Ok(timeout.0);
         };
@@ -184,10 +185,10 @@ impl Resolver {
         if DUPLICATE_WINDOW.contains(&duplicates) {
             return Ok(duplicates);
         }
-        let problem = format!("duplicate_window = {duplicates} is out of bounds");
+        let problem = format!("duplicate_window = {duplicates} is out of range");
         Err(self
             .refuse("duplicate_window", problem)
-            .cure("use 1024 to 16777216: more than all clients send while one of them is cut off"))
+            .cure("use 1024 to 16777216, and more than the number of messages that all clients send while one of them is disconnected"))
     }
 
     /// How many there may be of what is known by name.
@@ -203,9 +204,9 @@ impl Resolver {
         }
         let (fewest, most) = (NAMED.start(), NAMED.end());
         Err(self
-            .refuse(key, format!("{key} = {count} is out of bounds"))
+            .refuse(key, format!("{key} = {count} is out of range"))
             .cure(&format!(
-                "use {fewest} to {most}: each is read when a master begins, and some kilobytes of memory"
+                "use {fewest} to {most}: each one is loaded when a master starts and uses a few kilobytes of memory"
             )))
     }
 }

@@ -37,7 +37,7 @@ impl Local {
     pub(in crate::drill) fn new(folder: &Path) -> anyhow::Result<Self> {
         let hint = || {
             format!(
-                "no cluster in {}: make one with `deploy/local-cluster start {0}`",
+                "no cluster in {}: create one with `deploy/local-cluster start {0}`",
                 folder.display()
             )
         };
@@ -96,7 +96,7 @@ impl Local {
 
     fn process(&mut self, node: &str) -> anyhow::Result<&mut Process> {
         let known = self.nodes.get_mut(node);
-        known.with_context(|| format!("the master {node} is none of the nodes in this folder"))
+        known.with_context(|| format!("the master {node} is not one of the nodes in --local-dir"))
     }
 }
 
@@ -105,7 +105,7 @@ impl Process {
         let config = config::load_file(&configuration)?;
         let stomp = config.plain_stomp().cloned().with_context(|| {
             format!(
-                "{} has no STOMP connector without TLS: the load needs one",
+                "{} has no plain TCP STOMP connector, which the drill requires",
                 configuration.display()
             )
         })?;
@@ -135,20 +135,20 @@ impl Process {
         let name = self.configuration.display();
         let pid = self
             .pid()
-            .with_context(|| format!("the node of {name} does not run"))?;
+            .with_context(|| format!("the node for {name} is not running"))?;
         let handle = pidfd_open(pid, PidfdFlags::empty()).context("open the process of a node")?;
         // Between reading and opening the number may have passed to another process.
         if self.pid() != Some(pid) {
-            bail!("the node of {name} has just ended by itself");
+            bail!("the node for {name} exited unexpectedly");
         }
-        pidfd_send_signal(handle, signal).with_context(|| format!("signal the node of {name}"))
+        pidfd_send_signal(handle, signal).with_context(|| format!("signal the node for {name}"))
     }
 
     /// Returns when it has ended.
     async fn end(&mut self, signal: Signal) -> anyhow::Result<()> {
         self.signal(signal)?;
         if let Some(mut child) = self.child.take() {
-            child.wait().await.context("wait for the end of a node")?;
+            child.wait().await.context("wait for a node to exit")?;
         }
         // Somebody else may have started it.
         while self.pid().is_some() {
@@ -168,7 +168,7 @@ impl Process {
             .append(true)
             .open(&log)
             .with_context(|| format!("open {}", log.display()))?;
-        let binary = std::env::current_exe().context("find the own binary")?;
+        let binary = std::env::current_exe().context("find the replicamq executable")?;
         let child = Command::new(binary)
             .arg("serve")
             .arg("--config")
@@ -176,12 +176,12 @@ impl Process {
             .env_clear()
             .envs(clean_environment())
             .stdin(Stdio::null())
-            .stdout(log.try_clone().context("share the log")?)
+            .stdout(log.try_clone().context("duplicate the log file handle")?)
             .stderr(log)
             .process_group(0)
             .spawn()
-            .with_context(|| format!("start the node of {}", self.configuration.display()))?;
-        let pid = child.id().context("the node ended at once")?;
+            .with_context(|| format!("start the node for {}", self.configuration.display()))?;
+        let pid = child.id().context("the node exited immediately")?;
         let file = self.configuration.with_extension("pid");
         fs::write(&file, format!("{pid}\n"))
             .with_context(|| format!("write {}", file.display()))?;
@@ -230,7 +230,12 @@ mod tests {
         let nodes = local.nodes();
         fs::remove_dir_all(&folder).unwrap();
         assert!(pid.is_none(), "this test does not run node-1.toml");
-        assert!(signalled.unwrap_err().to_string().contains("does not run"));
+        assert!(
+            signalled
+                .unwrap_err()
+                .to_string()
+                .contains("is not running")
+        );
         assert_eq!(nodes[0].stomp, Address::new("127.0.0.1", 7001));
         assert_eq!(nodes[0].admin.address, Address::new("127.0.0.1", 7002));
     }

@@ -46,7 +46,7 @@ impl Systemd {
             let config = config::load_file(&path)?;
             let stomp = config.plain_stomp().cloned().with_context(|| {
                 format!(
-                    "{} has no STOMP connector without TLS: the load needs one",
+                    "{} has no plain TCP STOMP connector, which the drill requires",
                     path.display()
                 )
             })?;
@@ -61,7 +61,7 @@ impl Systemd {
             nodes.push(DrillNode { name, admin, stomp });
         }
         if nodes.is_empty() {
-            bail!("no NODE.toml in {}: give --systemd-dir", folder.display());
+            bail!("no NODE.toml in {}: set --systemd-dir", folder.display());
         }
         nodes.sort_by(|a, b| a.name.cmp(&b.name));
         Ok(Self { nodes })
