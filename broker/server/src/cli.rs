@@ -1,6 +1,9 @@
 //! The command line: its subcommands, and the runtime that each one needs.
 #![expect(clippy::doc_markdown, reason = "these comments are what --help prints")]
 
+#[cfg(test)]
+mod reference;
+
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -20,7 +23,7 @@ use crate::{
 /// What the process still waits for when the broker has ended.
 const SHUTDOWN_MAX: Duration = Duration::from_secs(2);
 
-/// A message broker whose messages survive the loss of a node.
+/// A replicated message broker that keeps its messages when a node fails.
 #[derive(Debug, Parser)]
 #[command(name = "replicamq", version, arg_required_else_help = true, after_help = EXAMPLES)]
 struct Cli {
@@ -30,13 +33,13 @@ struct Cli {
 
 const EXAMPLES: &str = "\
 Examples:
-  replicamq serve                                   # a broker on this machine: JMS at 61616, STOMP at 61613
-  replicamq send /queue/orders 'first order'        # one message to it
-  replicamq receive /queue/orders                   # and back
-  replicamq serve --config /etc/replicamq/node.toml # a node of a cluster
-  replicamq status --node 127.0.0.1:8161            # who is master, how far the others are
+  replicamq serve                                   # start a standalone broker: JMS on 61616, STOMP on 61613
+  replicamq send /queue/orders 'first order'        # send a message
+  replicamq receive /queue/orders                   # receive it
+  replicamq serve --config /etc/replicamq/node.toml # start a cluster node
+  replicamq status --node 127.0.0.1:8161            # show the master and the state of each replica
 
-Each command explains itself: replicamq send --help";
+For help on a command, add --help: replicamq send --help";
 
 #[derive(Debug, Subcommand)]
 enum Command {
@@ -54,13 +57,13 @@ enum Command {
     HashPassword(hash_password::HashPasswordArgs),
 }
 
-/// Run a broker: alone, or as a node of a cluster.
+/// Run a standalone broker or a cluster node.
 ///
-/// Without arguments it is a standalone broker on 127.0.0.1. With zk_address it is a node of a cluster: the nodes
-/// elect a master through ZooKeeper, and a send is acknowledged once more than half of them have it on disk.
+/// Without arguments, this starts a standalone broker on 127.0.0.1. With zk_address, it starts a cluster node: the nodes
+/// elect a master through ZooKeeper, and a send is confirmed once a majority of them have the message on disk.
 ///
-/// Each key may stand in the file, be a flag, or be a variable: zk_address in the file, --zk-address, or
-/// REPLICAMQ_ZK_ADDRESS. A flag goes before a variable, a variable before the file.
+/// Each key can be set in the configuration file (zk_address), as a flag (--zk-address) or as an environment variable
+/// (REPLICAMQ_ZK_ADDRESS). Flags override environment variables, which override the file.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -69,7 +72,7 @@ Examples:
   replicamq serve --config /etc/replicamq/node.toml
   replicamq serve --config /etc/replicamq/node.toml --check-config
 
-A node of a cluster of three, as a file:
+Configuration file for one node of a three-node cluster:
   node = \"broker-1\"
   hostname = \"broker-1.example.com\"
   zk_address = \"zk1:2181,zk2:2181,zk3:2181\"
@@ -79,9 +82,9 @@ A node of a cluster of three, as a file:
   directory = \"/var/lib/replicamq\"
   security_token_file = \"/etc/replicamq/token\"
 
-Clients name all nodes and find the master: failover:(tcp://broker-1:61616,tcp://broker-2:61616,tcp://broker-3:61616)")]
+Clients list all nodes and find the master: failover:(tcp://broker-1:61616,tcp://broker-2:61616,tcp://broker-3:61616)")]
 struct ServeArgs {
-    /// A TOML file with keys as below
+    /// TOML configuration file; its keys are the options below, with _ in place of -
     #[arg(long, env = "REPLICAMQ_CONFIG", value_name = "FILE")]
     config: Option<PathBuf>,
 

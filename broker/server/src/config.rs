@@ -34,6 +34,8 @@ pub(crate) use file::read_text;
 #[cfg(test)]
 pub(crate) use keys::KEYS;
 pub(crate) use keys::Keys;
+#[cfg(test)]
+pub(crate) use policy::reference as policy_reference;
 pub(crate) use refusal::Refusal;
 pub(crate) use value::{Durability, Interval, LogFormat, Secret, Share, SyncMode, closest};
 #[cfg(test)]

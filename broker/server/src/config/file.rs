@@ -208,7 +208,10 @@ mod tests {
             ("weight = 2", "move it above the first [[policy]]"),
             ("colour = 1", "hint: use queue, topic, redeliveries_max, "),
             ("redeliveries_max = \"x\"", "expected a whole number"),
-            ("redeliveries_max = -2", "write 0 or more, or -1 for no end"),
+            (
+                "redeliveries_max = -2",
+                "write 0 or more, or -1 for no limit",
+            ),
             ("redelivery_delay = 5", "has no unit"),
             ("redelivery_backoff = 0.5", "use a factor from 1 to 100"),
             ("redelivery_spread = 15", "a percentage such as"),
@@ -219,10 +222,10 @@ mod tests {
             ),
             (
                 "queue = \"a.>.b\"",
-                "`a.>.b`: > stands for all that follows",
+                "`a.>.b`: the wildcard > must be the last segment",
             ),
             ("queue = \"/queue/a\"", "write \"a\""),
-            ("topic = \"\"", "`>` stands for all"),
+            ("topic = \"\"", "`>` to match all destinations"),
         ] {
             let refusal = refused(&format!("[[policy]]\n{text}"));
             assert!(refusal.starts_with("node.toml:2: "), "{refusal}");

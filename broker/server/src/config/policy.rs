@@ -1,6 +1,9 @@
 //! Rules for destinations, as a file writes them: `[[policy]]` tables, each with the names that it is
 //! for and some settings. What a setting does, the core knows.
 
+#[cfg(test)]
+pub(crate) mod reference;
+
 use std::fmt;
 use std::str::FromStr;
 
@@ -17,7 +20,7 @@ pub(super) const POLICY: &str = "policy";
 
 /// Makes of a table of settings one `[[policy]]`, and what the core gets of it.
 macro_rules! settings {
-    ($( $name:ident: $type:ty => $meant:ident; )+) => {
+    ($( $(#[doc = $doc:literal])+ $name:ident: $type:ty => $meant:ident, $default:literal, $activemq:literal; )+) => {
         /// One `[[policy]]`; `None` where it says nothing.
         #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
         #[serde(deny_unknown_fields)]
@@ -29,6 +32,14 @@ macro_rules! settings {
 
         /// Everything that a `[[policy]]` may say, in the order in which it is shown.
         pub(super) const SETTINGS: &[&str] = &["queue", "topic", $( stringify!($name), )+];
+
+        #[cfg(test)]
+        const DOCUMENTED: &[reference::Setting] = &[$( reference::Setting {
+            name: stringify!($name),
+            default: $default,
+            description: concat!($($doc),+),
+            activemq: $activemq,
+        }, )+];
 
         impl Table {
             fn settings(&self) -> Settings {
@@ -44,38 +55,74 @@ macro_rules! settings {
     };
 }
 
-// A setting: its key, how it is written, and its name in the core.
+// A setting: its description, key and type, its name in the core, its default in TOML, and ActiveMQ's names for it.
 settings! {
-    redeliveries_max: Redeliveries => redeliveries_max;
-    redelivery_delay: Interval => redelivery_delay_ms;
-    redelivery_backoff: Factor => redelivery_backoff_percent;
-    redelivery_delay_max: Interval => redelivery_delay_max_ms;
-    redelivery_spread: Percent => redelivery_spread_percent;
-    dead_letter_queue: Letters => dead_letter_queue;
-    queue_bytes_max: Bytes => queue_bytes_max;
-    queue_messages_max: u64 => queue_messages_max;
-    topic_bytes_max: Bytes => topic_bytes_max;
-    send_fail_if_no_space: bool => send_fail_if_no_space;
-    send_fail_if_no_space_after: Interval => send_fail_if_no_space_after_ms;
-    create_destinations: bool => create_destinations;
-    forget_after: Interval => forget_after_ms;
-    virtual_topic: bool => virtual_topic;
-    mirrored: bool => mirrored;
-    prioritized: bool => prioritized;
-    dead_letter_expired: bool => dead_letter_expired;
-    dead_letter_non_persistent: bool => dead_letter_non_persistent;
-    dead_letter_time_to_live: Interval => dead_letter_time_to_live_ms;
-    time_to_live: Interval => time_to_live_ms;
-    time_to_live_max: Interval => time_to_live_max_ms;
-    consumers_before_dispatch: u32 => consumers_before_dispatch;
-    time_before_dispatch: Interval => time_before_dispatch_ms;
-    prefetch: u32 => prefetch;
-    pending_messages_max: u32 => pending_messages_max;
-    pending_bytes_max: Bytes => pending_bytes_max;
-    abort_slow_consumer_after: Interval => abort_slow_after_ms;
-    recovery_messages: u32 => recovery_messages;
-    recovery_time: Interval => recovery_ms;
-    forget_durable_after: Interval => forget_durable_after_ms;
+    /// How often a message is redelivered after a NACK or rollback before it is dead-lettered; -1 means no limit
+    redeliveries_max: Redeliveries => redeliveries_max, "6", "maximumRedeliveries";
+    /// The delay before the first redelivery
+    redelivery_delay: Interval => redelivery_delay_ms, r#""0ms""#, "initialRedeliveryDelay";
+    /// The factor by which the delay grows with each further redelivery
+    redelivery_backoff: Factor => redelivery_backoff_percent, "1", "backOffMultiplier";
+    /// The upper limit of the growing delay
+    redelivery_delay_max: Interval => redelivery_delay_max_ms, r#""1d""#, "maximumRedeliveryDelay";
+    /// Random jitter on each delay, so that messages that failed together are not redelivered together
+    redelivery_spread: Percent => redelivery_spread_percent, r#""0%""#, "useCollisionAvoidance collisionAvoidancePercent";
+    /// The dead-letter queue; a `*` stands for the name of the original destination, and `"none"` discards dead letters
+    dead_letter_queue: Letters => dead_letter_queue, r#""ActiveMQ.DLQ""#, "sharedDeadLetterStrategy individualDeadLetterStrategy discarding";
+    /// The bytes that a queue may hold before its producers block; 0 means three quarters of `store_bytes_max`
+    queue_bytes_max: Bytes => queue_bytes_max, "0", "memoryLimit";
+    /// The messages that a queue may hold before its producers block; 0 means no limit
+    queue_messages_max: u64 => queue_messages_max, "0", "";
+    /// The bytes that a topic may keep for durable subscriptions before its producers block; 0 means three quarters of
+    /// `store_bytes_max`
+    topic_bytes_max: Bytes => topic_bytes_max, "0", "";
+    /// Reject a send to a full destination instead of blocking it
+    send_fail_if_no_space: bool => send_fail_if_no_space, "false", "sendFailIfNoSpace";
+    /// Reject a send that has been blocked for this long; 0 means never
+    send_fail_if_no_space_after: Interval => send_fail_if_no_space_after_ms, r#""0ms""#, "sendFailIfNoSpaceAfterTimeout";
+    /// Create a destination when a client first uses it
+    create_destinations: bool => create_destinations, "true", "";
+    /// Delete a destination that has been empty and unused for this long; 0 means never
+    forget_after: Interval => forget_after_ms, r#""10m""#, "inactiveTimeoutBeforeGC";
+    /// Copy the messages of topic `X` to every queue `Consumer.NAME.X`; the default is true for topics under
+    /// `VirtualTopic.`
+    virtual_topic: bool => virtual_topic, "false", "virtualTopic";
+    /// Also publish the messages of queue `X` to the topic `VirtualTopic.Mirror.X`
+    mirrored: bool => mirrored, "false", "mirroredQueue";
+    /// Deliver messages with a higher priority first
+    prioritized: bool => prioritized, "false", "prioritizedMessages";
+    /// Dead-letter expired messages
+    dead_letter_expired: bool => dead_letter_expired, "true", "processExpired";
+    /// Dead-letter non-persistent messages, which makes them persistent
+    dead_letter_non_persistent: bool => dead_letter_non_persistent, "false", "processNonPersistent";
+    /// How long a dead letter is kept; 0 means until it is consumed
+    dead_letter_time_to_live: Interval => dead_letter_time_to_live_ms, r#""0ms""#, "expiration";
+    /// The time to live of messages whose producer set none; 0 means unlimited
+    time_to_live: Interval => time_to_live_ms, r#""0ms""#, "zeroExpirationOverride";
+    /// The longest time to live of messages that expire; others need `time_to_live` as well; 0 means no limit
+    time_to_live_max: Interval => time_to_live_max_ms, r#""0ms""#, "ttlCeiling";
+    /// The number of consumers that a queue waits for before it starts dispatching
+    consumers_before_dispatch: u32 => consumers_before_dispatch, "0", "consumersBeforeDispatchStarts";
+    /// The longest wait for those consumers, where 0 means one second; without `consumers_before_dispatch`, a fixed
+    /// wait
+    time_before_dispatch: Interval => time_before_dispatch_ms, r#""0ms""#, "timeBeforeDispatchStarts";
+    /// The prefetch of STOMP subscriptions to one destination that set no `activemq.prefetchSize`; 0 means 1,000, or
+    /// 32,767 for topic subscriptions that are neither durable nor shared
+    prefetch: u32 => prefetch, "0", "queuePrefetch topicPrefetch durableTopicPrefetch";
+    /// The messages kept for one slow topic subscriber before the oldest are discarded; advisories are limited by
+    /// `pending_bytes_max` only
+    pending_messages_max: u32 => pending_messages_max, "1000", "constantPendingMessageLimitStrategy";
+    /// The bytes kept for one slow topic subscriber before the oldest messages are discarded
+    pending_bytes_max: Bytes => pending_bytes_max, r#""4MiB""#, "";
+    /// Disconnect a topic subscriber that has been losing messages for this long, or a consumer of a queue or shared
+    /// subscription that leaves a message unacknowledged for this long; 0 means never
+    abort_slow_consumer_after: Interval => abort_slow_after_ms, r#""0ms""#, "abortSlowConsumerStrategy abortSlowAckConsumerStrategy";
+    /// How many of a topic's latest messages a retroactive consumer receives first; 0 leaves it to `recovery_time`
+    recovery_messages: u32 => recovery_messages, "0", "fixedCountSubscriptionRecoveryPolicy lastImageSubscriptionRecoveryPolicy";
+    /// How long a topic's messages are kept for retroactive consumers; 0 leaves it to `recovery_messages`
+    recovery_time: Interval => recovery_ms, r#""0ms""#, "timedSubscriptionRecoveryPolicy";
+    /// Delete a durable subscription that has had no consumer for this long; 0 means never
+    forget_durable_after: Interval => forget_durable_after_ms, r#""0ms""#, "offlineDurableSubscriberTimeout";
 }
 
 /// Settings that mean nothing for destinations of the other kind.
@@ -101,7 +148,7 @@ impl Table {
         let refuse = |problem: &str| Refusal::at(origin, problem.to_owned());
         if settings == Settings::default() {
             return Err(refuse("this [[policy]] sets nothing")
-                .cure("add a setting, as in redeliveries_max = 3, or take it out"));
+                .cure("add a setting, as in redeliveries_max = 3, or remove the table"));
         }
         let named = [
             (DestinationKind::Queue, &self.queue),
@@ -118,8 +165,9 @@ impl Table {
             })
             .collect();
         if rules.is_empty() {
-            return Err(refuse("this [[policy]] is for no destination")
-                .cure("add queue = \"orders.>\" or topic = \"…\"; \">\" alone is for all"));
+            return Err(refuse("this [[policy]] names no destination").cure(
+                "add queue = \"orders.>\" or topic = \"…\"; \">\" matches all destinations",
+            ));
         }
         let is_for = |kind: DestinationKind| rules.iter().any(|rule| rule.kind == kind);
         let mut of_one_kind = OF_ONE_KIND.iter();
@@ -127,9 +175,9 @@ impl Table {
             of_one_kind.find(|(name, kind)| !is_for(*kind) && self.said().any(|said| said == *name))
         {
             let kind = kind.as_str();
-            let problem = format!("{setting} is for {kind}s, and this [[policy]] names none");
+            let problem = format!("{setting} applies to {kind}s, and this [[policy]] names none");
             return Err(refuse(&problem).cure(&format!(
-                "take it out, or put it into a [[policy]] with {kind} = \"…\""
+                "remove it, or move it to a [[policy]] with {kind} = \"…\""
             )));
         }
         Ok(rules)
@@ -173,7 +221,9 @@ impl FromStr for Names {
 
     fn from_str(text: &str) -> Result<Self, String> {
         if text.is_empty() {
-            return Err("no destination has an empty name: `>` stands for all".to_owned());
+            return Err(
+                "the destination name is empty: write `>` to match all destinations".to_owned(),
+            );
         }
         check_bare(text)?;
         let pattern = Pattern::parse(text).map_err(|problem| format!("`{text}`: {problem}"))?;
@@ -244,7 +294,7 @@ impl TryFrom<i64> for Redeliveries {
             return Ok(Self(u32::MAX));
         }
         let count = u32::try_from(number).map_err(|_| {
-            format!("`{number}` is no number of redeliveries: write 0 or more, or -1 for no end")
+            format!("`{number}` is not a valid number of redeliveries: write 0 or more, or -1 for no limit")
         })?;
         Ok(Self(count))
     }

@@ -328,7 +328,7 @@ fn a_policy_is_for_something_and_says_something() {
     let nobody = refused("node = \"a\"\n[[policy]]\nredeliveries_max = 1");
     assert_eq!(
         nobody,
-        "node.toml:2: this [[policy]] is for no destination\n  2 | [[policy]]\n    | ^^^^^^^^^^\n  hint: add queue = \"orders.>\" or topic = \"…\"; \">\" alone is for all"
+        "node.toml:2: this [[policy]] names no destination\n  2 | [[policy]]\n    | ^^^^^^^^^^\n  hint: add queue = \"orders.>\" or topic = \"…\"; \">\" matches all destinations"
     );
     let nothing = refused("[[policy]]\nqueue = \"a\"");
     assert!(nothing.contains("sets nothing"), "{nothing}");
@@ -338,7 +338,7 @@ fn a_policy_is_for_something_and_says_something() {
     ] {
         let text = format!("[[policy]]\n{kind} = \"a\"\n{setting}\n");
         let useless = refused(&text);
-        let cure = format!("into a [[policy]] with {other} = ");
+        let cure = format!("move it to a [[policy]] with {other} = ");
         assert!(useless.contains(&cure), "{useless}");
         assert!(parsed(&format!("{text}{other} = \"a\"\n")).is_ok());
     }
