@@ -9,6 +9,7 @@ import json
 import subprocess
 
 import pytest
+
 from cluster_handle import binary
 from released.support import HERE, PARTS, Broker, xid
 
