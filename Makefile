@@ -1,6 +1,4 @@
-# Everything a developer does, one target each: `make` lists them.
-# Everything is built with the release profile into one folder for all checkouts, because RocksDB is compiled in it:
-# the first build takes 12 to 15 minutes on two cores, the next ones seconds. What ships is linked anew by `make dist`.
+# `make` lists the targets; docs/building.md explains the profiles and where RocksDB comes from.
 
 SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
@@ -10,10 +8,15 @@ MAKEFLAGS += --no-print-directory
 
 CACHE := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/replicamq
 export CARGO_TARGET_DIR ?= $(CACHE)/target
-export REPLICAMQ_BIN ?= $(CARGO_TARGET_DIR)/release/replicamq
+DEV_BIN := $(CARGO_TARGET_DIR)/debug/replicamq
+RELEASE_BIN := $(CARGO_TARGET_DIR)/release/replicamq
+# Targets that build a binary set BIN to it. The others use one that exists.
+BIN = $(firstword $(wildcard $(RELEASE_BIN) $(DEV_BIN)) $(RELEASE_BIN))
+export REPLICAMQ_BIN ?= $(BIN)
 DIST_BIN := $(CARGO_TARGET_DIR)/dist/replicamq
 export PYTHONDONTWRITEBYTECODE := 1
-export PATH := $(CARGO_TARGET_DIR)/release:$(CACHE)/tools/bin:$(PATH)
+export PATH := $(CACHE)/tools/bin:$(PATH)
+CARGO := deploy/with-rocksdb cargo
 PYTHON := $(CACHE)/venv/bin/python
 CARGO_DENY := 0.20.2
 CARGO_FUZZ := 0.13.2
@@ -30,72 +33,97 @@ help: ## list the targets
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{ printf "  %-14s %s\n", $$1, $$2 }'
 
 .PHONY: deps
-deps: ## install what is missing: ZooKeeper, a JRE, libclang, a C++ compiler, the Python clients (DEPS=tests: and what only tests need; DEPS=python: the clients alone)
-	@echo "Checking what this machine has"
+deps: ## install missing packages (DEPS=build, demo, lint, tests, python or all)
+	@echo "Checking dependencies"
 	deploy/deps $(DEPS)
 
 .PHONY: build
-build: ## build the binary
-	@if [ ! -x "$(REPLICAMQ_BIN)" ]; then echo "First build: RocksDB takes 12 to 15 minutes on two cores, once"; fi
-	cargo build --release --locked --workspace
-	echo "Built $(REPLICAMQ_BIN)"
+build: ## build the optimized binary
+	@$(CARGO) build --release --locked --package replicamq-server
+	echo "Built $(RELEASE_BIN)"
+
+.PHONY: build-dev
+build-dev: ## build the binary for the demo and the tests, which compiles faster
+	@$(CARGO) build --locked --package replicamq-server
+	echo "Built $(DEV_BIN)"
+
+demo cluster-up drill test test-rust test-clients test-jms test-deploy test-upgrade: BIN = $(DEV_BIN)
+bench nemesis: BIN = $(RELEASE_BIN)
+demo cluster-up bench: DEPS = demo
+test test-long test-jms check: DEPS = lint
 
 .PHONY: dist
-dist: build ## the binary as it ships, optimised as a whole (another ten minutes, once)
-	@rocksdb=$$(ls -t $(CARGO_TARGET_DIR)/release/build/librocksdb-sys-*/out/librocksdb.a | head -n 1)
-	export ROCKSDB_STATIC=1 ROCKSDB_LIB_DIR=$$(dirname "$$rocksdb")
-	cargo build --profile dist --locked --package replicamq-server
+dist: ## build the self-contained binary that ships, with link-time optimization
+	@deploy/with-rocksdb --static cargo build --profile dist --locked --package replicamq-server
 	echo "Built $(DIST_BIN)"
 
 .PHONY: demo
-demo: deps build ## three brokers, the master killed in mid-stream, a ledger (KEEP=1 leaves the cluster running)
+demo: deps build-dev ## start three brokers, kill the master under load, and check every message (KEEP=1 leaves them running)
 	@$(PYTHON) deploy/demo --count $(COUNT) $(if $(KEEP),--keep) $(CLUSTER)
 
 .PHONY: cluster-up
-cluster-up: deps build ## start a local cluster of three in CLUSTER (.demo)
+cluster-up: deps build-dev ## start a local cluster of three in CLUSTER (.demo)
 	@deploy/local-cluster start $(CLUSTER)
 
 .PHONY: cluster-status
-cluster-status: ## what the local cluster says of itself
+cluster-status: ## show the local cluster's status
 	@deploy/local-cluster status $(CLUSTER)
 
 .PHONY: cluster-down
 cluster-down: ## stop the local cluster; its data stays in CLUSTER
 	@deploy/local-cluster stop $(CLUSTER)
 
+.PHONY: check
+check: deps lint ## lint and the fast tests
+	$(CARGO) test --locked --workspace --lib --bins --test tidy
+
 .PHONY: test
-test: DEPS = tests
-test: deps test-rust test-clients test-deploy ## everything that a change must pass
+test: deps test-rust test-clients test-deploy ## the full test suite
 
 .PHONY: test-rust
-test-rust: build ## the crates' own tests, the simulator, the real processes
-	@REPLICAMQ_EARLIER=$$(tests/earlier $(CARGO_TARGET_DIR)/release $(CACHE))
+test-rust: build-dev ## unit tests, the simulator and cluster tests with real processes
+	$(CARGO) test --locked --workspace
+
+.PHONY: test-long
+test-long: deps test-upgrade test-install ## slow tests: mixed-version clusters and installation
+
+.PHONY: test-upgrade
+test-upgrade: build-dev ## upgrade a running cluster from the previous release, and downgrade it again
+	@REPLICAMQ_EARLIER=$$(tests/earlier $(CACHE))
 	export REPLICAMQ_EARLIER
-	cargo test --release --locked --workspace
+	$(CARGO) test --locked --workspace --test upgrade
+
+.PHONY: test-install
+test-install: dist ## check the results of `make install` and `cargo install --git`
+	$(PYTHON) -m pytest -p no:cacheprovider tests/install_py
+
+.PHONY: reference
+reference: ## regenerate docs/cli.md and docs/configuration.md from the code
+	UPDATE_REFERENCE=1 $(CARGO) test --locked --workspace --bins reference::
 
 .PHONY: sim
-sim: ## a simulated cluster under faults: SEEDS=n [FROM=m] runs many, SEED=17 shows one ([LINES=n] its end)
+sim: ## simulate a cluster under faults: SEEDS=n [FROM=m] runs many seeds, SEED=17 [LINES=n] prints one
 	@cargo sim --locked -- --exact every_seed_keeps_the_promises
 
 .PHONY: disk
-disk: ## the log alone on a simulated disk, crashed in any change: SEEDS=n [FROM=m] runs many, SEED=17 shows one
+disk: ## crash the log on a simulated disk: SEEDS=n [FROM=m] runs many seeds, SEED=17 prints one
 	@cargo test --release --locked --package replicamq-simulation --test disk -- --exact every_seed_keeps_the_promises --nocapture
 
 .PHONY: model
-model: ## every history of a small cluster: TIMEOUTS=n CRASHES=n PROPOSALS=n BREAKS=n, from a healthy one on
+model: ## model-check a small cluster: TIMEOUTS=n CRASHES=n PROPOSALS=n BREAKS=n
 	cargo test --release --locked --package replicamq-simulation --test model -- --nocapture
 
 .PHONY: nemesis
-nemesis: deps build ## real faults on real processes for MINUTES=n (else each kind once): SEED=n plays them again, FAULT=kind, REPORT=file
-	@REPORT=$(abspath $(REPORT)) cargo test --release --locked --workspace --test nemesis -- --exact --nocapture \
+nemesis: deps build ## inject faults into real processes for MINUTES=n (default: each kind once); SEED=n, FAULT=kind, REPORT=file
+	@REPORT=$(abspath $(REPORT)) $(CARGO) test --locked --workspace --test nemesis -- --exact --nocapture \
 	    every_fault_in_an_order_of_chance_costs_nothing_that_was_acknowledged
 
 .PHONY: mutations
-mutations: ## plant one defect after another in a node: the simulator must find each (DEFECT=name: this one)
+mutations: ## check that the simulator finds each injected defect (DEFECT=name: only one)
 	@tests/simulation/mutants $(DEFECT)
 
 .PHONY: fuzz
-fuzz: ## fuzz the decoders, MINUTES=n each (TARGET=name: this one; KEEP=1: keep what is new in the corpus)
+fuzz: ## fuzz the decoders, MINUTES=n each (TARGET=name: only one; KEEP=1: update the corpus)
 	@if ! cargo fuzz --version >/dev/null 2>&1; then
 	    echo "Installing cargo-fuzz $(CARGO_FUZZ) into $(CACHE)/tools, once"
 	    CARGO_TARGET_DIR=$(CACHE)/tools-target cargo install --locked --root $(CACHE)/tools cargo-fuzz@$(CARGO_FUZZ)
@@ -103,27 +131,27 @@ fuzz: ## fuzz the decoders, MINUTES=n each (TARGET=name: this one; KEEP=1: keep 
 	FUZZ_CACHE=$(CACHE)/fuzz MINUTES=$(or $(MINUTES),1) KEEP=$(KEEP) tests/fuzz/run $(TARGET)
 
 .PHONY: test-clients
-test-clients: ## clients that are not ours, in Python, Ruby, PHP, Perl, Java and a browser, against a real cluster
+test-clients: build-dev ## third-party clients in Python, Ruby, PHP, Perl, Java and a browser, against a real cluster
 	$(PYTHON) -m pytest -p no:cacheprovider tests/stomp_py
 	$(PYTHON) tests/jms/run --against replicamq
 
 .PHONY: test-jms
-test-jms: DEPS = tests
-test-jms: deps ## Java programs with ActiveMQ's own client, against ActiveMQ (AGAINST=replicamq: ours; ONLY=class: its tests; ROUNDS=n: kills)
+test-jms: deps $(if $(filter replicamq,$(AGAINST)),build-dev) ## Java programs with ActiveMQ's own client, against ActiveMQ (AGAINST=replicamq: ours; ONLY=class: its tests; ROUNDS=n: kills)
 	@$(PYTHON) tests/jms/run $(if $(AGAINST),--against $(AGAINST)) $(if $(ONLY),--only $(ONLY)) $(if $(ROUNDS),--rounds $(ROUNDS))
 
 .PHONY: test-deploy
-test-deploy: ## scripts, systemd units, the documents' commands, and the container cluster where Docker is usable
+test-deploy: build-dev ## scripts, systemd units, the documents' commands, and the container cluster where Docker is usable
 	$(PYTHON) -m pytest -p no:cacheprovider tests/deploy_py
 
 .PHONY: lint
-lint: ## formatting and clippy, warnings denied
+lint: ## rustfmt, clippy, ruff, mypy and shellcheck
 	cargo fmt --all --check
-	cargo clippy --release --locked --workspace --all-targets -- -D warnings
+	$(PYTHON) tests/lint/run.py
+	$(CARGO) clippy --locked --workspace --all-targets -- -D warnings
 
 .PHONY: docs
 docs: ## the crates' documentation, warnings denied
-	RUSTDOCFLAGS="-D warnings" cargo doc --release --locked --workspace --no-deps
+	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --locked --workspace --no-deps
 
 .PHONY: deny
 deny: ## licences, sources, bans and, where the advisory database can be fetched, advisories
@@ -147,7 +175,7 @@ compose-up: ## ZooKeeper and three brokers in containers
 	@$(COMPOSE) up
 
 .PHONY: compose-status
-compose-status: ## what the container cluster says of itself
+compose-status: ## show the container cluster's status
 	@$(COMPOSE) status
 
 .PHONY: compose-down
@@ -155,32 +183,32 @@ compose-down: ## stop the container cluster and remove its volumes
 	@$(COMPOSE) down
 
 .PHONY: bench
-bench: cluster-up ## throughput and latency against the local cluster (BENCH="--producers 8 …")
-	@. $(CLUSTER)/cluster.env
+bench: deps build ## measure throughput and latency against the local cluster (BENCH="--producers 8 …")
+	@deploy/local-cluster start $(CLUSTER)
+	. $(CLUSTER)/cluster.env
 	$(REPLICAMQ_BIN) bench --broker "$$BROKER_URI" $(BENCH)
-	echo "The cluster goes on: 'make clean' stops and removes it"
+	echo "The cluster is still running: 'make clean' stops and removes it"
 
 .PHONY: bench-core
-bench-core: ## what the core alone costs for each message, queue and consumer (BENCH="selector memory": tables with such a word)
+bench-core: ## measure the core's cost per message, queue and consumer (BENCH="selector memory": only matching tables)
 	cargo bench --locked --package replicamq-core --bench cost -- $(BENCH)
 
 .PHONY: bench-codec
-bench-codec: ## what a message costs between its frames and the core, in OpenWire
+bench-codec: ## measure OpenWire encoding and decoding
 	cargo bench --locked --package replicamq-protocols --bench openwire
 
 .PHONY: figures
-figures: deps dist ## the figures of the README, beside Debian's ActiveMQ (half an hour; needs the package activemq)
+figures: deps dist ## the STOMP figures of docs/benchmarks.md, against Debian's ActiveMQ (half an hour; needs the package activemq)
 	@REPLICAMQ_BIN=$(DIST_BIN) $(PYTHON) deploy/figures $(CLUSTER)-figures
 
 .PHONY: figures-jms
-figures-jms: DEPS = tests
-figures-jms: deps dist ## the same for Java's programs (twenty minutes)
+figures-jms: deps dist ## the JMS figures of docs/benchmarks.md (twenty minutes)
 	@REPLICAMQ_BIN=$(DIST_BIN) $(PYTHON) tests/jms/figures
 
 .PHONY: drill
-drill: cluster-up ## kill the local cluster's master ROUNDS times under load (SIGNAL=terminate: a planned end); fails on any loss
+drill: cluster-up ## kill the local cluster's master ROUNDS times under load (SIGNAL=terminate: planned stops); fails on any loss
 	@$(REPLICAMQ_BIN) drill kill-master --rounds $(or $(ROUNDS),10) --signal $(or $(SIGNAL),kill) --target local --local-dir $(CLUSTER)
-	echo "The cluster goes on: 'make clean' stops and removes it"
+	echo "The cluster is still running: 'make clean' stops and removes it"
 
 # Where `install` puts things; packagers set DESTDIR. sudo is asked for only where it is needed.
 PREFIX ?= /usr/local
@@ -191,8 +219,8 @@ install: dist ## put the binary, the systemd unit and the sample configuration u
 	@$(SUDO) install -D -m 0755 $(DIST_BIN) $(INSTALLED)/bin/replicamq
 	$(SUDO) install -D -m 0644 -t $(INSTALLED)/lib/systemd/system deploy/systemd/replicamq@.service
 	$(SUDO) sed -i 's#/usr/local/#$(PREFIX)/#' $(INSTALLED)/lib/systemd/system/replicamq@.service
-	$(SUDO) install -D -m 0644 -t $(INSTALLED)/share/doc/replicamq deploy/replicamq.toml deploy/README.md LICENSE
-	echo "Installed into $(INSTALLED); deploy/README.md says how to go on"
+	$(SUDO) install -D -m 0644 -t $(INSTALLED)/share/doc/replicamq deploy/replicamq.toml docs/*.md LICENSE
+	echo "Installed into $(INSTALLED); docs/deployment.md has the next steps"
 
 .PHONY: clean
 clean: ## stop the local cluster and remove it (the build in the cache stays: `cargo clean` removes that)

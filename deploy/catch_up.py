@@ -74,7 +74,7 @@ def timed(cluster: LocalCluster, node: str, empty: bool) -> float:
     cluster.restart(node)
     level(cluster, node)
     taken = time.monotonic() - began
-    if ("a checkpoint replaced the store" in log.read_bytes()[before:].decode()) != empty:
+    if ("snapshot installed" in log.read_bytes()[before:].decode()) != empty:
         raise NotReached(f"{node} did not catch up in the way that was to be measured: give fewer --missed")
     return taken
 

@@ -22,10 +22,11 @@ class NotReached(Exception):
 
 
 def binary() -> Path:
-    """The one that REPLICAMQ_BIN names, or the one that `make build` made."""
+    """The one that REPLICAMQ_BIN names, or the one that `make build` made, or else the demo's."""
     cache = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache")
     target = Path(os.environ.get("CARGO_TARGET_DIR") or cache / "replicamq/target")
-    return Path(os.environ.get("REPLICAMQ_BIN") or target / "release/replicamq")
+    release, dev = target / "release/replicamq", target / "debug/replicamq"
+    return Path(os.environ.get("REPLICAMQ_BIN") or (dev if dev.exists() and not release.exists() else release))
 
 
 def clean_environment() -> dict:

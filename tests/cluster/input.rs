@@ -114,7 +114,7 @@ fn header_bombs(port: SocketAddr) {
     let both = bomb(&|number| format!("h{number}:{}\n", "v".repeat(1000)), 500);
     refused(
         &both,
-        "the headers of SEND are longer than 131072 bytes together",
+        "the headers of SEND are longer than 131072 bytes in total",
     );
 }
 
@@ -220,7 +220,7 @@ fn one_connection_too_many_is_refused_and_the_others_stay() {
     let mut many: Vec<Client> = (0..30)
         .map(|_| Client::open(master.stomp).unwrap())
         .collect();
-    master.says("as many as its setting connections_max allows");
+    master.says("client connections (connections_max)");
     load.goes_on(100);
     let mut told = Vec::new();
     wait::until("ten of them are told why", || {
@@ -234,7 +234,7 @@ fn one_connection_too_many_is_refused_and_the_others_stay() {
     for frames in &told {
         refused(
             frames,
-            "this broker has 20 client connections already, as many as its setting connections_max allows",
+            "this broker has reached its limit of 20 client connections (connections_max)",
         );
     }
     assert!(told.len() < 30, "all were refused");

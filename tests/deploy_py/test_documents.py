@@ -86,13 +86,26 @@ def test_links_lead_somewhere(name):
 
 
 @pytest.mark.parametrize("name", DOCUMENTS)
+def test_links_to_sections_lead_to_headings(name):
+    for target, anchor in re.findall(r"\]\(([^)#:\s]*)#([^)]+)\)", (ROOT / name).read_text()):
+        page = (ROOT / name).parent / target if target else ROOT / name
+        headings = re.findall(r"^#+ (.+)$", page.read_text(), re.MULTILINE)
+        assert anchor in [re.sub(r"[^\w -]", "", text.lower()).replace(" ", "-") for text in headings], target
+
+
+def test_the_readme_lists_every_page():
+    readme = (ROOT / "README.md").read_text()
+    assert [page for page in tracked("docs/*.md") if f"]({page})" not in readme] == []
+
+
+@pytest.mark.parametrize("name", DOCUMENTS)
 def test_what_a_document_names_exists(name):
     """Make targets and paths in backticks."""
     text = (ROOT / name).read_text()
     targets = set(re.findall(r"^([a-z-]+):", (ROOT / "Makefile").read_text(), re.MULTILINE))
     for target in re.findall(r"`make ([a-z-]+)", text):
         assert target in targets, f"make {target}"
-    for path in re.findall(r"`((?:deploy|tests|broker|replication|proto)/[\w./@-]+)`", text):
+    for path in re.findall(r"`((?:deploy|docs|tests|broker|replication|proto)/[\w./@-]+)`", text):
         assert (ROOT / path).exists(), path
 
 
@@ -105,7 +118,7 @@ def test_every_subcommand_shows_an_example(replicamq):
 
 
 def test_the_handbook_names_every_status_field(root):
-    handbook = (root / "deploy/README.md").read_text()
+    handbook = (root / "docs/monitoring.md").read_text()
     contract = (root / "proto/replicamq/admin/v1/admin.proto").read_text()
     answers = contract[contract.index("message StatusResponse") :]
     fields = re.findall(r"^\s+(?:repeated )?\w+ (\w+) = \d+;", answers, re.MULTILINE)
@@ -114,7 +127,7 @@ def test_the_handbook_names_every_status_field(root):
 
 
 def test_every_test_that_the_page_of_the_protocol_names_exists():
-    text = (ROOT / "replication/README.md").read_text()
+    text = (ROOT / "docs/testing.md").read_text()
     code = "\n".join((ROOT / path).read_text() for path in tracked("*.rs", "tests/*.py"))
     # A test has a sentence for its name; settings and files are shorter.
     named = set(re.findall(r"`((?:[a-z0-9]+_){3,}[a-z0-9]+)`", text))
@@ -123,8 +136,8 @@ def test_every_test_that_the_page_of_the_protocol_names_exists():
 
 
 def test_each_lesson_of_the_ancestor_has_a_test():
-    text = (ROOT / "replication/README.md").read_text()
-    lessons = text.split("## What the ancestor taught")[1].split("\n## ")[0]
+    text = (ROOT / "docs/testing.md").read_text()
+    lessons = text.split("## Defects of ActiveMQ's replicated store")[1].split("\n## ")[0]
     rows = [row.split("|") for row in lessons.splitlines() if re.match(r"\| \d", row)]
     numbers = [int(number) for row in rows for number in row[1].split(",")]
     assert numbers == list(range(1, 30))

@@ -13,7 +13,7 @@ pub fn binary() -> PathBuf {
     let path = std::env::var_os("REPLICAMQ_BIN").map_or_else(beside, PathBuf::from);
     assert!(
         path.exists(),
-        "no broker at {}: run `cargo build --release -p replicamq-server` first, or set REPLICAMQ_BIN",
+        "no broker at {}: run `make build-dev` first, or set REPLICAMQ_BIN",
         path.display()
     );
     path

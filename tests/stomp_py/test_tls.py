@@ -92,7 +92,7 @@ def test_an_untrusted_broker_is_told_with_the_cure(cluster, replicamq, queue):
     broker = f"ssl://{doors.of_master(cluster, 'ssl')}"
     refused = replicamq("send", "--broker", broker, queue, "x", trusting=False)
     assert refused.returncode == 1
-    assert "authority" in refused.stderr and "--tls-ca" in refused.stderr, refused.stderr
+    assert "not signed by a trusted CA" in refused.stderr and "--tls-ca" in refused.stderr, refused.stderr
 
 
 def test_whoever_takes_the_wrong_port_is_told(cluster):
@@ -158,4 +158,4 @@ def test_a_wrong_file_is_refused_with_its_key_and_the_cure(cluster, tmp_path):
     process, _ = standalone(cluster, tmp_path, key="ca.key")
     assert process.wait(WAIT_SECONDS) == 2
     log = (tmp_path / "log").read_text()
-    assert "--tls-key: " in log and "it is not the key of the certificate in" in log and "cure: " in log, log
+    assert "--tls-key: " in log and "the key does not match the certificate in" in log and "hint: " in log, log

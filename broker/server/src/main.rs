@@ -29,7 +29,17 @@ mod users;
 
 use std::process::ExitCode;
 
+/// A panic on any thread ends the process, also in profiles that unwind.
+fn abort_on_panic() {
+    let report = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |panic| {
+        report(panic);
+        std::process::abort();
+    }));
+}
+
 fn main() -> ExitCode {
+    abort_on_panic();
     match cli::dispatch() {
         Ok(code) => code,
         Err(error) if terminal::is_closed(&error) => ExitCode::SUCCESS,
