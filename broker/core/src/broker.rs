@@ -64,6 +64,7 @@ mod subscribe;
 mod sweep;
 mod temporary;
 mod transact;
+mod upgrade;
 
 #[cfg(test)]
 mod tests;
@@ -85,6 +86,8 @@ pub struct Broker {
     epoch: u64,
     /// As it is noted in the store.
     format: u32,
+    /// The newest format that every member of the cluster can read.
+    cluster_format: u32,
     /// Messages that got their id from this broker.
     ids_made: u64,
     now_ms: u64,

@@ -19,6 +19,7 @@ mod bundle;
 mod client;
 mod collection;
 mod command;
+mod compatibility;
 mod cron;
 mod crowd;
 mod duplicate;
@@ -66,8 +67,11 @@ pub use command::{
     Absent, Acknowledge, AcknowledgeMode, Command, ConnectionId, Credit, Decision, Disposition,
     Peer, Receipt, Seen, Send, Subscribe, SubscriptionId, TransactionId, Xa, XaStep,
 };
+pub use compatibility::Compatibility;
 pub use cron::{Cron, CronError};
 pub use effect::{Delivery, DeliveryId, Effect, LoadRequest, Note, Refusal};
+#[doc(hidden)]
+pub use keyspace::format::FORMAT as KEYSPACE_FORMAT;
 pub use letters::DeadLetterQueue;
 pub use limits::{
     Limits, MESSAGE_BYTES_MAX, SELECTOR_BYTES_MAX, SELECTOR_DEPTH_MAX, SELECTOR_RUN_CHARACTERS_MAX,

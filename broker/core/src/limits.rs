@@ -1,5 +1,6 @@
 //! Every bound of the broker, with a name and a default.
 
+use crate::compatibility::Compatibility;
 use crate::policy::Policies;
 
 /// A message, encoded. A frame that a client may send must fit into it, and it into the
@@ -151,6 +152,8 @@ pub struct Limits {
     pub schedule_retry_ms: u64,
     /// What is so for some destinations only.
     pub policies: Policies,
+    /// Whose behaviour applies where ReplicaMQ and ActiveMQ differ.
+    pub compatibility: Compatibility,
 }
 
 impl Default for Limits {
@@ -211,6 +214,7 @@ impl Default for Limits {
             schedule_errands_max: 100,
             schedule_retry_ms: 1_000,
             policies: Policies::default(),
+            compatibility: Compatibility::default(),
         }
     }
 }

@@ -5,6 +5,7 @@
 
 mod address;
 mod clients;
+mod compatibility;
 mod connector;
 mod endpoint;
 mod file;
@@ -25,7 +26,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::ArgMatches;
-use replicamq_core::Policies;
+use replicamq_core::{Compatibility, Policies};
 
 pub(crate) use address::Address;
 pub(crate) use clients::ANY_ORIGIN;
@@ -72,6 +73,7 @@ pub(crate) struct Config {
     pub(crate) limits: Limits,
     /// What is so for some destinations.
     pub(crate) policies: Policies,
+    pub(crate) compatibility: Compatibility,
     /// A filter that parses.
     pub(crate) log: String,
     pub(crate) log_format: LogFormat,

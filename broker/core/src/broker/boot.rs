@@ -198,6 +198,7 @@ impl Broker {
         let mut broker = Self {
             epoch,
             format,
+            cluster_format: format::FORMAT,
             ids_made: 0,
             now_ms: 0,
             feeds: Slab::new(),

@@ -10,7 +10,7 @@ pub(crate) const KIND: u8 = b'V';
 
 /// The newest that this build reads. A store gets its format by what is in it, so that an older
 /// build reads it as long as it can.
-pub(crate) const FORMAT: u32 = COLLECTIONS;
+pub const FORMAT: u32 = RELEASE_0_2;
 
 /// Not noted.
 pub(crate) const FIRST: u32 = 1;
@@ -27,6 +27,9 @@ pub(crate) const OPENWIRE: u32 = 4;
 
 /// Durable subscriptions to several topics, of which an older build would make one for each.
 pub(crate) const COLLECTIONS: u32 = 5;
+
+/// The records that release 0.2.0 adds. `Broker::may_write` tells whether they may be written.
+pub(crate) const RELEASE_0_2: u32 = 6;
 
 /// What a store has at least that holds this message.
 pub(crate) fn of(message: &Message) -> u32 {

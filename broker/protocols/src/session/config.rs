@@ -1,5 +1,7 @@
 //! What all sessions of a port have in common.
 
+use replicamq_core::Compatibility;
+
 use crate::stomp;
 
 /// Settings and bounds of a session, whatever it speaks.
@@ -25,6 +27,8 @@ pub struct SessionConfig {
     pub large_frame_ms_max: u64,
     /// Room for the large frames of all connections together.
     pub large_frames_bytes_max: usize,
+    /// Whose behaviour applies where ReplicaMQ and ActiveMQ differ.
+    pub compatibility: Compatibility,
     /// What only STOMP has.
     pub stomp: stomp::Settings,
     /// What only OpenWire has.
@@ -82,6 +86,7 @@ impl Default for SessionConfig {
             large_frame_bytes: 64 * 1024,
             large_frame_ms_max: 120_000,
             large_frames_bytes_max: 256 * 1024 * 1024,
+            compatibility: Compatibility::default(),
             stomp: stomp::Settings::default(),
             openwire: OpenWireSettings::default(),
         }

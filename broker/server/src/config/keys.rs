@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::address::{Address, Connector, HostName, NodeName, ZkAddress, ZkPath};
 use super::clients::{ClientAuth, WebOrigins};
+use super::compatibility::Mode;
 use super::connector::ClientConnector;
 use super::endpoint::{Endpoint, List};
 use super::policy::Table;
@@ -57,6 +58,8 @@ keys! {
         log: String, "REPLICAMQ_LOG", "FILTER";
         /// Log format: text or json [default: text]
         log_format: LogFormat, "REPLICAMQ_LOG_FORMAT", "FORMAT";
+        /// Whose behaviour applies where ReplicaMQ and ActiveMQ Classic differ: replicamq or activemq; use the same value on every node [default: replicamq]
+        compatibility: Mode, "REPLICAMQ_COMPATIBILITY", "MODE";
     }
     "Connectors" {
         /// Listen addresses for JMS and other OpenWire clients, comma-separated, or none; the schemes are tcp:// and ssl:// (TLS) [default: tcp://127.0.0.1:61616]

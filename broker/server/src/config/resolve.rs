@@ -116,6 +116,7 @@ impl Resolver {
             intervals,
             limits,
             policies,
+            compatibility: self.keys.compatibility.get_or_insert_default().0,
             log,
             log_format: *self.keys.log_format.get_or_insert(LogFormat::Text),
         };

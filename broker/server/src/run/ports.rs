@@ -77,6 +77,7 @@ fn settings(
         ..OpenWireSettings::default()
     };
     let session = SessionConfig {
+        compatibility: config.compatibility,
         stomp,
         openwire,
         connect_ms_max: u64::try_from(config.limits.connect_timeout.as_millis())

@@ -366,6 +366,7 @@ impl Process {
             destinations_max: config.limits.destinations_max,
             durables_max: config.limits.durables_max,
             policies: config.policies.clone(),
+            compatibility: config.compatibility,
             volatile_bytes_max: half,
             volatile_queue_bytes_max: half / 4,
             windows_bytes_max: half,

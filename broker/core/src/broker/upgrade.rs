@@ -1,0 +1,30 @@
+//! Keeps records of a newer keyspace format out of the store until every node can read them.
+
+use crate::broker::Broker;
+use crate::effect::Refusal;
+
+impl Broker {
+    /// Sets the newest keyspace format that every member of the cluster can read. It can go down
+    /// again; a format that the store already has stays writable.
+    #[doc(hidden)]
+    pub fn set_cluster_format(&mut self, format: u32) {
+        self.cluster_format = format;
+    }
+
+    /// Whether records of this format may be written. The writer must also call `note_format`.
+    pub(super) fn may_write(&self, format: u32) -> bool {
+        format <= self.format.max(self.cluster_format)
+    }
+
+    /// Refuses `feature`, a phrase such as "a message of this size", unless its format may be written.
+    pub(super) fn require_format(&self, format: u32, feature: &str) -> Result<(), Refusal> {
+        if self.may_write(format) {
+            return Ok(());
+        }
+        Err(Refusal::Unfit {
+            reason: format!(
+                "{feature} needs keyspace format {format}, and a node of this cluster is absent or too old to read it: upgrade and start every node"
+            ),
+        })
+    }
+}
