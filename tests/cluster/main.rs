@@ -5,6 +5,7 @@
 mod commands;
 mod damage;
 mod disk;
+mod formats;
 mod input;
 mod install;
 mod intruders;

@@ -35,6 +35,7 @@ pub(crate) fn config(address: &str, node: &str) -> MembershipConfig {
         replication_address: format!("{node}:61619"),
         client_addresses: format!("stomp://{node}:61613"),
         admin_address: format!("{node}:61619"),
+        keyspace_format: 6,
     }
 }
 

@@ -88,6 +88,8 @@ pub struct Broker {
     format: u32,
     /// The newest format that every member of the cluster can read.
     cluster_format: u32,
+    /// Whether the store had no records when this broker was built.
+    was_empty: bool,
     /// Messages that got their id from this broker.
     ids_made: u64,
     now_ms: u64,

@@ -1,5 +1,6 @@
 //! The loop's body: events in, effects out, nothing else.
 
+mod format;
 #[cfg(test)]
 mod tests;
 
@@ -59,6 +60,8 @@ struct Open {
     broker: Broker,
     /// When a batch was last taken.
     sealed_ms: u64,
+    /// Whether this is a cluster whose log had no more entries than elections when the broker was built.
+    is_new_cluster: bool,
     /// What came while the lease was not held: nothing is answered or
     /// dispatched before it is held again. Few commands are among it: none are
     /// taken from their queue while [`Node::accepts_commands`] says no.
@@ -90,6 +93,8 @@ pub struct Node {
     boots: u64,
     /// Reads that the store has yet to answer.
     loads: usize,
+    /// The newest keyspace format that every member reads, once the caller has set it.
+    cluster_format: Option<u32>,
     quorum_effects: Vec<replicamq_quorum::Effect>,
     broker_effects: Vec<replicamq_core::Effect>,
 }
@@ -104,6 +109,7 @@ impl Node {
             service: Service::Closed,
             boots: 0,
             loads: 0,
+            cluster_format: None,
             quorum_effects: Vec::new(),
             broker_effects: Vec::new(),
         }
@@ -413,8 +419,10 @@ impl Node {
                 self.service = Service::Open(Box::new(Open {
                     broker,
                     sealed_ms: 0,
+                    is_new_cluster: self.is_new_cluster(epoch),
                     deferred: VecDeque::new(),
                 }));
+                self.apply_cluster_format();
                 effects.push(Effect::Serve { epoch });
             }
             Err(error) => effects.push(Effect::Unreadable {

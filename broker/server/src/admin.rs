@@ -31,7 +31,7 @@ pub(crate) use self::operate::Outcome;
 pub(crate) use self::transactions::{Decisions, Told};
 use crate::config::Secret;
 use crate::run::network::Network;
-use crate::run::without_master;
+use crate::run::{formats, without_master};
 
 /// Questions that wait for the node loop.
 pub(crate) const ASKED_MAX: usize = 64;
@@ -131,6 +131,10 @@ impl Board {
         }
     }
 
+    pub(crate) fn replicas(&self) -> usize {
+        self.replicas as usize
+    }
+
     pub(crate) fn cluster(&mut self, cluster: String) {
         self.cluster = cluster;
     }
@@ -203,6 +207,7 @@ impl Board {
             incomplete: String::new(),
             claimed_by: claimed_by.map_or_else(String::new, name),
             no_master: without_master::reason(quorum),
+            writable_format: node.writable_format(),
         };
         let master = self.master();
         Answer { status, master }
@@ -280,6 +285,7 @@ impl Board {
             replication_address: info.replication_address.clone(),
             client_addresses: info.client_addresses.clone(),
             weight: info.weight,
+            format: formats::of_member(info),
             ..Default::default()
         }
     }
@@ -531,13 +537,18 @@ fn complete(status: &mut wire::StatusResponse, told: wire::StatusResponse) {
                 own.lag_ms = member.lag_ms;
                 own.connected = member.connected;
             }
-            Some(own) => std::mem::swap(own, &mut member),
+            Some(own) => {
+                // A master of release 0.1.0 reports no formats.
+                member.format = member.format.max(own.format);
+                *own = member;
+            }
             None => status.members.push(member),
         }
     }
     status.destinations = told.destinations;
     status.durables = told.durables;
     status.waiting = told.waiting;
+    status.writable_format = told.writable_format;
     // The node that we hear knows best whether it serves clients.
     status.master = told.master;
     status.no_master = told.no_master;

@@ -8,6 +8,7 @@ mod attempts;
 mod clients;
 mod damage;
 pub(crate) mod engine;
+pub(crate) mod formats;
 mod group_commit;
 pub(crate) mod inbox;
 mod machine;

@@ -67,6 +67,8 @@ pub struct MembershipConfig {
     pub client_addresses: String,
     /// `host:port`, for operators' commands.
     pub admin_address: String,
+    /// The newest keyspace format that this node reads.
+    pub keyspace_format: u32,
 }
 
 impl std::fmt::Debug for MembershipConfig {
@@ -121,7 +123,7 @@ impl Standing {
 }
 
 /// A live node, as its own znode tells.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct MemberInfo {
     /// `host:port`, for the other nodes.
     pub replication_address: String,
@@ -135,6 +137,8 @@ pub struct MemberInfo {
     pub role: String,
     /// Its last durable position when it wrote the znode; a hint.
     pub durable: Position,
+    /// The newest keyspace format that it reads. Release 0.1.0 does not advertise one.
+    pub keyspace_format: Option<u32>,
 }
 
 /// What happened in ZooKeeper.

@@ -43,6 +43,7 @@ use crate::virtual_topic::topic_of;
 pub struct Boot {
     limits: Limits,
     format: u32,
+    is_empty: bool,
     records: Records,
     duplicates: Duplicates,
 }
@@ -54,6 +55,7 @@ impl Boot {
         Self {
             duplicates: Duplicates::new(&limits),
             format: format::FIRST,
+            is_empty: true,
             records: Records::default(),
             limits,
         }
@@ -61,6 +63,7 @@ impl Boot {
 
     /// What comes next in the ranges of [`Broker::boot_ranges`]: each in the order of its keys.
     pub fn add(&mut self, pairs: Vec<(Bytes, Bytes)>) -> Result<(), BootError> {
+        self.is_empty &= pairs.is_empty();
         for (key, value) in pairs {
             let added = match key.first() {
                 Some(&format::KIND) => match format::parse(&key, &value) {
@@ -190,6 +193,7 @@ impl Broker {
         let Boot {
             limits,
             format,
+            is_empty,
             mut records,
             mut duplicates,
         } = boot;
@@ -199,6 +203,7 @@ impl Broker {
             epoch,
             format,
             cluster_format: format::FORMAT,
+            was_empty: is_empty,
             ids_made: 0,
             now_ms: 0,
             feeds: Slab::new(),

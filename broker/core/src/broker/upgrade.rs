@@ -2,6 +2,7 @@
 
 use crate::broker::Broker;
 use crate::effect::Refusal;
+use crate::keyspace::format;
 
 impl Broker {
     /// Sets the newest keyspace format that every member of the cluster can read. It can go down
@@ -11,9 +12,24 @@ impl Broker {
         self.cluster_format = format;
     }
 
+    /// The newest keyspace format whose records may be written.
+    #[doc(hidden)]
+    pub fn writable_format(&self) -> u32 {
+        self.format.max(self.cluster_format)
+    }
+
+    /// Records this release's format in a store that started empty, once every member can read it.
+    /// The format then stays writable while a member is absent.
+    #[doc(hidden)]
+    pub fn adopt_format_if_empty(&mut self) {
+        if self.was_empty && self.may_write(format::FORMAT) {
+            self.note_format(format::FORMAT);
+        }
+    }
+
     /// Whether records of this format may be written. The writer must also call `note_format`.
     pub(super) fn may_write(&self, format: u32) -> bool {
-        format <= self.format.max(self.cluster_format)
+        format <= self.writable_format()
     }
 
     /// Refuses `feature`, a phrase such as "a message of this size", unless its format may be written.

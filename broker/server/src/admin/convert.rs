@@ -24,6 +24,7 @@ pub(super) fn fill_own(own: &mut wire::MemberStatus, node: &Node, sizes: Sizes) 
     let (last, durable, committed, applied) = node.quorum().positions();
     role_name(node).clone_into(&mut own.role);
     own.connected = true;
+    own.format = replicamq_core::KEYSPACE_FORMAT;
     own.appended = last.sequence.0;
     own.durable = durable.sequence.0;
     own.committed = committed.0;

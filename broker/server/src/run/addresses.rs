@@ -61,6 +61,7 @@ mod tests {
     fn clients_hear_of_the_nodes_by_the_way_they_came() {
         let member = |name: &str, client_addresses: &str| {
             let info = MemberInfo {
+                keyspace_format: None,
                 replication_address: String::new(),
                 client_addresses: client_addresses.to_owned(),
                 admin_address: String::new(),

@@ -101,6 +101,7 @@ impl Engine {
         stop: &mut watch::Receiver<bool>,
         asked: &mut mpsc::Receiver<Asked>,
     ) -> anyhow::Result<Ended> {
+        self.update_format(&BTreeMap::new());
         let mut ticks = tokio::time::interval(self.tick);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
@@ -289,8 +290,15 @@ impl Engine {
 
     fn on_network(&mut self, happened: Happened) -> anyhow::Result<()> {
         match happened {
-            Happened::Quorum(event) => self.on_quorum(event),
+            Happened::Quorum(event) => {
+                if matches!(event, QuorumEvent::KeeperLost) {
+                    // A member may be downgraded while this node cannot see it.
+                    self.update_format(&BTreeMap::new());
+                }
+                self.on_quorum(event);
+            }
             Happened::Members(members) => {
+                self.update_format(&members);
                 if let Some(told) = &self.addresses {
                     Addresses::of(&members).tell(told);
                 }

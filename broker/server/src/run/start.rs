@@ -13,7 +13,7 @@ use replicamq_cluster::{
     Checkpoint, CheckpointSource, LinkConfig, Links, Membership, MembershipConfig, MembershipEvent,
     Past, Standing,
 };
-use replicamq_core::Limits as CoreLimits;
+use replicamq_core::{KEYSPACE_FORMAT, Limits as CoreLimits};
 use replicamq_node::{Config as NodeConfig, Node};
 use replicamq_quorum::{
     Config as QuorumConfig, Copy, Epoch, Limits as QuorumLimits, NodeId, Position, Recovered,
@@ -334,6 +334,7 @@ impl Process {
             replication_address: cluster.replication.advertised.authority(),
             client_addresses: config.client_addresses(),
             admin_address: authority(&config.admin),
+            keyspace_format: KEYSPACE_FORMAT,
         }
     }
 

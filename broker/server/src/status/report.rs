@@ -29,6 +29,9 @@ pub(crate) struct Report {
     pub(crate) last_election_reason: String,
     /// Why something is missing; empty if nothing is.
     pub(crate) incomplete: String,
+    /// The newest keyspace format that the master may write; 0 if unknown.
+    #[serde(default)]
+    pub(crate) writable_format: u32,
     pub(crate) members: Vec<Member>,
     pub(crate) destinations: Vec<Destination>,
     /// Producers that wait for room; of many, some.
@@ -64,6 +67,9 @@ pub(crate) struct Member {
     pub(crate) spare_bytes: u64,
     /// Why the master's checkpoint could not be fetched; empty if nothing is in the way.
     pub(crate) no_checkpoint: String,
+    /// The newest keyspace format that it reads; 0 if unknown.
+    #[serde(default)]
+    pub(crate) format: u32,
 }
 
 /// A queue or a topic.
@@ -121,6 +127,7 @@ impl From<StatusResponse> for Report {
             elections: answer.elections,
             last_election_reason: answer.last_election_reason,
             incomplete: answer.incomplete,
+            writable_format: answer.writable_format,
             members,
             destinations,
             waiting: answer.waiting.into_iter().map(Waiting::from).collect(),
@@ -152,6 +159,7 @@ impl From<MemberStatus> for Member {
             outgoing_bytes: member.outgoing_bytes,
             spare_bytes: member.spare_bytes,
             no_checkpoint: member.no_checkpoint,
+            format: member.format,
         }
     }
 }
@@ -266,7 +274,7 @@ pub(crate) fn role_label(role: &str) -> &str {
 }
 
 impl Member {
-    const HEADINGS: [&'static str; 12] = [
+    const HEADINGS: [&'static str; 13] = [
         "NODE",
         "ROLE",
         "EPOCH",
@@ -278,6 +286,7 @@ impl Member {
         "BYTES",
         "MS",
         "DISK",
+        "FORMAT",
         "CLIENTS",
     ];
 
@@ -345,6 +354,10 @@ impl Member {
             number(self.lag_bytes),
             number(self.lag_ms),
             disk,
+            match self.format {
+                0 => "-".to_owned(),
+                format => format.to_string(),
+            },
             self.client_addresses.clone(),
         ]
     }

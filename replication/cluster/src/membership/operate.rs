@@ -453,6 +453,7 @@ mod tests {
             past: PastRecord::default(),
         };
         let member = |role: &str, store: &str| MemberNode {
+            keyspace_format: None,
             node: "c".to_owned(),
             role: role.to_owned(),
             durable: Position::default().into(),

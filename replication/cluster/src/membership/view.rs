@@ -257,5 +257,6 @@ fn info(member: MemberNode) -> MemberInfo {
         admin_address: member.admin,
         weight: member.weight,
         role: member.role,
+        keyspace_format: member.keyspace_format,
     }
 }

@@ -194,6 +194,9 @@ pub(super) struct MemberNode {
     pub(super) admin: String,
     pub(super) incarnation: String,
     pub(super) store: String,
+    /// Release 0.1.0 neither writes nor reads this field.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) keyspace_format: Option<u32>,
 }
 
 /// A position in the log.
@@ -230,6 +233,7 @@ impl MemberNode {
             admin: config.admin_address.clone(),
             incarnation: config.incarnation.clone(),
             store: config.store.clone(),
+            keyspace_format: Some(config.keyspace_format),
         }
     }
 

@@ -1,0 +1,41 @@
+//! Passes the keyspace format that the cluster can read to each broker that this node builds.
+
+use replicamq_quorum::Epoch;
+
+use super::{Node, Service};
+
+impl Node {
+    /// Sets the newest keyspace format that every member of the cluster can read. Until the first
+    /// call, all members are assumed to run this release.
+    #[doc(hidden)]
+    pub fn set_cluster_format(&mut self, format: u32) {
+        self.cluster_format = Some(format);
+        self.apply_cluster_format();
+    }
+
+    /// The newest keyspace format whose records may be written; 0 unless this node serves clients.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn writable_format(&self) -> u32 {
+        match &self.service {
+            Service::Open(open) => open.broker.writable_format(),
+            Service::Closed | Service::Booting { .. } => 0,
+        }
+    }
+
+    pub(super) fn apply_cluster_format(&mut self) {
+        let (Some(format), Service::Open(open)) = (self.cluster_format, &mut self.service) else {
+            return;
+        };
+        open.broker.set_cluster_format(format);
+        if open.is_new_cluster {
+            open.broker.adopt_format_if_empty();
+        }
+    }
+
+    /// Each election adds one empty entry, so a longer log belongs to a store that has been used.
+    pub(super) fn is_new_cluster(&self, epoch: Epoch) -> bool {
+        let (last, ..) = self.quorum.positions();
+        self.config.quorum.replicas > 1 && last.sequence.0 <= epoch.0
+    }
+}

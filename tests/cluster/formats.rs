@@ -1,0 +1,47 @@
+//! Nodes advertise their keyspace format, and the master writes only what all of them can read.
+
+use replicamq_harness::cluster::{Cluster, member, shared_zookeeper, status};
+use replicamq_harness::{load, wait};
+
+/// Waits until the master reports these formats for the nodes, and this writable format.
+#[track_caller]
+fn expect_formats(cluster: &Cluster, nodes: [u32; 3], writable: u32) {
+    wait::until(&format!("formats {nodes:?}, writable {writable}"), || {
+        let status = status(cluster.nodes[cluster.master()].admin)?;
+        let mut pairs = cluster.nodes.iter().zip(nodes);
+        let agree = pairs.all(|(node, format)| {
+            member(&status, &node.name).is_some_and(|member| member["format"] == format)
+        });
+        (agree && status["writable_format"] == writable).then_some(())
+    });
+}
+
+#[test]
+fn a_new_cluster_keeps_its_format_while_a_node_is_down() {
+    let mut cluster = Cluster::prepare(&shared_zookeeper(), "");
+    cluster.nodes[0].start(&[]);
+    cluster.nodes[1].start(&[]);
+    expect_formats(&cluster, [6, 6, 0], 5);
+    cluster.start_all();
+    expect_formats(&cluster, [6, 6, 6], 6);
+    let master = cluster.master();
+    cluster.nodes[master].terminate();
+    let mut formats = [6; 3];
+    formats[master] = 0;
+    expect_formats(&cluster, formats, 6);
+}
+
+#[test]
+fn a_used_store_keeps_its_format_until_a_new_record_is_written() {
+    let mut cluster = Cluster::prepare(&shared_zookeeper(), "");
+    cluster.nodes[0].start(&[]);
+    cluster.nodes[1].start(&[]);
+    let master = cluster.master();
+    let mut client = load::connect(&cluster.addresses());
+    client.send("/queue/used", "x").unwrap();
+    cluster.nodes[master].terminate();
+    cluster.start_all();
+    expect_formats(&cluster, [6, 6, 6], 6);
+    cluster.nodes[2].terminate();
+    expect_formats(&cluster, [6, 6, 0], 5);
+}
