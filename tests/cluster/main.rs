@@ -6,6 +6,7 @@ mod commands;
 mod damage;
 mod disk;
 mod formats;
+mod free_ports;
 mod input;
 mod install;
 mod intruders;

@@ -304,6 +304,8 @@ pub struct Subscribe {
     pub has_usual_credit: bool,
     /// Show the queue's messages without consuming them; [`Effect::BrowseEnd`](crate::Effect::BrowseEnd) follows the last.
     pub browse: bool,
+    /// Refuse the subscription if it names a single queue that does not exist, instead of creating the queue.
+    pub must_exist: bool,
     /// Name of a durable topic subscription; needs a client id.
     pub durable: Option<String>,
     /// Name of a subscription to a topic that several consumers share, so that each message goes to
@@ -346,6 +348,7 @@ impl Subscribe {
             credit: 1,
             has_usual_credit: false,
             browse: false,
+            must_exist: false,
             durable: None,
             shared: None,
             no_local: false,

@@ -145,8 +145,8 @@ impl Ack {
 
 /// A topic would deliver each message to every consumer.
 fn queue(text: &str) -> Result<String, String> {
-    match text.strip_prefix("/queue/") {
-        Some(name) if !name.is_empty() => Ok(text.to_owned()),
+    match crate::client::destination(text) {
+        Ok(queue) if queue.starts_with("/queue/") => Ok(queue),
         _ => Err(format!("`{text}` is not a queue: write /queue/NAME")),
     }
 }

@@ -140,16 +140,25 @@ fn on_one_thread(command: impl Future<Output = anyhow::Result<()>>) -> anyhow::R
 
 fn serve(args: ServeArgs, matches: &ArgMatches) -> anyhow::Result<ExitCode> {
     let mut loaded = config::load(args.keys, matches, args.config.as_deref())?;
+    // Opening the store reports a directory that cannot be read.
+    if let Ok(Some(recorded)) = replicamq_store::owner(&loaded.config.directory) {
+        loaded.adopt_node(recorded);
+    }
     loaded.warnings.extend(tls::check(&loaded)?);
     users::check(&loaded)?;
     if args.check_config {
-        terminal::line(loaded.to_toml().trim_end()).map_err(terminal::Output)?;
+        let shown = loaded.to_toml();
+        shown
+            .lines()
+            .try_for_each(terminal::line)
+            .map_err(terminal::Output)?;
         for warning in &loaded.warnings {
             terminal::remark(&format!("warning: {warning}"));
         }
         return Ok(ExitCode::SUCCESS);
     }
     logging::start(&loaded.config.log, loaded.config.log_format)?;
+    tracing::info!("starting ReplicaMQ {}", env!("CARGO_PKG_VERSION"));
     for warning in &loaded.warnings {
         tracing::warn!("{warning}");
     }

@@ -4,7 +4,9 @@
 //! what was not acknowledged and subscribes again. The commands `send`, `receive` and
 //! `browse` stand beside it; `drill` uses it, too. `bench` uses bare connections.
 
+mod browse_notes;
 mod connection;
+mod lines;
 mod options;
 #[cfg(test)]
 pub(crate) mod peer;
@@ -16,7 +18,7 @@ mod unconfirmed;
 mod uri;
 
 pub(crate) use connection::{Connection, Opening};
-pub(crate) use options::ClientOptions;
+pub(crate) use options::{ClientOptions, destination};
 pub(crate) use receive::{BrowseArgs, ReceiveArgs, browse, receive};
 pub(crate) use send::{SendArgs, send};
 pub(crate) use session::{Event, Session, Subscription};

@@ -12,12 +12,14 @@ use clap::{Args, Subcommand};
 use replicamq_cluster::{ClusterView, KeeperAccess, Operator, Place};
 use replicamq_quorum::{NodeId, Position, majority};
 
-use crate::config::{self, Address, Cluster, Config, Secret};
+use crate::config::{self, Address, Cluster, Secret, ZooKeeperKeys};
 use crate::status::role_label;
 use crate::terminal::{self, print};
 
 /// ZooKeeper's answers; it may elect a leader of its own in the meantime.
 const KEEPER_TIMEOUT: Duration = Duration::from_secs(10);
+
+const ZK_ADDRESS_DEFAULT: &str = "127.0.0.1:2181";
 
 /// List the nodes of a cluster, replace a node, move the master role, or accept data loss.
 ///
@@ -51,15 +53,15 @@ struct KeeperArgs {
     #[arg(long, value_name = "FILE", conflicts_with_all = ["zk_address", "zk_path", "zk_password_file"])]
     config: Option<PathBuf>,
 
-    /// Addresses of the ZooKeeper servers
-    #[arg(long, default_value = "127.0.0.1:2181", value_name = "HOST:PORT,…")]
-    zk_address: String,
+    /// Addresses of the ZooKeeper servers [default: $REPLICAMQ_ZK_ADDRESS, the file in $REPLICAMQ_CONFIG, or 127.0.0.1:2181]
+    #[arg(long, value_name = "HOST:PORT,…")]
+    zk_address: Option<String>,
 
-    /// The cluster's path in ZooKeeper
-    #[arg(long, default_value = config::ZK_PATH_DEFAULT, value_name = "PATH")]
-    zk_path: String,
+    /// The cluster's path in ZooKeeper [default: $REPLICAMQ_ZK_PATH, the file in $REPLICAMQ_CONFIG, or /replicamq]
+    #[arg(long, value_name = "PATH")]
+    zk_path: Option<String>,
 
-    /// A file that holds the password of the cluster's znodes
+    /// A file that holds the password of the cluster's znodes [default: $REPLICAMQ_ZK_PASSWORD, $REPLICAMQ_ZK_PASSWORD_FILE, or the file in $REPLICAMQ_CONFIG]
     #[arg(long, value_name = "FILE")]
     zk_password_file: Option<PathBuf>,
 }
@@ -120,25 +122,25 @@ pub(crate) async fn cluster(args: ClusterArgs) -> anyhow::Result<()> {
 
 impl KeeperArgs {
     fn access(&self) -> anyhow::Result<KeeperAccess> {
-        if let Some(path) = &self.config {
-            return Ok(access(&clustered(config::load_file(path)?)?.1));
+        let keys = ZooKeeperKeys::load(self.config.as_deref())?;
+        let address = match self.zk_address.clone().or_else(|| keys.address()) {
+            Some(address) => address,
+            None if self.config.is_some() => {
+                bail!("this configuration is for a standalone broker: it has no zk_address")
+            }
+            None => ZK_ADDRESS_DEFAULT.to_owned(),
+        };
+        let path = self.zk_path.clone().or_else(|| keys.path());
+        let (password, warning) = keys.password(self.zk_password_file.as_deref())?;
+        if let Some(warning) = warning {
+            terminal::remark(&format!("warning: {warning}"));
         }
-        let password = self.zk_password_file.as_deref();
-        let password = password.map(config::read_secret_file).transpose()?;
         Ok(KeeperAccess {
-            address: self.zk_address.clone(),
-            path: self.zk_path.clone(),
+            address,
+            path: path.unwrap_or_else(|| config::ZK_PATH_DEFAULT.to_owned()),
             password: password.as_ref().map(|one| one.reveal().to_owned()),
             timeout: KEEPER_TIMEOUT,
         })
-    }
-}
-
-/// A configuration that is a cluster node's.
-fn clustered(config: Config) -> anyhow::Result<(Config, Cluster)> {
-    match config.cluster.clone() {
-        Some(cluster) => Ok((config, cluster)),
-        None => bail!("this configuration is for a standalone broker: it has no zk_address"),
     }
 }
 

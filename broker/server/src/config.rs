@@ -12,14 +12,22 @@ mod file;
 mod filter;
 #[cfg(any(test, fuzzing))]
 pub(crate) mod fuzz;
+mod hints;
 mod keys;
 mod origin;
+mod paths;
 mod policy;
+mod quoted;
 mod refusal;
 mod resolve;
+mod secrets;
 mod show;
+mod text;
+#[cfg(test)]
+mod typed_test;
 mod value;
 mod variables;
+mod zookeeper;
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -31,16 +39,19 @@ use replicamq_core::{Compatibility, Policies};
 pub(crate) use address::Address;
 pub(crate) use clients::ANY_ORIGIN;
 pub(crate) use endpoint::{Endpoint, Transport};
-pub(crate) use file::read_text;
 #[cfg(test)]
 pub(crate) use keys::KEYS;
 pub(crate) use keys::Keys;
 #[cfg(test)]
 pub(crate) use policy::reference as policy_reference;
 pub(crate) use refusal::Refusal;
+pub(crate) use text::{
+    BOM, decode_text, has_utf16_bom, is_utf16, read_text, split_option, text_lines, trim_text,
+};
 pub(crate) use value::{Durability, Interval, LogFormat, Secret, Share, SyncMode, closest};
 #[cfg(test)]
 pub(crate) use variables::OTHERS as OTHER_VARIABLES;
+pub(crate) use zookeeper::ZooKeeperKeys;
 
 use origin::Origins;
 
@@ -49,6 +60,8 @@ use origin::Origins;
 pub(crate) struct Config {
     /// The node's name.
     pub(crate) node: String,
+    /// A standalone broker without a configured `node` takes the name that its directory records.
+    pub(crate) adopts_node: bool,
     /// Where messages are kept; may not exist yet.
     pub(crate) directory: PathBuf,
     /// `None`: a standalone broker.
@@ -247,6 +260,14 @@ impl ClientPort {
 }
 
 impl Loaded {
+    /// Takes the node name that the data directory records, unless a name is configured or this is a cluster node.
+    pub(crate) fn adopt_node(&mut self, recorded: String) {
+        if self.config.adopts_node {
+            self.effective.node = Some(address::NodeName(recorded.clone()));
+            self.config.node = recorded;
+        }
+    }
+
     /// Refuses the value of a key for what only shows when it is used.
     pub(crate) fn refuse(&self, key: &str, problem: String, cure: &str) -> Refusal {
         Refusal::at(self.origins.of(key), problem).cure(cure)
@@ -295,7 +316,17 @@ pub(crate) fn load_directory(directory: &Path) -> Result<Config, Refusal> {
     Ok(loaded.config)
 }
 
-/// A secret that a file holds on its one line.
+/// Reads a security token file.
 pub(crate) fn read_secret_file(path: &Path) -> Result<Secret, Refusal> {
-    resolve::read_secret(path).map_err(|problem| Refusal::new(path.display().to_string(), problem))
+    secrets::read_token(&expanded(path)?)
+        .map_err(|(problem, hint)| Refusal::new(path.display().to_string(), problem).cure(hint))
+}
+
+/// Expands a path that a command got as a flag or variable, in the same way as `serve`.
+pub(crate) fn expanded(path: &Path) -> Result<PathBuf, Refusal> {
+    match paths::expand(path, paths::process_variable) {
+        Ok(paths::Expansion::Path(path)) => Ok(path),
+        Ok(paths::Expansion::Literal) => Ok(path.to_owned()),
+        Err(problem) => Err(Refusal::new(path.display().to_string(), problem)),
+    }
 }

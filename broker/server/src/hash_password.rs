@@ -2,9 +2,10 @@
 
 use std::io::{self, BufRead, IsTerminal, Read};
 
-use anyhow::{Context, ensure};
+use anyhow::{Context, anyhow, ensure};
 use clap::Args;
 
+use crate::config::{BOM, decode_text};
 use crate::terminal::{self, Output};
 
 /// No password is longer.
@@ -43,17 +44,25 @@ pub(crate) fn hash_password(args: &HashPasswordArgs) -> anyhow::Result<()> {
         !password.is_empty(),
         "the password is empty: enter a password"
     );
+    if password.trim() != password {
+        terminal::remark(
+            "warning: the password starts or ends with whitespace, which counts as part of it",
+        );
+    }
     let hash = password_auth::generate_hash(password);
     terminal::line(&format!("{}:{hash}", args.name)).map_err(Output)?;
     Ok(())
 }
 
-fn password() -> io::Result<String> {
+fn password() -> anyhow::Result<String> {
     let input = io::stdin();
     if input.is_terminal() {
-        return rpassword::prompt_password("Password: ");
+        return Ok(rpassword::prompt_password("Password: ")?);
     }
-    let mut line = String::new();
-    input.lock().take(PASSWORD_BYTES_MAX).read_line(&mut line)?;
+    let mut line = Vec::new();
+    let mut input = input.lock().take(PASSWORD_BYTES_MAX);
+    input.read_until(b'\n', &mut line)?;
+    let line = decode_text(line).map_err(|error| anyhow!("{error}: save it as UTF-8"))?;
+    let line = line.trim_start_matches(BOM);
     Ok(line.trim_end_matches(['\r', '\n']).to_owned())
 }

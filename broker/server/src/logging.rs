@@ -1,6 +1,6 @@
 //! The broker's log: lines on stderr, for journald, docker or a terminal.
 
-use std::io;
+use std::io::{self, Write};
 
 use anyhow::{Context, anyhow};
 use tracing_subscriber::EnvFilter;
@@ -11,15 +11,37 @@ use crate::terminal;
 /// Starts logging; once in a process. The filter was checked with the configuration.
 pub(crate) fn start(filter: &str, format: LogFormat) -> anyhow::Result<()> {
     let filter = EnvFilter::try_new(filter).context("read the log filter")?;
+    let has_color = terminal::watched();
     let builder = tracing_subscriber::fmt()
         .with_env_filter(filter)
-        .with_writer(io::stderr)
+        .with_writer(move || Escaping { has_color })
         // They would go to stderr, too, and panic where that cannot be written.
         .log_internal_errors(false)
-        .with_ansi(terminal::watched());
+        .with_ansi(has_color);
     let started = match format {
         LogFormat::Text => builder.try_init(),
         LogFormat::Json => builder.json().flatten_event(true).try_init(),
     };
     started.map_err(|error| anyhow!("start logging: {error}"))
+}
+
+/// Writes to stderr, and keeps each event on one line whatever text of clients it contains.
+struct Escaping {
+    /// The formatter itself writes color codes.
+    has_color: bool,
+}
+
+impl Write for Escaping {
+    /// The formatter passes each event in one call.
+    fn write(&mut self, event: &[u8]) -> io::Result<usize> {
+        let text = String::from_utf8_lossy(event);
+        let is_escaped = |c| terminal::is_unsafe(c) && !(self.has_color && c == '\x1b');
+        let line = terminal::escape_where(text.trim_end_matches('\n'), is_escaped);
+        io::stderr().write_all(format!("{line}\n").as_bytes())?;
+        Ok(event.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        io::stderr().flush()
+    }
 }

@@ -44,7 +44,9 @@ fn main() -> ExitCode {
         Ok(code) => code,
         Err(error) if terminal::is_closed(&error) => ExitCode::SUCCESS,
         Err(error) => {
-            terminal::remark(&format!("error: {error:#}"));
+            format!("error: {error:#}")
+                .lines()
+                .for_each(terminal::remark);
             let refused = error.downcast_ref::<config::Refusal>().is_some();
             ExitCode::from(if refused { 2 } else { 1 })
         }

@@ -9,6 +9,7 @@ mod clients;
 mod damage;
 pub(crate) mod engine;
 pub(crate) mod formats;
+mod free_ports;
 mod group_commit;
 pub(crate) mod inbox;
 mod machine;
@@ -80,6 +81,7 @@ pub(crate) async fn serve(mut config: Config, moderation: Arc<Moderation>) -> an
     let mut tasks = JoinSet::new();
     let (stopper, stop) = watch::channel(false);
     tasks.spawn(until_told_to_stop(stopper)?);
+    let _reservations = free_ports::choose(&mut config).await?;
     let (asking, asked) = mpsc::channel(ASKED_MAX);
     if let Some(listen) = &config.admin {
         let address = resolve(&listen.bind).await?;
@@ -87,7 +89,12 @@ pub(crate) async fn serve(mut config: Config, moderation: Arc<Moderation>) -> an
         let service = admin::Service::new(asking, token, directory);
         let token = config.security_token.as_ref().map(Secret::reveal);
         tasks.spawn(admin::listen(address, service, TokenCheck::admin(token)?)?);
-        tracing::info!(%address, "admin listening on {address}");
+        let reachable = if address.ip().is_unspecified() {
+            listen.advertised.authority()
+        } else {
+            address.to_string()
+        };
+        tracing::info!(%address, "admin listening on {address}; query it with `replicamq status --node {reachable}`");
     }
     let incarnation = format!("{:016x}", rand::random::<u64>());
     let (addresses, told) = watch::channel(Addresses::default());
@@ -150,15 +157,22 @@ fn until_told_to_stop(
 ) -> anyhow::Result<impl Future<Output = ()> + Send> {
     let mut terminate = signal(SignalKind::terminate()).context("listen for SIGTERM")?;
     let mut interrupt = signal(SignalKind::interrupt()).context("listen for SIGINT")?;
+    let mut hangup = signal(SignalKind::hangup()).context("listen for SIGHUP")?;
     // Once somebody listens, a file over a limit is an error for the store to tell, and no
     // longer the silent death of the process.
     drop(signal(SignalKind::from_raw(SIGXFSZ)).context("listen for SIGXFSZ")?);
     Ok(async move {
-        // Both arms only wait for a signal.
-        tokio::select! {
-            _ = terminate.recv() => tracing::info!("stopping: SIGTERM"),
-            _ = interrupt.recv() => tracing::info!("stopping: SIGINT"),
-        }
+        let name = loop {
+            // Every arm only waits for a signal.
+            tokio::select! {
+                _ = terminate.recv() => break "SIGTERM",
+                _ = interrupt.recv() => break "SIGINT",
+                Some(()) = hangup.recv() => tracing::info!(
+                    "ignoring SIGHUP: restart the broker to apply configuration changes"
+                ),
+            }
+        };
+        tracing::info!("stopping: {name}");
         systemd::stopping();
         stopper.send_replace(true);
         stopper.closed().await;

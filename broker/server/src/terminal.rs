@@ -3,13 +3,20 @@
 //! Results go to stdout and remarks to stderr. A reader that went away (`| head`)
 //! ends the command quietly: the first failed write to stdout is an error that
 //! [`is_closed`] recognises.
+//!
+//! Lines and remarks may contain text from clients, so their control characters are always escaped.
+
+mod escape;
 
 use std::io::{self, ErrorKind, IsTerminal, Write};
+use std::sync::LazyLock;
 
-/// Writes one line to stdout.
+pub(crate) use escape::{escape, escape_where, is_unsafe};
+
+/// Writes one line to stdout. Control characters are escaped, including line breaks.
 pub(crate) fn line(text: &str) -> io::Result<()> {
     let mut out = io::stdout().lock();
-    out.write_all(text.as_bytes())?;
+    out.write_all(escape(text).as_bytes())?;
     out.write_all(b"\n")
 }
 
@@ -27,10 +34,15 @@ pub(crate) fn raw(bytes: &[u8]) -> io::Result<()> {
     io::stdout().lock().write_all(bytes)
 }
 
-/// Writes bytes to stdout as they are, with a newline after them.
+/// Writes a message body and a newline to stdout. A pipe or file gets the exact bytes; a terminal gets them escaped.
 pub(crate) fn raw_line(bytes: &[u8]) -> io::Result<()> {
+    static IS_TERMINAL: LazyLock<bool> = LazyLock::new(stdout_is_watched);
     let mut out = io::stdout().lock();
-    out.write_all(bytes)?;
+    if *IS_TERMINAL {
+        out.write_all(escape::escape_body(bytes).as_bytes())?;
+    } else {
+        out.write_all(bytes)?;
+    }
     out.write_all(b"\n")
 }
 
@@ -43,7 +55,7 @@ pub(crate) fn flush() -> io::Result<()> {
 pub(crate) fn remark(text: &str) {
     let mut err = io::stderr().lock();
     let written = err
-        .write_all(text.as_bytes())
+        .write_all(escape(text).as_bytes())
         .and_then(|()| err.write_all(b"\n"));
     drop(written);
 }
@@ -85,6 +97,8 @@ pub(crate) struct Output(#[source] pub(crate) io::Error);
 /// Lines up cells under their headings: numbers to the right, the rest to the left.
 /// The last column of every line ends where its text ends.
 pub(crate) fn table(headings: &[&str], rows: &[Vec<String>]) -> Vec<String> {
+    let escaped = |row: &Vec<String>| row.iter().map(|cell| escape(cell).into_owned()).collect();
+    let rows: Vec<Vec<String>> = rows.iter().map(escaped).collect();
     let width = |column: usize| {
         let cells = rows.iter().filter_map(|row| row.get(column));
         let widest = cells.map(|cell| cell.chars().count()).max().unwrap_or(0);
@@ -136,6 +150,15 @@ mod tests {
         let lines = table(&["NAME", "DEPTH"], &rows);
         assert_eq!(lines, ["NAME  DEPTH", "a         1", "名字     1000"]);
         assert_eq!(table(&["NAME", "DEPTH"], &[]), ["NAME  DEPTH"]);
+    }
+
+    #[test]
+    fn columns_are_as_wide_as_their_escaped_cells() {
+        let rows = [vec!["a\nb\x1b".to_owned(), "1".to_owned()]];
+        assert_eq!(
+            table(&["NAME", "N"], &rows),
+            ["NAME        N", r"a\nb\u001b  1"]
+        );
     }
 
     #[test]

@@ -12,7 +12,7 @@ use subtle::ConstantTimeEq;
 use thiserror::Error;
 use tokio::sync::Semaphore;
 
-use crate::config::{Loaded, Logins, Refusal, read_text};
+use crate::config::{Loaded, Logins, Refusal, read_text, text_lines, trim_text};
 use crate::renewed::Renewed;
 
 /// No file of users is longer; a wrong path may be a huge file.
@@ -104,14 +104,19 @@ impl Table {
             problem,
             cure,
         };
-        let text = read_text(path, FILE_BYTES_MAX)
-            .map_err(|problem| unusable((problem, "specify a file that this user can read")))?;
+        let text = read_text(path, FILE_BYTES_MAX).map_err(|error| {
+            let hint = error.hint_or("specify a file that this user can read");
+            unusable((error.to_string(), hint))
+        })?;
         Self::parse(&text).map_err(unusable)
     }
 
     fn parse(text: &str) -> Result<Self, (String, &'static str)> {
         let mut hashes = BTreeMap::new();
-        for (line, number) in text.lines().map(str::trim).zip(1..) {
+        // Release 0.1.0 accepted a padded name beside the same name without padding, and only the latter could log in.
+        let mut padded = BTreeMap::new();
+        for (written, number) in text_lines(text).zip(1..) {
+            let line = trim_text(written);
             if line.is_empty() || line.starts_with('#') {
                 continue;
             }
@@ -123,6 +128,7 @@ impl Table {
                     "generate the line with `replicamq hash-password NAME`",
                 ));
             };
+            let (name, hash) = (trim_text(name), trim_text(hash));
             if is_hash_obsolete(hash).is_err() {
                 let problem = format!("line {number} has no valid password hash for {name}");
                 return Err((
@@ -130,13 +136,16 @@ impl Table {
                     "generate the line with `replicamq hash-password NAME`",
                 ));
             }
-            if hashes.insert(name.to_owned(), hash.to_owned()).is_some() {
+            let is_exact = written.trim().split(':').next() == Some(name);
+            let table = if is_exact { &mut hashes } else { &mut padded };
+            if table.insert(name.to_owned(), hash.to_owned()).is_some() {
                 let problem = format!("line {number} repeats the user {name}");
                 return Err((problem, "remove one of the lines"));
             }
         }
+        padded.append(&mut hashes);
         Ok(Self {
-            hashes,
+            hashes: padded,
             proven: Mutex::default(),
             salt: rand::random(),
         })
@@ -215,6 +224,22 @@ mod tests {
         users.table.look_again();
         assert!(!users.know(&login("shop", "secret")).await);
         assert!(users.know(&login("bar", "secret")).await);
+    }
+
+    #[test]
+    fn byte_order_marks_blanks_and_line_ends_do_not_change_a_user() {
+        let (hash, other) = (generate_hash("x"), generate_hash("y"));
+        let expected = BTreeMap::from([("shop".to_owned(), hash.clone())]);
+        for text in [
+            format!("\u{feff}shop:{hash}"),
+            format!("\u{feff}# users\r\nshop :{hash}\r\n"),
+            format!("# users\r\tshop\u{a0}: {hash} \r"),
+            format!("# users\n\u{feff}shop:{hash}\n"),
+            format!("shop :{other}\nshop:{hash}"),
+            format!("shop:{hash}\n\u{feff}shop:{other}"),
+        ] {
+            assert_eq!(Table::parse(&text).unwrap().hashes, expected, "{text:?}");
+        }
     }
 
     #[test]

@@ -92,6 +92,18 @@ impl Broker {
         key
     }
 
+    /// Refuses the address of a queue that does not exist.
+    pub(super) fn check_queue_exists(&self, address: Address<'_>) -> Result<(), Refusal> {
+        if address.kind == DestinationKind::Topic || self.queues_by_name.get(address.name).is_some()
+        {
+            return Ok(());
+        }
+        self.check_permitted(address)?;
+        Err(Refusal::QueueUnknown {
+            address: address.to_string(),
+        })
+    }
+
     /// Whether whoever names it may make it.
     fn check_permitted(&self, address: Address<'_>) -> Result<(), Refusal> {
         if self.limits.policies.of(address).create_destinations {

@@ -199,6 +199,9 @@ impl Broker {
                 reason,
             });
         }
+        if subscribe.must_exist {
+            self.check_queue_exists(address)?;
+        }
         match (address.kind, subscribe.browse, &subscribe.durable) {
             (DestinationKind::Queue, false, _) => {
                 let queue = self.queue(address.name)?;

@@ -43,6 +43,7 @@ pub(super) async fn look(args: &BenchArgs, queue: &str) -> anyhow::Result<()> {
         ack: "client-individual",
         prefetch: 1,
         browse: true,
+        must_exist: false,
         durable: None,
     });
     let first = async {

@@ -19,6 +19,7 @@ use tokio_rustls::{TlsConnector, TlsStream};
 use crate::clock;
 use crate::config::{Endpoint, Transport};
 use crate::stream::{Moved, Stream};
+use crate::terminal::escape;
 use crate::tls;
 
 /// Room to read into; several frames of the usual size.
@@ -87,8 +88,12 @@ pub(crate) enum ConnectionError {
     #[error(transparent)]
     Protocol(#[from] ClientError),
     /// The broker says that this client is in the wrong.
-    #[error("the broker refused: {reason}")]
-    Refused { reason: String },
+    #[error("the broker refused: {}", escape(reason))]
+    Refused {
+        reason: String,
+        /// The receipt number of the refused frame, if the broker named it.
+        receipt: Option<u64>,
+    },
 }
 
 /// One STOMP conversation over one socket.
@@ -150,6 +155,7 @@ impl Connection {
             Verb::Connected => Ok(connection),
             _ => Err(ConnectionError::Refused {
                 reason: format!("it answered CONNECT with {}", frame.verb),
+                receipt: None,
             }),
         }
     }
@@ -177,6 +183,7 @@ impl Connection {
         if frame.verb == Verb::Error {
             return Err(ConnectionError::Refused {
                 reason: reason(frame),
+                receipt: frame.header("receipt-id").and_then(|id| id.parse().ok()),
             });
         }
         Ok(true)

@@ -117,8 +117,8 @@ pub(super) fn header(text: &str) -> Result<(String, String), String> {
     Ok((name.to_owned(), value.to_owned()))
 }
 
-/// A destination, with the mistake that everybody makes once.
-pub(super) fn destination(text: &str) -> Result<String, String> {
+/// A destination in STOMP's form. A bare name is a queue, and ActiveMQ's `queue://` and `topic://` are accepted.
+pub(crate) fn destination(text: &str) -> Result<String, String> {
     let starts = ["/queue/", "/topic/", "/temp-queue/", "/temp-topic/"];
     if starts
         .iter()
@@ -126,8 +126,23 @@ pub(super) fn destination(text: &str) -> Result<String, String> {
     {
         return Ok(text.to_owned());
     }
+    if let Some((kind @ ("queue" | "topic"), name)) = text.split_once("://")
+        && !name.is_empty()
+    {
+        return Ok(format!("/{kind}/{name}"));
+    }
+    // `topic/news` lacks its first slash, and is not meant as a queue.
+    if let Some(start) = starts.iter().find(|start| text.starts_with(&start[1..])) {
+        return Err(format!(
+            "`{text}` is ambiguous: write {start}{}, or /queue/{text} for a queue of that name",
+            &text[start.len() - 1..]
+        ));
+    }
+    if !text.trim().is_empty() && !text.starts_with('/') && !text.contains("://") {
+        return Ok(format!("/queue/{text}"));
+    }
     let name = text.trim_start_matches('/');
-    let name = if name.is_empty() || name.ends_with('/') {
+    let name = if name.trim().is_empty() || name.ends_with('/') || name.contains("://") {
         "NAME"
     } else {
         name
@@ -156,9 +171,17 @@ mod tests {
     #[test]
     fn destinations_have_a_kind() {
         assert_eq!(destination("/queue/a"), Ok("/queue/a".to_owned()));
+        assert_eq!(destination("orders"), Ok("/queue/orders".to_owned()));
+        assert_eq!(destination("topic://a"), Ok("/topic/a".to_owned()));
+        assert!(
+            destination("topic/a")
+                .unwrap_err()
+                .contains("write /topic/a, or")
+        );
+        assert!(destination("").is_err() && destination("tcp://a:1").is_err());
         assert_eq!(
-            destination("orders").unwrap_err(),
-            "`orders` is not a destination: write /queue/orders or /topic/orders"
+            destination("/orders").unwrap_err(),
+            "`/orders` is not a destination: write /queue/orders or /topic/orders"
         );
         assert_eq!(
             destination("/queue/").unwrap_err(),

@@ -9,6 +9,7 @@ use clap::{Args, ValueEnum};
 use replicamq_protocols::stomp::{Frame, Verb};
 use tokio::time::timeout;
 
+use super::browse_notes::{dead_letter_cause, is_missing};
 use super::options::destination;
 use super::show::{Show, show};
 use super::unconfirmed::Unconfirmed;
@@ -43,7 +44,7 @@ Examples:
 The exit code is 1 if the command stopped before --count messages arrived or while it was disconnected, or if the broker did not
 confirm the acknowledgement of a printed message. Such a message may be redelivered.")]
 pub(crate) struct ReceiveArgs {
-    /// Destination to receive from: /queue/NAME or /topic/NAME
+    /// Destination to receive from: /queue/NAME or /topic/NAME; a bare NAME is a queue
     #[arg(value_parser = destination)]
     destination: String,
 
@@ -79,6 +80,9 @@ pub(crate) struct ReceiveArgs {
 }
 
 /// Print the messages in a queue without consuming them.
+///
+/// For each dead letter, its origin and cause are printed on stderr. A queue that does not exist is reported on stderr
+/// and is not created; the exit code is 0, as for an empty queue.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -86,7 +90,7 @@ Examples:
   replicamq browse /queue/orders --count 10 --show-headers
   replicamq browse /queue/orders --json | jq -r .message_id")]
 pub(crate) struct BrowseArgs {
-    /// Queue to browse: /queue/NAME
+    /// Queue to browse: NAME or /queue/NAME
     #[arg(value_parser = destination)]
     destination: String,
 
@@ -159,6 +163,7 @@ pub(crate) async fn receive(args: ReceiveArgs) -> anyhow::Result<()> {
         ack: args.ack.header(),
         prefetch: u32::try_from(prefetch).expect("it is at most what was given"),
         browse: false,
+        must_exist: false,
         durable: args.durable.clone(),
     });
     let print = |message: &Frame| show(message, args.show);
@@ -363,6 +368,7 @@ pub(crate) async fn browse(args: BrowseArgs) -> anyhow::Result<()> {
         ack: "auto",
         prefetch: PREFETCH,
         browse: true,
+        must_exist: true,
         durable: None,
     });
     let count = args.count.map_or(u64::MAX, NonZeroU64::get);
@@ -374,9 +380,19 @@ pub(crate) async fn browse(args: BrowseArgs) -> anyhow::Result<()> {
                 args.timeout
             );
         };
+        if event
+            .as_ref()
+            .is_err_and(|error| is_missing(error, &args.destination))
+        {
+            terminal::remark(&format!("no such queue: {}", args.destination));
+            return Ok(());
+        }
         match event? {
             Event::Message(message) if message.header("browser") == Some("end") => break,
             Event::Message(message) => {
+                if let Some(cause) = dead_letter_cause(&message) {
+                    terminal::remark(&cause);
+                }
                 show(&message, args.show)?;
                 printed += 1;
             }

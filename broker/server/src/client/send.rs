@@ -8,9 +8,11 @@ use anyhow::{Context, bail};
 use bytes::Bytes;
 use clap::{ArgAction, Args};
 use replicamq_protocols::stomp::{Frame, Verb};
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader, Split, Stdin};
+use tokio::io::{AsyncReadExt, Stdin};
 
+use super::lines::Lines;
 use super::options::{destination, header};
+use super::session::SessionError;
 use super::{ClientOptions, Event, Session};
 use crate::terminal;
 
@@ -41,7 +43,7 @@ Examples:
 
 The exit code is 1 if sending stopped early; the error reports how many messages were acknowledged.")]
 pub(crate) struct SendArgs {
-    /// Destination to send to: /queue/NAME or /topic/NAME
+    /// Destination to send to: /queue/NAME or /topic/NAME; a bare NAME is a queue
     #[arg(value_parser = destination)]
     destination: String,
 
@@ -102,13 +104,13 @@ enum Bodies {
         next: usize,
         rounds: u64,
     },
-    Lines(Box<Split<BufReader<Stdin>>>),
+    Lines(Box<Lines<Stdin>>),
 }
 
 impl Bodies {
     async fn from(args: &SendArgs) -> anyhow::Result<Self> {
         if args.stdin_lines {
-            let lines = BufReader::new(tokio::io::stdin()).split(b'\n');
+            let lines = Lines::new(tokio::io::stdin(), BODY_BYTES_MAX);
             return Ok(Self::Lines(Box::new(lines)));
         }
         let bodies = if let Some(size) = args.size {
@@ -131,15 +133,7 @@ impl Bodies {
     /// The next message; `None` after the last. May be dropped at any time.
     async fn next(&mut self) -> anyhow::Result<Option<Bytes>> {
         match self {
-            Self::Lines(lines) => {
-                let line = lines.next_segment().await.context("read stdin")?;
-                Ok(line.map(|mut line| {
-                    if line.last() == Some(&b'\r') {
-                        line.pop();
-                    }
-                    Bytes::from(line)
-                }))
-            }
+            Self::Lines(lines) => lines.next().await,
             Self::Listed {
                 bodies,
                 next,
@@ -226,9 +220,12 @@ pub(crate) async fn send(args: SendArgs) -> anyhow::Result<()> {
         waiting: BTreeMap::new(),
     };
     tokio::select! {
-        done = sender.run(&mut bodies) => done.with_context(|| sender.so_far())?,
+        done = sender.run(&mut bodies) => done.map_err(|error| {
+            let so_far = sender.so_far(sender.rejected(&error));
+            error.context(so_far)
+        })?,
         // What was sent is sent, what has no receipt is unknown.
-        _ = tokio::signal::ctrl_c() => bail!("{}: interrupted", sender.so_far()),
+        _ = tokio::signal::ctrl_c() => bail!("{}: interrupted", sender.so_far(0)),
     }
     let sent = sender.sent;
     sender.session.close().await?;
@@ -244,19 +241,41 @@ pub(crate) async fn send(args: SendArgs) -> anyhow::Result<()> {
 }
 
 impl Sender<'_> {
+    /// How many messages are certainly not stored because of this error. A resent one may be stored by an earlier master.
+    fn rejected(&self, error: &anyhow::Error) -> u64 {
+        let refusal = error.downcast_ref().and_then(SessionError::refusal);
+        let number = refusal.and_then(|(_, number)| number);
+        let number = number.filter(|number| !self.session.was_resent(*number));
+        number
+            .and_then(|number| self.waiting.get(&number).copied())
+            .unwrap_or(0)
+    }
+
     /// For one who must go on from here.
-    fn so_far(&self) -> String {
+    fn so_far(&self, rejected: u64) -> String {
         let sent = self.sent;
         if !self.args.receipt && self.args.transaction.is_none() {
             return format!("stopped after {sent} messages, sent without receipts");
         }
         let acknowledged = self.acknowledged;
-        match sent - acknowledged {
-            0 => format!("stopped after {sent} messages, all acknowledged"),
-            unknown => format!(
-                "stopped after {sent} messages: {acknowledged} were acknowledged, {unknown} may or may not have arrived"
-            ),
+        if acknowledged == sent {
+            return format!("stopped after {sent} messages, all acknowledged");
         }
+        let outcomes = [
+            (rejected, "refused and not stored"),
+            (
+                sent - acknowledged - rejected,
+                "may or may not have arrived",
+            ),
+        ];
+        let outcomes = outcomes.iter().filter(|(count, _)| *count > 0);
+        let outcomes: Vec<_> = outcomes
+            .map(|(count, what)| format!("{count} {what}"))
+            .collect();
+        format!(
+            "stopped after {sent} messages: {acknowledged} were acknowledged, {}",
+            outcomes.join(", ")
+        )
     }
 
     async fn run(&mut self, bodies: &mut Bodies) -> anyhow::Result<()> {
@@ -426,6 +445,28 @@ mod tests {
         assert!(
             said.starts_with("stopped after 8 messages: 4 were acknowledged"),
             "{said}"
+        );
+    }
+
+    #[tokio::test]
+    async fn a_message_that_is_refused_after_a_failover_may_be_stored() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let uri = format!("failover:({})", listener.local_addr().unwrap());
+        let mut broker = JoinSet::new();
+        broker.spawn(async move {
+            Peer::accept(&listener).await.read().await;
+            let mut peer = Peer::accept(&listener).await;
+            let resent = peer.read().await;
+            let error =
+                Frame::new(Verb::Error).with("receipt-id", resent.header("receipt").unwrap());
+            peer.write(&error).await;
+            while peer.try_read().await.is_some() {}
+        });
+        let args = Send::try_parse_from(["send", "q", "x", "--quiet", "--broker", &uri]);
+        let sent = timeout(Duration::from_secs(10), send(args.unwrap().args)).await;
+        assert_eq!(
+            sent.expect("it ends").unwrap_err().to_string(),
+            "stopped after 1 messages: 0 were acknowledged, 1 may or may not have arrived"
         );
     }
 

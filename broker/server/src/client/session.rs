@@ -77,6 +77,19 @@ pub(crate) enum SessionError {
     },
 }
 
+impl SessionError {
+    /// The reason and the receipt number, if the broker answered with an ERROR frame.
+    pub(super) fn refusal(&self) -> Option<(&str, Option<u64>)> {
+        match self {
+            Self::Lost {
+                source: ConnectionError::Refused { reason, receipt },
+                ..
+            } => Some((reason, *receipt)),
+            _ => None,
+        }
+    }
+}
+
 /// A subscription, to be made on every connection.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Subscription {
@@ -86,6 +99,8 @@ pub(crate) struct Subscription {
     pub(crate) ack: &'static str,
     pub(crate) prefetch: u32,
     pub(crate) browse: bool,
+    /// A browser does not create its queue.
+    pub(crate) must_exist: bool,
     pub(crate) durable: Option<String>,
 }
 
@@ -98,6 +113,9 @@ impl Subscription {
             .with("activemq.prefetchSize", &self.prefetch.to_string());
         if self.browse {
             frame.push("browser", "true");
+            if self.must_exist {
+                frame.push("must-exist", "true");
+            }
         }
         if let Some(name) = &self.durable {
             frame.push("activemq.subscriptionName", name);
@@ -121,6 +139,8 @@ pub(crate) struct Session {
     last: u64,
     /// What must arrive and has no receipt, by number. Invariant: in the order sent.
     unsafe_yet: BTreeMap<u64, Bytes>,
+    /// Frames up to this number may also have reached an earlier broker.
+    last_resent: u64,
     subscriptions: Vec<Subscription>,
     scratch: BytesMut,
 }
@@ -145,6 +165,7 @@ impl Session {
             version: Version::V1_2,
             last: 0,
             unsafe_yet: BTreeMap::new(),
+            last_resent: 0,
             subscriptions: Vec::new(),
             scratch: BytesMut::new(),
         };
@@ -181,6 +202,11 @@ impl Session {
     /// How many frames wait for their receipts.
     pub(crate) fn unsafe_len(&self) -> usize {
         self.unsafe_yet.len()
+    }
+
+    /// Whether the frame with this number may have been sent more than once.
+    pub(super) fn was_resent(&self, number: u64) -> bool {
+        number <= self.last_resent
     }
 
     /// Bytes that wait for the socket.
@@ -341,6 +367,7 @@ impl Session {
         let failover = self.uri.failover.as_ref();
         let attempts_max = failover.map_or(Some(1), |failover| failover.attempts_max);
         let before = self.version;
+        self.last_resent = self.last;
         self.connect(attempts_max, None).await?;
         let now = self.version;
         if before != now && !self.unsafe_yet.is_empty() {

@@ -8,7 +8,7 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
-use crate::config::{Endpoint, Transport, closest};
+use crate::config::{Endpoint, Transport, closest, split_option};
 
 /// Bounds the list in a URI.
 const ADDRESSES_MAX: usize = 64;
@@ -169,9 +169,7 @@ fn address(text: &str) -> Result<Endpoint, String> {
 fn options(query: &str) -> Result<Failover, String> {
     let mut failover = Failover::default();
     for option in query.split('&').filter(|option| !option.is_empty()) {
-        let (name, value) = option
-            .split_once('=')
-            .ok_or_else(|| format!("the option `{option}` has no value: write {option}=…"))?;
+        let (name, value) = split_option(option)?;
         set(&mut failover, name, value)?;
     }
     if failover.delay_initial > failover.delay_max {
@@ -285,6 +283,7 @@ mod tests {
             "failover:tcp://a:1,tcp://b:2",
             "failover:(tcp://a:1?soTimeout=5,tcp://b:2)?jms.prefetchPolicy.all=1",
             " failover:(a:1, b:2) ",
+            "failover:(tcp:// a:1,tcp://b:2)?randomize = true&amp;timeout=-1",
         ] {
             let uri = read(text);
             assert_eq!(uri.to_string(), "failover:(tcp://a:1,tcp://b:2)", "{text}");
@@ -338,6 +337,10 @@ mod tests {
                 "must be true or false",
             ),
             ("failover:(tcp://a:1)?timeout", "has no value"),
+            (
+                "failover:(tcp://a:1)?randomize:false",
+                "write randomize=false",
+            ),
             (
                 "failover:(tcp://a:1)?backOffMultiplier=0.5",
                 "from 1 to 100",

@@ -128,9 +128,9 @@ fn node_config(args: &AcceptLossArgs) -> anyhow::Result<Config> {
         (None, None) => bail!("specify --config or --directory"),
     };
     if let Some(directory) = &args.directory {
-        config.directory.clone_from(directory);
+        config.directory = config::expanded(directory)?;
     }
-    if args.config.is_none()
+    if config.adopts_node
         && let Some(owner) = owner(&config.directory)?
     {
         config.node = owner;

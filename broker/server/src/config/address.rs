@@ -7,6 +7,7 @@ use std::str::FromStr;
 use serde::de::{self, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use super::text::describe;
 use super::value::reads_like_a_flag;
 
 /// A host and a port.
@@ -58,6 +59,7 @@ impl Address {
 
     /// Reads `host:port`, without a scheme.
     pub(crate) fn from_authority(text: &str) -> Result<Self, String> {
+        let text = text.trim();
         let refused = |reason: &str| {
             format!("`{text}` is not an address: {reason}; use the form tcp://127.0.0.1:61613")
         };
@@ -81,13 +83,15 @@ impl Address {
         if !text.starts_with('[') && host.contains(':') {
             return Err(refused("an IPv6 address needs brackets, [::1]:61613"));
         }
-        if !host
-            .chars()
-            .all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '.' | '_' | ':'))
-        {
-            return Err(refused("the host name contains an invalid character"));
+        let is_valid = |c: &char| c.is_ascii_alphanumeric() || matches!(c, '-' | '.' | '_' | ':');
+        if let Some(c) = host.chars().find(|c| !is_valid(c)) {
+            let name = describe(c);
+            return Err(refused(&format!(
+                "the host name contains an invalid character, {name}"
+            )));
         }
         let port = port
+            .trim()
             .parse()
             .map_err(|_| refused("the port must be a number up to 65535"))?;
         Ok(Self::new(host, port))
@@ -202,7 +206,7 @@ impl fmt::Display for ZkAddress {
     }
 }
 
-reads_like_a_flag!(ZkAddress, "ZooKeeper servers such as \"zk1:2181,zk2:2181\"");
+reads_like_a_flag!(ZkAddress, "ZooKeeper servers such as \"zk1:2181,zk2:2181\"" or list);
 
 /// A znode's path: absolute, without empty or dotted parts.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -240,6 +244,7 @@ impl FromStr for HostName {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
+        let text = text.trim();
         let is_address = text.parse::<IpAddr>().is_ok();
         if is_address || text.parse::<NodeName>().is_ok() {
             return Ok(Self(text.to_owned()));
@@ -271,6 +276,7 @@ impl FromStr for NodeName {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
+        let text = text.trim();
         let letters = text
             .chars()
             .all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '.' | '_'));

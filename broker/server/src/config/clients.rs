@@ -49,7 +49,7 @@ impl fmt::Display for WebOrigins {
 
 reads_like_a_flag!(
     WebOrigins,
-    "web origins such as \"https://shop.example.com\", or \"*\""
+    "web origins such as \"https://shop.example.com\", or \"*\"" or list
 );
 
 /// Whether TLS clients prove who they are.
@@ -67,12 +67,12 @@ impl FromStr for ClientAuth {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        match text {
+        match text.trim().to_ascii_lowercase().as_str() {
             "none" => Ok(Self::None),
             "want" => Ok(Self::Want),
             "need" => Ok(Self::Need),
-            other => Err(format!(
-                "`{other}` is not a client authentication mode: use none, want or need"
+            _ => Err(format!(
+                "`{text}` is not a client authentication mode: use none, want or need"
             )),
         }
     }

@@ -10,6 +10,7 @@ use serde::de::{self, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::endpoint::{Endpoint, List};
+use super::text::split_option;
 use super::value::{closest, reads_like_a_flag};
 
 const CONNECTIONS: &str = "maximumConnections";
@@ -49,11 +50,7 @@ pub(crate) struct ConnectorOptions {
 impl ConnectorOptions {
     /// What stands between two `&`.
     fn set(&mut self, option: &str) -> Result<(), String> {
-        // As it is written in activemq.xml.
-        let option = option.strip_prefix("amp;").unwrap_or(option);
-        let (name, value) = option
-            .split_once('=')
-            .ok_or_else(|| format!("the option `{option}` has no value: write {option}=…"))?;
+        let (name, value) = split_option(option)?;
         match name {
             CONNECTIONS => self.connections_max = Some(number(name, value, 1)?),
             FRAME => self.frame_bytes_max = Some(number(name, value, FRAME_BYTES_MIN)?),
@@ -146,7 +143,7 @@ impl fmt::Display for ClientConnector {
 
 reads_like_a_flag!(
     List<ClientConnector>,
-    "an address such as \"tcp://127.0.0.1:61613\", or \"none\""
+    "an address such as \"tcp://127.0.0.1:61613\", or \"none\"" or list
 );
 
 #[cfg(test)]

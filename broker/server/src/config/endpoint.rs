@@ -146,7 +146,7 @@ impl<T: fmt::Display> fmt::Display for List<T> {
 
 reads_like_a_flag!(
     List<Endpoint>,
-    "an address such as \"tcp://127.0.0.1:61613\", or \"none\""
+    "an address such as \"tcp://127.0.0.1:61613\", or \"none\"" or list
 );
 
 #[cfg(test)]

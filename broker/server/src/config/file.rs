@@ -1,18 +1,18 @@
 //! Reading a configuration file, so that what is wrong is shown where it stands.
 
-use std::fs::File;
-use std::io::Read;
 use std::ops::Range;
 use std::path::Path;
 
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
+use super::hints::{key_for, misplaced_character, same_name};
 use super::keys::{KEYS, Keys};
 use super::origin::{Line, Origin, Origins};
-use super::policy::{POLICY, SETTINGS};
+use super::policy::{ACTIVEMQ_NAMES, POLICY, SETTINGS};
 use super::refusal::Refusal;
-use super::value::closest;
+use super::text::{BOM, read_text};
+use super::value::{SECRET_EMPTY, closest};
 
 /// No configuration is longer; a wrong path may be a huge file.
 const FILE_BYTES_MAX: u64 = 1 << 20;
@@ -22,31 +22,29 @@ pub(super) fn read(path: &Path, origins: &mut Origins) -> Result<Keys, Refusal> 
     let text = read_text(path, FILE_BYTES_MAX).map_err(|problem| {
         let place = path.display().to_string();
         Refusal::new(place, format!("cannot read the configuration: {problem}"))
-            .cure("pass --config a TOML file that this user can read")
+            .cure(problem.hint_or("pass --config a TOML file that this user can read"))
     })?;
     parse(&text, path, origins)
 }
 
-/// Reads a file that ought to be short; it may as well be a device without an end.
-pub(crate) fn read_text(path: &Path, bytes_max: u64) -> Result<String, String> {
-    let mut text = String::new();
-    File::open(path)
-        .and_then(|file| file.take(bytes_max + 1).read_to_string(&mut text))
-        .map_err(|error| error.to_string())?;
-    if text.len() as u64 > bytes_max {
-        return Err(format!("the file is larger than {bytes_max} bytes"));
-    }
-    Ok(text)
-}
-
 pub(super) fn parse(text: &str, path: &Path, origins: &mut Origins) -> Result<Keys, Refusal> {
+    let text = text.trim_start_matches(BOM);
+    if text.trim_start().starts_with('<') {
+        let problem =
+            "this file is XML, and XML configuration such as activemq.xml is not supported";
+        return Err(
+            Refusal::new(path.display().to_string(), problem.to_owned()).cure(
+                "write a TOML file; `replicamq serve --help` lists the keys and shows an example",
+            ),
+        );
+    }
     let place = |span: Range<usize>| Origin::File {
         path: path.to_owned(),
         line: Line::at(text, span),
     };
     let broken = |error: &toml::de::Error| {
         let line = Line::at(text, error.span().unwrap_or(0..0));
-        let problem = if line.is_secret() {
+        let problem = if line.is_secret() && error.message() != SECRET_EMPTY {
             "invalid secret: it must be a quoted string".to_owned()
         } else {
             in_words(error.message())
@@ -54,7 +52,8 @@ pub(super) fn parse(text: &str, path: &Path, origins: &mut Origins) -> Result<Ke
         let path = path.to_owned();
         Refusal::at(&Origin::File { path, line }, problem)
     };
-    let table = DeTable::parse(text).map_err(|error| broken(&error))?;
+    let table = DeTable::parse(text)
+        .map_err(|error| lookalike_refusal(text, path, &error).unwrap_or_else(|| broken(&error)))?;
     for (key, value) in table.get_ref() {
         let name: &str = key.get_ref();
         if name == POLICY {
@@ -67,6 +66,26 @@ pub(super) fn parse(text: &str, path: &Path, origins: &mut Origins) -> Result<Ke
         }
     }
     toml::from_str(text).map_err(|error| broken(&error))
+}
+
+/// Explains a syntax error by a character on its line that only looks like TOML, if there is one.
+fn lookalike_refusal(text: &str, path: &Path, error: &toml::de::Error) -> Option<Refusal> {
+    let mut line = Line::at(text, error.span()?);
+    let (column, name, hint) = misplaced_character(text.lines().nth(line.number - 1)?)?;
+    (line.from, line.to) = (column, column + 1);
+    let path = path.to_owned();
+    let problem = format!("column {} has {name}", column + 1);
+    Some(Refusal::at(&Origin::File { path, line }, problem).cure(hint))
+}
+
+/// The policy setting that an ActiveMQ name stands for.
+fn setting_for(name: &str) -> Option<&'static str> {
+    ACTIVEMQ_NAMES.iter().find_map(|(setting, others)| {
+        let mut names = others.split_whitespace().chain([*setting]);
+        names
+            .any(|other| same_name(name, other))
+            .then_some(*setting)
+    })
 }
 
 /// Notes where each `[[policy]]` stands, and refuses what none can say.
@@ -99,7 +118,7 @@ fn check_policies(
 
 fn unknown_setting(name: &str, place: &Origin) -> Refusal {
     let is_key = KEYS.iter().any(|(key, _)| *key == name);
-    let cure = match closest(name, SETTINGS) {
+    let cure = match setting_for(name).or_else(|| closest(name, SETTINGS)) {
         _ if is_key => {
             format!("`{name}` is a top-level key: move it above the first [[policy]]")
         }
@@ -112,7 +131,19 @@ fn unknown_setting(name: &str, place: &Origin) -> Refusal {
 fn unknown(name: &str, value: &DeValue<'_>, place: &Origin) -> Refusal {
     let names = KEYS.iter().map(|(name, _)| *name).chain([POLICY]);
     let names: Vec<&str> = names.collect();
-    let cure = match (closest(name, &names), value) {
+    // A dotted name, such as wireFormat.maxFrameSize, is a table with one key.
+    let dotted = value.as_table().filter(|table| table.len() == 1);
+    let inner = dotted.and_then(|table| table.keys().next());
+    let inner = inner.and_then(|inner| {
+        let inner: &str = inner.get_ref();
+        key_for(inner).filter(|key| *key != inner)
+    });
+    let known = key_for(name).or(inner);
+    if let (None, Some(setting)) = (known, setting_for(name)) {
+        return Refusal::at(place, format!("unknown key `{name}`"))
+            .cure(&format!("set `{setting}` in a [[policy]] table"));
+    }
+    let cure = match (known.or_else(|| closest(name, &names)), value) {
         (Some(near), _) => format!("did you mean `{near}`?"),
         (None, DeValue::Table(_)) => {
             "only [[policy]] sections are supported: put all other keys at the top level".to_owned()

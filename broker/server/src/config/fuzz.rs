@@ -88,6 +88,7 @@ fn load(mut keys: Keys, origins: Origins) -> Result<Loaded, Refusal> {
     let surroundings = Surroundings {
         hostname: Some("machine".to_owned()),
         data_home: PathBuf::from("/nonexistent"),
+        variables: |name| (name == "HOME").then(|| "/nonexistent".to_owned()),
     };
     resolve(keys, origins, &surroundings)
 }

@@ -23,6 +23,7 @@ macro_rules! keys {
             $( $(
                 $(#[doc = $doc])+
                 #[arg(long, env = $variable, hide_env_values = true, value_name = $value, help_heading = $heading)]
+                #[serde(default, deserialize_with = "super::quoted::optional")]
                 pub(crate) $name: Option<$type>,
             )+ )+
             /// Rules for destinations. Only a file has them.
@@ -50,9 +51,9 @@ keys! {
     "Node" {
         /// Host name or IP address at which other nodes and clients reach this machine [default: the machine's host name]
         hostname: HostName, "REPLICAMQ_HOSTNAME", "NAME";
-        /// Name of this node in the cluster; it is recorded in the data directory and cannot be changed later [default: the hostname]
+        /// Name of this node in the cluster; it is recorded in the data directory and cannot be changed later [default: the hostname; a standalone broker keeps the name that its directory records]
         node: NodeName, "REPLICAMQ_NODE", "NAME";
-        /// Data directory, created if it is missing [default: replicamq/NODE, or replicamq/standalone without zk_address, in $XDG_DATA_HOME or ~/.local/share]
+        /// Data directory, created if it is missing; ~ and environment variables are expanded [default: replicamq/NODE, or replicamq/standalone without zk_address, in $XDG_DATA_HOME or ~/.local/share]
         directory: PathBuf, "REPLICAMQ_DIRECTORY", "DIR";
         /// Log filter: a level (off, error, warn, info, debug or trace), target=level pairs, or both, comma-separated [default: info,zookeeper_client=error]
         log: String, "REPLICAMQ_LOG", "FILTER";
@@ -104,7 +105,7 @@ keys! {
         zk_session_timeout: Interval, "REPLICAMQ_ZK_SESSION_TIMEOUT", "TIME";
         /// Number of nodes in the cluster, 1 to 9, the same on every node; a majority of them is a quorum [default: 3]
         replicas: u32, "REPLICAMQ_REPLICAS", "COUNT";
-        /// Listen address for replication between nodes [default: tcp://0.0.0.0:61619]
+        /// Listen address for replication between nodes; port 0 selects a free port, which the other nodes learn from ZooKeeper [default: tcp://0.0.0.0:61619]
         bind: Address, "REPLICAMQ_BIND", "URI";
         /// Address at which other nodes reach this node for replication [default: bind, with hostname in place of 0.0.0.0]
         advertise_replication: Address, "REPLICAMQ_ADVERTISE_REPLICATION", "URI";

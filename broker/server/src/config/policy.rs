@@ -27,11 +27,17 @@ macro_rules! settings {
         pub(crate) struct Table {
             queue: Option<Names>,
             topic: Option<Names>,
-            $( $name: Option<$type>, )+
+            $(
+                #[serde(default, deserialize_with = "super::quoted::optional")]
+                $name: Option<$type>,
+            )+
         }
 
         /// Everything that a `[[policy]]` may say, in the order in which it is shown.
         pub(super) const SETTINGS: &[&str] = &["queue", "topic", $( stringify!($name), )+];
+
+        /// Each setting with ActiveMQ's names for it, separated by spaces.
+        pub(super) const ACTIVEMQ_NAMES: &[(&str, &str)] = &[$( (stringify!($name), $activemq), )+];
 
         #[cfg(test)]
         const DOCUMENTED: &[reference::Setting] = &[$( reference::Setting {

@@ -2,6 +2,7 @@
 
 mod clients;
 mod limits;
+mod paths;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -9,16 +10,16 @@ use std::path::{Path, PathBuf};
 use replicamq_core::Policies;
 
 use super::address::{Address, Connector, HostName, NodeName, ZkPath};
-use super::file::read_text;
 use super::filter::{self, LEVELS};
 use super::keys::Keys;
 use super::origin::{Origin, Origins};
+use super::paths::{Variables, process_variable};
 use super::refusal::Refusal;
+use super::secrets::{read_password, read_token};
 use super::value::{Durability, Interval, LogFormat, Secret, SyncMode};
 use super::{ClientPort, Cluster, Config, Intervals, Listen, Loaded, ZK_PATH_DEFAULT};
 
 const REPLICAS_MAX: u32 = 9;
-const SECRET_BYTES_MAX: u64 = 4096;
 /// The ZooKeeper client tells of every attempt to connect, at several levels; what an
 /// operator should know of the connection, `membership` says once.
 const LOG: &str = "info,zookeeper_client=error";
@@ -31,6 +32,7 @@ pub(super) struct Surroundings {
     pub(super) hostname: Option<String>,
     /// `$XDG_DATA_HOME`, or what stands for it.
     pub(super) data_home: PathBuf,
+    pub(super) variables: Variables,
 }
 
 impl Surroundings {
@@ -42,6 +44,7 @@ impl Surroundings {
         Self {
             hostname: fs::read_to_string("/proc/sys/kernel/hostname").ok(),
             data_home: data_home.unwrap_or_else(|| PathBuf::from(".")),
+            variables: process_variable,
         }
     }
 }
@@ -74,9 +77,12 @@ pub(super) fn resolve(
 impl Resolver {
     fn config(&mut self, surroundings: &Surroundings) -> Result<Config, Refusal> {
         self.check_standalone()?;
+        self.expand_paths(surroundings.variables)?;
+        let adopts_node = self.keys.node.is_none() && self.keys.zk_address.is_none();
         let (hostname, node, directory) = self.identity(surroundings);
         self.check_paths()?;
         self.check_directory(&directory)?;
+        self.warn_of_activemq_store(&directory);
         let limits = self.limits()?;
         let clients = self.client_ports(&hostname, &limits)?;
         let tls = self.tls(&clients)?;
@@ -103,6 +109,7 @@ impl Resolver {
         let is_told = cluster.is_some();
         let config = Config {
             node,
+            adopts_node,
             directory,
             cluster,
             sync,
@@ -123,28 +130,6 @@ impl Resolver {
         self.check_ports(&config)?;
         self.warn_of_what_is_unusual(&config);
         Ok(config)
-    }
-
-    /// A configuration is text: one that is not could neither be written to a file nor shown.
-    fn check_paths(&self) -> Result<(), Refusal> {
-        let paths = [
-            ("directory", &self.keys.directory),
-            ("security_token_file", &self.keys.security_token_file),
-            ("zk_password_file", &self.keys.zk_password_file),
-            ("tls_certificate", &self.keys.tls_certificate),
-            ("tls_key", &self.keys.tls_key),
-            ("tls_client_ca", &self.keys.tls_client_ca),
-            ("users_file", &self.keys.users_file),
-        ];
-        for (key, path) in paths {
-            if let Some(path) = path.as_ref().filter(|path| path.to_str().is_none()) {
-                let problem = format!("{key} = {} is not valid UTF-8", path.display());
-                return Err(self
-                    .refuse(key, problem)
-                    .cure("use a UTF-8 path, such as a symbolic link to this one"));
-            }
-        }
-        Ok(())
     }
 
     /// It need not be there yet; what cannot become a directory is said here.
@@ -271,11 +256,6 @@ impl Resolver {
             }
         };
         let advertised = said.get_or_insert_with(usual).clone();
-        if key == "advertise_replication" && advertised.port == 0 {
-            return Err(self
-                .refuse(key, "the other nodes cannot connect to port 0".to_owned())
-                .cure("set a fixed port in bind, such as \"0.0.0.0:61619\""));
-        }
         if advertised.is_unspecified() {
             return Err(self
                 .refuse(
@@ -334,7 +314,7 @@ impl Resolver {
     }
 
     /// A secret said directly or kept in a file, but not both.
-    fn secret(&self, key: &str, file_key: &str) -> Result<Option<Secret>, Refusal> {
+    fn secret(&mut self, key: &str, file_key: &str) -> Result<Option<Secret>, Refusal> {
         let (said, file) = match key {
             "zk_password" => (&self.keys.zk_password, &self.keys.zk_password_file),
             _ => (&self.keys.security_token, &self.keys.security_token_file),
@@ -348,13 +328,18 @@ impl Resolver {
             }
             (Some(secret), None) => Ok(Some(secret.clone())),
             (None, None) => Ok(None),
-            (None, Some(path)) => read_secret(path).map(Some).map_err(|problem| {
-                self.refuse(
-                    file_key,
-                    format!("{file_key} = {}: {problem}", path.display()),
-                )
-                .cure("the file must contain the secret on one line and be readable by this user")
-            }),
+            (None, Some(path)) => {
+                let read = match key {
+                    "zk_password" => read_password(path),
+                    _ => read_token(path).map(|token| (token, None)),
+                };
+                let (secret, warning) = read.map_err(|(problem, hint)| {
+                    let problem = format!("{file_key} = {}: {problem}", path.display());
+                    self.refuse(file_key, problem).cure(hint)
+                })?;
+                self.warnings.extend(warning);
+                Ok(Some(secret))
+            }
         }
     }
 
@@ -527,11 +512,6 @@ impl Resolver {
 
 fn loopback(port: u16) -> Connector {
     Connector::At(Address::new("127.0.0.1", port))
-}
-
-pub(super) fn read_secret(path: &Path) -> Result<Secret, String> {
-    let text = read_text(path, SECRET_BYTES_MAX)?;
-    text.trim_end_matches(['\r', '\n']).parse()
 }
 
 #[cfg(test)]

@@ -15,6 +15,7 @@ fn surroundings() -> Surroundings {
     Surroundings {
         hostname: Some("machine\n".to_owned()),
         data_home: PathBuf::from("/home/user/.local/share"),
+        variables: |_| None,
     }
 }
 
@@ -200,12 +201,12 @@ fn a_token_that_cannot_travel_is_refused() {
 fn a_secret_file_may_end_its_line() {
     let path = std::env::temp_dir().join(format!("replicamq-token-{}", std::process::id()));
     fs::write(&path, "hunter2\n").unwrap();
-    let token = read_secret(&path);
+    let token = read_token(&path);
     fs::write(&path, "\n").unwrap();
-    let empty = read_secret(&path);
+    let empty = read_token(&path);
     fs::remove_file(&path).unwrap();
     assert_eq!(token.unwrap().reveal(), "hunter2");
-    assert!(empty.unwrap_err().contains("must not be empty"));
+    assert!(empty.unwrap_err().0.contains("the file is empty"));
 }
 
 #[test]

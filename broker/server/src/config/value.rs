@@ -9,19 +9,23 @@ use serde::de::{self, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 /// Reads a value from TOML through `FromStr`, so that a file accepts what a flag does.
-/// With `or number`, a bare integer is read like its digits.
+/// With `or number`, a bare integer is read like its digits. With `or list`, an array of strings is read like
+/// its items with commas between them.
 macro_rules! reads_like_a_flag {
     (@visit $type:ty, $expecting:literal, { $($number:tt)* }) => {
         impl<'de> Deserialize<'de> for $type {
             fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
                 struct Text;
-                impl Visitor<'_> for Text {
+                impl<'de> Visitor<'de> for Text {
                     type Value = $type;
                     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                         f.write_str($expecting)
                     }
                     fn visit_str<E: de::Error>(self, text: &str) -> Result<$type, E> {
                         text.parse().map_err(E::custom)
+                    }
+                    fn visit_borrowed_str<E: de::Error>(self, text: &'de str) -> Result<$type, E> {
+                        self.visit_str(text)
                     }
                     $($number)*
                 }
@@ -44,8 +48,43 @@ macro_rules! reads_like_a_flag {
             }
         });
     };
+    ($type:ty, $expecting:literal or list) => {
+        reads_like_a_flag!(@visit $type, $expecting, {
+            fn visit_seq<A: de::SeqAccess<'de>>(self, mut array: A) -> Result<$type, A::Error> {
+                let mut items: Vec<String> = Vec::new();
+                while let Some(item) = array.next_element()? {
+                    items.push(item);
+                }
+                if items.is_empty() {
+                    return Err(de::Error::custom(concat!("the list is empty: write ", $expecting)));
+                }
+                items.join(",").parse().map_err(de::Error::custom)
+            }
+        });
+    };
 }
 pub(crate) use reads_like_a_flag;
+
+/// Splits a quantity such as `1.5 GiB` into its number and its unit.
+fn split_quantity(text: &str) -> (&str, &str) {
+    let is_unit = |c: char| !c.is_ascii_digit() && c != '.';
+    let (number, unit) = text.split_at(text.find(is_unit).unwrap_or(text.len()));
+    (number, unit.trim())
+}
+
+/// Multiplies a decimal number by a unit, rounding down.
+///
+/// Fails on overflow, on a fraction of the smallest unit (`1.000` may mean a thousand), and where a positive number would
+/// become 0, which often means "no limit".
+fn scale(number: &str, unit: u64) -> Option<u64> {
+    let Some((whole, fraction)) = number.split_once('.') else {
+        return number.parse::<u64>().ok()?.checked_mul(unit);
+    };
+    let digits: u128 = format!("{whole}{fraction}").parse().ok()?;
+    let divisor = 10_u128.checked_pow(u32::try_from(fraction.len()).ok()?)?;
+    let scaled = u64::try_from(digits.checked_mul(unit.into())? / divisor).ok()?;
+    (unit > 1 && (scaled > 0 || digits == 0)).then_some(scaled)
+}
 
 /// A length of time: `50ms`, `2s`, `1m`, or `0`. A bare number could be meant as either.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -71,12 +110,9 @@ impl FromStr for Interval {
             )
         };
         let text = text.trim();
-        let digits = text
-            .find(|c: char| !c.is_ascii_digit())
-            .unwrap_or(text.len());
-        let number: u64 = text[..digits].parse().map_err(|_| refused())?;
-        let unit_ms = match text[digits..].trim() {
-            "" if number > 0 => {
+        let (number, unit) = split_quantity(text);
+        let unit_ms = match unit {
+            "" if number.contains(|c| matches!(c, '1'..='9')) => {
                 return Err(format!(
                     "`{text}` has no unit: use \"{text}s\" or \"{text}ms\""
                 ));
@@ -88,7 +124,7 @@ impl FromStr for Interval {
             "d" => 86_400_000,
             _ => return Err(refused()),
         };
-        let ms = number.checked_mul(unit_ms).ok_or_else(refused)?;
+        let ms = scale(number, unit_ms).ok_or_else(refused)?;
         Ok(Self::from_ms(ms))
     }
 }
@@ -247,18 +283,16 @@ impl FromStr for Bytes {
             )
         };
         let text = text.trim();
-        let digits = text
-            .find(|c: char| !c.is_ascii_digit())
-            .unwrap_or(text.len());
-        let number: u64 = text[..digits].parse().map_err(|_| refused())?;
-        let unit: u64 = match text[digits..].trim().to_ascii_lowercase().as_str() {
+        let (number, unit) = split_quantity(text);
+        let unit: u64 = match unit.to_ascii_lowercase().as_str() {
             "" | "b" => 1,
             "k" | "kb" | "kib" => 1 << 10,
             "m" | "mb" | "mib" => 1 << 20,
             "g" | "gb" | "gib" => 1 << 30,
+            "t" | "tb" | "tib" => 1 << 40,
             _ => return Err(refused()),
         };
-        number.checked_mul(unit).map(Self).ok_or_else(refused)
+        scale(number, unit).map(Self).ok_or_else(refused)
     }
 }
 
@@ -322,7 +356,9 @@ impl FromStr for SyncMode {
             remote: Durability::None,
         };
         for part in text.split(',').map(str::trim) {
-            let Some((_, local, remote)) = SYNC_MODES.iter().find(|(name, ..)| *name == part)
+            let Some((_, local, remote)) = SYNC_MODES
+                .iter()
+                .find(|(name, ..)| name.eq_ignore_ascii_case(part))
             else {
                 return Err(format!("`{part}` is not a sync mode: use {SYNC_WORDS}"));
             };
@@ -349,7 +385,7 @@ impl fmt::Display for SyncMode {
     }
 }
 
-reads_like_a_flag!(SyncMode, "a sync mode such as \"quorum_disk\"");
+reads_like_a_flag!(SyncMode, "a sync mode such as \"quorum_disk\"" or list);
 
 /// How log lines look.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -362,10 +398,10 @@ impl FromStr for LogFormat {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        match text {
+        match text.trim().to_ascii_lowercase().as_str() {
             "text" => Ok(Self::Text),
             "json" => Ok(Self::Json),
-            other => Err(format!("`{other}` is not a log format: use text or json")),
+            _ => Err(format!("`{text}` is not a log format: use text or json")),
         }
     }
 }
@@ -392,12 +428,14 @@ impl Secret {
     }
 }
 
+pub(super) const SECRET_EMPTY: &str = "the secret is empty: set a value, or leave the key out";
+
 impl FromStr for Secret {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
         if text.is_empty() {
-            return Err("a secret must not be empty: set a value or remove the key".to_owned());
+            return Err(SECRET_EMPTY.to_owned());
         }
         if text.chars().any(char::is_control) {
             return Err(

@@ -126,6 +126,7 @@ impl Load {
                 ack: "client-individual",
                 prefetch: PREFETCH,
                 browse: false,
+                must_exist: false,
                 durable: None,
             });
             session.flush().await?;

@@ -226,7 +226,9 @@ impl Rounds<'_> {
         } else {
             format!("\n{}", summary.lines().join("\n"))
         };
-        terminal::line(&text).map_err(terminal::Output)?;
+        text.lines()
+            .try_for_each(terminal::line)
+            .map_err(terminal::Output)?;
         done?;
         self.load.end().await?;
         if counts.is_clean() {

@@ -188,7 +188,18 @@ impl Work {
         if is_whole {
             return vec![format!("{} {queue}.", self.words[1])];
         }
-        let mut lines = vec![format!("{}.", self.count(tally.done))];
+        let summary = if self.request.action() == QueueAction::Delete {
+            let verb = if self.request.dry_run {
+                "Would delete"
+            } else {
+                "Deleted"
+            };
+            let plural = if tally.done == 1 { "" } else { "s" };
+            format!("{verb} queue {queue} with {} message{plural}.", tally.done)
+        } else {
+            format!("{}.", self.count(tally.done))
+        };
+        let mut lines = vec![summary];
         if tally.in_flight > 0 {
             let left = tally.in_flight;
             lines.push(format!("Skipped {left}: in flight to consumers."));

@@ -14,6 +14,7 @@ use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Response, Status};
 
 use crate::config::{self, Address, Secret};
+use crate::terminal::escape;
 
 /// For the connection, and for the answer; a replica asks the master meanwhile.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -69,7 +70,7 @@ pub(crate) enum AskError {
         "{address} does not accept this security token: every node and tool of a cluster needs the same one"
     )]
     TokenRefused { address: String },
-    #[error("{reason}")]
+    #[error("{}", escape(reason))]
     Refused { reason: String },
     #[error(
         "{address} is not a node's `admin` address ({reason}): use the admin port (port 8161 by default), not `openwire` (61616), `stomp` (61613) or `bind` (61619)"

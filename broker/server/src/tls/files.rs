@@ -9,6 +9,8 @@ use tokio_rustls::rustls::RootCertStore;
 use tokio_rustls::rustls::pki_types::pem::{PemObject, SectionKind};
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
+use crate::config::{BOM, is_utf16, text_lines, trim_text};
+
 /// No such file is longer; a wrong path may be a huge file.
 const FILE_BYTES_MAX: u64 = 4 << 20;
 
@@ -61,7 +63,8 @@ impl<'p> Pem<'p> {
         if let Some((found, cure)) = foreign(&bytes) {
             return Err(unusable(format!("the file contains {found}"), cure));
         }
-        let sections = PemObject::pem_slice_iter(&bytes).collect::<Result<Vec<_>, _>>();
+        let text = normalized(&bytes);
+        let sections = PemObject::pem_slice_iter(text.as_bytes()).collect::<Result<Vec<_>, _>>();
         let sections = sections.map_err(|error| {
             unusable(
                 format!("the file is not valid PEM: {error}"),
@@ -130,6 +133,15 @@ impl<'p> Pem<'p> {
     }
 }
 
+/// Puts each boundary line alone at the start of a line. The PEM parser silently skips a section that follows a byte order
+/// mark, indentation, or the end of another file that had no final newline.
+fn normalized(bytes: &[u8]) -> String {
+    let text = String::from_utf8_lossy(bytes).replace(BOM, "");
+    let text = text.replace("----------BEGIN ", "-----\n-----BEGIN ");
+    let lines: Vec<&str> = text_lines(&text).map(trim_text).collect();
+    lines.join("\n")
+}
+
 /// What others keep their keys in, and how it becomes PEM.
 fn foreign(bytes: &[u8]) -> Option<(&'static str, &'static str)> {
     const JAVA_KEY_STORE: [u8; 4] = [0xfe, 0xed, 0xfe, 0xed];
@@ -140,7 +152,9 @@ fn foreign(bytes: &[u8]) -> Option<(&'static str, &'static str)> {
             "a Java key store",
             "convert it to PEM: `keytool -importkeystore -srckeystore FILE -destkeystore FILE.p12`, then `openssl pkcs12 -in FILE.p12 -nodes`",
         ))
-    } else if bytes.first() == Some(&DER_SEQUENCE) {
+    } else if is_utf16(bytes) {
+        Some(("UTF-16 text", "save it as UTF-8"))
+    } else if bytes.first() == Some(&DER_SEQUENCE) && !text.contains("-----BEGIN ") {
         Some((
             "binary data, DER or PKCS #12",
             "convert it to PEM with `openssl x509 -inform DER`, `openssl pkey -inform DER` or `openssl pkcs12 -nodes`",
@@ -152,5 +166,39 @@ fn foreign(bytes: &[u8]) -> Option<(&'static str, &'static str)> {
         ))
     } else {
         None
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read(bytes: &[u8]) -> Result<Vec<Vec<u8>>, Unusable> {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, bytes).unwrap();
+        let chain = Pem::read(Role::Certificate, file.path())?.certificates()?;
+        Ok(chain.iter().map(|der| der.to_vec()).collect())
+    }
+
+    #[test]
+    fn a_chain_is_complete_however_it_was_saved() {
+        let section =
+            |base64| format!("-----BEGIN CERTIFICATE-----\n{base64}\n-----END CERTIFICATE-----");
+        let (leaf, issuer) = (section("bGVhZg=="), section("aXNzdWVy"));
+        let clean = format!("{leaf}\n{issuer}\n");
+        for text in [
+            format!("{BOM}{clean}"),
+            format!("{BOM}{leaf}{BOM}{issuer}"),
+            format!("{leaf}{issuer}"),
+            format!("0 s:CN = leaf\n{clean}"),
+            format!("{clean}# {}", issuer.replace('\n', "\n# ")),
+            clean.replace('\n', " \r\n  "),
+            clean.replace('\n', "\r"),
+        ] {
+            let chain = read(text.as_bytes()).unwrap();
+            assert_eq!(chain, [&b"leaf"[..], b"issuer"], "{text:?}");
+        }
+        let utf16: Vec<u8> = clean.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        assert_eq!(read(&utf16).unwrap_err().cure, "save it as UTF-8");
     }
 }

@@ -84,6 +84,7 @@ impl Session {
             credit: credit.unwrap_or(usual),
             has_usual_credit: credit.is_none(),
             browse,
+            must_exist: browse && frame.header("must-exist") == Some("true"),
             durable: durable.map(str::to_owned),
             shared: shared.map(str::to_owned),
             no_local: no_local(frame)?,
