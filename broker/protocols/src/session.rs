@@ -187,6 +187,27 @@ impl Session {
         }
     }
 
+    /// The longest pause in the output that the client tolerates, if heartbeats were negotiated.
+    #[doc(hidden)]
+    pub fn keep_alive_interval_ms(&self) -> Option<u64> {
+        match &self.0 {
+            Speaking::Nothing(_) => None,
+            Speaking::Stomp(session) => session.keep_alive_interval_ms(),
+            Speaking::OpenWire(session) => session.keep_alive_interval_ms(),
+        }
+    }
+
+    /// Encodes one heartbeat. It depends on no other frame, so once the handshake has been sent it may
+    /// go between any two frames, also ahead of frames that were encoded earlier.
+    #[doc(hidden)]
+    pub fn keep_alive(&mut self, write: &mut BytesMut) {
+        match &mut self.0 {
+            Speaking::Nothing(_) => {}
+            Speaking::Stomp(_) => write.extend_from_slice(b"\n"),
+            Speaking::OpenWire(session) => session.keep_alive(write),
+        }
+    }
+
     /// Everything that was written has gone to the socket: the core may forget
     /// what needs no acknowledgement.
     pub fn written(&mut self, commands: &mut Vec<Command>) {

@@ -139,8 +139,8 @@ pub(crate) struct ClientPort {
     /// The same of a frame.
     pub(crate) frame_bytes_max: usize,
     /// OpenWire clients that agree to signs of life are gone after so long without one; 0: they
-    /// are not asked for any.
-    pub(crate) inactivity_ms: u64,
+    /// are not asked for any. `None` unless the connector's address sets it.
+    pub(crate) inactivity_ms: Option<u64>,
 }
 
 /// Who may connect.

@@ -2,9 +2,13 @@
 //!
 //! One task does both directions. It reads no further while the node loop, the
 //! session or the client's own reading lags behind: TCP slows the client.
+//!
+//! Clients drop a connection that is silent for a few seconds. So every wait outside `wait` and
+//! `write_slowly` goes through `keeping_alive`, and all output through `write_some`.
 
 mod ahead;
 mod entry;
+mod keep_alive;
 mod room;
 mod slow;
 mod socket;
@@ -32,6 +36,7 @@ use crate::tls::Acceptor;
 use crate::users::Users;
 use ahead::Ahead;
 use entry::{Entered, Rejected, enter};
+use keep_alive::KeepAlive;
 use room::{Budget, Room};
 
 /// Room made before each read.
@@ -190,6 +195,7 @@ struct Conversation<'a> {
     room: Room,
     input: BytesMut,
     out: Outputs,
+    keep_alive: KeepAlive,
     /// What the session made of the last input.
     flow: Flow,
 }
@@ -237,6 +243,7 @@ pub(crate) async fn run(accepted: Accepted, settings: &Settings, inbox: &InboxSe
         room: Room::Own,
         input: BytesMut::new(),
         out: Outputs::default(),
+        keep_alive: KeepAlive::default(),
         flow: Flow::Read,
     };
     let end = conversation.run().await;
@@ -348,10 +355,10 @@ impl Conversation<'_> {
             let mut flow =
                 self.session
                     .receive(&mut self.input, clock::monotonic_ms(), &mut self.out);
-            if self.denies().await {
+            self.enclose(from);
+            if self.denies().await? {
                 flow = Flow::Full;
             }
-            self.enclose(from);
             let whole = !self.out.commands.is_empty();
             self.hand_over(before.saturating_sub(self.input.len()))
                 .await?;
@@ -368,9 +375,9 @@ impl Conversation<'_> {
     }
 
     /// Whether somebody wanted to connect who may not, and was told so.
-    async fn denies(&mut self) -> bool {
+    async fn denies(&mut self) -> Result<bool, End> {
         let Some(login) = self.session.login() else {
-            return false;
+            return Ok(false);
         };
         for command in &mut self.out.commands {
             if let Command::Connect { peer, .. } = command {
@@ -378,15 +385,17 @@ impl Conversation<'_> {
             }
         }
         let Some(users) = self.users else {
-            return false;
+            return Ok(false);
         };
-        if users.know(&login).await {
-            return false;
+        if self.keeping_alive(users.know(&login)).await? {
+            return Ok(false);
         }
         let connection = self.connection.0;
         tracing::warn!(connection, user = login.user, "denied a login");
+        let from = self.out.write.len();
         self.session.deny(login.into(), &mut self.out);
-        true
+        self.enclose(from);
+        Ok(true)
     }
 
     async fn hand_over(&mut self, bytes: usize) -> Result<(), End> {
@@ -394,19 +403,26 @@ impl Conversation<'_> {
             return Ok(());
         }
         let commands = std::mem::take(&mut self.out.commands);
-        self.inbox
-            .commands(self.connection, commands, bytes)
-            .await?;
-        Ok(())
+        let accepted = self.inbox.commands(self.connection, commands, bytes);
+        Ok(self.keeping_alive(accepted).await??)
     }
 
     /// A master that stood still must not say what it had on its way: another may lead by now, and others may
     /// have had these messages.
     async fn wait_for_lease(&mut self) -> Result<(), End> {
-        while *self.lease.borrow_and_update() <= clock::monotonic_ms() {
-            self.lease.changed().await.map_err(|_| End::Retired)?;
+        while !self.holds_lease() {
+            let mut lease = self.lease.clone();
+            let renewed = async move {
+                let held = lease.wait_for(|ends_ms| *ends_ms > clock::monotonic_ms());
+                held.await.map(drop).map_err(|_| End::Retired)
+            };
+            self.keeping_alive(renewed).await??;
         }
         Ok(())
+    }
+
+    fn holds_lease(&self) -> bool {
+        *self.lease.borrow() > clock::monotonic_ms()
     }
 
     async fn write_out(&mut self) -> Result<(), End> {
@@ -414,7 +430,7 @@ impl Conversation<'_> {
             return Ok(());
         }
         self.wait_for_lease().await?;
-        if !self.stream.write(&mut self.out.write)? {
+        if !self.write_some()? {
             self.write_slowly().await?;
         }
         if self.out.write.capacity() > WRITE_KEEP_BYTES {
@@ -478,7 +494,7 @@ impl Conversation<'_> {
                 }
                 // The client may have left it meanwhile.
                 if let Some(message) = self.session.laborious(effect).cloned() {
-                    let body = self.budget.inflate(message).await?;
+                    let body = self.keeping_alive(self.budget.inflate(message)).await??;
                     self.session.prepare(body);
                 }
                 let from = self.out.write.len();

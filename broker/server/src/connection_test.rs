@@ -19,6 +19,8 @@ use crate::run::inbox::{Input, inbox};
 
 #[path = "connection/entry_test.rs"]
 mod entry;
+#[path = "connection/keep_alive_test.rs"]
+mod keep_alive;
 
 /// A client or a node that waits for ever would hide what is wrong.
 const PATIENCE: Duration = Duration::from_secs(20);

@@ -73,7 +73,7 @@ impl Terms {
         let mut slots = 0;
         let mut is_cached = false;
         let all = info.marshalled_properties.as_deref().unwrap_or(NONE);
-        let known = each(all, |name, value| {
+        let known = each(all, |name, value, _| {
             let is = value == 1;
             match name {
                 b"TightEncodingEnabled" => terms.tight = is,
@@ -189,8 +189,19 @@ fn width(kind: u8) -> usize {
     }
 }
 
-/// Shows each entry of a map of simple values. What is no number, or negative, is 0.
-fn each(mut map: &[u8], mut show: impl FnMut(&[u8], u64)) -> Option<()> {
+/// The value of a text property of the peer's greeting.
+pub(super) fn text_property(info: &WireFormatInfo, wanted: &str) -> Option<String> {
+    let mut found = None;
+    each(info.marshalled_properties.as_deref()?, |name, _, bytes| {
+        if name == wanted.as_bytes() {
+            found = Some(String::from_utf8_lossy(bytes).into_owned());
+        }
+    })?;
+    found
+}
+
+/// Shows each entry of a map of simple values, as a number and as bytes. What is no number, or negative, is 0.
+fn each(mut map: &[u8], mut show: impl FnMut(&[u8], u64, &[u8])) -> Option<()> {
     let count = map.try_get_i32().ok()?;
     for _ in 0..count {
         let length = map.try_get_u16().ok()?;
@@ -208,7 +219,8 @@ fn each(mut map: &[u8], mut show: impl FnMut(&[u8], u64)) -> Option<()> {
             .iter()
             .fold(0, |number, byte| number << 8 | u64::from(*byte));
         let is_negative = value.first().is_some_and(|first| *first >= 0x80);
-        show(name, if is_number && !is_negative { number } else { 0 });
+        let number = if is_number && !is_negative { number } else { 0 };
+        show(name, number, value);
     }
     Some(())
 }

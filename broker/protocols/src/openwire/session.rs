@@ -6,6 +6,7 @@ mod connect;
 mod consume;
 mod consumers;
 mod exception;
+mod failover;
 mod fault;
 mod life;
 mod remove;
@@ -91,6 +92,8 @@ pub struct Session {
     client: Option<Client>,
     /// Where it finds the cluster's nodes.
     addresses: String,
+    /// The client has this node in its own server list, and keeps that list beside ours.
+    keeps_own_servers: bool,
     consumers: Consumers,
     producers: BTreeMap<Local, Producer>,
     transactions: Transactions,
@@ -119,6 +122,7 @@ impl Session {
             owed: Owed::default(),
             client: None,
             addresses: String::new(),
+            keeps_own_servers: false,
             consumers: Consumers::default(),
             producers: BTreeMap::new(),
             transactions: Transactions::default(),

@@ -52,6 +52,9 @@ pub struct OpenWireSettings {
     /// A client that is silent for so long is gone, if it agrees to show signs of life;
     /// 0: it need not.
     pub inactivity_ms: u64,
+    /// A shorter inactivity duration to announce to clients that ask for the default one, so that they
+    /// detect an unresponsive broker quickly. Their own silence is still judged by `inactivity_ms`.
+    pub failover_inactivity_ms: Option<u64>,
 }
 
 impl Default for OpenWireSettings {
@@ -63,6 +66,7 @@ impl Default for OpenWireSettings {
             producers_max: 10_000,
             frame_bytes_max: 16 * 1024 * 1024,
             inactivity_ms: 30_000,
+            failover_inactivity_ms: None,
         }
     }
 }

@@ -75,11 +75,16 @@ impl Pulse {
         self.received_ms = now_ms;
     }
 
-    /// When this end owes a sign of life: early enough to arrive in time.
-    pub(crate) fn beat_due_ms(&self) -> Option<u64> {
+    /// The longest pause in this end's output: short enough for a heartbeat to arrive in time.
+    pub(crate) fn beat_interval_ms(&self) -> Option<u64> {
         let every_ms = self.agreed.send_ms;
         let early_ms = every_ms / 4;
-        (every_ms > 0).then(|| self.sent_ms.saturating_add(every_ms - early_ms))
+        (every_ms > 0).then_some(every_ms - early_ms)
+    }
+
+    /// When this end owes a sign of life.
+    pub(crate) fn beat_due_ms(&self) -> Option<u64> {
+        Some(self.sent_ms.saturating_add(self.beat_interval_ms()?))
     }
 
     /// When the other end counts as gone.

@@ -375,6 +375,10 @@ impl Session {
         due.into_iter().flatten().min()
     }
 
+    pub(crate) fn keep_alive_interval_ms(&self) -> Option<u64> {
+        self.pulse.beat_interval_ms()
+    }
+
     fn connect_due_ms(&self) -> u64 {
         self.opened_ms.saturating_add(self.config.connect_ms_max)
     }

@@ -54,7 +54,7 @@ impl Conversation<'_> {
             }
             self.wait_for_lease().await?;
             let left = self.out.write.len();
-            if self.stream.write(&mut self.out.write)? {
+            if self.write_some()? {
                 return Ok(());
             }
             if self.out.write.len() < left {
@@ -112,6 +112,6 @@ impl Conversation<'_> {
             heard => heard?,
         }
         self.take_input().await?;
-        Ok(self.out.write.len() - before)
+        Ok(self.out.write.len().saturating_sub(before))
     }
 }

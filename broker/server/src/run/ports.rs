@@ -19,6 +19,10 @@ use crate::users::Users;
 /// hanging master within a second gets them so often.
 const HEART_BEAT_MS_MIN: u64 = 100;
 
+/// The inactivity duration that a replicated cluster announces to OpenWire clients. The Java client
+/// gives up a silent broker after two to three of these, by which time there is a new master.
+const FAILOVER_INACTIVITY_MS: u64 = 1_500;
+
 /// `incarnation` tells this process from all others.
 pub(super) async fn reserve(
     config: &Config,
@@ -41,7 +45,10 @@ fn configured(port: &ClientPort, settings: &Settings) -> Port {
     let settings = settings.with_session(|session| {
         session.stomp.limits.body_bytes_max = port.frame_bytes_max;
         session.openwire.frame_bytes_max = port.frame_bytes_max;
-        session.openwire.inactivity_ms = port.inactivity_ms;
+        if let Some(inactivity_ms) = port.inactivity_ms {
+            session.openwire.inactivity_ms = inactivity_ms;
+            session.openwire.failover_inactivity_ms = None;
+        }
         session.openwire.url = Endpoint {
             transport: port.transport,
             address: port.listen.advertised.clone(),
@@ -71,7 +78,9 @@ fn settings(
         heart_beat_grace_percent: config.limits.heart_beat_grace_percent,
         ..usual
     };
+    let is_replicated = config.cluster.as_ref().is_some_and(|it| it.replicas > 1);
     let openwire = OpenWireSettings {
+        failover_inactivity_ms: is_replicated.then_some(FAILOVER_INACTIVITY_MS),
         broker_name: broker_name(config),
         broker_id: format!("ID:{}-{incarnation}", config.node),
         ..OpenWireSettings::default()

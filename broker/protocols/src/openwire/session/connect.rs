@@ -3,6 +3,7 @@
 use bytes::BytesMut;
 use replicamq_core::{Command, Peer};
 
+use super::failover::keeps_own_servers;
 use super::{Answer, Failure, Fault, Phase, Session, wanted};
 use crate::openwire::sent::PLACES_MAX;
 use crate::openwire::shortened::FRAME_BYTES_MAX;
@@ -38,7 +39,9 @@ impl Session {
         write: &mut BytesMut,
     ) -> Result<(), Failure> {
         let theirs = Terms::of(info).map_err(Fault::from)?;
-        let ours = self.terms();
+        let tolerated = self.terms().agree(theirs);
+        let ours = self.announced_terms(&theirs);
+        self.keeps_own_servers = keeps_own_servers(info);
         self.say(&ours.info(), write);
         let agreed = ours.agree(theirs);
         self.encoder.agree(&agreed);
@@ -56,19 +59,19 @@ impl Session {
                 0 => 0,
                 silence_ms => (silence_ms / 2).max(BEAT_MS_MIN),
             },
-            receive_ms: agreed.silence_ms,
+            receive_ms: tolerated.silence_ms,
         };
         self.pulse = Pulse::new(beats, now_ms);
-        let patience_ms = agreed.silence_ms.saturating_mul(2);
+        let patience_ms = tolerated.silence_ms.saturating_mul(2);
         self.silent_from_ms = now_ms
-            .saturating_add(agreed.silence_after_ms)
+            .saturating_add(tolerated.silence_after_ms)
             .saturating_add(patience_ms);
         self.phase = Phase::Opening;
         self.say(&self.broker_info(), write);
         Ok(())
     }
 
-    fn terms(&self) -> Terms {
+    pub(super) fn terms(&self) -> Terms {
         let config = &self.config.openwire;
         Terms {
             version: VERSION,
@@ -112,6 +115,8 @@ impl Session {
         });
         if info.failover_reconnect {
             self.replay.begin();
+            // It may know this node only from an earlier server list.
+            self.keeps_own_servers = false;
         }
         self.client = Some(Client {
             connection,
@@ -167,9 +172,8 @@ impl Session {
 
     fn tell_addresses(&mut self, whom: impl FnOnce(&Client) -> bool, write: &mut BytesMut) {
         if self.client.as_ref().is_some_and(whom) {
-            let known = Some(&self.addresses).filter(|addresses| !addresses.is_empty());
             let control = ConnectionControl {
-                connected_brokers: known.cloned(),
+                connected_brokers: self.server_list(),
                 ..ConnectionControl::default()
             };
             self.say(&control, write);

@@ -38,6 +38,14 @@ impl Session {
         due.into_iter().flatten().min()
     }
 
+    pub(crate) fn keep_alive_interval_ms(&self) -> Option<u64> {
+        self.pulse.beat_interval_ms()
+    }
+
+    pub(crate) fn keep_alive(&mut self, write: &mut BytesMut) {
+        self.say(&KeepAliveInfo::default(), write);
+    }
+
     fn greeting_due_ms(&self) -> u64 {
         self.opened_ms.saturating_add(self.config.connect_ms_max)
     }
@@ -84,7 +92,7 @@ impl Session {
             self.fail(Fault::Silent { silence_ms }, write);
         } else if self.pulse.beat_due_ms().is_some_and(|at| at <= now_ms) {
             if write.is_empty() {
-                self.say(&KeepAliveInfo::default(), write);
+                self.keep_alive(write);
             }
             // What waits to be written is as good a sign of life.
             self.pulse.sent(now_ms);

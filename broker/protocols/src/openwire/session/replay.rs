@@ -50,6 +50,11 @@ impl Replay {
         self.goes_on = true;
     }
 
+    /// Whether the client has reconnected and may still be restoring its state.
+    pub(super) fn is_restoring(&self) -> bool {
+        self.goes_on
+    }
+
     /// Whether nothing may be read before the core has answered.
     pub(super) fn waits(&self) -> bool {
         self.asked.is_some()

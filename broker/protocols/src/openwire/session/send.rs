@@ -35,6 +35,7 @@ impl Session {
         });
         let has_window = info.window_size > 0;
         self.producers.insert(local, Producer { id, has_window });
+        self.reopen_window(local, info.window_size, &mut out.write);
         Ok(())
     }
 

@@ -3,6 +3,7 @@
 mod acknowledge;
 mod connect;
 mod consume;
+mod failover;
 mod large;
 mod liveness;
 mod replay;

@@ -9,9 +9,6 @@ use crate::config::endpoint::{Endpoint, List};
 use crate::config::refusal::Refusal;
 use crate::config::{ClientPort, Language, Limits, Listen, Logins, Tls, TlsClients};
 
-/// As in `ActiveMQ`.
-const INACTIVITY_MS: u64 = 30_000;
-
 impl Language {
     /// What its connectors are called outside.
     fn advertise_key(self) -> &'static str {
@@ -138,7 +135,7 @@ impl Resolver {
                 "frame_bytes_max",
                 limits.frame_bytes_max,
             ),
-            inactivity_ms: options.inactivity_ms.unwrap_or(INACTIVITY_MS),
+            inactivity_ms: options.inactivity_ms,
             listen: Listen {
                 bind: endpoint.address,
                 advertised: told.address,
