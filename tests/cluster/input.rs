@@ -86,7 +86,7 @@ fn garbage(port: SocketAddr) {
 
 /// As announced, and without an end.
 fn too_large(master: &Node) {
-    let why = "the body of SEND is longer than 16777216 bytes";
+    let why = "the body of SEND is longer than 134217728 bytes";
     let announced = "SEND\ndestination:/queue/q\ncontent-length:99999999999\n\n";
     refused(&once(master.stomp, after_connect(announced)), why);
     let begin = std::iter::once(after_connect("SEND\ndestination:/queue/q\n\n"));

@@ -36,7 +36,7 @@
       <sslContext keyStore="{folder}/broker.p12" keyStorePassword="secret" trustStore="{folder}/ca.p12" trustStorePassword="secret"/>
     </sslContext>
     <transportConnectors>
-      <transportConnector name="openwire" uri="tcp://127.0.0.1:{openwire}?wireFormat.maxFrameSize=16777216"/>
+      <transportConnector name="openwire" uri="tcp://127.0.0.1:{openwire}?wireFormat.maxFrameSize=134217728"/>
       <transportConnector name="ssl" uri="ssl://127.0.0.1:{ssl}?needClientAuth=true"/>
       <transportConnector name="stomp" uri="stomp://127.0.0.1:{stomp}"/>
     </transportConnectors>

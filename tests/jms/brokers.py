@@ -23,7 +23,7 @@ class Original:
 
     def __init__(self, folder: Path):
         self.certificates = folder / "activemq"
-        self.broker = ActiveMQ(self.certificates, (HERE / "activemq.xml").read_text(), "256m", "openwire", "ssl", "stomp")
+        self.broker = ActiveMQ(self.certificates, (HERE / "activemq.xml").read_text(), "1g", "openwire", "ssl", "stomp")
         doors.certificates(self.certificates)
         for_java(self.certificates)
 

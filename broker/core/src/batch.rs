@@ -5,6 +5,10 @@
 
 use bytes::{BufMut, Bytes};
 use prost::{Message, encode_length_delimiter, length_delimiter_len};
+use replicamq_proto::store::v1::Message as Stored;
+
+use crate::body::{self, Bodies};
+use crate::keyspace::body::reference_key;
 
 /// Every field used here has a number below 16 and, but for one, is length-delimited.
 const fn tag(field: u8) -> u8 {
@@ -32,6 +36,8 @@ pub(crate) struct BatchEncoder {
     buffer: Vec<u8>,
     /// The length of the last batch: a guess at the next.
     last_bytes: usize,
+    /// Kept here because every deletion, also of a range, must release the bodies of the deleted messages.
+    pub(crate) bodies: Bodies,
 }
 
 impl BatchEncoder {
@@ -83,13 +89,35 @@ impl BatchEncoder {
         self.buffer.put_slice(value);
     }
 
+    /// The same, where nothing is stored under this key.
+    pub(crate) fn insert(&mut self, key: &[u8], value: &[u8]) {
+        self.begin_put(key, value.len(), PUT_IS_NEW.len());
+        self.buffer.put_slice(value);
+        self.buffer.put_slice(&PUT_IS_NEW);
+    }
+
+    /// Keeps the external body of `message`, if it has one, until the record `holder` is deleted.
+    pub(crate) fn refer(&mut self, holder: &[u8], message: &Stored) {
+        if let Some(external) = &message.external_body
+            && let Some(reference) = self.bodies.refer(holder, body::id(external))
+        {
+            self.insert(&reference_key(holder), &reference.value());
+        }
+    }
+
     pub(crate) fn delete(&mut self, key: &[u8]) {
+        if self.bodies.release(key) {
+            self.delete(&reference_key(key));
+        }
         self.begin_op(field_bytes(key.len()));
         self.field(OP_DELETE, key);
     }
 
     /// Deletes every key from `from` up to but not including `to`.
     pub(crate) fn delete_range(&mut self, from: &[u8], to: &[u8]) {
+        if self.bodies.release_range(from, to) {
+            self.delete_range(&reference_key(from), &reference_key(to));
+        }
         let inner = field_bytes(from.len()) + field_bytes(to.len());
         self.begin_op(field_bytes(inner));
         self.header(OP_DELETE_RANGE, inner);
@@ -146,7 +174,7 @@ fn field_bytes(value_bytes: usize) -> usize {
 mod tests {
     use proptest::prelude::*;
     use replicamq_proto::store::v1::op::Kind;
-    use replicamq_proto::store::v1::{Batch, DeleteRange, Message as Stored, Op, Put};
+    use replicamq_proto::store::v1::{Batch, DeleteRange, Op, Put};
 
     use super::*;
 

@@ -10,7 +10,7 @@ use crate::broker::gather::Gathering;
 use crate::broker::slow::Keepers;
 use crate::client::{Clients, Connection, Subscription};
 use crate::collection::{Collection, DurableKey};
-use crate::command::{Command, ConnectionId, Disposition, Peer, Receipt, TransactionId};
+use crate::command::{BodyStep, Command, ConnectionId, Disposition, Peer, Receipt, TransactionId};
 use crate::duplicate::Duplicates;
 use crate::effect::{Effect, Refusal};
 use crate::entry::Memory;
@@ -24,14 +24,17 @@ use crate::slab::{Key, Slab};
 use crate::topic::Topic;
 use crate::transaction::Transaction;
 use advisory::{Advisories, Change};
+use body::Transfers;
 use operate::Operating;
 use produce::Producers;
 use several::Listeners;
+use staging::Staging;
 use sweep::Sweep;
 use temporary::Temporaries;
 
 mod acknowledge;
 mod advisory;
+mod body;
 mod boot;
 mod branch;
 mod browse;
@@ -59,6 +62,7 @@ mod send;
 mod several;
 mod share;
 mod slow;
+mod staging;
 mod status;
 mod subscribe;
 mod sweep;
@@ -112,6 +116,8 @@ pub struct Broker {
     clients: Clients,
     transactions: Slab<Transaction>,
     branches: Branches,
+    staging: Staging,
+    transfers: Transfers,
     outbox: Outbox,
     memory: Memory,
     /// Who waits for room.
@@ -179,6 +185,8 @@ enum LoadFor {
     Schedule(Reading),
     Failed(Key<Feed>),
     Operation,
+    Chunk(ConnectionId),
+    Release,
 }
 
 impl Broker {
@@ -197,7 +205,9 @@ impl Broker {
         effects: &mut Vec<Effect>,
     ) {
         self.now_ms = now_ms;
-        if let Some(command) = self.line_up(connection, command, effects) {
+        if let Some(command) = self.transfer(connection, command, effects)
+            && let Some(command) = self.line_up(connection, command, effects)
+        {
             self.perform(connection, command, effects);
         }
         self.end_gathering(effects);
@@ -214,6 +224,7 @@ impl Broker {
         let is_subscribed = matches!(command, Command::Subscribe(_));
         let begin = effects.len();
         let ran = self.run(connection, command, effects);
+        self.await_release(connection, receipt);
         if !patient {
             self.outbox.urge();
         }
@@ -331,6 +342,8 @@ impl Broker {
             } => self.commit(connection, (transaction, receipt), effects)?,
             Command::Abort { transaction, .. } => self.abort(connection, transaction, effects)?,
             Command::Spoil { reason, .. } => return Err(Refusal::Unfit { reason }),
+            Command::Body(BodyStep::Refuse { refusal, .. }) => return Err(*refusal),
+            Command::Body(_) => unreachable!("`transfer` takes it"),
             Command::Xa(xa) => self.xa(connection, &xa, effects)?,
             Command::Recover { receipt } => {
                 let id = self.clients.connections[connection].id;
@@ -472,6 +485,7 @@ fn is_patient(command: &Command) -> bool {
         | Command::Spoil { .. }
         | Command::Xa(_)
         | Command::Recover { .. }
+        | Command::Body(_)
         | Command::Flush { .. } => false,
     }
 }
@@ -482,6 +496,7 @@ fn transaction_of(command: &Command) -> Option<TransactionId> {
         Command::Send(send) => send.transaction,
         Command::Acknowledge(acknowledge) => acknowledge.transaction,
         Command::Spoil { transaction, .. } => Some(*transaction),
+        Command::Body(BodyStep::Refuse { transaction, .. }) => *transaction,
         Command::Connect { .. }
         | Command::Disconnect
         | Command::Subscribe(_)
@@ -498,6 +513,7 @@ fn transaction_of(command: &Command) -> Option<TransactionId> {
         | Command::Abort { .. }
         | Command::Xa(_)
         | Command::Recover { .. }
+        | Command::Body(_)
         | Command::Flush { .. } => None,
     }
 }
@@ -521,8 +537,9 @@ pub(crate) fn owed(command: &Command) -> Option<Receipt> {
         | Command::Begin { receipt, .. }
         | Command::Commit { receipt, .. }
         | Command::Abort { receipt, .. }
+        | Command::Body(BodyStep::Refuse { receipt, .. })
         | Command::Spoil { receipt, .. } => *receipt,
         Command::Credit { drained, .. } => *drained,
-        Command::Disconnect | Command::Written { .. } => None,
+        Command::Disconnect | Command::Written { .. } | Command::Body(_) => None,
     }
 }

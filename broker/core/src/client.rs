@@ -402,7 +402,7 @@ impl Clients {
             connection.blocked.remove(&turn);
         }
         let entries = subscription.outstanding.values();
-        let bytes: usize = entries.map(|entry| entry.bytes).sum();
+        let bytes: usize = entries.map(Entry::outstanding_bytes).sum();
         connection.outstanding -= subscription.outstanding.len();
         connection.ahead_bytes -= bytes - subscription.handed_over.bytes;
         memory.outstanding -= bytes;

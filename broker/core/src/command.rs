@@ -5,9 +5,11 @@
 
 use std::net::SocketAddr;
 
+use bytes::Bytes;
 use replicamq_proto::store::v1::Message;
 
-use crate::effect::DeliveryId;
+use crate::body::Encoding;
+use crate::effect::{DeliveryId, Refusal};
 use crate::schedule::Schedule;
 use crate::xid::Xid;
 
@@ -57,6 +59,9 @@ pub enum Command {
     Disconnect,
     /// Store or forward one message.
     Send(Box<Send>),
+    /// Transfer a part of a body that is stored outside its message.
+    #[doc(hidden)]
+    Body(BodyStep),
     /// Begin to receive.
     Subscribe(Box<Subscribe>),
     /// Stop receiving; unacknowledged deliveries return.
@@ -201,6 +206,34 @@ impl Peer {
             address: None,
         }
     }
+}
+
+/// A step in the transfer of a large body.
+///
+/// A producer sends `Begin`, any number of `Append`s, and then a [`Send`] whose message has the rest of the
+/// body in `body` and a default `external_body`.
+#[derive(Debug, Clone, PartialEq)]
+pub enum BodyStep {
+    /// Start a body, and abandon the connection's previous one if no send has taken it.
+    Begin(Encoding),
+    /// The next [`CHUNK_BYTES`](crate::CHUNK_BYTES) of it.
+    Append(Bytes),
+    /// Answered with [`Effect::Chunk`](crate::Effect::Chunk).
+    Read {
+        /// The [id](crate::body_id) of a delivered message's body.
+        body: u64,
+        /// Which chunk, from 0.
+        index: u64,
+    },
+    /// Takes the place of a send whose body could not be stored, so that its refusal stays in order.
+    Refuse {
+        /// Why.
+        refusal: Box<Refusal>,
+        /// The send's transaction, which can then only be rolled back.
+        transaction: Option<TransactionId>,
+        /// The send's receipt.
+        receipt: Option<Receipt>,
+    },
 }
 
 /// One message for one destination.

@@ -56,6 +56,14 @@ pub enum Effect {
     },
     /// Hand a message to a consumer.
     Deliver(Delivery),
+    /// The answer to [`BodyStep::Read`](crate::BodyStep::Read).
+    #[doc(hidden)]
+    Chunk {
+        /// To whom.
+        connection: ConnectionId,
+        /// `None` if the store has no such chunk.
+        data: Option<Bytes>,
+    },
     /// A browser has seen everything.
     BrowseEnd {
         /// To whom.

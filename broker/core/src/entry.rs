@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use replicamq_proto::store::v1::Message;
 
+use crate::body::external_bytes;
 use crate::client::Source;
 
 /// What a message costs in memory beyond its encoded bytes.
@@ -47,10 +48,14 @@ impl Entry {
         encoded_bytes: usize,
         held: Held,
     ) -> Self {
+        let external = match held {
+            Held::Stored => 0,
+            Held::Volatile | Held::Copy => external_weight(&message),
+        };
         Self {
             sequence,
             message,
-            bytes: cost(encoded_bytes),
+            bytes: cost(encoded_bytes) + external,
             held,
             deliveries: 0,
             failures: 0,
@@ -58,6 +63,19 @@ impl Entry {
             level: 0,
             source: None,
         }
+    }
+
+    /// What it counts against the limits on unacknowledged deliveries.
+    pub(crate) fn outstanding_bytes(&self) -> usize {
+        match self.held {
+            Held::Stored => self.bytes + external_weight(&self.message),
+            Held::Volatile | Held::Copy => self.bytes,
+        }
+    }
+
+    /// What a stored entry counts in the size of its queue or topic.
+    pub(crate) fn stored_bytes(&self) -> usize {
+        self.bytes + external_bytes(&self.message)
     }
 
     /// Nobody knows whether its last delivery was seen: it is marked, but not counted.
@@ -81,6 +99,17 @@ pub(crate) fn take(room: &mut usize, entry: &Entry) -> bool {
 /// What a message of so many encoded bytes costs in memory.
 pub(crate) fn cost(encoded_bytes: usize) -> usize {
     encoded_bytes + OVERHEAD_BYTES
+}
+
+/// What a message counts in the size of its queue or topic.
+pub(crate) fn stored_cost(message: &Message, encoded_bytes: usize) -> usize {
+    cost(encoded_bytes) + external_bytes(message)
+}
+
+/// An external body takes no memory here, but it does in the client that prefetches it, and it occupies the
+/// store while its message is in memory. So it counts against memory limits with a quarter of its length.
+fn external_weight(message: &Message) -> usize {
+    external_bytes(message) / 4
 }
 
 /// Bytes of messages in memory, by the limit that bounds them.

@@ -24,6 +24,8 @@ pub(crate) enum Place {
     Memory,
     /// What goes to the log at once. The next one has room.
     Batch,
+    /// The staged transaction with this number, whose messages come first.
+    Release(u64),
 }
 
 /// A place in a line: the first to come has the lowest number.
@@ -182,6 +184,13 @@ impl Flow {
         self.stored_bytes -= bytes;
         if bytes > 0 && !self.is_idle() {
             self.freed.extend([Place::Store, Place::Temp]);
+        }
+    }
+
+    /// Those who wait for this place may go on.
+    pub(crate) fn free(&mut self, place: Place) {
+        if !self.is_idle() {
+            self.freed.insert(place);
         }
     }
 

@@ -21,14 +21,20 @@
 //! | `S` | nothing | how many there are | `schedule.rs` |
 //! | `x` | branch u64 | prepared branch of a distributed transaction | `branch.rs` |
 //! | `X` | branch u64, index u64 | a message that was sent or acknowledged in it | `branch.rs` |
+//! | `B` | body u64 | nothing: a body that is stored outside its messages exists | `body.rs` |
+//! | `b` | body u64, index u64 | a chunk of it | `body.rs` |
+//! | `r` | the key of a record | the body that the record's message refers to | `body.rs` |
+//! | `U` | transaction u64 | a transaction whose sends are staged | `staged.rs` |
+//! | `u` | transaction u64, index u64 | one of those sends | `staged.rs` |
 //! | `V` | nothing | u32: the format of all this, if it is not the first | `format.rs` |
 //!
 //! Records, marks, failures, slots, pages and branches are read completely when a mastership begins;
-//! messages (`m`, `t`, `s`) never are.
+//! so are `B`, `r` and `U`. Messages (`m`, `t`, `s`, `u`) and chunks never are.
 
 use bytes::Bytes;
 use thiserror::Error;
 
+pub(crate) mod body;
 pub(crate) mod branch;
 pub(crate) mod collection;
 pub(crate) mod duplicate;
@@ -39,6 +45,7 @@ pub(crate) mod mark;
 pub(crate) mod message;
 pub(crate) mod queue;
 pub(crate) mod schedule;
+pub(crate) mod staged;
 pub(crate) mod topic;
 
 /// A stored key or value that this broker did not write so.
@@ -152,6 +159,9 @@ pub(crate) fn boot_ranges() -> Vec<(Bytes, Bytes)> {
         collection::KIND,
         mark::KIND,
         schedule::TOTALS_KIND,
+        body::KIND,
+        body::REFERENCE_KIND,
+        staged::KIND,
         branch::KIND,
         branch::PART_KIND,
         failure::QUEUE_KIND,

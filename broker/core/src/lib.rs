@@ -13,6 +13,7 @@ mod address;
 mod agenda;
 mod backlog;
 mod batch;
+mod body;
 mod branch;
 mod broker;
 mod bundle;
@@ -59,10 +60,14 @@ mod virtual_topic;
 mod xid;
 
 pub use address::{Address, DestinationKind};
+#[doc(hidden)]
+pub use body::{Conversion, Encoding, Transcoder, id as body_id};
 pub use branch::{BranchFault, BranchStatus};
 pub use broker::{
     Boot, BootError, Broker, DEAD_LETTER_HEADERS, DestinationStatus, DurableStatus, WaitingStatus,
 };
+#[doc(hidden)]
+pub use command::BodyStep;
 pub use command::{
     Absent, Acknowledge, AcknowledgeMode, Command, ConnectionId, Credit, Decision, Disposition,
     Peer, Receipt, Seen, Send, Subscribe, SubscriptionId, TransactionId, Xa, XaStep,
@@ -71,7 +76,11 @@ pub use compatibility::Compatibility;
 pub use cron::{Cron, CronError};
 pub use effect::{Delivery, DeliveryId, Effect, LoadRequest, Note, Refusal};
 #[doc(hidden)]
+pub use keyspace::body::CHUNK_BYTES;
+#[doc(hidden)]
 pub use keyspace::format::FORMAT as KEYSPACE_FORMAT;
+#[doc(hidden)]
+pub use keyspace::format::RELEASE_0_2 as CHUNKS_FORMAT;
 pub use letters::DeadLetterQueue;
 pub use limits::{
     Limits, MESSAGE_BYTES_MAX, SELECTOR_BYTES_MAX, SELECTOR_DEPTH_MAX, SELECTOR_RUN_CHARACTERS_MAX,

@@ -3,16 +3,18 @@
 use crate::compatibility::Compatibility;
 use crate::policy::Policies;
 
-/// A message, encoded. A frame that a client may send must fit into it, and it into the
-/// largest batch of the store: whoever sets those two looks here.
+/// A message, encoded, without an external body. It must fit into the largest batch of the store.
 pub const MESSAGE_BYTES_MAX: usize = 32 << 20;
 
-/// The messages of one transaction, which are one batch. The largest message alone fits.
-pub const TRANSACTION_BYTES_MAX: usize = 32 << 20;
+/// The part of a transaction that is not staged, which is one batch. The largest message alone fits.
+pub const TRANSACTION_BYTES_MAX: usize = 48 << 20;
 
 /// A selector, as it is written. What one costs to keep and to evaluate grows with it: at the worst
 /// some 40 bytes of memory for each, and a look at all headers of a message for every two.
-pub const SELECTOR_BYTES_MAX: usize = 8 << 10;
+pub const SELECTOR_BYTES_MAX: usize = 256 << 10;
+
+/// The longest selector that keyspace format 5 can store.
+pub(crate) const SELECTOR_BYTES_FORMAT_5: usize = 8 << 10;
 
 /// Parentheses, signs and NOT around each other in a selector: what reads or evaluates it needs
 /// stack for each.
@@ -64,7 +66,17 @@ pub struct Limits {
     pub name_bytes_max: usize,
     /// Bytes of one message, encoded.
     pub message_bytes_max: usize,
-    /// Sends and acknowledgements in one transaction.
+    /// Bytes of one selector, up to [`SELECTOR_BYTES_MAX`].
+    pub selector_bytes_max: usize,
+    /// Messages sent in one transaction.
+    pub transaction_sends_max: u64,
+    /// Bytes of those messages, with their bodies counted once each.
+    pub transaction_sent_bytes_max: u64,
+    /// A transaction whose sends take more memory than this stages them in the store.
+    pub staging_bytes: usize,
+    /// By how much incomplete large bodies and staged sends may exceed `store_bytes_max`.
+    pub overdraft_bytes_max: u64,
+    /// Acknowledgements in one transaction, and sends that are not staged.
     pub transaction_operations_max: usize,
     /// Bytes of messages that one transaction may have to store: those that a client only takes, and would keep
     /// if it were rolled back, are not among them.
@@ -99,6 +111,9 @@ pub struct Limits {
     /// The same in bytes over all connections. From half of it on, whoever waits is read no further;
     /// beyond it, whoever would have to wait is refused.
     pub waiting_bytes_max: usize,
+    /// From so many waiting bytes on, the body of a send that has to wait goes to the store, and a connection that
+    /// does not wait for answers is read no further.
+    pub waiting_memory_bytes: usize,
     /// Message groups of one queue whose consumers are remembered. Of more, the one that was quiet
     /// for the longest is forgotten, and its next message goes to whose turn it is.
     pub groups_max: usize,
@@ -174,7 +189,12 @@ impl Default for Limits {
             failed_max: 10_000,
             name_bytes_max: 1_024,
             message_bytes_max: MESSAGE_BYTES_MAX,
-            transaction_operations_max: 65_536,
+            selector_bytes_max: 128 << 10,
+            transaction_sends_max: 1_000_000,
+            transaction_sent_bytes_max: 1 << 30,
+            staging_bytes: 4 << 20,
+            overdraft_bytes_max: 256 << 20,
+            transaction_operations_max: 131_072,
             transaction_bytes_max: TRANSACTION_BYTES_MAX,
             transactions_bytes_max: 256 << 20,
             branches_max: 10_000,
@@ -189,6 +209,7 @@ impl Default for Limits {
             connection_waiting_commands_max: 1_000,
             connection_waiting_bytes_max: 1 << 20,
             waiting_bytes_max: 256 << 20,
+            waiting_memory_bytes: 16 << 20,
             groups_max: 65_536,
             groups_in_all_max: 1_000_000,
             selectors_bytes_max: 16 << 20,

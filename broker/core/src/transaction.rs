@@ -1,5 +1,6 @@
 //! What a client did in a transaction and nobody else sees yet.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use prost::Message as _;
@@ -8,7 +9,7 @@ use replicamq_proto::store::v1::Message;
 use crate::client::{Connection, Source, Subscription};
 use crate::command::Disposition;
 use crate::effect::{DeliveryId, Refusal};
-use crate::entry::Entry;
+use crate::entry::{Entry, cost};
 use crate::feed::Feed;
 use crate::schedule::{Due, Schedule};
 use crate::slab::Key;
@@ -16,7 +17,7 @@ use crate::topic::Topic;
 use crate::xid::Xid;
 
 /// Where a send goes.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Target {
     Queue(Key<Feed>),
     Topic(Key<Topic>),
@@ -61,6 +62,11 @@ impl Prepared {
         let copies = self.copies.iter();
         let copies = copies.map(|copy| (copy.target, copy.encoded_bytes));
         std::iter::once((self.target, self.encoded_bytes)).chain(copies)
+    }
+
+    /// The memory that it takes, with its copies.
+    pub(crate) fn cost(&self) -> usize {
+        self.targets().map(|(_, bytes)| cost(bytes)).sum()
     }
 
     /// The message for each of its destinations.
@@ -118,10 +124,28 @@ impl Acknowledged {
     }
 }
 
+/// The sends of a transaction that are in the store.
+#[derive(Debug, Default)]
+pub(crate) struct Staged {
+    pub(crate) number: u64,
+    pub(crate) sends: u64,
+    pub(crate) bytes: u64,
+    pub(crate) from: Option<Key<Connection>>,
+    /// Their destinations, and whether any message to each is persistent.
+    pub(crate) targets: BTreeMap<Target, bool>,
+    /// An earlier master staged them, so `targets` is unknown.
+    pub(crate) is_restored: bool,
+}
+
 /// An open transaction.
 #[derive(Debug, Default)]
 pub(crate) struct Transaction {
     pub(crate) sends: Vec<Prepared>,
+    /// The memory that `sends` takes.
+    pub(crate) sends_bytes: usize,
+    pub(crate) staged: Option<Staged>,
+    /// The size of all its sends, staged or not, with their bodies.
+    pub(crate) sent_bytes: u64,
     pub(crate) acknowledged: Vec<Acknowledged>,
     /// Memory that it holds.
     pub(crate) bytes: usize,
@@ -147,5 +171,10 @@ pub(crate) struct Weight {
 impl Transaction {
     pub(crate) fn operations(&self) -> usize {
         self.sends.len() + self.acknowledged.len()
+    }
+
+    /// How many messages were sent in it, staged or not.
+    pub(crate) fn sent(&self) -> u64 {
+        self.sends.len() as u64 + self.staged.as_ref().map_or(0, |staged| staged.sends)
     }
 }

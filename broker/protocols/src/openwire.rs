@@ -4,6 +4,7 @@
 mod structure;
 
 mod advisory;
+mod chunked;
 mod codec;
 mod destination;
 mod dispatch;

@@ -26,11 +26,18 @@ impl Body {
     pub fn of(message: &Message) -> Self {
         Self(body(message).map(Cow::into_owned))
     }
+
+    /// The memory that it takes.
+    #[doc(hidden)]
+    pub fn bytes(&self) -> usize {
+        self.0.as_ref().map_or(0, Vec::len)
+    }
 }
 
 /// Whether [`body`] may take long.
 pub(crate) fn is_laborious(message: &Message) -> bool {
-    message.compressed && message.body.len() > AT_ONCE_BYTES_MAX
+    message.compressed
+        && (message.body.len() > AT_ONCE_BYTES_MAX || message.external_body.is_some())
 }
 
 /// What its producer wrote cannot be read.
@@ -56,6 +63,9 @@ pub(crate) fn body(message: &Message) -> Result<Cow<'_, [u8]>, Unreadable> {
         return Ok(Cow::Borrowed(&message.body));
     }
     match message.body_type() {
+        BodyType::Bytes | BodyType::Text if message.external_body.is_some() => {
+            Err(Unreadable::Compressed)
+        }
         BodyType::Bytes if message.compressed => octets(&message.body),
         BodyType::Bytes => Ok(Cow::Borrowed(&message.body)),
         BodyType::Text if message.compressed => {

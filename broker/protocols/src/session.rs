@@ -23,6 +23,7 @@
 mod config;
 mod heartbeat;
 mod intake;
+mod large;
 mod login;
 mod opening;
 mod owed;
@@ -39,10 +40,13 @@ use opening::Opening;
 pub use crate::plain::Body;
 pub use config::{OpenWireSettings, SessionConfig};
 pub use heartbeat::HeartBeat;
+#[doc(hidden)]
+pub use large::Gap;
 pub use login::{Denied, Login};
 
 pub(crate) use heartbeat::{GRACE_PERCENT, Pulse};
 pub(crate) use intake::Intake;
+pub(crate) use large::{Chunk, WHOLE_FRAME_BYTES_MAX, for_openwire, for_stomp, marker};
 pub(crate) use owed::Owed;
 
 /// What a frame may take of whose client nobody knows yet who it is: no room that all share.
@@ -147,6 +151,27 @@ impl Session {
             Speaking::Nothing(_) => {}
             Speaking::Stomp(session) => session.effect(effect, now_ms, write),
             Speaking::OpenWire(session) => session.effect(effect, now_ms, write),
+        }
+    }
+
+    /// Whether large bodies of later frames go to the core in chunks. Otherwise frames are read as a whole,
+    /// and are limited to what fits into one message.
+    #[doc(hidden)]
+    pub fn allow_chunks(&mut self, allowed: bool) {
+        match &mut self.0 {
+            Speaking::Nothing(_) => {}
+            Speaking::Stomp(session) => session.allow_chunks(allowed),
+            Speaking::OpenWire(session) => session.allow_chunks(allowed),
+        }
+    }
+
+    /// Where the frame that [`Session::effect`] has just written lacks an external body.
+    #[doc(hidden)]
+    pub fn take_gap(&mut self) -> Option<Gap> {
+        match &mut self.0 {
+            Speaking::Nothing(_) => None,
+            Speaking::Stomp(session) => session.take_gap(),
+            Speaking::OpenWire(session) => session.take_gap(),
         }
     }
 

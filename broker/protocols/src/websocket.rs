@@ -234,16 +234,29 @@ impl WebSocket {
     /// where it can be and the client has begun with text, as pages do. Behind a goodbye nothing may
     /// follow.
     pub fn send(&self, write: &mut BytesMut, from: usize) {
+        self.send_around(write, from, (0, true));
+    }
+
+    /// The same for a frame into which so many bytes are still to be inserted, which are UTF-8 or not.
+    /// Returns whether the message is to be sent.
+    #[doc(hidden)]
+    pub fn send_around(
+        &self,
+        write: &mut BytesMut,
+        from: usize,
+        (inserted, is_utf8): (u64, bool),
+    ) -> bool {
         if self.closed {
             write.truncate(from);
         }
         let written = write.get(from..).unwrap_or_default();
         if written.is_empty() {
-            return;
+            return false;
         }
-        let is_text = self.speaks != Some(Kind::Binary) && std::str::from_utf8(written).is_ok();
+        let is_text =
+            is_utf8 && self.speaks != Some(Kind::Binary) && std::str::from_utf8(written).is_ok();
         let data = if is_text { Data::Text } else { Data::Binary };
-        let length = written.len() as u64;
+        let length = written.len() as u64 + inserted;
         let before = write.len();
         put_header(OpCode::Data(data), length, write);
         let header = write.len() - before;
@@ -251,6 +264,7 @@ impl WebSocket {
             .get_mut(from..)
             .unwrap_or_default()
             .rotate_right(header);
+        true
     }
 
     /// Says goodbye, unless the client has: nothing may follow.

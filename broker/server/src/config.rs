@@ -205,6 +205,11 @@ pub(crate) struct Limits {
     pub(crate) duplicate_window: u32,
     pub(crate) destinations_max: usize,
     pub(crate) durables_max: usize,
+    pub(crate) selector_bytes_max: usize,
+    pub(crate) transaction_messages_max: u64,
+    pub(crate) transaction_bytes_max: u64,
+    pub(crate) transaction_acks_max: usize,
+    pub(crate) connection_bytes_max: u64,
     /// Of the memory that this process may have.
     pub(crate) memory_bytes_max: Share,
     /// 0: no limit.

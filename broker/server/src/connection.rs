@@ -7,6 +7,7 @@
 //! `write_slowly` goes through `keeping_alive`, and all output through `write_some`.
 
 mod ahead;
+mod download;
 mod entry;
 mod keep_alive;
 mod room;
@@ -31,6 +32,7 @@ use crate::clock;
 use crate::config::Transport;
 use crate::run::addresses::Addresses;
 use crate::run::inbox::{InboxSender, OUTBOX_GROUPS_MAX, Retired};
+use crate::run::memory::Shares;
 use crate::stream::Stream;
 use crate::tls::Acceptor;
 use crate::users::Users;
@@ -79,6 +81,14 @@ impl Settings {
             users: None,
             addresses: watch::channel(Addresses::default()).1,
             lease: watch::channel(u64::MAX).1,
+        }
+    }
+
+    /// For a broker whose memory budget is configured.
+    pub(crate) fn with_shares(self, shares: Shares) -> Self {
+        Self {
+            budget: self.budget.with_shares(shares),
+            ..self
         }
     }
 
@@ -169,6 +179,10 @@ enum End {
     Socket(#[from] io::Error),
     #[error("the node stopped being master")]
     Retired,
+    #[error(
+        "the body of a delivered message is missing from the store; purge the message if this repeats"
+    )]
+    BodyMissing,
 }
 
 impl From<Retired> for End {
@@ -195,6 +209,8 @@ struct Conversation<'a> {
     room: Room,
     input: BytesMut,
     out: Outputs,
+    /// The output while a frame with an external body is being written.
+    wire: Option<BytesMut>,
     keep_alive: KeepAlive,
     /// What the session made of the last input.
     flow: Flow,
@@ -243,6 +259,7 @@ pub(crate) async fn run(accepted: Accepted, settings: &Settings, inbox: &InboxSe
         room: Room::Own,
         input: BytesMut::new(),
         out: Outputs::default(),
+        wire: None,
         keep_alive: KeepAlive::default(),
         flow: Flow::Read,
     };
@@ -253,6 +270,9 @@ pub(crate) async fn run(accepted: Accepted, settings: &Settings, inbox: &InboxSe
         }
         (None, Err(End::Broken(violation))) => {
             tracing::warn!(connection = connection.0, %peer, "closed a connection: {violation}");
+        }
+        (None, Err(end @ End::BodyMissing)) => {
+            tracing::warn!(connection = connection.0, %peer, "closed a connection: {end}");
         }
         (None, Err(end @ (End::Stalled | End::Socket(_)))) => {
             tracing::info!(connection = connection.0, %peer, "lost a connection: {end}");
@@ -266,7 +286,10 @@ pub(crate) async fn run(accepted: Accepted, settings: &Settings, inbox: &InboxSe
     let farewell = match end {
         Err(End::Closed) if conversation.session.fault().is_none() => Farewell::Done,
         Err(End::Closed | End::Broken(_)) => Farewell::Refused,
-        Ok(()) | Err(End::HungUp | End::Stalled | End::Socket(_) | End::Retired) => return,
+        Ok(())
+        | Err(End::HungUp | End::Stalled | End::Socket(_) | End::Retired | End::BodyMissing) => {
+            return;
+        }
     };
     let stream = conversation.part(farewell).await;
     socket::leave(stream).await;
@@ -316,9 +339,9 @@ impl Conversation<'_> {
     /// Reads what has come, if anything has; does not wait.
     fn read(&mut self) -> Result<(), End> {
         let from = self.input.len();
-        let missing = self.session.wanted().saturating_sub(from);
-        let room = if self.room.is_given() {
-            missing.max(READ_BYTES)
+        let missing = self.session.room().saturating_sub(from);
+        let room = if self.room.is_given() && missing > 0 {
+            missing
         } else {
             READ_BYTES
         };
@@ -352,6 +375,7 @@ impl Conversation<'_> {
     async fn take_input(&mut self) -> Result<(), End> {
         loop {
             let (before, from) = (self.input.len(), self.out.write.len());
+            self.session.allow_chunks(self.inbox.may_chunk());
             let mut flow =
                 self.session
                     .receive(&mut self.input, clock::monotonic_ms(), &mut self.out);
@@ -364,7 +388,10 @@ impl Conversation<'_> {
                 .await?;
             if whole {
                 // The next large frame takes its turn behind those of others.
-                self.room = Room::Own;
+                if std::mem::replace(&mut self.room, Room::Own).is_given() {
+                    // What is left would keep the large buffer alive.
+                    self.input = BytesMut::from(&self.input[..]);
+                }
             }
             if flow != Flow::Full {
                 self.flow = flow;
@@ -431,8 +458,13 @@ impl Conversation<'_> {
         }
         self.wait_for_lease().await?;
         if !self.write_some()? {
-            self.write_slowly().await?;
+            self.write_slowly(None).await?;
         }
+        self.wrote().await
+    }
+
+    /// All output has gone to the socket.
+    async fn wrote(&mut self) -> Result<(), End> {
         if self.out.write.capacity() > WRITE_KEEP_BYTES {
             self.out.write = BytesMut::new();
         } else {
@@ -493,13 +525,20 @@ impl Conversation<'_> {
                     self.write_out().await?;
                 }
                 // The client may have left it meanwhile.
-                if let Some(message) = self.session.laborious(effect).cloned() {
-                    let body = self.keeping_alive(self.budget.inflate(message)).await??;
-                    self.session.prepare(body);
-                }
+                let memory = match self.session.laborious(effect).cloned() {
+                    Some(message) => Box::pin(self.convert(message)).await?,
+                    None => None,
+                };
                 let from = self.out.write.len();
                 self.session.effect(effect, now_ms, &mut self.out.write);
-                self.enclose(from);
+                match self.session.take_gap() {
+                    // Boxed, so that an idle connection's task does not carry its state.
+                    Some(gap) => Box::pin(self.download(&gap, from)).await?,
+                    None => self.enclose(from),
+                }
+                if memory.is_some() {
+                    Box::pin(self.write_converted()).await?;
+                }
             }
             if self.out.write.len() < WRITE_BYTES {
                 group = self.ahead.pop().or_else(|| self.outbox.try_recv().ok());

@@ -13,6 +13,7 @@ mod free_ports;
 mod group_commit;
 pub(crate) mod inbox;
 mod machine;
+pub(crate) mod memory;
 pub(crate) mod moderation;
 pub(crate) mod network;
 mod operators;

@@ -38,6 +38,7 @@ impl World {
             | ClientEffect::Branches { connection, .. }
             | ClientEffect::Replaced { connection }
             | ClientEffect::Waits { connection, .. }
+            | ClientEffect::Chunk { connection, .. }
             | ClientEffect::Hold { connection }
             | ClientEffect::Resume { connection } => *connection,
             ClientEffect::Deliver(delivery) => delivery.connection,
@@ -59,6 +60,7 @@ impl World {
             | ClientEffect::Branches { .. }
             | ClientEffect::Replaced { .. }
             | ClientEffect::Waits { .. }
+            | ClientEffect::Chunk { .. }
             | ClientEffect::Hold { .. }
             | ClientEffect::Resume { .. }
             | ClientEffect::Operated { .. }

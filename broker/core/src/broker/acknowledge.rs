@@ -280,7 +280,7 @@ impl Broker {
         let feed = &mut self.feeds[key];
         match &mut feed.owner {
             Owner::Queue(queue) => {
-                let bytes = queue.record.remove(entry.sequence, entry.bytes);
+                let bytes = queue.record.remove(entry.sequence, entry.stored_bytes());
                 queue.record.displace(level(&entry.message));
                 self.flow.free_of(key, bytes);
                 self.outbox.encoder.delete(&feed.log.key(entry.sequence));
@@ -295,7 +295,7 @@ impl Broker {
                 }
                 let topic = &mut self.topics[durable.topic];
                 topic.settled_messages += 1;
-                topic.settled_bytes += entry.bytes;
+                topic.settled_bytes += entry.stored_bytes();
             }
             Owner::Shared(_) => unreachable!("nothing of it is stored"),
         }

@@ -286,6 +286,7 @@ impl Broker {
         }
         let about = Message {
             body: Bytes::new(),
+            external_body: None,
             // They may be a part of all that came with the message.
             properties: Bytes::copy_from_slice(&message.properties),
             ..message.clone()

@@ -11,12 +11,15 @@ use thiserror::Error;
 
 use crate::address::{Address, DestinationKind};
 use crate::agenda::Agenda;
+use crate::body::Bodies;
 use crate::branch::Branches;
 use crate::broker::advisory::Advisories;
+use crate::broker::body::Transfers;
 use crate::broker::branch::Stored;
 use crate::broker::produce::Producers;
 use crate::broker::several::Listeners;
 use crate::broker::slow::Keepers;
+use crate::broker::staging::Staging;
 use crate::broker::temporary::Temporaries;
 use crate::broker::{Broker, Numbers, Places};
 use crate::client::Clients;
@@ -27,7 +30,8 @@ use crate::feed::{Cursors, Durable, Feed, Owner, Queue};
 use crate::flow::Flow;
 use crate::keyspace::message::Log;
 use crate::keyspace::{
-    Damage, branch, collection, duplicate, durable, failure, format, mark, queue, schedule, topic,
+    Damage, body, branch, collection, duplicate, durable, failure, format, mark, queue, schedule,
+    staged, topic,
 };
 use crate::limits::Limits;
 use crate::names::Names;
@@ -134,6 +138,8 @@ struct Records {
     slots: Vec<duplicate::Slot>,
     scheduled: schedule::Totals,
     branches: Stored,
+    bodies: Bodies,
+    staged: BTreeMap<u64, staged::Record>,
 }
 
 /// By their feeds and sequences.
@@ -165,6 +171,8 @@ impl Records {
                 self.marks.entry(number).or_default().insert(sequence);
             }
             Some(branch::KIND | branch::PART_KIND) => self.branches.add(key, value)?,
+            Some(body::KIND | body::REFERENCE_KIND) => self.bodies.restore(key, &value)?,
+            Some(staged::KIND) => self.staged.extend([staged::parse(key, value)?]),
             Some(schedule::TOTALS_KIND) => self.scheduled = schedule::Totals::parse(key, value)?,
             Some(failure::QUEUE_KIND | failure::DURABLE_KIND) => {
                 let (of, sequence, record) = failure::parse(key, value)?;
@@ -221,6 +229,8 @@ impl Broker {
             clients: Clients::new(epoch),
             transactions: Slab::new(),
             branches: Branches::default(),
+            staging: Staging::default(),
+            transfers: Transfers::new(epoch, records.bodies.last_id()),
             outbox: Outbox::new(),
             memory: Memory::default(),
             flow: Flow::default(),
@@ -248,6 +258,7 @@ impl Broker {
             swept_next: 0,
             limits,
         };
+        broker.outbox.encoder.bodies = records.bodies;
         broker.restore_queues(records.queues)?;
         let topics = broker.restore_topics(records.topics)?;
         let collections = broker.restore_collections(records.collections)?;
@@ -256,7 +267,7 @@ impl Broker {
             let topic = topics.get(&record.topic).copied();
             broker.restore_durable((number, record), (topic, &collections), marks)?;
         }
-        broker.restore_branches(records.branches)?;
+        broker.restore_branches(records.branches, records.staged)?;
         broker.restore_failures(records.failures);
         broker.note_listened();
         Ok(broker)

@@ -156,7 +156,7 @@ impl Broker {
         let key = branch.transaction;
         self.check_commit(key)?;
         let transaction = &self.transactions[key];
-        if transaction.operations() == 0 {
+        if transaction.operations() == 0 && transaction.staged.is_none() {
             self.branches.by_xid.remove(xid);
             self.end_transaction(key);
             return Ok(None);
@@ -183,6 +183,11 @@ impl Broker {
     fn store_branch(&mut self, xid: &Xid, key: Key<Transaction>) -> Safe {
         let transaction = &self.transactions[key];
         self.note_format(format_of(transaction));
+        let staged = self.transactions[key].staged.take();
+        if let Some(staged) = &staged {
+            self.put_staged_record(staged, false);
+        }
+        self.transactions[key].staged = staged;
         let number = self.branches.next;
         let transaction = &self.transactions[key];
         let branches = &mut self.branches;
@@ -196,7 +201,10 @@ impl Broker {
         branch.stage = Stage::Prepared {
             batch: self.outbox.number(),
         };
-        let record = Record::new(xid, self.now_ms, None);
+        let record = Record {
+            staged: transaction.staged.as_ref().map(|staged| staged.number),
+            ..Record::new(xid, self.now_ms, None)
+        };
         let (key, value) = (branch::key(number), record.encode_to_vec());
         self.outbox.encoder.put(&key, &value);
         let sends = transaction.sends.iter();
@@ -217,6 +225,7 @@ impl Broker {
             let key = branch::part_key(number, index);
             let encoder = &mut self.outbox.encoder;
             encoder.put_encoded(&key, &part, part.encoded_len());
+            encoder.refer(&key, &part.message);
         }
         self.outbox.this_batch()
     }
@@ -314,7 +323,8 @@ impl Broker {
             BranchStatus {
                 xid: xid.clone(),
                 prepared_ms: branch.prepared_ms,
-                sends: transaction.map_or(0, |one| one.sends.len()),
+                sends: transaction
+                    .map_or(0, |one| usize::try_from(one.sent()).unwrap_or(usize::MAX)),
                 acknowledgements: transaction.map_or(0, |one| one.acknowledged.len()),
                 decided: match branch.stage {
                     Stage::Active(_) | Stage::Prepared { .. } => None,
@@ -343,6 +353,7 @@ impl Broker {
                 refusal,
             }),
         }
+        self.await_release(connection, None);
         self.outbox.urge();
         self.wake_starved(effects);
     }
@@ -413,7 +424,7 @@ fn format_of(transaction: &Transaction) -> u32 {
     }
 }
 
-fn sent(prepared: &Prepared) -> Part {
+pub(super) fn sent(prepared: &Prepared) -> Part {
     let digest = prepared.digest.map(|digest| digest.to_be_bytes().to_vec());
     let plan = prepared.plan.as_ref();
     Part {

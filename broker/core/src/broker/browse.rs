@@ -124,7 +124,7 @@ impl Broker {
             .as_mut()
             .expect("a browser knows how far it is");
         let (_, end) = browse.loading.take().expect("an answer follows a question");
-        let loaded = read(feed, pairs);
+        let loaded = read(feed, pairs, &self.outbox.encoder.bodies);
         let last = loaded.last().map(|(sequence, ..)| *sequence + 1);
         let loaded = loaded
             .into_iter()

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use prost::Message as _;
 
 use crate::backlog::Loaded;
+use crate::body::Bodies;
 use crate::broker::{Broker, LoadFor};
 use crate::effect::Effect;
 use crate::feed::{Feed, Lane, Owner};
@@ -98,6 +99,8 @@ impl Broker {
             }
         }
         self.attend(effects);
+        self.read_chunks(effects);
+        self.release_on(effects);
         self.sweep_committed(effects);
         if !self.operations.is_empty() {
             self.operate_on(effects);
@@ -160,6 +163,11 @@ impl Broker {
             Some(LoadFor::Schedule(reading)) => {
                 self.schedule_loaded(reading, (pairs, more), effects);
             }
+            Some(LoadFor::Chunk(connection)) => {
+                let data = pairs.into_iter().next().map(|(_, data)| data);
+                effects.push(Effect::Chunk { connection, data });
+            }
+            Some(LoadFor::Release) => self.release_loaded((pairs, more), effects),
             Some(LoadFor::Operation) => self.operation_loaded(token, pairs, more, effects),
         }
         if !self.operations.is_empty() {
@@ -180,7 +188,7 @@ impl Broker {
     ) {
         let is_batch_full = self.is_batch_full();
         let feed = &mut self.feeds[key];
-        let mut loaded = read(feed, pairs);
+        let mut loaded = read(feed, pairs, &self.outbox.encoder.bodies);
         let end = loaded.last().map(|(sequence, ..)| *sequence + 1);
         if let Owner::Durable(durable) = &feed.owner {
             // Below it there are no marks any more, and those of one priority may be read from further
@@ -324,7 +332,7 @@ impl Broker {
 
 /// Stored messages of a feed. What does not parse is damage that the store's
 /// checksums did not catch: to go on would be to lose it in silence.
-pub(super) fn read(feed: &Feed, pairs: Vec<(Bytes, Bytes)>) -> Vec<Loaded> {
+pub(super) fn read(feed: &Feed, pairs: Vec<(Bytes, Bytes)>, bodies: &Bodies) -> Vec<Loaded> {
     pairs
         .into_iter()
         .map(|(key, value)| {
@@ -332,7 +340,10 @@ pub(super) fn read(feed: &Feed, pairs: Vec<(Bytes, Bytes)>) -> Vec<Loaded> {
             let sequence = feed.log.parse(&key);
             let message = parse_value(value);
             match (sequence, message) {
-                (Ok(sequence), Ok(message)) => (sequence, encoded_bytes, message),
+                (Ok(sequence), Ok(mut message)) => {
+                    bodies.pin(&mut message);
+                    (sequence, encoded_bytes, message)
+                }
                 (Err(damage), _) | (_, Err(damage)) => {
                     panic!("the stored message under key {key:02x?} is damaged: {damage}")
                 }

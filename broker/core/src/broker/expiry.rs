@@ -22,6 +22,8 @@ impl Broker {
         self.end_waits(effects);
         self.end_gathering(effects);
         self.note_listened();
+        self.release_on(effects);
+        self.collect_bodies();
         let every_ms = self.limits.expiry_interval_ms;
         if !is_due(self.expiry_next_ms, every_ms, now_ms) {
             return;

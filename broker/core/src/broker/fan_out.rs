@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::broker::Broker;
 use crate::client::{Source, Subscription};
 use crate::effect::Effect;
-use crate::entry::{Entry, Held, cost};
+use crate::entry::{Entry, Held, stored_cost};
 use crate::feed::{Feed, Owner};
 use crate::priority::{USUAL, level};
 use crate::slab::Key;
@@ -129,7 +129,7 @@ impl Broker {
             if publication.is_stored {
                 let topic = &mut self.topics[durable.topic];
                 topic.settled_messages += 1;
-                topic.settled_bytes += cost(publication.encoded_bytes);
+                topic.settled_bytes += stored_cost(&publication.message, publication.encoded_bytes);
             }
             return;
         }

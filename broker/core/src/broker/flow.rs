@@ -15,6 +15,7 @@ use std::collections::BTreeSet;
 use prost::Message as _;
 use replicamq_proto::store::v1::Message;
 
+use crate::body::external_bytes;
 use crate::broker::route::Route;
 use crate::broker::{Broker, owed};
 use crate::client::{Connection, Source};
@@ -27,7 +28,7 @@ use crate::outbox::Safe;
 use crate::policy::Policy;
 use crate::slab::Key;
 use crate::topic::Topic;
-use crate::transaction::{Prepared, Target, Transaction};
+use crate::transaction::{Target, Transaction};
 
 /// Connections that go on at a time, when a lot of room was made at once; the others follow with
 /// whatever happens next.
@@ -86,6 +87,9 @@ impl Broker {
     ) {
         let connection = &mut self.clients.connections[key];
         let bytes = bytes(&command);
+        // A large body has been stored already, and the next one must not follow it.
+        let is_large =
+            matches!(&command, Command::Send(send) if send.message.external_body.is_some());
         let is_awaited = connection.name.is_some() && owed(&command).is_some();
         let delayed = Delayed {
             since_ms: self.now_ms,
@@ -98,7 +102,9 @@ impl Broker {
         let (commands, bytes) = lines.fold((0, 0), |(commands, bytes), line| {
             (commands + line.commands.len(), bytes + line.bytes)
         });
-        let is_much = commands >= limits.connection_waiting_commands_max
+        let is_much = is_large
+            || self.flow.waiting_bytes >= limits.waiting_memory_bytes
+            || commands >= limits.connection_waiting_commands_max
             || bytes >= limits.connection_waiting_bytes_max;
         let is_too_much = self.flow.waiting_bytes >= limits.waiting_bytes_max / 2;
         if (is_much && !is_awaited || is_too_much) && !connection.is_held {
@@ -114,6 +120,9 @@ impl Broker {
         if !self.is_known(target) {
             // It was temporary: nothing will come there.
             return None;
+        }
+        if let Some(release) = self.staging.blocking(target) {
+            return Some(release);
         }
         let own = match target {
             Target::Queue(key) => Place::Queue(key),
@@ -140,7 +149,11 @@ impl Broker {
     fn needs_store(&self, target: Target, message: &Message) -> bool {
         let bytes = message.encoded_len();
         match target {
-            Target::Queue(key) => message.persistent || !self.has_volatile_room(key, cost(bytes)),
+            Target::Queue(key) => {
+                message.persistent
+                    || message.external_body.is_some()
+                    || !self.has_volatile_room(key, cost(bytes))
+            }
             Target::Topic(key) => self.is_for_store(key, message, bytes),
         }
     }
@@ -164,7 +177,23 @@ impl Broker {
             let targets = prepared.targets();
             targets.map(|(target, _)| (target, &prepared.message))
         });
-        let mut targets = targets.filter(|(target, _)| {
+        // One message stands for all staged sends to a destination.
+        let [volatile, persistent] = [false, true].map(|persistent| Message {
+            persistent,
+            ..Message::default()
+        });
+        let staged = transaction.staged.iter().flat_map(|staged| &staged.targets);
+        let staged = staged.map(|(target, is_persistent)| {
+            (
+                *target,
+                if *is_persistent {
+                    &persistent
+                } else {
+                    &volatile
+                },
+            )
+        });
+        let mut targets = targets.chain(staged).filter(|(target, _)| {
             let queue = match target {
                 Target::Queue(key) => Some(Source::Feed(*key)),
                 Target::Topic(_) => None,
@@ -188,9 +217,16 @@ impl Broker {
                 && one.entry.held == Held::Stored
                 && one.disposition == Disposition::Accepted
         });
-        let taken: usize = taken.map(|one| one.entry.bytes).sum();
-        let sent = transaction.sends.iter().flat_map(Prepared::targets);
-        taken >= sent.map(|(_, encoded_bytes)| cost(encoded_bytes)).sum()
+        let taken: usize = taken.map(|one| one.entry.stored_bytes()).sum();
+        let sent = transaction.sends.iter();
+        let sent: usize = sent
+            .map(|send| send.cost() + external_bytes(&send.message))
+            .sum();
+        let staged = transaction
+            .staged
+            .as_ref()
+            .map_or(0, |_| transaction.sent_bytes);
+        taken as u64 >= staged.max(sent as u64)
     }
 
     pub(super) fn is_full(&self, place: Place) -> bool {
@@ -208,7 +244,7 @@ impl Broker {
     }
 
     fn bounds(&self, place: Place) -> [Bound; 3] {
-        let (stored, limits) = (self.flow.stored_bytes, &self.limits);
+        let (stored, limits) = (self.stored_bytes(), &self.limits);
         let store = Bound(stored, limits.store_bytes_max, "bytes", "store_bytes_max");
         let key = match place {
             Place::Store => return [store, NONE, NONE],
@@ -230,6 +266,10 @@ impl Broker {
                 return [bound, NONE, NONE];
             }
             Place::Batch => return [NONE, NONE, NONE],
+            Place::Release(number) => {
+                let releases = self.staging.is_releasing(number).into();
+                return [Bound(releases, 1, "large transaction", "fixed"), NONE, NONE];
+            }
             Place::Queue(key) => key,
         };
         let Some(feed) = self.feeds.get(key) else {
@@ -262,18 +302,30 @@ impl Broker {
     pub(super) fn wait(
         &mut self,
         key: Key<Connection>,
-        command: Command,
+        mut command: Command,
         (target, place): (Target, Place),
         effects: &mut Vec<Effect>,
     ) -> Result<Safe, Refusal> {
+        if let Command::Send(send) = &mut command
+            && self.flow.waiting_bytes >= self.limits.waiting_memory_bytes
+            && self.check_overdraft().is_ok()
+        {
+            self.detach_body(&mut send.message);
+        }
         if let Place::Queue(_) | Place::Topic(_) = place {
             self.tell_full((key, &command), target);
         }
         let refusal = self.why_full(place);
         let policy = self.policy_of(target);
-        let patience_ms = policy.send_fail_if_no_space_after_ms;
+        // A release ends by itself, so no policy about missing space applies.
+        let lacks_space = !matches!(place, Place::Release(_));
+        let patience_ms = if lacks_space {
+            policy.send_fail_if_no_space_after_ms
+        } else {
+            0
+        };
         let has_room = self.flow.waiting_bytes + bytes(&command) <= self.limits.waiting_bytes_max;
-        if policy.send_fail_if_no_space || !has_room {
+        if (lacks_space && policy.send_fail_if_no_space) || !has_room {
             return Err(refusal);
         }
         effects.push(Effect::Waits {
@@ -311,6 +363,9 @@ impl Broker {
         let Bound(_, limit, unit, key) = reached.unwrap_or(NONE);
         let cure = match place {
             Place::Topic(_) => TOPIC_CURE,
+            Place::Release(_) => {
+                "producers continue when its messages have reached their destinations"
+            }
             Place::Queue(_) | Place::Store | Place::Temp | Place::Memory | Place::Batch => CURE,
         };
         let place = match place {
@@ -319,6 +374,7 @@ impl Broker {
             Place::Store => "the store".to_owned(),
             Place::Temp => "the store for non-persistent messages".to_owned(),
             Place::Memory => "the memory for temporary queues".to_owned(),
+            Place::Release(_) => "the commit in progress".to_owned(),
             Place::Batch => "the pending log batch".to_owned(),
         };
         Refusal::Full {
@@ -526,6 +582,7 @@ fn passes(command: &Command) -> bool {
         | Command::Abort { .. }
         | Command::Spoil { .. }
         | Command::Xa(_)
+        | Command::Body(_)
         | Command::Flush { .. } => false,
     }
 }
@@ -552,6 +609,7 @@ fn bytes(command: &Command) -> usize {
         | Command::Abort { .. }
         | Command::Xa(_)
         | Command::Recover { .. }
+        | Command::Body(_)
         | Command::Flush { .. } => cost(0),
     }
 }

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use replicamq_proto::store::v1::Message;
 
 use crate::address::DestinationKind;
+use crate::backlog::Loaded;
 use crate::broker::commit::read;
 use crate::broker::dead_letter::revived;
 use crate::broker::{Broker, LoadFor};
@@ -233,7 +234,8 @@ impl Broker {
         if let Some(key) = operating.feed.filter(|key| self.feeds.get(*key).is_some()) {
             self.recall_held(key);
             let feed = &self.feeds[key];
-            let (page, end) = page(feed, &operating.operation, pairs, more);
+            let loaded = read(feed, pairs, &self.outbox.encoder.bodies);
+            let (page, end) = page(feed, &operating.operation, loaded, more);
             progress = self.work_on((key, &operating), page, end, effects);
             let feed = &mut self.feeds[key];
             feed.gone.read_ends(token, self.outbox.committed());
@@ -449,13 +451,7 @@ impl Broker {
 struct Homeless;
 
 /// What a read found, with what is only in memory, and where the page ends.
-fn page(
-    feed: &Feed,
-    operation: &Operation,
-    pairs: Vec<(Bytes, Bytes)>,
-    more: bool,
-) -> (Vec<Entry>, u64) {
-    let loaded = read(feed, pairs);
+fn page(feed: &Feed, operation: &Operation, loaded: Vec<Loaded>, more: bool) -> (Vec<Entry>, u64) {
     let last = loaded.last().map(|(sequence, ..)| *sequence + 1);
     let end = if more {
         last.expect("the store says there is more but gives nothing")

@@ -9,7 +9,7 @@ use crate::broker::Broker;
 use crate::broker::advisory::Fate;
 use crate::client::{Connection, Source};
 use crate::effect::Effect;
-use crate::entry::{Entry, Held, cost};
+use crate::entry::{Entry, Held, cost, stored_cost};
 use crate::feed::{Feed, Owner};
 use crate::keyspace::format;
 use crate::keyspace::message::Log;
@@ -87,7 +87,10 @@ impl Broker {
                 self.enqueue_volatile(feed, message, encoded_bytes)
             }
             Target::Queue(feed) if message.persistent => self.enqueue(feed, message, encoded_bytes),
-            Target::Queue(feed) if self.has_volatile_room(feed, cost(encoded_bytes)) => {
+            Target::Queue(feed)
+                if message.external_body.is_none()
+                    && self.has_volatile_room(feed, cost(encoded_bytes)) =>
+            {
                 self.enqueue_volatile(feed, message, encoded_bytes)
             }
             Target::Queue(feed) => self.spill(feed, message, encoded_bytes),
@@ -111,7 +114,7 @@ impl Broker {
         feed.enqueued += 1;
         feed.last_put = self.outbox.number();
         if let Owner::Queue(queue) = &mut feed.owner {
-            let bytes = cost(encoded_bytes);
+            let bytes = stored_cost(&message, encoded_bytes);
             queue.record.add(bytes);
             queue.record.place(sequence, level(&message));
             self.flow.stored_bytes += bytes as u64;
@@ -120,6 +123,7 @@ impl Broker {
         self.outbox
             .encoder
             .insert_encoded(&message_key, &message, encoded_bytes);
+        self.outbox.encoder.refer(&message_key, &message);
         self.outbox.touch_feed(key, feed);
         self.keep(key, sequence, Arc::new(message), encoded_bytes);
         self.outbox.this_batch()
@@ -264,7 +268,10 @@ impl Broker {
         encoded_bytes: usize,
     ) -> bool {
         let topic = &self.topics[key];
-        if message.persistent || topic.awake.len() < topic.durables.len() {
+        if message.persistent
+            || message.external_body.is_some()
+            || topic.awake.len() < topic.durables.len()
+        {
             return !topic.durables.is_empty();
         }
         topic.awake.iter().any(|key| {
@@ -289,7 +296,7 @@ impl Broker {
         } = publication;
         self.note_format(format::of(message));
         let topic = &mut self.topics[*key];
-        let bytes = cost(*encoded_bytes) as u64;
+        let bytes = stored_cost(message, *encoded_bytes) as u64;
         topic.record.bytes += bytes;
         topic.is_mortal |= message.expires_ms != 0;
         self.flow.stored_bytes += bytes;
@@ -297,6 +304,7 @@ impl Broker {
         self.outbox
             .encoder
             .insert_encoded(&message_key, &**message, *encoded_bytes);
+        self.outbox.encoder.refer(&message_key, message);
         self.outbox.touch_topic(*key, &mut self.topics);
     }
 

@@ -175,7 +175,7 @@ impl Broker {
         effects: &mut Vec<Effect>,
     ) {
         let feed = &mut self.feeds[key];
-        let loaded = read(feed, pairs);
+        let loaded = read(feed, pairs, &self.outbox.encoder.bodies);
         let end = loaded.last().map(|(sequence, ..)| *sequence + 1);
         let more = more.then(|| end.expect("the store says there is more but gives nothing"));
         let mut due = feed.failed.read_ends(more, &mut self.memory);

@@ -8,6 +8,7 @@ use prost::Message as _;
 use replicamq_proto::store::v1::{Header, Message};
 
 use crate::agenda::Reading;
+use crate::body::external_bytes;
 use crate::broker::{Broker, LoadFor};
 use crate::cron::{Cron, CronError};
 use crate::effect::{Effect, LoadRequest, Refusal};
@@ -66,7 +67,10 @@ impl Broker {
     pub(super) fn check_planned(&self, sends: &[Prepared]) -> Result<(), Refusal> {
         let planned = sends.iter().filter(|prepared| prepared.plan.is_some());
         let (messages, bytes) = planned.fold((0, 0), |(messages, bytes), prepared| {
-            (messages + 1, bytes + prepared.encoded_bytes as u64)
+            (
+                messages + 1,
+                bytes + (prepared.encoded_bytes + external_bytes(&prepared.message)) as u64,
+            )
         });
         let (totals, limits) = (&self.agenda.totals, &self.limits);
         let (what, limit) = if messages == 0 {
@@ -106,10 +110,13 @@ impl Broker {
         let encoded_bytes = record.encoded_len();
         let job = Job {
             due_ms: place.due_ms,
-            bytes: encoded_bytes as u64,
+            bytes: job_bytes(record, encoded_bytes),
         };
         let encoder = &mut self.outbox.encoder;
         encoder.put_encoded(&place.key(), record, encoded_bytes);
+        if let Some(message) = &record.message {
+            encoder.refer(&place.key(), message);
+        }
         encoder.put(&Job::key(place.job), &job.value());
         let batch = self.outbox.number();
         self.agenda.put(place.due_ms, job.bytes, batch);
@@ -286,10 +293,17 @@ impl Broker {
             return Ok(None);
         };
         self.complete(&mut message);
+        self.outbox.encoder.bodies.pin(&mut message);
+        self.share_body(&mut message, 1 + route.others.len());
         let prepared = self.spread(route, message);
         self.check_size(&prepared)?;
         Ok(Some(prepared))
     }
+}
+
+/// What a job counts against the limit on all scheduled messages.
+fn job_bytes(record: &Record, encoded_bytes: usize) -> u64 {
+    (encoded_bytes + record.message.as_ref().map_or(0, external_bytes)) as u64
 }
 
 fn name_job(message: &mut Message, job: u64) {
@@ -318,9 +332,9 @@ pub(super) fn schedule_of(record: &Record) -> Result<Schedule, CronError> {
 /// store's checksums did not catch: to go on would be to lose it in silence.
 fn read(pairs: Vec<(Bytes, Bytes)>) -> impl Iterator<Item = (Place, u64, Record)> {
     pairs.into_iter().map(|(key, value)| {
-        let bytes = value.len() as u64;
+        let bytes = value.len();
         match (Place::parse(&key), schedule::parse_value(value)) {
-            (Ok(place), Ok(record)) => (place, bytes, record),
+            (Ok(place), Ok(record)) => (place, job_bytes(&record, bytes), record),
             (Err(damage), _) | (_, Err(damage)) => {
                 panic!("the scheduled message under key {key:02x?} is damaged: {damage}")
             }

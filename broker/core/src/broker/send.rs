@@ -4,6 +4,7 @@ use prost::Message as _;
 use replicamq_proto::store::v1::{Format, Message};
 
 use crate::address::{Address, DestinationKind};
+use crate::body::external_bytes;
 use crate::broker::Broker;
 use crate::broker::route::Route;
 use crate::broker::schedule::is_errand;
@@ -11,10 +12,10 @@ use crate::client::Connection;
 use crate::command::{Command, Send, TransactionId};
 use crate::duplicate::digest;
 use crate::effect::{Effect, Refusal};
-use crate::entry::cost;
+use crate::keyspace::format;
 use crate::outbox::Safe;
 use crate::slab::Key;
-use crate::transaction::{Prepared, Target, Weight};
+use crate::transaction::{Prepared, Target, Transaction, Weight};
 
 impl Broker {
     pub(super) fn send(
@@ -65,6 +66,7 @@ impl Broker {
         if let Some(client_id) = client_id.filter(|_| is_for_topics) {
             message.client_id.clone_from(client_id);
         }
+        self.share_body(&mut message, 1 + route.others.len());
         let plan = match send.schedule {
             Some(schedule) => self.plan(schedule, message.encoded_len())?,
             None => None,
@@ -149,19 +151,55 @@ impl Broker {
         }
     }
 
+    /// Counts a send against the limits on one transaction's sends.
+    fn count_sent(&mut self, key: Key<Transaction>, send: &Prepared) -> Result<(), Refusal> {
+        let (transaction, limits) = (&mut self.transactions[key], &self.limits);
+        transaction.sent_bytes += (send.encoded_bytes + external_bytes(&send.message)) as u64;
+        let (what, limit, cure) = if transaction.sent() >= limits.transaction_sends_max {
+            let cure = "roll it back and commit more often, or raise transaction_messages_max";
+            (
+                "the number of messages sent in a transaction",
+                limits.transaction_sends_max,
+                cure,
+            )
+        } else if transaction.sent_bytes > limits.transaction_sent_bytes_max {
+            let cure = "roll it back and commit more often, or raise transaction_bytes_max";
+            (
+                "the size of the messages sent in a transaction",
+                limits.transaction_sent_bytes_max,
+                cure,
+            )
+        } else {
+            return Ok(());
+        };
+        Err(Refusal::LimitReached { what, limit, cure })
+    }
+
     fn buffer(
         &mut self,
         connection: Key<Connection>,
         id: TransactionId,
         prepared: Prepared,
     ) -> Result<Safe, Refusal> {
+        let key = self.transaction_with_room(connection, id, Weight::default())?;
+        self.count_sent(key, &prepared)?;
+        let bytes = prepared.cost();
+        if self.should_stage(key, &prepared, bytes) {
+            self.stage(key, &prepared)?;
+            return Ok(Safe::Now);
+        }
         let more = Weight {
             operations: 1,
-            bytes: prepared.targets().map(|(_, bytes)| cost(bytes)).sum(),
+            bytes,
             taken_bytes: 0,
         };
-        let key = self.transaction_with_room(connection, id, more)?;
+        let reserved = self.transaction_with_room(connection, id, more);
+        if reserved.is_err() && self.transactions[key].sends_bytes > self.limits.staging_bytes {
+            self.require_format(format::RELEASE_0_2, "a transaction of this size")?;
+        }
+        reserved?;
         self.hold_targets(&prepared);
+        self.transactions[key].sends_bytes += bytes;
         self.transactions[key].sends.push(prepared);
         Ok(Safe::Now)
     }

@@ -12,6 +12,8 @@ use crate::client::{Connection, NewSubscription, Source, Subscription};
 use crate::command::{Seen, Subscribe, SubscriptionId};
 use crate::effect::{Effect, Refusal};
 use crate::feed::{Feed, Lane, Owner};
+use crate::keyspace::format;
+use crate::limits::SELECTOR_BYTES_FORMAT_5;
 use crate::outbox::Safe;
 use crate::pending::PendingMax;
 use crate::priority::{LEVELS, everything};
@@ -92,8 +94,22 @@ impl Broker {
         Ok(safe)
     }
 
-    fn selector(&self, subscribe: &Subscribe) -> Result<Option<Arc<Selector>>, Refusal> {
+    fn selector(&mut self, subscribe: &Subscribe) -> Result<Option<Arc<Selector>>, Refusal> {
         let text = subscribe.selector.as_deref().unwrap_or_default();
+        if text.len() > self.limits.selector_bytes_max {
+            return Err(Refusal::LimitReached {
+                what: "the length of a selector, in bytes,",
+                limit: self.limits.selector_bytes_max as u64,
+                cure: "shorten it, or raise selector_bytes_max",
+            });
+        }
+        if subscribe.durable.is_some() && text.len() > SELECTOR_BYTES_FORMAT_5 {
+            self.require_format(
+                format::RELEASE_0_2,
+                "a durable subscription with a selector of this length",
+            )?;
+            self.note_format(format::RELEASE_0_2);
+        }
         let parsed = Selector::parse(text, StringNumbers::Keep);
         let parsed = parsed.map_err(Refusal::InvalidSelector)?;
         let selector = parsed.map(Arc::new);

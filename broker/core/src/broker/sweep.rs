@@ -20,7 +20,7 @@ use crate::broker::expiry::LOOKS_MAX;
 use crate::broker::{Broker, LoadFor};
 use crate::client::Source;
 use crate::effect::{Effect, LoadRequest};
-use crate::entry::cost;
+use crate::entry::stored_cost;
 use crate::feed::{Feed, Owner};
 use crate::priority::level;
 use crate::slab::Key;
@@ -204,7 +204,7 @@ impl Broker {
             // Its first messages came into memory since: it is read again from behind them.
             return expired;
         }
-        let loaded = read(feed, pairs);
+        let loaded = read(feed, pairs, &self.outbox.encoder.bodies);
         let last = loaded.last().map(|(sequence, ..)| *sequence + 1);
         sweep.cursor = if more {
             last.expect("the store says there is more but gives nothing")
@@ -227,7 +227,9 @@ impl Broker {
                 && feed.gone.insert(sequence, self.outbox.number())
                 && let Owner::Queue(queue) = &mut feed.owner
             {
-                let bytes = queue.record.remove(sequence, cost(encoded_bytes));
+                let bytes = queue
+                    .record
+                    .remove(sequence, stored_cost(&message, encoded_bytes));
                 queue.record.displace(level(&message));
                 self.outbox.encoder.delete(&feed.log.key(sequence));
                 if feed.failed.forget(sequence) {
@@ -269,7 +271,7 @@ impl Broker {
                 break;
             }
             topic.settled_messages += 1;
-            topic.settled_bytes += cost(encoded_bytes);
+            topic.settled_bytes += stored_cost(&message, encoded_bytes);
             expired.push((sequence, message));
         }
         let from = sweep.dead_from.expect("it ends with the first that lives");

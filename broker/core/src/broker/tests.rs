@@ -3,6 +3,7 @@
 
 mod acknowledge;
 mod advisory;
+mod body;
 mod branch;
 mod browse;
 mod client;
@@ -37,6 +38,7 @@ mod several;
 mod shared;
 mod slow;
 mod spill;
+mod staging;
 mod sweep;
 mod temporary;
 mod topic;

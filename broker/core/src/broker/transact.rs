@@ -129,7 +129,7 @@ impl Broker {
         };
         let bounds = [
             (
-                "the number of sends and acknowledgements in a transaction",
+                "the number of acknowledgements and unstaged sends in a transaction",
                 transaction.operations() + more.operations,
                 limits.transaction_operations_max,
             ),
@@ -230,6 +230,9 @@ impl Broker {
         for prepared in transaction.sends {
             safe = safe.max(self.place(prepared, effects));
         }
+        if let Some(staged) = transaction.staged {
+            safe = self.commit_staged(staged);
+        }
         self.hand_out_fresh(effects);
         let subscriptions = subscriptions(&transaction.acknowledged);
         let feeds = feeds(&transaction.acknowledged);
@@ -253,6 +256,7 @@ impl Broker {
 
     /// What was acknowledged goes back.
     pub(super) fn undo(&mut self, transaction: Transaction, effects: &mut Vec<Effect>) -> Safe {
+        self.discard_staged(transaction.staged);
         let subscriptions = subscriptions(&transaction.acknowledged);
         let feeds = feeds(&transaction.acknowledged);
         let mut safe = Safe::Now;
@@ -305,6 +309,7 @@ impl Broker {
         if let Some(xid) = &transaction.xid {
             self.branches.by_xid.remove(xid);
         }
+        self.discard_staged(transaction.staged);
         let subscriptions = subscriptions(&transaction.acknowledged);
         let feeds = feeds(&transaction.acknowledged);
         for acknowledged in transaction.acknowledged {

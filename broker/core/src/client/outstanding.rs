@@ -81,12 +81,12 @@ impl Clients {
         let connection = &mut self.connections[subscription.connection];
         connection.acknowledged_at = self.standstill.looks;
         connection.outstanding -= 1;
-        memory.outstanding -= entry.bytes;
+        memory.outstanding -= entry.outstanding_bytes();
         if subscription.is_handed_over(delivery) {
             subscription.handed_over.count -= 1;
-            subscription.handed_over.bytes -= entry.bytes;
+            subscription.handed_over.bytes -= entry.outstanding_bytes();
         } else {
-            connection.ahead_bytes -= entry.bytes;
+            connection.ahead_bytes -= entry.outstanding_bytes();
         }
         Some((delivery, entry))
     }
@@ -101,12 +101,12 @@ impl Clients {
         let subscription = &mut self.subscriptions[key];
         let connection = &mut self.connections[subscription.connection];
         connection.outstanding += 1;
-        memory.outstanding += entry.bytes;
+        memory.outstanding += entry.outstanding_bytes();
         if subscription.is_handed_over(delivery) {
             subscription.handed_over.count += 1;
-            subscription.handed_over.bytes += entry.bytes;
+            subscription.handed_over.bytes += entry.outstanding_bytes();
         } else {
-            connection.ahead_bytes += entry.bytes;
+            connection.ahead_bytes += entry.outstanding_bytes();
         }
         subscription.outstanding.insert(delivery, entry);
     }
@@ -159,8 +159,8 @@ impl Clients {
         let new = (Excluded(known.last), Included(last));
         for (_, entry) in subscription.outstanding.range(new) {
             known.count += 1;
-            known.bytes += entry.bytes;
-            connection.ahead_bytes -= entry.bytes;
+            known.bytes += entry.outstanding_bytes();
+            connection.ahead_bytes -= entry.outstanding_bytes();
         }
         known.last = last;
     }

@@ -27,6 +27,9 @@ pub(crate) struct Record {
     /// What an operator made of it: whether that was a commit.
     #[prost(bool, optional, tag = "5")]
     pub(crate) decided: Option<bool>,
+    /// The number of its staged sends' record, if it has any.
+    #[prost(uint64, optional, tag = "6")]
+    pub(crate) staged: Option<u64>,
 }
 
 impl Record {
@@ -37,6 +40,7 @@ impl Record {
             qualifier: Bytes::copy_from_slice(xid.qualifier()),
             prepared_ms,
             decided,
+            staged: None,
         }
     }
 

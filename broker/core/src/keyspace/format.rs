@@ -29,7 +29,7 @@ pub(crate) const OPENWIRE: u32 = 4;
 pub(crate) const COLLECTIONS: u32 = 5;
 
 /// The records that release 0.2.0 adds. `Broker::may_write` tells whether they may be written.
-pub(crate) const RELEASE_0_2: u32 = 6;
+pub const RELEASE_0_2: u32 = 6;
 
 /// What a store has at least that holds this message.
 pub(crate) fn of(message: &Message) -> u32 {

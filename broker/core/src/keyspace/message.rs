@@ -38,6 +38,11 @@ impl Log {
     }
 }
 
+/// Whether a key is that of a message in a queue or topic.
+pub(crate) fn is_key(key: &[u8]) -> bool {
+    matches!(key.first(), Some(b'm' | b't'))
+}
+
 pub(crate) fn parse_value(value: Bytes) -> Result<Message, Damage> {
     Message::decode(value).map_err(|_| Damage::Value)
 }

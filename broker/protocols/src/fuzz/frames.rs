@@ -15,6 +15,7 @@ const TIGHT: Limits = Limits {
     header_bytes_max: 24,
     headers_max: 4,
     head_bytes_max: 64,
+    selector_bytes_max: 0,
     body_bytes_max: 40,
 };
 

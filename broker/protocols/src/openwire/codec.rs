@@ -5,7 +5,10 @@
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
+use replicamq_core::CHUNK_BYTES;
+
 use super::Structure;
+use super::chunked::Chunked;
 use super::format::{Terms, WireFormat};
 use super::read::Reader;
 use super::received::Received;
@@ -14,6 +17,7 @@ use super::shortened::{self, Missing, Shortened};
 use super::structure::Encode;
 use super::violation::{Fault, Violation};
 use super::write::{Bits, Writer, put_back};
+use crate::session::{Chunk, WHOLE_FRAME_BYTES_MAX};
 
 /// What the first frame may take; most take 300 bytes.
 const OPENING_BYTES_MAX: usize = 8 * 1024;
@@ -37,6 +41,14 @@ pub struct Decoder {
     /// The frame at hand, if it is too large.
     shortened: Option<Shortened>,
     missing: Option<Missing>,
+    /// Set by a broker's session, which never holds a frame larger than a message as a whole.
+    may_chunk: Option<bool>,
+    /// The frame at hand, while chunks are cut from its content.
+    chunked: Option<Chunked>,
+    /// How much content was cut from the frame at hand, or from the last one.
+    chunked_bytes: usize,
+    /// Whether the frame at hand is to be cut has been decided; what is left of it is read as a whole.
+    is_whole: bool,
 }
 
 impl Default for Decoder {
@@ -49,6 +61,10 @@ impl Default for Decoder {
             wanted: 0,
             shortened: None,
             missing: None,
+            may_chunk: None,
+            chunked: None,
+            chunked_bytes: 0,
+            is_whole: false,
         }
     }
 }
@@ -67,6 +83,21 @@ impl Decoder {
         self.frame_bytes_max = bytes_max;
     }
 
+    /// From now on the content of a large message is taken with [`Decoder::take_chunk`], but for its end.
+    pub(super) fn allow_chunks(&mut self, allowed: bool) {
+        self.may_chunk = Some(allowed);
+    }
+
+    /// The next chunk of the frame at hand, after [`Decoder::decode`] has found no whole frame.
+    pub(super) fn take_chunk(&mut self, input: &mut BytesMut) -> Option<Chunk> {
+        self.chunked.as_mut()?.take(input)
+    }
+
+    /// How much of the last message's content was taken as chunks.
+    pub(super) fn chunked_bytes(&self) -> usize {
+        self.chunked_bytes
+    }
+
     /// How many bytes the input must hold before another call makes sense, where that is known.
     pub fn wanted(&self) -> usize {
         self.wanted
@@ -80,9 +111,28 @@ impl Decoder {
     /// The next whole frame, taken from the front of the input. After a violation the stream cannot be
     /// read any further.
     pub fn decode(&mut self, input: &mut BytesMut) -> Result<Option<Structure>, Violation> {
+        let decoded = self.next(input);
+        if !matches!(decoded, Ok(None)) {
+            self.is_whole = false;
+        }
+        decoded
+    }
+
+    fn next(&mut self, input: &mut BytesMut) -> Result<Option<Structure>, Violation> {
         self.missing = None;
+        if !self.is_whole {
+            self.chunked_bytes = 0;
+        }
         loop {
             self.wanted = 0;
+            if let Some(frame) = self.chunked.take_if(|frame| !frame.has_more()) {
+                self.chunked_bytes = frame.taken_bytes;
+                frame.restore(input);
+            }
+            if self.chunked.is_some() {
+                self.wanted = CHUNK_BYTES;
+                return Ok(None);
+            }
             if let Some(frame) = self.shortened.take() {
                 return self.decode_shortened(frame, input);
             }
@@ -90,7 +140,18 @@ impl Decoder {
                 return Ok(None);
             };
             let length = self.length(i32::from_be_bytes(*size))?;
-            if length > self.frame_bytes_max {
+            let may_chunk = self.may_chunk == Some(true) && !self.is_whole;
+            if may_chunk && length > CHUNK_BYTES && length <= self.frame_bytes_max {
+                if rest.len() < CHUNK_BYTES {
+                    self.wanted = SIZE_BYTES + CHUNK_BYTES;
+                    return Ok(None);
+                }
+                self.chunked = Chunked::begin(self.format, length, input);
+                self.is_whole = true;
+                continue;
+            }
+            let whole_max = self.may_chunk.map_or(usize::MAX, |_| WHOLE_FRAME_BYTES_MAX);
+            if length > self.frame_bytes_max.min(whole_max) {
                 input.advance(SIZE_BYTES);
                 self.shortened = Some(Shortened::new(length));
                 continue;
@@ -175,6 +236,8 @@ pub struct Encoder {
     bits: Bits,
     /// How many bytes the booleans of the last frame took: those of the next one are often as many.
     gap: usize,
+    /// How many bytes of the last frame follow the place of an external body, if it lacks one.
+    pub(super) tail_bytes: Option<usize>,
 }
 
 impl Default for Encoder {
@@ -185,6 +248,7 @@ impl Default for Encoder {
             sent: None,
             bits: Bits::default(),
             gap: 0,
+            tail_bytes: None,
         }
     }
 }
@@ -217,16 +281,20 @@ impl Encoder {
         let gap = if self.format.tight { self.gap } else { 0 };
         out.put_bytes(0, gap);
         let fields = out.len();
-        structure.write(&mut Writer {
+        let mut writer = Writer {
             format: self.format,
             out,
             bits: &mut self.bits,
             sent: self.sent.as_mut(),
-        });
+            external: None,
+        };
+        structure.write(&mut writer);
+        let external = writer.external;
+        self.tail_bytes = external.map(|(at, _)| out.len() - at);
         if self.format.tight {
             self.gap = self.bits.put_before(fields, gap, out);
         }
-        let bytes = out.len() - start - SIZE_BYTES;
+        let bytes = out.len() - start - SIZE_BYTES + external.map_or(0, |(_, length)| length);
         let limit = self.frame_bytes_max;
         let size = i32::try_from(bytes).ok().filter(|_| bytes <= limit);
         let Some(size) = size else {

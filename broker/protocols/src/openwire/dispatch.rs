@@ -14,6 +14,7 @@ use super::{
     BaseCommand, BrokerId, ConsumerId, Message, MessageDispatch, MessageId, MessageType, Structure,
     TransactionId, advisory, text,
 };
+use crate::session::for_openwire;
 
 /// The types of values in a primitive map.
 const INTEGER: u8 = 5;
@@ -150,7 +151,10 @@ impl<'a> Stored<'a> {
 
     fn write_content(&self, writer: &mut Writer<'_>) {
         let body = &*self.message.body;
-        if self.message.format() == Format::Openwire {
+        if let Some((_, length)) = for_openwire(self.message) {
+            let is_native = self.message.format() == Format::Openwire;
+            writer.external_bytes(length, !is_native && self.kind == MessageType::Text);
+        } else if self.message.format() == Format::Openwire {
             writer.bytes(Some(body).filter(|body| !body.is_empty()));
         } else if self.kind == MessageType::Text {
             writer.bytes_by(|out| text::put_long(body, out));

@@ -40,6 +40,8 @@ pub(super) struct Reader<'a> {
     pub(super) received: Option<&'a mut Received>,
     /// What was left of the frame at the first body that has something, and how much that has.
     pub(super) body: Option<(usize, usize)>,
+    /// The same at the first field of bytes, even if it is null or empty: the content of a message.
+    pub(super) content: Option<(usize, usize)>,
     depth: usize,
     elements: usize,
 }
@@ -54,6 +56,7 @@ impl<'a> Reader<'a> {
             bits_read: 0,
             received: None,
             body: None,
+            content: None,
             depth: 0,
             elements: 0,
         }
@@ -189,7 +192,10 @@ impl<'a> Reader<'a> {
     }
 
     pub(super) fn bytes(&mut self) -> Result<Option<Bytes>, Violation> {
-        let Some(length) = self.bytes_length()? else {
+        let length = self.bytes_length()?;
+        self.content
+            .get_or_insert((self.rest.len(), length.unwrap_or(0)));
+        let Some(length) = length else {
             return Ok(None);
         };
         if length > 0 {

@@ -61,6 +61,7 @@ impl Sent {
                 out: &mut plain,
                 bits: &mut Bits::default(),
                 sent: None,
+                external: None,
             });
         }
         plain

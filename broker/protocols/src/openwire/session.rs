@@ -28,7 +28,7 @@ use self::exception::Exception;
 use self::replay::Replay;
 use self::transactions::Transactions;
 use super::{BaseCommand, Decoder, Encoder, ProducerId, Structure};
-use crate::session::{Flow, HeartBeat, Intake, Login, Outputs, Owed, Pulse, SessionConfig};
+use crate::session::{Flow, Gap, HeartBeat, Intake, Login, Outputs, Owed, Pulse, SessionConfig};
 
 pub use self::fault::Fault;
 
@@ -105,6 +105,8 @@ pub struct Session {
     /// Who wants to connect, until somebody asks.
     login: Option<Login>,
     fault: Option<Fault>,
+    /// Where the last delivery lacks its body.
+    gap: Option<Gap>,
 }
 
 impl Session {
@@ -131,6 +133,7 @@ impl Session {
             later: Vec::new(),
             login: None,
             fault: None,
+            gap: None,
         }
     }
 
@@ -151,7 +154,14 @@ impl Session {
                     self.intake.whole();
                     self.take(structure, now_ms, out)
                 }
-                Ok(None) => break Flow::Read,
+                Ok(None) => {
+                    let Some(chunk) = self.decoder.take_chunk(input) else {
+                        break Flow::Read;
+                    };
+                    self.intake.whole();
+                    chunk.hand_over(&mut out.commands);
+                    continue;
+                }
                 Err(violation) => Err(violation.into()),
             };
             if let Err(fault) = taken {
@@ -304,6 +314,14 @@ impl Session {
             _ => {}
         }
         self.note_written(written, now_ms, write);
+    }
+
+    pub(crate) fn allow_chunks(&mut self, allowed: bool) {
+        self.decoder.allow_chunks(allowed);
+    }
+
+    pub(crate) fn take_gap(&mut self) -> Option<Gap> {
+        self.gap.take()
     }
 
     /// Everything that was written has gone to the socket: the core may forget copies that nobody gets again.

@@ -43,6 +43,16 @@ pub enum Unfit {
         /// What is allowed.
         limit: usize,
     },
+    /// It is within the configured limit, but would have to be held as a whole.
+    #[error(
+        "the message takes {bytes} bytes on the wire; its properties are limited to {limit} bytes, and so is its body while a node of the cluster is absent or has not been upgraded from 0.1.0"
+    )]
+    NotChunked {
+        /// Its frame's length.
+        bytes: usize,
+        /// The most that is read as a whole.
+        limit: usize,
+    },
     /// Other clients could not read them.
     #[error("the properties of the message cannot be read: {0}")]
     Properties(#[from] Malformed),
@@ -85,6 +95,7 @@ impl Message {
             properties,
             body_type: BodyType::from(self.kind).into(),
             about: None,
+            external_body: None,
             compressed: self.compressed,
         };
         Ok((stored, schedule))

@@ -73,6 +73,8 @@ pub struct Writer<'a> {
     pub(super) out: &'a mut BytesMut,
     pub(super) bits: &'a mut Bits,
     pub(super) sent: Option<&'a mut Sent>,
+    /// Where in `out` an external body belongs, and its length.
+    pub(super) external: Option<(usize, usize)>,
 }
 
 impl Writer<'_> {
@@ -168,6 +170,17 @@ impl Writer<'_> {
         put(self.out);
         let length = i32::try_from(self.out.len() - at - 4).expect("no frame is so large");
         put_back(self.out, at, length.to_be_bytes());
+    }
+
+    /// Bytes that the owner of the socket inserts. A text's own length precedes them if `is_text`.
+    pub(super) fn external_bytes(&mut self, length: u64, is_text: bool) {
+        let length = u32::try_from(length).expect("no frame is so large");
+        self.bool(true);
+        if is_text {
+            self.out.put_u32(length.saturating_add(4));
+        }
+        self.out.put_u32(length);
+        self.external = Some((self.out.len(), length as usize));
     }
 
     pub(super) fn octets(&mut self, bytes: Option<&[u8]>) {

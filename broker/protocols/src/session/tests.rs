@@ -1,5 +1,7 @@
 //! The first bytes of a connection: who gets a session, and what the others are told.
 
+mod large;
+
 use std::sync::Arc;
 
 use bytes::BytesMut;

@@ -57,6 +57,7 @@ pub(crate) fn show(command: &Command) -> String {
         | Command::Commit { .. }
         | Command::Abort { .. }
         | Command::Spoil { .. } => show_transaction(command),
+        Command::Body(step) => format!("{step:?}"),
         Command::Xa(xa) => show_xa(xa),
         Command::Recover { receipt } => format!("recover{}", owed(Some(*receipt))),
         Command::Create { address, receipt } => format!("create {address}{}", owed(*receipt)),

@@ -7,7 +7,10 @@
 use bytes::{Buf, Bytes, BytesMut};
 use memchr::{memchr, memchr2};
 
+use replicamq_core::{CHUNK_BYTES, Encoding};
+
 use super::{Frame, Limits, Verb, Version, Violation};
+use crate::session::{Chunk, WHOLE_FRAME_BYTES_MAX};
 
 /// Bodies up to this length are copied out of the read buffer. A longer one
 /// shares its memory: that saves the copy, but keeps the whole buffer alive for
@@ -50,6 +53,12 @@ pub struct Decoder {
     /// The command line ended with CR LF, so the other lines do, too.
     crlf: bool,
     failed: Option<Violation>,
+    /// Set by a broker's session, which never holds a frame larger than a message as a whole.
+    may_chunk: Option<bool>,
+    /// The body at hand is cut into chunks, if it is longer than one.
+    is_chunked: bool,
+    /// How much of the body at hand, or of the last one, was taken as chunks.
+    chunked_bytes: usize,
 }
 
 /// What one look at the input gave.
@@ -73,6 +82,9 @@ impl Decoder {
             head_bytes: 0,
             crlf: false,
             failed: None,
+            may_chunk: None,
+            is_chunked: false,
+            chunked_bytes: 0,
         }
     }
 
@@ -84,6 +96,59 @@ impl Decoder {
     /// From the next frame on bodies may have so many bytes.
     pub fn allow_bodies(&mut self, bytes_max: usize) {
         self.limits.body_bytes_max = bytes_max;
+    }
+
+    /// From the next body on, that of a SEND is taken with [`Decoder::take_chunk`], but for its end.
+    pub(super) fn allow_chunks(&mut self, allowed: bool) {
+        self.may_chunk = Some(allowed);
+    }
+
+    /// The next chunk of the body at hand, after [`Decoder::decode_into`] has found no whole frame.
+    pub(super) fn take_chunk(&mut self, input: &mut BytesMut) -> Option<Chunk> {
+        let (State::Counted { length: known } | State::Terminated { scanned: known }) =
+            &mut self.state
+        else {
+            return None;
+        };
+        if !self.is_chunked || *known <= CHUNK_BYTES || input.len() < CHUNK_BYTES {
+            return None;
+        }
+        *known -= CHUNK_BYTES;
+        let begins = (self.chunked_bytes == 0).then_some(Encoding::Plain);
+        self.chunked_bytes += CHUNK_BYTES;
+        let data = input.split_to(CHUNK_BYTES).freeze();
+        Some(Chunk { begins, data })
+    }
+
+    /// How much of the last frame's body was taken as chunks.
+    pub(super) fn chunked_bytes(&self) -> usize {
+        self.chunked_bytes
+    }
+
+    /// The most that the input may have to hold of the frame at hand.
+    pub(super) fn held_bytes_max(&self) -> usize {
+        match self.wanted() {
+            0 if self.is_chunked => CHUNK_BYTES + 1,
+            0 => self.body_bytes_max().saturating_add(1),
+            wanted => wanted,
+        }
+    }
+
+    fn body_bytes_max(&self) -> usize {
+        if self.is_chunked || self.may_chunk.is_none() {
+            self.limits.body_bytes_max
+        } else {
+            self.limits.body_bytes_max.min(WHOLE_FRAME_BYTES_MAX)
+        }
+    }
+
+    fn too_long(&self) -> Violation {
+        let (verb, limit) = (self.frame.verb, self.body_bytes_max());
+        if limit < self.limits.body_bytes_max {
+            Violation::BodyNotChunked { verb, limit }
+        } else {
+            Violation::BodyTooLong { verb, limit }
+        }
     }
 
     /// The next whole frame, taken from the front of the input.
@@ -141,6 +206,7 @@ impl Decoder {
     /// where that is known: make so much room.
     pub fn wanted(&self) -> usize {
         match self.state {
+            State::Counted { length } if self.is_chunked => length.min(CHUNK_BYTES) + 1,
             State::Counted { length } => length.saturating_add(1),
             State::Command { .. } | State::Headers { .. } | State::Terminated { .. } => 0,
         }
@@ -219,16 +285,21 @@ impl Decoder {
     /// Reads as many header lines as are there, up to the blank one.
     fn headers(&mut self, input: &[u8], mut scanned: usize) -> Result<Step, Violation> {
         let verb = self.frame.verb;
+        let extra = if verb == Verb::Subscribe {
+            self.limits.selector_bytes_max
+        } else {
+            0
+        };
         let mut start = 0;
         loop {
             let unseen = input.get(scanned..).unwrap_or_default();
             let end = memchr2(b'\n', 0, unseen).map(|at| scanned + at);
             let line_bytes = end.unwrap_or(input.len()) - start;
-            let limit = self.limits.header_bytes_max;
+            let limit = self.limits.header_bytes_max.saturating_add(extra);
             if line_bytes > limit {
                 return Err(Violation::HeaderTooLong { verb, limit });
             }
-            let limit = self.limits.head_bytes_max;
+            let limit = self.limits.head_bytes_max.saturating_add(extra);
             if self.head_bytes + line_bytes > limit {
                 return Err(Violation::HeadTooLong { verb, limit });
             }
@@ -253,6 +324,13 @@ impl Decoder {
             }
             let line = self.without_cr(input.get(start..end).unwrap_or_default());
             if line.is_empty() {
+                // A transformation needs the whole body.
+                self.is_chunked = self.may_chunk == Some(true)
+                    && verb == Verb::Send
+                    && self.frame.header("transformation").is_none_or(|name| {
+                        !name.starts_with("jms-map") && !name.starts_with("jms-object")
+                    });
+                self.chunked_bytes = 0;
                 return Ok(Step::Next {
                     consumed: end + 1,
                     state: self.body_state()?,
@@ -315,17 +393,18 @@ impl Decoder {
             let value = quote(value.as_bytes());
             return Err(Violation::InvalidContentLength { verb, value });
         }
-        let limit = self.limits.body_bytes_max;
+        let limit = self.body_bytes_max();
         // A number that is too long to be read is too large in any case.
         match digits.parse::<usize>() {
             Ok(length) if length <= limit => Ok(State::Counted { length }),
-            _ => Err(Violation::BodyTooLong { verb, limit }),
+            _ => Err(self.too_long()),
         }
     }
 
     fn counted(&self, input: &[u8], length: usize) -> Result<Step, Violation> {
         let verb = self.frame.verb;
         match input.get(length) {
+            _ if self.is_chunked && length > CHUNK_BYTES => Ok(Step::Wait { state: self.state }),
             None => Ok(Step::Wait { state: self.state }),
             Some(0) => {
                 self.check_body(input.get(..length).unwrap_or_default())?;
@@ -336,13 +415,14 @@ impl Decoder {
     }
 
     fn terminated(&self, input: &[u8], scanned: usize) -> Result<Step, Violation> {
-        let verb = self.frame.verb;
         let found = memchr(0, input.get(scanned..).unwrap_or_default()).map(|at| scanned + at);
-        let limit = self.limits.body_bytes_max;
-        if found.unwrap_or(input.len()) > limit {
-            return Err(Violation::BodyTooLong { verb, limit });
+        if self.chunked_bytes + found.unwrap_or(input.len()) > self.body_bytes_max() {
+            return Err(self.too_long());
         }
         match found {
+            Some(scanned) if self.is_chunked && scanned > CHUNK_BYTES => Ok(Step::Wait {
+                state: State::Terminated { scanned },
+            }),
             Some(length) => {
                 self.check_body(input.get(..length).unwrap_or_default())?;
                 Ok(Step::Complete { length })

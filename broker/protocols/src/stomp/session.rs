@@ -22,7 +22,9 @@ use self::subscriptions::Subscriptions;
 use super::write::Writer;
 use super::{Decoder, Frame, HeartBeat, Limits, Verb, Version};
 use crate::plain::{Body, is_laborious};
-use crate::session::{Flow, Intake, Login, Outputs, Pulse, SessionConfig, UNCONNECTED_BYTES_MAX};
+use crate::session::{
+    Flow, Gap, Intake, Login, Outputs, Pulse, SessionConfig, UNCONNECTED_BYTES_MAX,
+};
 
 pub use self::fault::Fault;
 
@@ -118,7 +120,14 @@ impl Session {
             }
             match self.decoder.decode_into(input, &mut frame) {
                 Ok(true) => self.intake.whole(),
-                Ok(false) => break Flow::Read,
+                Ok(false) => {
+                    let Some(chunk) = self.decoder.take_chunk(input) else {
+                        break Flow::Read;
+                    };
+                    self.intake.whole();
+                    chunk.hand_over(&mut out.commands);
+                    continue;
+                }
                 Err(violation) => {
                     let receipt = self.decoder.partial_header("receipt").map(str::to_owned);
                     self.fail(violation.into(), receipt.as_deref(), &mut out.write);
@@ -281,6 +290,14 @@ impl Session {
         let is_written = self.phase == Phase::Connected
             && self.subscriptions.get(delivery.subscription).is_some();
         Some(&delivery.message).filter(|message| is_written && is_laborious(message))
+    }
+
+    pub(crate) fn allow_chunks(&mut self, allowed: bool) {
+        self.decoder.allow_chunks(allowed);
+    }
+
+    pub(crate) fn take_gap(&mut self) -> Option<Gap> {
+        self.subscriptions.gap.take()
     }
 
     /// Takes the body for the next effect.
@@ -483,13 +500,11 @@ impl Session {
     /// How many bytes the frame at hand may need, if it is large; else 0. They are set
     /// aside before more is read, and given back when this is 0 again.
     pub fn room(&self) -> usize {
-        match (self.intake.large_since_ms(), self.decoder.wanted()) {
-            (None, _) => 0,
+        match self.intake.large_since_ms() {
+            None => 0,
             // Its limit is low.
             _ if self.phase == Phase::Opening => 0,
-            // It ends where its NUL is.
-            (Some(_), 0) => self.config.stomp.limits.body_bytes_max.saturating_add(1),
-            (Some(_), wanted) => wanted,
+            Some(_) => self.decoder.held_bytes_max(),
         }
     }
 

@@ -60,6 +60,16 @@ pub enum Violation {
         /// [`super::Limits::body_bytes_max`].
         limit: usize,
     },
+    /// The body is within the configured limit, but would have to be held as a whole.
+    #[error(
+        "the body of the {verb} frame is longer than {limit} bytes, the limit for a SEND with a transformation, and while a node of the cluster is absent or has not been upgraded from 0.1.0"
+    )]
+    BodyNotChunked {
+        /// The frame's command.
+        verb: Verb,
+        /// The most that is read as a whole.
+        limit: usize,
+    },
     /// NUL before the blank line.
     #[error(
         "{verb} ended within its headers: a blank line must separate the headers from the body"
@@ -144,6 +154,7 @@ impl Violation {
             | Self::HeaderTooLong { .. }
             | Self::TooManyHeaders { .. }
             | Self::HeadTooLong { .. }
+            | Self::BodyNotChunked { .. }
             | Self::BodyTooLong { .. } => "frame too large",
             Self::EndedInHeaders { .. }
             | Self::HeaderWithoutColon { .. }

@@ -147,6 +147,15 @@ pub(super) fn put_bare_body(out: &mut BytesMut, body: &[u8]) {
     out.put_slice(END);
 }
 
+/// Ends a frame whose body is inserted later, and returns how many bytes follow the place for it.
+pub(super) fn put_gap(out: &mut BytesMut, content_length: Option<u64>) -> usize {
+    if let Some(length) = content_length {
+        put_number_header(out, b"content-length:", length);
+    }
+    put_bare_body(out, b"");
+    END.len()
+}
+
 /// Appends a number.
 pub(super) fn put_decimal(out: &mut BytesMut, mut number: u64) {
     let mut digits = [0; DECIMAL_BYTES_MAX];

@@ -27,7 +27,7 @@ const READ_BYTES: usize = 64 * 1024;
 /// Memory that one large frame took is given back above this.
 const KEPT_BYTES_MAX: usize = 4 << 20;
 /// This client takes more than this broker holds in one message: others hold larger ones.
-const BODY_BYTES_MAX: usize = 256 << 20;
+const BODY_BYTES_MAX: usize = 1 << 30;
 
 /// A broker that takes nothing any more has said why, or will not: its answer is here already.
 const LAST_WORD_TIMEOUT: Duration = Duration::from_secs(1);

@@ -17,7 +17,7 @@ use super::{ClientOptions, Event, Session};
 use crate::terminal;
 
 /// A single body is held in memory; it is as much as a broker can be configured to take.
-const BODY_BYTES_MAX: u64 = 256 << 20;
+const BODY_BYTES_MAX: u64 = 512 << 20;
 
 /// Without receipts, so much may wait for the socket.
 const UNSENT_BYTES_MAX: usize = 256 << 10;

@@ -8,7 +8,6 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Args, Command, FromArgMatches};
-use replicamq_core::MESSAGE_BYTES_MAX;
 use replicamq_fuzzing::Input;
 
 use super::keys::{KEYS, Keys};
@@ -158,7 +157,7 @@ fn bounds_hold(config: &Config) {
     let (intervals, limits) = (&config.intervals, &config.limits);
     assert!(!intervals.heartbeat.is_zero());
     assert!(intervals.heartbeat < intervals.lease && intervals.lease < intervals.suspicion);
-    assert!((1 << 10..MESSAGE_BYTES_MAX).contains(&limits.frame_bytes_max));
+    assert!((1 << 10..=512 << 20).contains(&limits.frame_bytes_max));
     assert!(limits.connections_max > 0);
     let timeouts = Duration::from_secs(1)..=Duration::from_mins(10);
     assert!(timeouts.contains(&limits.connect_timeout));

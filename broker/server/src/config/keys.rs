@@ -125,7 +125,7 @@ keys! {
         suspicion: Interval, "REPLICAMQ_SUSPICION", "TIME";
     }
     "Limits" {
-        /// Maximum size of a client frame, and therefore of a message, 1KiB to 31MiB [default: 16MiB]
+        /// Maximum size of a client frame, and therefore of a message, 1KiB to 512MiB [default: 128MiB]
         frame_bytes_max: Bytes, "REPLICAMQ_FRAME_BYTES_MAX", "BYTES";
         /// Maximum number of concurrent client connections across all connectors [default: 10000]
         connections_max: u32, "REPLICAMQ_CONNECTIONS_MAX", "COUNT";
@@ -139,6 +139,16 @@ keys! {
         destinations_max: u32, "REPLICAMQ_DESTINATIONS_MAX", "COUNT";
         /// Maximum number of durable subscriptions, active or inactive, 1 to 1000000 [default: 10000]
         durables_max: u32, "REPLICAMQ_DURABLES_MAX", "COUNT";
+        /// Maximum length of a selector, 1KiB to 256KiB [default: 128KiB]
+        selector_bytes_max: Bytes, "REPLICAMQ_SELECTOR_BYTES_MAX", "BYTES";
+        /// Maximum number of messages sent in one transaction [default: 1000000]
+        transaction_messages_max: u32, "REPLICAMQ_TRANSACTION_MESSAGES_MAX", "COUNT";
+        /// Maximum total size of the messages sent in one transaction [default: 1GiB]
+        transaction_bytes_max: Bytes, "REPLICAMQ_TRANSACTION_BYTES_MAX", "BYTES";
+        /// Maximum number of messages acknowledged in one transaction, 20000 to 300000 [default: 131072]
+        transaction_acks_max: u32, "REPLICAMQ_TRANSACTION_ACKS_MAX", "COUNT";
+        /// Memory for everything that client connections hold, at least 32MiB; a quarter is reserved for incoming messages and the rest for deliveries [default: 256MiB]
+        connection_bytes_max: Bytes, "REPLICAMQ_CONNECTION_BYTES_MAX", "BYTES";
         /// Memory for messages, as a size (at least 16MiB) or a percentage of the memory available to the process; half holds non-persistent messages, which overflow to the store, and half caches messages that are next for delivery [default: 128MiB]
         memory_bytes_max: Share, "REPLICAMQ_MEMORY_BYTES_MAX", "SIZE";
         /// Maximum total size of stored messages, as a size or a percentage of the disk; producers block at the limit; 0 means no limit [default: 40%]

@@ -21,12 +21,23 @@ pub(super) struct KeepAlive {
     unfinished_bytes: usize,
 }
 
+impl KeepAlive {
+    /// The output so far has moved to `wire`, so what follows starts at a frame boundary.
+    pub(super) fn restart(&mut self) {
+        self.unfinished_bytes = 0;
+    }
+}
+
 impl Conversation<'_> {
     /// Writes as much of the output as the socket accepts, and returns whether that was all of it.
     /// The caller has checked the lease.
     pub(super) fn write_some(&mut self) -> io::Result<bool> {
-        let is_complete = self.stream.write(&mut self.out.write)?;
-        self.keep_alive.unfinished_bytes = self.out.write.len();
+        let is_complete = self
+            .stream
+            .write(self.wire.as_mut().unwrap_or(&mut self.out.write))?;
+        if self.wire.is_none() {
+            self.keep_alive.unfinished_bytes = self.out.write.len();
+        }
         self.schedule_keep_alive();
         Ok(is_complete)
     }
@@ -56,6 +67,14 @@ impl Conversation<'_> {
     /// Writes a heartbeat or, inside a frame, more of that frame.
     fn send_keep_alive(&mut self) -> io::Result<()> {
         self.schedule_keep_alive();
+        if self.wire.is_some() {
+            // Inside a frame whose body is being read from the store.
+            return if self.holds_lease() {
+                self.write_some().map(drop)
+            } else {
+                Ok(())
+            };
+        }
         let mut front = match self.keep_alive.unfinished_bytes {
             0 => self.heartbeat(),
             bytes if self.holds_lease() => self.out.write.split_to(bytes),

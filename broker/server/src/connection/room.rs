@@ -1,5 +1,4 @@
-//! Memory for large frames that have not come whole, out of one budget for all connections, and turns for
-//! what takes long.
+//! Memory for large frames and bodies, out of one budget for all connections, and turns for what takes long.
 //!
 //! A connection asks once for each frame, for all that the frame may need, and has nothing
 //! of the budget while it waits: two that wait for each other there cannot be.
@@ -9,9 +8,12 @@ use std::sync::Arc;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use replicamq_core::CHUNK_BYTES;
 use replicamq_proto::store::v1::Message;
 use replicamq_protocols::session::Body;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+use crate::run::memory::Shares;
 
 /// Bodies that are inflated at the same time: each takes a thread, and up to 32 MiB twice.
 pub(super) const INFLATING_MAX: usize = 2;
@@ -23,26 +25,72 @@ pub(crate) struct Budget {
     bytes_max: usize,
     /// One for each body that may be inflated now.
     pub(super) turns: Arc<Semaphore>,
+    chunks: Arc<Semaphore>,
+    converted: Arc<Semaphore>,
+    converted_max: usize,
 }
 
 impl Budget {
     pub(crate) fn new(bytes_max: usize) -> Self {
+        let shares = Shares::default();
         Self {
+            chunks: Arc::new(Semaphore::new(shares.chunks)),
+            converted: Arc::new(Semaphore::new(shares.converted)),
+            converted_max: shares.converted,
             free: Arc::new(Semaphore::new(bytes_max)),
             bytes_max,
             turns: Arc::new(Semaphore::new(INFLATING_MAX)),
         }
     }
 
-    /// The body of a message, made on a thread where it holds up nobody.
-    pub(super) async fn inflate(&self, message: Arc<Message>) -> io::Result<Body> {
-        let turn = Arc::clone(&self.turns).acquire_owned().await;
-        let inflate = move || {
-            let _turn = turn.expect("nobody closes it");
-            Body::of(&message)
-        };
-        Ok(tokio::task::spawn_blocking(inflate).await?)
+    /// Sets the outbound shares.
+    pub(super) fn with_shares(self, shares: Shares) -> Self {
+        Self {
+            chunks: Arc::new(Semaphore::new(shares.chunks)),
+            converted: Arc::new(Semaphore::new(shares.converted)),
+            converted_max: shares.converted,
+            ..self
+        }
     }
+
+    /// Memory for one chunk on its way to a socket.
+    pub(super) async fn chunk(&self) -> OwnedSemaphorePermit {
+        acquire(&self.chunks, CHUNK_BYTES).await
+    }
+
+    /// The turn to convert one body.
+    pub(super) async fn turn(&self) -> OwnedSemaphorePermit {
+        acquire(&self.turns, 1).await
+    }
+
+    /// Memory for a converted body, or all that there is.
+    pub(super) async fn converted(&self, bytes: usize) -> OwnedSemaphorePermit {
+        acquire(&self.converted, bytes.min(self.converted_max)).await
+    }
+
+    pub(super) fn try_converted(&self, bytes: usize) -> Option<OwnedSemaphorePermit> {
+        tokio::task::unconstrained(self.converted(bytes)).now_or_never()
+    }
+
+    /// A waiting connection is assigned whatever is free.
+    pub(super) fn is_converted_awaited(&self) -> bool {
+        self.converted.available_permits() == 0
+    }
+}
+
+async fn acquire(share: &Arc<Semaphore>, count: usize) -> OwnedSemaphorePermit {
+    let count = u32::try_from(count).expect("the limit fits");
+    let permit = Arc::clone(share).acquire_many_owned(count).await;
+    permit.expect("nobody closes it")
+}
+
+/// The body of a message, made on a thread where it holds up nobody.
+pub(super) async fn convert(message: Arc<Message>, turn: OwnedSemaphorePermit) -> io::Result<Body> {
+    let convert = move || {
+        let _turn = turn;
+        Body::of(&message)
+    };
+    Ok(tokio::task::spawn_blocking(convert).await?)
 }
 
 /// What one connection has of it.
@@ -52,25 +100,22 @@ pub(super) enum Room {
     /// It has its place in the queue for room.
     Waiting(BoxFuture<'static, OwnedSemaphorePermit>),
     /// What the frame at hand needs, or all that there is.
-    Given(#[expect(dead_code, reason = "it is held, not read")] OwnedSemaphorePermit),
+    Given(OwnedSemaphorePermit),
 }
 
 impl Room {
     /// Room for a frame of so many bytes; 0: none is needed any more.
     pub(super) fn fit(&mut self, bytes: usize, budget: &Budget) {
-        if bytes == 0 {
+        let bytes = bytes.min(budget.bytes_max);
+        // A frame may turn out to need more than a chunk. It asks again, and holds nothing while it waits.
+        if bytes == 0 || matches!(self, Self::Given(permit) if permit.num_permits() < bytes) {
             *self = Self::Own;
         }
         if bytes == 0 || !matches!(self, Self::Own) {
             return;
         }
-        let count = u32::try_from(bytes.min(budget.bytes_max)).expect("the limit fits");
         let free = Arc::clone(&budget.free);
-        let mut given = async move {
-            let permit = free.acquire_many_owned(count).await;
-            permit.expect("nobody closes it")
-        }
-        .boxed();
+        let mut given = async move { acquire(&free, bytes).await }.boxed();
         *self = match given.as_mut().now_or_never() {
             Some(permit) => Self::Given(permit),
             None => Self::Waiting(given),

@@ -19,8 +19,9 @@ enum Stirred {
 }
 
 impl Conversation<'_> {
-    /// Writes as the client reads, and hears it meanwhile: it may write before it reads on.
-    pub(super) async fn write_slowly(&mut self) -> Result<(), End> {
+    /// Writes as the client reads, and hears it meanwhile: it may write before it reads on. Returns
+    /// at `until_ms` even if output is left.
+    pub(super) async fn write_slowly(&mut self, until_ms: Option<u64>) -> Result<(), End> {
         let mut stall = pin!(sleep(WRITE_STALL));
         let mut unread = 0;
         let mut answers_max = WRITE_BYTES;
@@ -28,6 +29,7 @@ impl Conversation<'_> {
             let hears = answers_max > 0 && self.hears() && !self.ahead.is_full();
             let stirred = tokio::select! {
                 biased;
+                () = clock::until(until_ms) => return Ok(()),
                 stirred = self.stirs(hears) => Some(stirred?),
                 () = &mut stall => None,
             };
@@ -53,11 +55,11 @@ impl Conversation<'_> {
                 }
             }
             self.wait_for_lease().await?;
-            let left = self.out.write.len();
+            let left = self.output().len();
             if self.write_some()? {
                 return Ok(());
             }
-            if self.out.write.len() < left {
+            if self.output().len() < left {
                 stall.set(sleep(WRITE_STALL));
             }
         }

@@ -2,9 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
+use bytes::Bytes;
 use replicamq_core::{ConnectionId, Effect};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 
 use crate::listener::{ListenError, Open, Places, Reserved};
 use crate::run::inbox::{Input, inbox};
@@ -14,6 +16,8 @@ use crate::run::moderation::Moderation;
 #[derive(Debug)]
 pub(crate) struct Clients {
     connections_max: usize,
+    inbox_bytes_max: usize,
+    may_chunk: Arc<AtomicBool>,
     ports: Ports,
     outboxes: BTreeMap<ConnectionId, Outbox>,
     /// Those with effects to hand over at the end of this turn.
@@ -30,6 +34,7 @@ enum Ports {
     Open {
         ports: Vec<Open>,
         inputs: mpsc::Receiver<Input>,
+        reads: mpsc::Receiver<Input>,
     },
 }
 
@@ -45,16 +50,20 @@ struct Outbox {
     group: Vec<Effect>,
     /// The length of the last group: a guess at the next.
     last_length: usize,
+    chunk: Option<oneshot::Sender<Option<Bytes>>>,
 }
 
 impl Clients {
     pub(crate) fn new(
         ports: Vec<Reserved>,
         connections_max: usize,
+        inbox_bytes_max: usize,
         moderation: Arc<Moderation>,
     ) -> Self {
         Self {
             connections_max,
+            inbox_bytes_max,
+            may_chunk: Arc::default(),
             ports: Ports::Reserved(ports),
             outboxes: BTreeMap::new(),
             dirty: Vec::new(),
@@ -71,7 +80,8 @@ impl Clients {
                 return Ok(());
             }
         };
-        let (sender, inputs) = inbox();
+        let (mut sender, inputs) = inbox();
+        let reads = sender.configure(self.inbox_bytes_max, Arc::clone(&self.may_chunk));
         let places = Places::of_broker(self.connections_max);
         let mut ports = Vec::new();
         for port in reserved {
@@ -79,14 +89,22 @@ impl Clients {
             ports.push(port.open(places.clone(), sender.clone())?);
             tracing::info!(%address, "listening for {language} clients");
         }
-        self.ports = Ports::Open { ports, inputs };
+        self.ports = Ports::Open {
+            ports,
+            inputs,
+            reads,
+        };
         Ok(())
     }
 
     /// Drops every client without a word, so that it tries another node.
     pub(crate) async fn close(&mut self) -> Result<(), ListenError> {
         let (open, inputs) = match self.ports.take() {
-            Ports::Open { ports, inputs } => (ports, inputs),
+            Ports::Open {
+                ports,
+                inputs,
+                reads,
+            } => (ports, (inputs, reads)),
             reserved @ Ports::Reserved(_) => {
                 self.ports = reserved;
                 return Ok(());
@@ -117,18 +135,31 @@ impl Clients {
         }
     }
 
-    /// The next thing a client wants; never while the port is closed.
-    pub(crate) async fn next(&mut self) -> Input {
-        loop {
-            match &mut self.ports {
-                Ports::Open { inputs, .. } => {
-                    if let Some(input) = inputs.recv().await {
-                        return input;
-                    }
-                    std::future::pending::<()>().await;
-                }
-                Ports::Reserved(_) => std::future::pending().await,
+    /// The next thing a client wants, or only the next read of a chunk; never while the port is closed.
+    pub(crate) async fn next(&mut self, accepts_commands: bool) -> Input {
+        if let Ports::Open { inputs, reads, .. } = &mut self.ports {
+            tokio::select! {
+                biased;
+                Some(read) = reads.recv() => return read,
+                Some(input) = inputs.recv(), if accepts_commands => return input,
+                else => {}
             }
+        }
+        std::future::pending().await
+    }
+
+    pub(crate) fn allow_chunks(&self, allowed: bool) {
+        self.may_chunk.store(allowed, Ordering::Relaxed);
+    }
+
+    /// The next chunk for this connection goes to `reply`.
+    pub(crate) fn await_chunk(
+        &mut self,
+        connection: ConnectionId,
+        reply: oneshot::Sender<Option<Bytes>>,
+    ) {
+        if let Some(outbox) = self.outboxes.get_mut(&connection) {
+            outbox.chunk = Some(reply);
         }
     }
 
@@ -144,6 +175,7 @@ impl Clients {
             sender,
             group: Vec::new(),
             last_length: 0,
+            chunk: None,
         };
         self.outboxes.insert(connection, outbox);
     }
@@ -159,6 +191,10 @@ impl Clients {
             self.moderation.count_answer();
         }
         if let Some(outbox) = self.outboxes.get_mut(&connection) {
+            if let Effect::Chunk { data, .. } = effect {
+                drop(outbox.chunk.take().map(|reply| reply.send(data)));
+                return;
+            }
             if outbox.group.is_empty() {
                 // Who waits for an answer sends nothing before it is there.
                 let those = if is_answer {

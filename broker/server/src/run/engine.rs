@@ -10,7 +10,9 @@ use std::time::Duration;
 
 use anyhow::Context;
 use replicamq_cluster::SnapshotError;
-use replicamq_core::{Command, ConnectionId, DestinationKind, Effect as ClientEffect};
+use replicamq_core::{
+    BodyStep, CHUNKS_FORMAT, Command, ConnectionId, DestinationKind, Effect as ClientEffect,
+};
 use replicamq_node::{Effect, Event, Node, Now};
 use replicamq_quorum::{
     Effect as QuorumEffect, Epoch, Event as QuorumEvent, NodeId, Position, Role, TransferError,
@@ -122,7 +124,7 @@ impl Engine {
                     self.on_tick();
                     self.end_if_fatal()?;
                 }
-                input = self.clients.next(), if accepts => self.on_input(input),
+                input = self.clients.next(accepts) => self.on_input(input),
                 Some(asked) = asked.recv() => self.on_asked(asked),
                 Some(fetched) = self.fetching.join_next() => {
                     if let Some(ended) = self.on_fetched(fetched.context("download a snapshot")?) {
@@ -333,6 +335,18 @@ impl Engine {
                 self.clients.forget(connection);
                 (connection, vec![Command::Disconnect])
             }
+            Input::Read {
+                connection,
+                body,
+                index,
+                reply,
+            } => {
+                self.clients.await_chunk(connection, reply);
+                (
+                    connection,
+                    vec![Command::Body(BodyStep::Read { body, index })],
+                )
+            }
             Input::Commands {
                 connection,
                 commands,
@@ -382,6 +396,8 @@ impl Engine {
 
     async fn carry_out(&mut self) -> anyhow::Result<()> {
         self.tell_lease();
+        self.clients
+            .allow_chunks(self.node.writable_format() >= CHUNKS_FORMAT);
         let mut effects = std::mem::take(&mut self.effects);
         for effect in effects.drain(..) {
             match effect {
@@ -432,6 +448,7 @@ impl Engine {
             | ClientEffect::Branches { connection, .. }
             | ClientEffect::Replaced { connection }
             | ClientEffect::Waits { connection, .. }
+            | ClientEffect::Chunk { connection, .. }
             | ClientEffect::Hold { connection }
             | ClientEffect::Resume { connection } => *connection,
             ClientEffect::Deliver(delivery) => delivery.connection,

@@ -1,16 +1,16 @@
 //! What clients' connections and the node loop hand to each other.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
+use bytes::Bytes;
 use replicamq_core::{Command, ConnectionId, Effect};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
+
+use super::memory::Shares;
 
 /// Inputs that wait for the node loop, over all connections.
 const INPUTS_MAX: usize = 4_096;
-
-/// Bytes of frames that wait for the node loop, over all connections. A frame
-/// larger than this takes all of it.
-const INPUT_BYTES_MAX: usize = 64 << 20;
 
 /// Groups of effects that wait for one connection's socket. The core bounds what
 /// is in them; a client that lets so many wait is dropped.
@@ -30,6 +30,13 @@ pub(crate) enum Input {
         commands: Vec<Command>,
         permit: OwnedSemaphorePermit,
     },
+    /// It needs a chunk of a body that it is writing.
+    Read {
+        connection: ConnectionId,
+        body: u64,
+        index: u64,
+        reply: oneshot::Sender<Option<Bytes>>,
+    },
     /// It is gone.
     Closed { connection: ConnectionId },
 }
@@ -38,7 +45,13 @@ pub(crate) enum Input {
 #[derive(Debug, Clone)]
 pub(crate) struct InboxSender {
     inputs: mpsc::Sender<Input>,
+    /// For frames that wait for the node loop. A frame larger than `bytes_max` takes all of it.
     bytes: Arc<Semaphore>,
+    bytes_max: usize,
+    /// Reads of chunks do not queue behind sends, so a busy store delays no consumer.
+    reads: mpsc::Sender<Input>,
+    /// Whether every node can store a body in chunks.
+    may_chunk: Arc<AtomicBool>,
 }
 
 /// The node loop is no longer this one: the node stopped being master.
@@ -47,11 +60,52 @@ pub(crate) struct Retired;
 
 pub(crate) fn inbox() -> (InboxSender, mpsc::Receiver<Input>) {
     let (inputs, receiver) = mpsc::channel(INPUTS_MAX);
-    let bytes = Arc::new(Semaphore::new(INPUT_BYTES_MAX));
-    (InboxSender { inputs, bytes }, receiver)
+    let bytes_max = Shares::default().inbox;
+    let sender = InboxSender {
+        reads: inputs.clone(),
+        inputs,
+        bytes: Arc::new(Semaphore::new(bytes_max)),
+        bytes_max,
+        may_chunk: Arc::default(),
+    };
+    (sender, receiver)
 }
 
 impl InboxSender {
+    /// Sets the inbox's capacity and the source of `may_chunk`, and gives reads a queue of their own.
+    pub(crate) fn configure(
+        &mut self,
+        bytes_max: usize,
+        may_chunk: Arc<AtomicBool>,
+    ) -> mpsc::Receiver<Input> {
+        let (reads, receiver) = mpsc::channel(INPUTS_MAX);
+        self.bytes = Arc::new(Semaphore::new(bytes_max));
+        (self.bytes_max, self.reads, self.may_chunk) = (bytes_max, reads, may_chunk);
+        receiver
+    }
+
+    pub(crate) fn may_chunk(&self) -> bool {
+        self.may_chunk.load(Ordering::Relaxed)
+    }
+
+    /// `None` if the store has no such chunk. A connection reads one at a time.
+    pub(crate) async fn read_chunk(
+        &self,
+        connection: ConnectionId,
+        body: u64,
+        index: u64,
+    ) -> Result<Option<Bytes>, Retired> {
+        let (reply, chunk) = oneshot::channel();
+        let read = Input::Read {
+            connection,
+            body,
+            index,
+            reply,
+        };
+        self.reads.send(read).await.map_err(|_| Retired)?;
+        chunk.await.map_err(|_| Retired)
+    }
+
     pub(crate) async fn opened(
         &self,
         connection: ConnectionId,
@@ -67,7 +121,7 @@ impl InboxSender {
         commands: Vec<Command>,
         bytes: usize,
     ) -> Result<(), Retired> {
-        let bytes = u32::try_from(bytes.min(INPUT_BYTES_MAX)).expect("the limit fits");
+        let bytes = u32::try_from(bytes.min(self.bytes_max)).expect("the limit fits");
         let permit = Arc::clone(&self.bytes)
             .acquire_many_owned(bytes)
             .await

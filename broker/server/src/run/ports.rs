@@ -8,6 +8,7 @@ use replicamq_protocols::websocket::Origins;
 use tokio::sync::watch;
 
 use super::addresses::Addresses;
+use super::memory::Shares;
 use super::resolve;
 use crate::config::{ANY_ORIGIN, ClientPort, Config, Endpoint};
 use crate::connection::Settings;
@@ -76,6 +77,10 @@ fn settings(
             ..usual.heart_beat
         },
         heart_beat_grace_percent: config.limits.heart_beat_grace_percent,
+        limits: stomp::Limits {
+            selector_bytes_max: config.limits.selector_bytes_max,
+            ..usual.limits
+        },
         ..usual
     };
     let is_replicated = config.cluster.as_ref().is_some_and(|it| it.replicas > 1);
@@ -85,7 +90,9 @@ fn settings(
         broker_id: format!("ID:{}-{incarnation}", config.node),
         ..OpenWireSettings::default()
     };
+    let shares = Shares::of(config.limits.connection_bytes_max);
     let session = SessionConfig {
+        large_frames_bytes_max: shares.frames,
         compatibility: config.compatibility,
         stomp,
         openwire,
@@ -100,6 +107,7 @@ fn settings(
     };
     let users = config.logins.clone().map(Users::new).transpose()?;
     Ok(Settings::new(session)
+        .with_shares(shares)
         .with_entry(tls, origins)
         .with_users(users))
 }

@@ -32,6 +32,7 @@ use super::clients::Clients;
 use super::engine::{Ended, Engine, now, stopped};
 use super::group_commit::GroupCommit;
 use super::machine::{disk_bytes, memory_bytes};
+use super::memory::Shares;
 use super::network::{ClusterNetwork, Network};
 use super::repeats::Repeats;
 use super::without_master::Reminder;
@@ -72,7 +73,13 @@ enum Joined {
 impl Process {
     fn clients(&self, ports: Vec<Reserved>) -> Clients {
         let connections_max = self.config.limits.connections_max;
-        Clients::new(ports, connections_max, Arc::clone(&self.moderation))
+        let shares = Shares::of(self.config.limits.connection_bytes_max);
+        Clients::new(
+            ports,
+            connections_max,
+            shares.inbox,
+            Arc::clone(&self.moderation),
+        )
     }
 
     /// One life: from opening the store to closing it.
@@ -361,6 +368,7 @@ impl Process {
         let disk = || disk_bytes(&config.directory);
         let memory = config.limits.memory_bytes_max.of(memory_bytes)?;
         let half = usize::try_from(memory / 2).unwrap_or(usize::MAX);
+        let shares = Shares::of(config.limits.connection_bytes_max);
         let limits = CoreLimits {
             connections_max: config.limits.connections_max,
             duplicate_window: config.limits.duplicate_window,
@@ -368,6 +376,12 @@ impl Process {
             durables_max: config.limits.durables_max,
             policies: config.policies.clone(),
             compatibility: config.compatibility,
+            selector_bytes_max: config.limits.selector_bytes_max,
+            transaction_sends_max: config.limits.transaction_messages_max,
+            transaction_sent_bytes_max: config.limits.transaction_bytes_max,
+            transaction_operations_max: config.limits.transaction_acks_max,
+            outstanding_bytes_max: shares.deliveries,
+            waiting_memory_bytes: shares.blocked,
             volatile_bytes_max: half,
             volatile_queue_bytes_max: half / 4,
             windows_bytes_max: half,

@@ -95,7 +95,7 @@ class RefusalTest extends BrokerTest {
 
     private static BytesMessage large(Session session) throws JMSException {
         BytesMessage large = session.createBytesMessage();
-        large.writeBytes(new byte[17 * 1024 * 1024]);
+        large.writeBytes(new byte[129 * 1024 * 1024]);
         return large;
     }
 

@@ -176,6 +176,7 @@ impl World {
                 | Effect::Branches { .. }
                 | Effect::Load(_)
                 | Effect::Waits { .. }
+                | Effect::Chunk { .. }
                 | Effect::Hold { .. }
                 | Effect::Resume { .. }
                 | Effect::Operated { .. }

@@ -230,6 +230,7 @@ impl World {
                 | Effect::Load(_)
                 | Effect::Replaced { .. }
                 | Effect::Waits { .. }
+                | Effect::Chunk { .. }
                 | Effect::Hold { .. }
                 | Effect::Resume { .. }
                 | Effect::Operated { .. }

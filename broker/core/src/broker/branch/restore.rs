@@ -17,8 +17,8 @@ use crate::command::Disposition;
 use crate::effect::DeliveryId;
 use crate::entry::{Entry, Held, cost};
 use crate::feed::{Feed, Owner};
-use crate::keyspace::Damage;
 use crate::keyspace::branch::{self, Part, Record};
+use crate::keyspace::{Damage, staged};
 use crate::schedule::Due;
 use crate::slab::Key;
 use crate::transaction::{Acknowledged, Copied, Plan, Prepared, Target, Transaction};
@@ -47,8 +47,14 @@ impl Stored {
 }
 
 impl Broker {
-    pub(in crate::broker) fn restore_branches(&mut self, stored: Stored) -> Result<(), BootError> {
+    pub(in crate::broker) fn restore_branches(
+        &mut self,
+        stored: Stored,
+        staged: BTreeMap<u64, staged::Record>,
+    ) -> Result<(), BootError> {
         let Stored { records, mut parts } = stored;
+        let prepared = records.values().filter_map(|one| one.staged).collect();
+        let mut staged = self.restore_staged(staged, &prepared);
         self.branches.next = records.last_key_value().map_or(0, |(last, _)| last + 1);
         if records.is_empty() && parts.is_empty() {
             return Ok(());
@@ -75,7 +81,10 @@ impl Broker {
                 None => Stage::Prepared { batch: 0 },
                 Some(is_commit) => Stage::Decided { is_commit },
             };
-            let mut transaction = Transaction::default();
+            let mut transaction = Transaction {
+                staged: record.staged.and_then(|number| staged.remove(&number)),
+                ..Transaction::default()
+            };
             for part in parts {
                 self.restore_part(part, &feeds, &mut transaction)
                     .map_err(damaged)?;
@@ -127,46 +136,54 @@ impl Broker {
         })
     }
 
+    /// A stored send, with its destinations created if they do not exist.
+    pub(in crate::broker) fn restore_send(&mut self, part: Part) -> Result<Prepared, Damage> {
+        let digest = <[u8; 16]>::try_from(&*part.digest).ok();
+        let plan = match part.schedule {
+            Some(record) => Some(Box::new(Plan {
+                schedule: schedule_of(&record).map_err(|_| Damage::Value)?,
+                due: Due {
+                    at_ms: part.due_ms,
+                    left: record.left.into(),
+                },
+            })),
+            None => None,
+        };
+        let mut restore = |mut message: Message| {
+            self.outbox.encoder.bodies.pin(&mut message);
+            Ok((self.restore_target(&message)?, message))
+        };
+        let mut copies = Vec::with_capacity(part.copies.len());
+        for message in part.copies {
+            let (target, message) = restore(message)?;
+            copies.push(Copied::new(target, message));
+        }
+        let (target, message) = restore(part.message)?;
+        Ok(Prepared {
+            copies,
+            digest: digest.map(u128::from_be_bytes),
+            plan,
+            ..Prepared::new(target, message)
+        })
+    }
+
     fn restore_part(
         &mut self,
-        part: Part,
+        mut part: Part,
         feeds: &Feeds,
         transaction: &mut Transaction,
     ) -> Result<(), Damage> {
-        let message = part.message;
-        let encoded_bytes = message.encoded_len();
-        transaction.bytes += cost(encoded_bytes);
-        let Some(known) = part.acknowledged else {
-            let digest = <[u8; 16]>::try_from(&*part.digest).ok();
-            let plan = match part.schedule {
-                Some(record) => Some(Box::new(Plan {
-                    schedule: schedule_of(&record).map_err(|_| Damage::Value)?,
-                    due: Due {
-                        at_ms: part.due_ms,
-                        left: record.left.into(),
-                    },
-                })),
-                None => None,
-            };
-            let mut copies = Vec::with_capacity(part.copies.len());
-            for message in part.copies {
-                let copy = Copied::new(self.restore_target(&message)?, message);
-                transaction.bytes += cost(copy.encoded_bytes);
-                copies.push(copy);
-            }
-            let prepared = Prepared {
-                from: None,
-                target: self.restore_target(&message)?,
-                message,
-                encoded_bytes,
-                copies,
-                digest: digest.map(u128::from_be_bytes),
-                plan,
-            };
+        let Some(known) = part.acknowledged.take() else {
+            let prepared = self.restore_send(part)?;
+            transaction.bytes += prepared.cost();
             self.hold_targets(&prepared);
             transaction.sends.push(prepared);
             return Ok(());
         };
+        let mut message = part.message;
+        self.outbox.encoder.bodies.pin(&mut message);
+        let encoded_bytes = message.encoded_len();
+        transaction.bytes += cost(encoded_bytes);
         let feed = feeds.get(&(known.is_durable, known.number));
         let feed = *feed.ok_or(Damage::Value)?;
         let backlog = &self.feeds[feed].backlog;

@@ -65,6 +65,7 @@ pub(super) struct Harness {
     /// Whether a refusal ends the session, as that of a STOMP client. Else tests go on.
     pub(super) ends_refused: bool,
     pub(super) browse_ends: usize,
+    pub(super) chunks: VecDeque<Option<Bytes>>,
     pub(super) read_only: Vec<Receipt>,
     /// The last answer.
     pub(super) recovered: Vec<Xid>,
@@ -95,6 +96,7 @@ impl Harness {
             refusals: Vec::new(),
             ends_refused: false,
             browse_ends: 0,
+            chunks: VecDeque::new(),
             read_only: Vec::new(),
             recovered: Vec::new(),
             operated: BTreeMap::new(),
@@ -325,6 +327,7 @@ impl Harness {
                     }
                 }
                 Effect::Deliver(delivery) => self.deliveries.push_back(delivery),
+                Effect::Chunk { data, .. } => self.chunks.push_back(data),
                 Effect::BrowseEnd { .. } => self.browse_ends += 1,
                 Effect::ReadOnly { receipt, .. } => self.read_only.push(receipt),
                 Effect::Branches { xids, .. } => self.recovered = xids,

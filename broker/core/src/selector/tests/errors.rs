@@ -233,7 +233,7 @@ fn nesting_has_a_limit() {
 
 #[test]
 fn length_has_a_limit() {
-    let longest = format!("{:SELECTOR_BYTES_MAX$}", "a");
+    let longest = "a".to_owned() + &" ".repeat(SELECTOR_BYTES_MAX - 1);
     assert!(Selector::parse(&longest, StringNumbers::Keep).is_ok());
     let bytes = longest.len() + 1;
     let error = Selector::parse(&format!("{longest} "), StringNumbers::Keep);

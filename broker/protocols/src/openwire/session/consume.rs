@@ -1,5 +1,7 @@
 //! Consumers, and what they get.
 
+use std::sync::Arc;
+
 use bytes::BytesMut;
 use replicamq_core::{
     Acknowledge, AcknowledgeMode, Command, Credit, Delivery, Disposition, Receipt, Subscribe,
@@ -13,7 +15,7 @@ use crate::openwire::{
     ConsumerControl, ConsumerInfo, Destination, DestinationType, Dispatch, MessageDispatch,
     MessagePull, TooLarge,
 };
-use crate::session::Outputs;
+use crate::session::{Gap, Outputs, for_openwire};
 
 /// A pull with this timeout wants an answer at once…
 const AT_ONCE: i64 = -1;
@@ -152,7 +154,15 @@ impl Session {
         if consumer.pull != Pull::Answered {
             self.consumers.set_pull(subscription, Pull::Answered);
         }
-        let bytes = write.len() - begin;
+        let external = for_openwire(&delivery.message).zip(self.encoder.tail_bytes);
+        self.gap = external.map(|((conversion, bytes), tail_bytes)| Gap {
+            message: Arc::clone(&delivery.message),
+            conversion,
+            bytes,
+            tail_bytes,
+        });
+        let external_bytes = self.gap.as_ref().map_or(0, |gap| gap.bytes);
+        let bytes = write.len() - begin + usize::try_from(external_bytes).unwrap_or(0);
         self.consumers.wrote(subscription, delivery.delivery, bytes);
     }
 

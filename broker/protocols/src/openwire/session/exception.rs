@@ -85,6 +85,7 @@ impl From<Unfit> for Exception {
         let class = match unfit {
             Unfit::NoDestination => Class::InvalidDestination,
             Unfit::TooLarge { .. }
+            | Unfit::NotChunked { .. }
             | Unfit::Properties(_)
             | Unfit::TooManyProperties
             | Unfit::Schedule(_)

@@ -7,7 +7,7 @@ use super::consumers::Local;
 use super::exception::{Class, Exception};
 use super::{Answer, Failure, Fault, Producer, Session, wanted};
 use crate::openwire::{Destination, Message, ProducerInfo, Unfit};
-use crate::session::Outputs;
+use crate::session::{Outputs, WHOLE_FRAME_BYTES_MAX, marker};
 
 impl Session {
     pub(super) fn produce(&mut self, info: ProducerInfo, out: &mut Outputs) -> Result<(), Failure> {
@@ -101,13 +101,18 @@ impl Session {
 
     /// The message that was just read, for the core.
     fn stored(&self, sent: Message) -> Result<(store::Message, Option<Schedule>), Unfit> {
-        match self.decoder.missing() {
-            None => sent.into_stored(),
-            Some(missing) => Err(Unfit::TooLarge {
-                bytes: missing.frame_bytes,
-                limit: self.config.openwire.frame_bytes_max,
-            }),
-        }
+        let Some(missing) = self.decoder.missing() else {
+            let (mut message, schedule) = sent.into_stored()?;
+            message.external_body = marker(self.decoder.chunked_bytes());
+            return Ok((message, schedule));
+        };
+        let (bytes, limit) = (missing.frame_bytes, self.config.openwire.frame_bytes_max);
+        Err(if bytes > limit {
+            Unfit::TooLarge { bytes, limit }
+        } else {
+            let limit = WHOLE_FRAME_BYTES_MAX;
+            Unfit::NotChunked { bytes, limit }
+        })
     }
 
     /// What opens the producer's window again, if it has one.
@@ -116,7 +121,7 @@ impl Session {
         let local: Local = (id.session_id, id.value);
         let producer = self.producers.get(&local)?;
         let missing = self.decoder.missing().map_or(0, |missing| missing.bytes);
-        let missing = i32::try_from(missing).unwrap_or(i32::MAX);
+        let missing = i32::try_from(missing + self.decoder.chunked_bytes()).unwrap_or(i32::MAX);
         let opened = || Answer::Window(local, sent.window_bytes().saturating_add(missing));
         producer.has_window.then(opened)
     }

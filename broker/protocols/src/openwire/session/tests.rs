@@ -117,7 +117,11 @@ impl Talk {
     }
 
     fn connect(self) -> Self {
-        let mut talk = self.greeted(offer());
+        self.connect_with(offer())
+    }
+
+    fn connect_with(self, offer: Terms) -> Self {
+        let mut talk = self.greeted(offer);
         talk.says(introduction(None));
         talk.hears();
         talk.receipt(0);

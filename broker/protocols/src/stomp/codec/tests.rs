@@ -219,6 +219,7 @@ fn every_limit_is_refused_at_its_edge() {
         header_bytes_max: 20,
         headers_max: 3,
         head_bytes_max: 50,
+        selector_bytes_max: 0,
         body_bytes_max: 10,
     };
     let verb = Verb::Send;
@@ -276,6 +277,7 @@ fn limits_are_for_one_frame_and_not_for_the_connection() {
     let limits = Limits {
         headers_max: 1,
         head_bytes_max: 24,
+        selector_bytes_max: 0,
         body_bytes_max: 4,
         ..Limits::default()
     };
@@ -474,6 +476,7 @@ proptest! {
             header_bytes_max: 10,
             headers_max: 2,
             head_bytes_max: 15,
+            selector_bytes_max: 0,
             body_bytes_max: 5,
         };
         let (frames, _) = decode_pieces(Version::V1_2, limits, bytes.chunks(3));

@@ -5,6 +5,7 @@ use replicamq_proto::store::v1::{BodyType, Format, Header, Message};
 
 use super::{Fault, Session, boolean, invalid, without_options};
 use crate::schedule::{self, Unclear, Words};
+use crate::session::marker;
 use crate::stomp::{Frame, Verb};
 
 /// JMS's default.
@@ -94,6 +95,7 @@ impl Session {
             body_type: known.body_type()?.into(),
             headers,
             body,
+            external_body: marker(self.decoder.chunked_bytes()),
             ..Message::default()
         };
         let transaction = self.transaction_of(known.transaction)?;

@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 
 use bytes::{BufMut, BytesMut};
 use replicamq_core::{AcknowledgeMode, Command, Delivery, DeliveryId, SubscriptionId};
@@ -10,9 +11,11 @@ use replicamq_proto::store::v1::{BodyType, Message};
 use super::fault::Fault;
 use super::outstanding::Outstanding;
 use crate::plain::{self, Body};
+use crate::session::{Gap, for_stomp};
 use crate::stomp::Version;
 use crate::stomp::write::{
-    Escapes, Part, put_bare_body, put_body, put_decimal, put_header, put_number_header, put_text,
+    Escapes, Part, put_bare_body, put_body, put_decimal, put_gap, put_header, put_number_header,
+    put_text,
 };
 
 /// What a JMS client's property cannot be called here: some clients believe the last header of a name.
@@ -84,6 +87,8 @@ pub(super) struct Subscriptions {
     by_id: BTreeMap<SubscriptionId, Subscription>,
     /// Those with something unreported, each once; some may have ended since.
     unreported: Vec<SubscriptionId>,
+    /// Where the last MESSAGE lacks its body.
+    pub(super) gap: Option<Gap>,
 }
 
 impl Subscriptions {
@@ -176,7 +181,7 @@ impl Subscriptions {
         let Some(subscription) = self.by_id.get_mut(&delivery.subscription) else {
             return;
         };
-        subscription.write(delivery, body, escapes, out);
+        self.gap = subscription.write(delivery, body, escapes, out);
         match subscription.mode {
             AcknowledgeMode::Auto => {
                 if subscription.unreported.replace(delivery.delivery).is_none() {
@@ -221,7 +226,13 @@ impl Subscription {
         }
     }
 
-    fn write(&self, delivery: &Delivery, body: Option<Body>, escapes: Escapes, out: &mut BytesMut) {
+    fn write(
+        &self,
+        delivery: &Delivery,
+        body: Option<Body>,
+        escapes: Escapes,
+        out: &mut BytesMut,
+    ) -> Option<Gap> {
         let message: &Message = &delivery.message;
         out.reserve(self.head.len() + message_bytes(message));
         out.put_slice(&self.head);
@@ -252,17 +263,30 @@ impl Subscription {
         for (name, value) in properties {
             put_header(out, &name, &value, escapes);
         }
+        let is_text = message.body_type() == BodyType::Text;
+        if let Some((conversion, bytes)) = for_stomp(message).filter(|_| body.is_none()) {
+            let has_nul = message
+                .external_body
+                .as_ref()
+                .is_some_and(|body| body.has_nul);
+            return Some(Gap {
+                message: Arc::clone(&delivery.message),
+                conversion,
+                bytes,
+                tail_bytes: put_gap(out, (has_nul || !is_text).then_some(bytes)),
+            });
+        }
         let body = body.map_or_else(|| plain::body(message), |Body(made)| made.map(Cow::Owned));
         let body = body.unwrap_or_else(|unreadable| {
             put_header(out, ERROR, &unreadable.to_string(), escapes);
             Cow::default()
         });
-        let is_text = message.body_type() == BodyType::Text;
         if is_text && memchr::memchr(0, &body).is_none() {
             put_bare_body(out, &body);
         } else {
             put_body(out, &body);
         }
+        None
     }
 
     /// Tells a browser that it has seen everything, the way ActiveMQ does.

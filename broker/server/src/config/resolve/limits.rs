@@ -1,13 +1,15 @@
 //! The bounds that an operator may set: their defaults, and what cannot be kept.
 
+use std::fmt::Display;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use replicamq_core::{MESSAGE_BYTES_MAX, TRANSACTION_BYTES_MAX};
+use replicamq_core::{MESSAGE_BYTES_MAX, SELECTOR_BYTES_MAX, TRANSACTION_BYTES_MAX};
 use replicamq_log::BATCH_BYTES_MAX;
 
 use super::Resolver;
 use crate::config::Limits;
+use crate::config::keys::Keys;
 use crate::config::refusal::Refusal;
 use crate::config::value::{Bytes, Factor, Interval, Share};
 
@@ -16,12 +18,10 @@ const SNAPSHOT_RATE_MIN: u64 = 64 << 10;
 /// Smaller ones would make a file of nearly every large message.
 const LOG_SEGMENT_BYTES_MIN: u64 = 1 << 20;
 const FRAME_BYTES_MIN: u64 = 1 << 10;
-/// Room for a frame's headers, and for what its encoding as a message adds.
-const FRAME_HEAD_BYTES: usize = 1 << 20;
-/// Every frame that the codec lets through can be stored: it is a message that the core
-/// takes, alone or in a transaction, and that fits into the log's largest batch. A larger
-/// one would be refused after it was received, or stop the node as a batch too large.
-const FRAME_BYTES_MAX: u64 = (MESSAGE_BYTES_MAX - FRAME_HEAD_BYTES) as u64;
+/// A text may double in length for a JMS consumer, and OpenWire's frames have at most 1 GiB.
+const FRAME_BYTES_MAX: u64 = 512 << 20;
+/// The acknowledgements of a transaction are one log entry. The sends that precede staging count with them.
+const TRANSACTION_ACKS: RangeInclusive<u32> = 20_000..=300_000;
 /// What a batch may hold beside the largest message or transaction: what other commands
 /// began, and the keys.
 const BATCH_REST_BYTES: usize = 16 << 20;
@@ -41,6 +41,12 @@ const STORE_PERCENT: u8 = 40;
 /// Of destinations, and of durable subscriptions.
 const NAMED: RangeInclusive<u32> = 1..=1_000_000;
 
+type Field<T> = fn(&mut Keys) -> &mut Option<T>;
+
+fn length(bytes: u64) -> usize {
+    usize::try_from(bytes).expect("a usize has 64 bits")
+}
+
 impl Resolver {
     pub(super) fn limits(&mut self) -> Result<Limits, Refusal> {
         let usual = replicamq_core::Limits::default();
@@ -53,6 +59,48 @@ impl Resolver {
             duplicate_window: self.duplicate_window(usual.duplicate_window)?,
             destinations_max: self.count("destinations_max", usual.destinations_max)?,
             durables_max: self.count("durables_max", usual.durables_max)?,
+            selector_bytes_max: length(
+                self.within(
+                    ("selector_bytes_max", |keys| &mut keys.selector_bytes_max),
+                    Bytes(usual.selector_bytes_max as u64),
+                    Bytes(1 << 10)..=Bytes(SELECTOR_BYTES_MAX as u64),
+                )?
+                .0,
+            ),
+            transaction_messages_max: self
+                .within(
+                    ("transaction_messages_max", |keys| {
+                        &mut keys.transaction_messages_max
+                    }),
+                    1_000_000,
+                    1..=u32::MAX,
+                )?
+                .into(),
+            transaction_bytes_max: self
+                .within(
+                    ("transaction_bytes_max", |keys| {
+                        &mut keys.transaction_bytes_max
+                    }),
+                    Bytes(usual.transaction_sent_bytes_max),
+                    Bytes(1 << 10)..=Bytes(1 << 40),
+                )?
+                .0,
+            transaction_acks_max: self.within(
+                ("transaction_acks_max", |keys| {
+                    &mut keys.transaction_acks_max
+                }),
+                131_072,
+                TRANSACTION_ACKS,
+            )? as usize,
+            connection_bytes_max: self
+                .within(
+                    ("connection_bytes_max", |keys| {
+                        &mut keys.connection_bytes_max
+                    }),
+                    Bytes(256 << 20),
+                    Bytes(32 << 20)..=Bytes(1 << 40),
+                )?
+                .0,
             memory_bytes_max: self.memory_bytes_max()?,
             store_bytes_max: self.store_bytes_max(),
             temp_bytes_max: *self.keys.temp_bytes_max.get_or_insert(NO_LIMIT),
@@ -64,8 +112,23 @@ impl Resolver {
         })
     }
 
+    /// The value of a key, or its default, if it lies in `range`.
+    fn within<T: Copy + PartialOrd + Display>(
+        &mut self,
+        (key, field): (&'static str, Field<T>),
+        default: T,
+        range: RangeInclusive<T>,
+    ) -> Result<T, Refusal> {
+        let value = *field(&mut self.keys).get_or_insert(default);
+        if range.contains(&value) {
+            return Ok(value);
+        }
+        let refusal = self.refuse(key, format!("{key} = {value} is out of range"));
+        Err(refusal.cure(&format!("use {} to {}", range.start(), range.end())))
+    }
+
     fn frame_bytes_max(&mut self) -> Result<usize, Refusal> {
-        let frame = *self.keys.frame_bytes_max.get_or_insert(Bytes(16 << 20));
+        let frame = *self.keys.frame_bytes_max.get_or_insert(Bytes(128 << 20));
         if (FRAME_BYTES_MIN..=FRAME_BYTES_MAX).contains(&frame.0) {
             return Ok(usize::try_from(frame.0).expect("it is at most FRAME_BYTES_MAX"));
         }

@@ -1,5 +1,8 @@
 //! Messages that are too large.
 
+use replicamq_core::{BodyStep, CHUNK_BYTES};
+use replicamq_proto::store::v1 as store;
+
 use super::transact::{local, step};
 use super::*;
 use crate::openwire::{Message, MessageId, MessageType, ProducerId, ProducerInfo, TransactionId};
@@ -38,6 +41,65 @@ fn message(base: BaseCommand, bytes: usize, transaction_id: Option<TransactionId
 
 /// What the client hears of it.
 const REASON: &str = "bytes on the wire, and the limit is 20000: split it into smaller messages, or raise frame_bytes_max";
+
+/// The body that the core would put together from these commands, which end in a send.
+fn uploaded(commands: Vec<Command>) -> (Vec<u8>, store::Message) {
+    let mut body = Vec::new();
+    for command in commands {
+        match command {
+            Command::Body(BodyStep::Begin(_)) => body.clear(),
+            Command::Body(BodyStep::Append(chunk)) => body.extend_from_slice(&chunk),
+            Command::Send(send) => return ([&body[..], &send.message.body].concat(), send.message),
+            other => panic!("{other:?}"),
+        }
+    }
+    panic!("no send");
+}
+
+#[test]
+fn content_is_cut_into_chunks_in_every_encoding_however_it_arrives() {
+    for (tight, cache, read_bytes) in [(true, Some(1_024), 70_001), (false, None, 1 << 30)] {
+        let offer = Terms {
+            tight,
+            cache,
+            ..offer()
+        };
+        let mut talk = Talk::fresh().connect_with(offer);
+        talk.session.allow_chunks(true);
+        for bytes in [
+            CHUNK_BYTES,
+            CHUNK_BYTES + 1,
+            2 * CHUNK_BYTES,
+            3 * CHUNK_BYTES + 7,
+            10,
+        ] {
+            let content: Vec<u8> = (0..=250).cycle().take(bytes).collect();
+            let sent = Message {
+                content: Some(content.clone().into()),
+                correlation_id: Some("before the content".to_owned()),
+                ..message(asks(7), 0, None)
+            };
+            let mut frame = BytesMut::new();
+            talk.encoder.encode(&sent, &mut frame).unwrap();
+            for piece in frame.chunks(read_bytes) {
+                talk.input.extend_from_slice(piece);
+                talk.session
+                    .receive(&mut talk.input, talk.now_ms, &mut talk.out);
+                assert!(talk.session.room() <= CHUNK_BYTES + 1_000);
+            }
+            let (body, stored) = uploaded(std::mem::take(&mut talk.out.commands));
+            assert!(body == content, "{bytes} bytes");
+            assert_eq!(stored.external_body.is_some(), bytes > CHUNK_BYTES);
+            assert_eq!(stored.destination, "/queue/a");
+            assert!(
+                stored
+                    .headers
+                    .iter()
+                    .any(|header| header.value == "before the content")
+            );
+        }
+    }
+}
 
 /// With `failover:` it would connect again, and send it again, for ever.
 #[test]

@@ -1,0 +1,253 @@
+//! Stores large bodies as their chunks arrive, reads them for consumers, and deletes unused ones.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use replicamq_proto::store::v1::{BodyType, Message};
+
+use crate::body::{self, Encoding, Orphan, Survey};
+use crate::broker::{Broker, LoadFor};
+use crate::command::{BodyStep, Command, ConnectionId};
+use crate::effect::{Effect, LoadRequest, Refusal};
+use crate::keyspace::body::{CHUNK_BYTES, chunk_key, key};
+use crate::keyspace::format;
+use crate::outbox::Safe;
+
+/// The copies of one send share its body if they would otherwise take more than this.
+const COPIES_BYTES_MAX: usize = 4 << 20;
+/// A shorter body is not worth a read of its own at each delivery.
+const DETACHED_BYTES_MIN: usize = 4 << 10;
+
+/// Bodies on their way in and out.
+#[derive(Debug, Default)]
+pub(super) struct Transfers {
+    last_id: u64,
+    /// The body that each connection is sending, or why it is not being stored.
+    uploads: BTreeMap<ConnectionId, Result<Survey, Refusal>>,
+    /// Reads that wait for the commit of a batch.
+    reads: Vec<(u64, Read)>,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct Read {
+    connection: ConnectionId,
+    body: u64,
+    index: u64,
+}
+
+impl Transfers {
+    /// Body ids continue after `last_id`, and differ from those of other epochs where they can.
+    pub(super) fn new(epoch: u64, last_id: u64) -> Self {
+        Self {
+            last_id: last_id.max((epoch % (1 << 29)) << 32),
+            ..Self::default()
+        }
+    }
+}
+
+impl Broker {
+    /// Performs the part of a command that concerns a large body, which never waits behind other commands.
+    /// Returns the command if there is more to do.
+    pub(super) fn transfer(
+        &mut self,
+        connection: ConnectionId,
+        mut command: Command,
+        effects: &mut Vec<Effect>,
+    ) -> Option<Command> {
+        match &mut command {
+            Command::Body(step) => {
+                self.body_step(connection, step, effects);
+                return None;
+            }
+            Command::Disconnect => drop(self.transfers.uploads.remove(&connection)),
+            Command::Send(send) if send.message.external_body.is_some() => {
+                if let Err(refusal) = self.finish_upload(connection, &mut send.message) {
+                    send.message.external_body = None;
+                    return Some(Command::Body(BodyStep::Refuse {
+                        refusal: Box::new(refusal),
+                        transaction: send.transaction,
+                        receipt: send.receipt,
+                    }));
+                }
+            }
+            _ => {}
+        }
+        Some(command)
+    }
+
+    fn body_step(&mut self, connection: ConnectionId, step: &BodyStep, effects: &mut Vec<Effect>) {
+        match step {
+            BodyStep::Begin(encoding) => {
+                let feature = "a message of this size";
+                let allowed = self.require_format(format::RELEASE_0_2, feature);
+                let upload = allowed.map(|()| self.begin_body(*encoding));
+                self.transfers.uploads.insert(connection, upload);
+            }
+            BodyStep::Append(chunk) => {
+                let upload = self.take_upload(connection).and_then(|mut survey| {
+                    self.check_overdraft()?;
+                    if chunk.len() != CHUNK_BYTES {
+                        return Err(out_of_order());
+                    }
+                    self.put_chunk(&mut survey, chunk, false);
+                    Ok(survey)
+                });
+                self.transfers.uploads.insert(connection, upload);
+            }
+            &BodyStep::Read { body, index } => {
+                let batch = self.outbox.encoder.bodies.get(body);
+                let batch = batch.map_or(0, |body| body.batch);
+                let read = Read {
+                    connection,
+                    body,
+                    index,
+                };
+                self.transfers.reads.push((batch, read));
+                self.read_chunks(effects);
+            }
+            BodyStep::Refuse { .. } => {}
+        }
+    }
+
+    fn take_upload(&mut self, connection: ConnectionId) -> Result<Survey, Refusal> {
+        let upload = self.transfers.uploads.remove(&connection);
+        upload.unwrap_or_else(|| Err(out_of_order()))
+    }
+
+    /// Moves the end of the body out of the message, and points the message to the whole body.
+    fn finish_upload(&mut self, id: ConnectionId, message: &mut Message) -> Result<(), Refusal> {
+        let survey = self.take_upload(id)?;
+        self.finish_body(survey, message);
+        Ok(())
+    }
+
+    fn begin_body(&mut self, encoding: Encoding) -> Survey {
+        self.note_format(format::RELEASE_0_2);
+        self.transfers.last_id += 1;
+        let id = self.transfers.last_id;
+        self.outbox.encoder.insert(&key(id), &[]);
+        Survey::new(self.outbox.encoder.bodies.create(id), encoding)
+    }
+
+    fn put_chunk(&mut self, survey: &mut Survey, chunk: &[u8], is_last: bool) {
+        let (id, batch) = (body::id(&survey.body), self.outbox.number());
+        let index = survey.body.length / CHUNK_BYTES as u64;
+        survey.add(chunk, is_last);
+        let encoder = &mut self.outbox.encoder;
+        if !chunk.is_empty() {
+            encoder.insert(&chunk_key(id, index), chunk);
+        }
+        encoder.bodies.grow(id, chunk.len() as u64, batch);
+        self.outbox.urge();
+    }
+
+    fn finish_body(&mut self, mut survey: Survey, message: &mut Message) {
+        let mut rest = std::mem::take(&mut message.body);
+        while rest.len() > CHUNK_BYTES {
+            self.put_chunk(&mut survey, &rest.split_to(CHUNK_BYTES), false);
+        }
+        self.put_chunk(&mut survey, &rest, true);
+        message.external_body = Some(Box::new(survey.body));
+    }
+
+    /// Stores the body once, if a message is about to be copied to many destinations.
+    pub(super) fn share_body(&mut self, message: &mut Message, copies: usize) {
+        if copies > 1 && message.body.len().saturating_mul(copies) > COPIES_BYTES_MAX {
+            self.detach_body(message);
+        }
+    }
+
+    /// Moves a body from memory to the store, if that is possible and worthwhile.
+    pub(super) fn detach_body(&mut self, message: &mut Message) {
+        if message.body.len() >= DETACHED_BYTES_MIN
+            && message.body_type() != BodyType::Unspecified
+            && self.may_write(format::RELEASE_0_2)
+        {
+            let survey = self.begin_body(Encoding::of(message));
+            self.finish_body(survey, message);
+        }
+    }
+
+    /// The bytes of all messages in queues and topics, with each shared body counted once.
+    pub(super) fn stored_bytes(&self) -> u64 {
+        let shared = self.outbox.encoder.bodies.shared_bytes;
+        self.flow.stored_bytes.saturating_sub(shared)
+    }
+
+    /// Uploads and staged transactions are written before flow control sees their messages. They may exceed the
+    /// store's limit by as much as blocked sends may hold in memory; beyond that they are refused.
+    pub(super) fn check_overdraft(&self) -> Result<(), Refusal> {
+        let limit = self.limits.store_bytes_max;
+        let unplaced = self.outbox.encoder.bodies.orphan_bytes + self.staging.bytes;
+        let most = limit.saturating_add(self.limits.overdraft_bytes_max);
+        if limit == 0 || self.stored_bytes() + unplaced < most {
+            return Ok(());
+        }
+        Err(Refusal::Full {
+            place: "the store, with the large messages and transactions in progress,".to_owned(),
+            limit,
+            unit: "bytes",
+            key: "store_bytes_max",
+            cure: "consume or purge messages, or raise the limit",
+        })
+    }
+
+    /// Starts the reads whose chunks are committed.
+    pub(super) fn read_chunks(&mut self, effects: &mut Vec<Effect>) {
+        let committed = self.outbox.committed();
+        let reads = &mut self.transfers.reads;
+        for (_, read) in reads.extract_if(.., |(batch, _)| *batch <= committed) {
+            let key = |index| Bytes::copy_from_slice(&chunk_key(read.body, index));
+            self.last_load += 1;
+            self.loads
+                .insert(self.last_load, LoadFor::Chunk(read.connection));
+            effects.push(Effect::Load(LoadRequest {
+                token: self.last_load,
+                from: key(read.index),
+                to: key(read.index.saturating_add(1)),
+                pairs_max: 1,
+                bytes_max: CHUNK_BYTES,
+            }));
+        }
+    }
+
+    /// Deletes the bodies that nothing refers to, in the store or in memory.
+    pub(super) fn collect_bodies(&mut self) {
+        let orphans = self.outbox.encoder.bodies.orphans.iter();
+        let orphans: Vec<(u64, Orphan)> = orphans.map(|(id, state)| (*id, *state)).collect();
+        let oldest_load = self.loads.keys().next().copied().unwrap_or(u64::MAX);
+        for (id, mut state) in orphans {
+            if let Orphan::New = state {
+                state = Orphan::Committing(match self.outbox.everything() {
+                    Safe::Committed(batch) => batch,
+                    Safe::Now | Safe::Later => 0,
+                });
+            }
+            if matches!(state, Orphan::Committing(batch) if batch <= self.outbox.committed()) {
+                state = Orphan::Reading(self.last_load);
+            }
+            let is_unread = matches!(state, Orphan::Reading(token) if token < oldest_load);
+            if is_unread && !self.outbox.encoder.bodies.is_pinned(id) && !self.is_batch_full() {
+                self.delete_body(id);
+            } else {
+                self.outbox.encoder.bodies.orphans.insert(id, state);
+            }
+        }
+    }
+
+    fn delete_body(&mut self, id: u64) {
+        let encoder = &mut self.outbox.encoder;
+        // Single deletes let the store drop chunks that have not reached RocksDB yet.
+        match encoder.bodies.remove_orphan(id).chunks() {
+            0 => encoder.delete_range(&chunk_key(id, 0), &chunk_key(id, u64::MAX)),
+            chunks => (0..chunks).for_each(|index| encoder.delete(&chunk_key(id, index))),
+        }
+        encoder.delete(&key(id));
+    }
+}
+
+fn out_of_order() -> Refusal {
+    Refusal::Unfit {
+        reason: "the chunks of the message body did not arrive in order".to_owned(),
+    }
+}

@@ -1,0 +1,67 @@
+"""Large messages and selectors with default settings."""
+
+import random
+import subprocess
+
+import pytest
+
+MIB = 1 << 20
+
+
+def disk_bytes(folder):
+    return int(subprocess.run(["du", "-sB1", folder], capture_output=True, text=True).stdout.split()[0])
+
+
+def test_100_mib_reach_many_virtual_topic_queues_through_a_failover(cluster, client, names):
+    topic = f"VirtualTopic.{next(names)}"
+    queues = [f"/queue/Consumer.app{number}.{topic}" for number in range(40)]
+    subscriber = client()
+    for number, queue in enumerate(queues):
+        subscriber.subscribe(queue, id=str(number))
+    subscriber.connection.disconnect(receipt="gone")
+    before, used = cluster.complete(), disk_bytes(cluster.folder)
+    body = random.randbytes(100 * MIB)
+    client().send(f"/topic/{topic}", body)
+    assert cluster.complete()["epoch"] == before["epoch"], "the message caused an election"
+    # Each of three nodes has it in its log and in its tables. A copy for each queue would be 12 GB.
+    assert disk_bytes(cluster.folder) - used < 3 * 5 * len(body)
+
+    cluster.kill(before["master"])
+    try:
+        cluster.master(besides=before["master"])
+        for queue in (queues[0], queues[-1]):
+            consumer = client()
+            consumer.subscribe(queue)
+            (received,) = consumer.bodies(1)
+            assert len(received) == len(body) and hash(received) == hash(body)
+    finally:
+        cluster.restart(before["master"])
+    cluster.complete()
+
+
+def test_a_resend_is_stored_once_and_another_body_with_the_same_id_is_kept(client, queue):
+    first, second = (b"x" * MIB + end for end in (b"1", b"2"))
+    producer = client()
+    for body in (first, first, second, b"end"):
+        producer.send(queue, body, message_id="same")
+    producer.subscribe(queue)
+    assert [body[-3:] for body in producer.bodies(3)] == [b"xx1", b"xx2", b"end"]
+
+
+@pytest.mark.parametrize("durable", [False, True])
+def test_a_selector_of_64_kib(client, topic, names, durable):
+    values = [f"{number:036}" for number in range(1700)]
+    selector = "id IN (" + ",".join(f"'{value}'" for value in values) + ")"
+    assert len(selector) > 64 << 10
+    consumer = client(headers={"client-id": next(names)})
+    headers = {"activemq.subscriptionName": "long"} if durable else {}
+    consumer.subscribe(topic, selector=selector, **headers)
+    consumer.send(topic, b"other", id="other")
+    consumer.send(topic, b"wanted", id=values[-1])
+    assert consumer.bodies(1) == [b"wanted"]
+
+
+def test_a_selector_beyond_the_limit_is_refused_with_the_key(client, queue):
+    consumer = client()
+    consumer.connection.subscribe(queue, id="1", headers={"selector": "a = 1" + " " * (128 << 10)})
+    assert "selector_bytes_max" in str(consumer.expect_error())
