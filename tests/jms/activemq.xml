@@ -29,6 +29,7 @@
       <simpleAuthenticationPlugin anonymousAccessAllowed="true">
         <users><authenticationUser username="shop" password="secret" groups="users"/></users>
       </simpleAuthenticationPlugin>
+      <statisticsBrokerPlugin/>
     </plugins>
     <systemUsage><systemUsage sendFailIfNoSpaceAfterTimeout="3000"/></systemUsage>
     <persistenceAdapter><kahaDB directory="{folder}/data/kahadb"/></persistenceAdapter>

@@ -51,6 +51,7 @@ mod fan_out;
 mod flow;
 mod forget;
 mod gather;
+mod identity;
 mod operate;
 mod produce;
 mod publish;
@@ -63,6 +64,7 @@ mod several;
 mod share;
 mod slow;
 mod staging;
+mod statistics;
 mod status;
 mod subscribe;
 mod sweep;
@@ -88,6 +90,8 @@ pub use status::{DestinationStatus, DurableStatus, WaitingStatus};
 pub struct Broker {
     limits: Limits,
     epoch: u64,
+    /// The broker id.
+    id: Option<String>,
     /// As it is noted in the store.
     format: u32,
     /// The newest format that every member of the cluster can read.

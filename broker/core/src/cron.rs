@@ -1,9 +1,13 @@
 //! Times that come again and again, as a line of five fields says: minute, hour, day of the month,
 //! month, day of the week.
 //!
-//! Times are UTC, so that they are the same on every node, wherever it stands.
+//! By default times are UTC and steps count from the start of their range. In ActiveMQ's dialect a step
+//! selects its multiples, and the schedule has a time zone.
 
 use thiserror::Error;
+
+use crate::compatibility::Compatibility;
+use crate::time_zone::TimeZone;
 
 /// A line may be so long: what is stored and looked at is bounded.
 const TEXT_BYTES_MAX: usize = 256;
@@ -18,33 +22,40 @@ const DAYS_MAX: u64 = 8 * 366;
 struct Field {
     first: u32,
     last: u32,
+    /// ActiveMQ accepts values up to this one, as in `8-24`. Those above `last` never match.
+    accepted: u32,
     expected: &'static str,
 }
 
 const MINUTE: Field = Field {
     first: 0,
     last: 59,
+    accepted: 60,
     expected: "a cron expression whose first field is a minute: 0 to 59, lists (1,5), ranges (1-5), steps (*/5) or *",
 };
 const HOUR: Field = Field {
     first: 0,
     last: 23,
+    accepted: 24,
     expected: "a cron expression whose second field is an hour: 0 to 23, lists (1,5), ranges (1-5), steps (*/5) or *",
 };
 const DAY: Field = Field {
     first: 1,
     last: 31,
+    accepted: 32,
     expected: "a cron expression whose third field is a day of the month: 1 to 31, lists (1,5), ranges (1-5), steps (*/5) or *",
 };
 const MONTH: Field = Field {
     first: 1,
     last: 12,
+    accepted: 12,
     expected: "a cron expression whose fourth field is a month: 1 to 12, lists (1,5), ranges (1-5), steps (*/5) or *",
 };
 /// Sunday is 0, and 7 as well.
 const WEEKDAY: Field = Field {
     first: 0,
     last: 7,
+    accepted: 7,
     expected: "a cron expression whose fifth field is a day of the week: 0 (Sunday) to 6, lists (1,5), ranges (1-5), steps (*/2) or *",
 };
 
@@ -68,11 +79,25 @@ pub struct Cron {
     weekdays: u64,
     /// Where both kinds of days are named, either will do.
     either_day: bool,
+    dialect: Compatibility,
+    /// `None` is UTC.
+    zone: Option<Box<TimeZone>>,
+    /// It has a form that release 0.1.0 refuses.
+    is_extended: bool,
 }
 
 impl Cron {
     /// Understands a line such as `0 8 * * 1-5`.
     pub fn parse(text: &str) -> Result<Self, CronError> {
+        Self::parse_in(text, Compatibility::Native, None)
+    }
+
+    /// The same in a dialect and a time zone.
+    pub(crate) fn parse_in(
+        text: &str,
+        dialect: Compatibility,
+        zone: Option<&TimeZone>,
+    ) -> Result<Self, CronError> {
         let expected = "a cron expression of five fields: minute, hour, day of the month, month, day of the week, such as 0 8 * * 1-5";
         let mut fields = text.split_whitespace();
         let five = [(); 5].map(|()| fields.next());
@@ -93,17 +118,26 @@ impl Cron {
             let expected = "a cron expression of at most 256 bytes";
             return Err(CronError { expected });
         }
-        let weekdays = WEEKDAY.parse(weekday)?;
+        let mut is_extended = text.contains('?');
+        let mut values = |field: &Field, text: &str| {
+            let bits = field.parse(text, dialect)?;
+            is_extended |= field.is_exceeded(text);
+            Ok(bits)
+        };
+        let weekdays = values(&WEEKDAY, weekday)?;
         let cron = Self {
             text: text.into(),
-            minutes: MINUTE.parse(minute)?,
-            hours: HOUR.parse(hour)?,
-            days: DAY.parse(day)?,
-            months: MONTH.parse(month)?,
+            minutes: values(&MINUTE, minute)?,
+            hours: values(&HOUR, hour)?,
+            days: values(&DAY, day)?,
+            months: values(&MONTH, month)?,
             weekdays: weekdays | weekdays >> 7,
-            either_day: day != "*" && weekday != "*",
+            either_day: !is_any(day) && !is_any(weekday),
+            dialect,
+            zone: zone.filter(|zone| !zone.is_utc()).cloned().map(Box::new),
+            is_extended,
         };
-        if cron.after(0).is_none() {
+        if cron.after_local(0).is_none() {
             let expected = "a valid date: the month has no such day";
             return Err(CronError { expected });
         }
@@ -115,8 +149,65 @@ impl Cron {
         &self.text
     }
 
+    /// The line in ActiveMQ's dialect. It stays as it is if that makes no difference, so that release
+    /// 0.1.0 can read it.
+    pub(crate) fn in_activemq(self, zone: Option<&TimeZone>) -> Result<Self, CronError> {
+        let other = Self::parse_in(&self.text, Compatibility::ActiveMq, zone)?;
+        let values = |cron: &Self| {
+            [
+                cron.minutes,
+                cron.hours,
+                cron.days,
+                cron.months,
+                cron.weekdays,
+            ]
+        };
+        let is_same = other.zone.is_none() && values(&other) == values(&self);
+        Ok(if is_same { self } else { other })
+    }
+
+    pub(crate) fn is_activemq(&self) -> bool {
+        self.dialect.is_activemq()
+    }
+
+    pub(crate) fn zone(&self) -> Option<&TimeZone> {
+        self.zone.as_deref()
+    }
+
+    /// Whether release 0.1.0 would refuse or misread it.
+    pub(crate) fn needs_new_format(&self) -> bool {
+        self.is_extended || self.is_activemq()
+    }
+
     /// The first such time after this one, in milliseconds since the Unix epoch.
+    ///
+    /// A local time that daylight saving skips is due when the clock would have shown it. One that
+    /// occurs twice is due once, unless the line matches every hour.
     pub(crate) fn after(&self, now_ms: u64) -> Option<u64> {
+        let Some(zone) = &self.zone else {
+            return self.after_local(now_ms);
+        };
+        let offset = zone.offset_ms(now_ms)?;
+        let local_ms = self.after_local(now_ms.saturating_add_signed(offset))?;
+        let unshifted = local_ms.checked_add_signed(-offset)?;
+        let new_offset = zone.offset_ms(unshifted)?;
+        let shifted = local_ms.checked_add_signed(-new_offset)?;
+        if shifted <= now_ms || zone.offset_ms(shifted)? != new_offset {
+            return Some(unshifted);
+        }
+        let shown_ms = unshifted.checked_add_signed(new_offset)?;
+        let is_hourly = self.hours.count_ones() > HOUR.last
+            && self.has_day(shown_ms / DAY_MS)
+            && self.has_minute(shown_ms % DAY_MS / MINUTE_MS);
+        Some(if is_hourly {
+            shifted.min(unshifted)
+        } else {
+            shifted
+        })
+    }
+
+    /// The same on a clock that never changes its offset.
+    fn after_local(&self, now_ms: u64) -> Option<u64> {
         let from = now_ms / MINUTE_MS + 1;
         let first = from * MINUTE_MS / DAY_MS;
         let minutes_a_day = DAY_MS / MINUTE_MS;
@@ -150,32 +241,64 @@ impl Cron {
 }
 
 impl Field {
-    fn parse(&self, text: &str) -> Result<u64, CronError> {
-        let mut bits = 0;
-        for item in text.split(',') {
-            let named = self.item(item).ok_or(CronError {
-                expected: self.expected,
-            })?;
-            bits |= named;
-        }
-        Ok(bits)
+    fn parse(&self, text: &str, dialect: Compatibility) -> Result<u64, CronError> {
+        let bits = match text.split_once('/') {
+            // The step applies to the whole list before it.
+            Some((list, step)) if dialect.is_activemq() && number(step).is_some() => {
+                let step = number(step).filter(|step| *step > 0);
+                let multiples = step.and_then(|step| bits(0, self.last, step));
+                self.list(list, dialect)
+                    .zip(multiples)
+                    .map(|(all, kept)| all & kept)
+            }
+            _ => self.list(text, dialect),
+        };
+        let expected = self.expected;
+        bits.filter(|bits| *bits != 0).ok_or(CronError { expected })
+    }
+
+    fn list(&self, text: &str, dialect: Compatibility) -> Option<u64> {
+        text.split(',')
+            .try_fold(0, |bits, item| Some(bits | self.item(item, dialect)?))
     }
 
     /// One number, a range, or everything; each perhaps in steps.
-    fn item(&self, text: &str) -> Option<u64> {
+    fn item(&self, text: &str, dialect: Compatibility) -> Option<u64> {
         let (range, step) = match text.split_once('/') {
             Some((range, step)) => (range, number(step)?),
             None => (text, 1),
         };
         let (first, last) = match range.split_once('-') {
-            _ if range == "*" => (self.first, self.last),
+            _ if is_any(range) => (self.first, self.last),
             Some((first, last)) => (number(first)?, number(last)?),
             None => (number(range)?, number(range)?),
         };
-        let fits = self.first <= first && first <= last && last <= self.last && step > 0;
-        let numbers = (first..=last).step_by(usize::try_from(step.max(1)).ok()?);
-        fits.then(|| numbers.fold(0, |bits, number| bits | 1 << number))
+        if !(self.first <= first && first <= last && last <= self.accepted && step > 0) {
+            return None;
+        }
+        let first = match dialect {
+            Compatibility::Native => first,
+            Compatibility::ActiveMq => first.checked_next_multiple_of(step)?,
+        };
+        bits(first, last.min(self.last), step)
     }
+
+    /// Whether a valid field names a value above the last one.
+    fn is_exceeded(&self, text: &str) -> bool {
+        let ranges = text.split(',').filter_map(|item| item.split('/').next());
+        let mut values = ranges.flat_map(|range| range.split('-')).filter_map(number);
+        values.any(|value| value > self.last)
+    }
+}
+
+fn is_any(text: &str) -> bool {
+    matches!(text, "*" | "?")
+}
+
+/// `last` is below 64, and `step` above 0.
+fn bits(first: u32, last: u32, step: u32) -> Option<u64> {
+    let numbers = (first..=last).step_by(usize::try_from(step).ok()?);
+    Some(numbers.fold(0, |bits, number| bits | 1 << number))
 }
 
 /// Digits alone: no sign.
@@ -283,8 +406,8 @@ mod tests {
         }
 
         #[test]
-        fn any_text_is_a_line_or_refused(text in "[0-9*/, -]{0,30}") {
-            drop(Cron::parse(&text));
+        fn any_text_is_a_line_or_refused(text in "[0-9*?/, -]{0,30}") {
+            drop(Cron::parse(&text).map(|cron| cron.in_activemq(None)));
         }
     }
 }

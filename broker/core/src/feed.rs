@@ -23,6 +23,7 @@ use crate::rest::Rest;
 use crate::ring::Ring;
 use crate::selector::{Selector, wants};
 use crate::slab::Key;
+use crate::statistics::Counters;
 use crate::topic::Topic;
 use crate::view::View;
 use crate::views::Views;
@@ -157,6 +158,7 @@ pub(crate) struct Feed {
     pub(crate) in_flight: u64,
     pub(crate) enqueued: u64,
     pub(crate) dequeued: u64,
+    pub(crate) counters: Counters,
 }
 
 /// Which of a feed's messages, and for whom.
@@ -221,6 +223,7 @@ impl Feed {
             in_flight: 0,
             enqueued: 0,
             dequeued: 0,
+            counters: Counters::default(),
         }
     }
 

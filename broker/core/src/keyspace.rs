@@ -26,6 +26,7 @@
 //! | `r` | the key of a record | the body that the record's message refers to | `body.rs` |
 //! | `U` | transaction u64 | a transaction whose sends are staged | `staged.rs` |
 //! | `u` | transaction u64, index u64 | one of those sends | `staged.rs` |
+//! | `I` | nothing | the broker id, as text | `identity.rs` |
 //! | `V` | nothing | u32: the format of all this, if it is not the first | `format.rs` |
 //!
 //! Records, marks, failures, slots, pages and branches are read completely when a mastership begins;
@@ -41,6 +42,7 @@ pub(crate) mod duplicate;
 pub(crate) mod durable;
 pub(crate) mod failure;
 pub(crate) mod format;
+pub(crate) mod identity;
 pub(crate) mod mark;
 pub(crate) mod message;
 pub(crate) mod queue;
@@ -153,6 +155,7 @@ pub(crate) fn boot_ranges() -> Vec<(Bytes, Bytes)> {
     [
         // Before what might be misread.
         format::KIND,
+        identity::KIND,
         queue::KIND,
         topic::KIND,
         durable::KIND,

@@ -34,6 +34,7 @@ pub mod fuzz;
 mod gone;
 mod groups;
 mod header;
+mod identity;
 mod keyspace;
 mod letters;
 mod limits;
@@ -52,6 +53,8 @@ mod ring;
 mod schedule;
 mod selector;
 mod slab;
+mod statistics;
+mod time_zone;
 mod topic;
 mod transaction;
 mod view;
@@ -75,6 +78,7 @@ pub use command::{
 pub use compatibility::Compatibility;
 pub use cron::{Cron, CronError};
 pub use effect::{Delivery, DeliveryId, Effect, LoadRequest, Note, Refusal};
+pub use identity::Identity;
 #[doc(hidden)]
 pub use keyspace::body::CHUNK_BYTES;
 #[doc(hidden)]
@@ -89,10 +93,11 @@ pub use limits::{
 pub use operation::{Action, Operated, Operation, Progress};
 pub use pattern::{Pattern, RestInside};
 pub use policy::{Policies, Policy, Rule, Settings};
-pub use primitive::{Malformed, Primitive, PrimitiveList, PrimitiveMap, Text};
+pub use primitive::{Malformed, Primitive, PrimitiveList, PrimitiveMap, PrimitiveWriter, Text};
 pub use schedule::{Repeat, Schedule};
 pub use selector::{
     Identifier, JmsHeader, Redelivery, Selector, SelectorError, SelectorFault, StringNumbers,
     Value, message_value,
 };
+pub use time_zone::TimeZone;
 pub use xid::{InvalidXid, Xid};

@@ -1,7 +1,9 @@
 //! Every bound of the broker, with a name and a default.
 
 use crate::compatibility::Compatibility;
+use crate::identity::Identity;
 use crate::policy::Policies;
+use crate::time_zone::TimeZone;
 
 /// A message, encoded, without an external body. It must fit into the largest batch of the store.
 pub const MESSAGE_BYTES_MAX: usize = 32 << 20;
@@ -169,6 +171,12 @@ pub struct Limits {
     pub policies: Policies,
     /// Whose behaviour applies where ReplicaMQ and ActiveMQ differ.
     pub compatibility: Compatibility,
+    /// Without one, the broker stores no id and does not name itself in advisories.
+    #[doc(hidden)]
+    pub identity: Option<Identity>,
+    /// The time zone of new cron schedules in ActiveMQ mode; `None` is UTC.
+    #[doc(hidden)]
+    pub time_zone: Option<TimeZone>,
 }
 
 impl Default for Limits {
@@ -236,6 +244,8 @@ impl Default for Limits {
             schedule_retry_ms: 1_000,
             policies: Policies::default(),
             compatibility: Compatibility::default(),
+            identity: None,
+            time_zone: None,
         }
     }
 }

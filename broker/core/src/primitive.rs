@@ -7,6 +7,10 @@ use std::borrow::Cow;
 
 use thiserror::Error;
 
+mod write;
+
+pub use write::PrimitiveWriter;
+
 /// Maps and lists within each other.
 const DEPTH_MAX: usize = 32;
 

@@ -1,8 +1,10 @@
 //! When a message is delivered, if not at once: a plan, and how far it is carried out.
 
+use bytes::Bytes;
 use replicamq_proto::store::v1::Message;
 
 use crate::cron::Cron;
+use crate::keyspace::format;
 use crate::keyspace::schedule::{FOREVER, Record};
 
 /// What a producer wants. One delivery, or a series of them; with a [`Cron`] line, a series each
@@ -19,6 +21,9 @@ pub struct Schedule {
     pub repeat: Repeat,
     /// Begins a series again and again. With a single delivery in it, that is at the time itself.
     pub cron: Option<Cron>,
+    /// The JMS properties that asked for this schedule, as a primitive map. Browsing shows them with their types.
+    #[doc(hidden)]
+    pub properties: Bytes,
 }
 
 /// How often something happens again.
@@ -85,6 +90,7 @@ impl Schedule {
 
     /// As it is stored.
     pub(crate) fn record(&self, message: Option<Message>, left: Repeat) -> Record {
+        let zone = self.cron.as_ref().and_then(Cron::zone);
         Record {
             message,
             delay_ms: self.delay_ms,
@@ -93,6 +99,18 @@ impl Schedule {
             left: left.into(),
             cron: self.cron.as_ref().map(|cron| cron.as_str().to_owned()),
             tries: 0,
+            activemq_cron: self.cron.as_ref().is_some_and(Cron::is_activemq),
+            time_zone: zone.map(|zone| zone.as_str().to_owned()),
+            properties: self.properties.clone(),
+        }
+    }
+
+    /// The keyspace format that its record needs.
+    pub(crate) fn format(&self) -> u32 {
+        if self.cron.as_ref().is_some_and(Cron::needs_new_format) {
+            format::RELEASE_0_2
+        } else {
+            format::MODEL
         }
     }
 }

@@ -31,6 +31,9 @@
 //!   `true` in any case, else false. ActiveMQ reads `5.5` only where the other number is
 //!   approximate; here it is a number everywhere. A text alone is no condition, as in ActiveMQ:
 //!   write `urgent = TRUE`, not `urgent`.
+//!
+//! [`Compatibility::ActiveMq`] selects ActiveMQ's side of `NOT`, unlike types, ordered strings and `+`. Only
+//! that concatenation allocates.
 
 mod error;
 mod evaluate;
@@ -52,6 +55,7 @@ use std::sync::Arc;
 
 use replicamq_proto::store::v1::Message;
 
+use crate::compatibility::Compatibility;
 use crate::limits::SELECTOR_BYTES_MAX;
 use evaluate::Evaluation;
 use expression::Expression;
@@ -83,6 +87,7 @@ pub enum StringNumbers {
 pub struct Selector {
     text: String,
     strings: StringNumbers,
+    dialect: Compatibility,
     condition: Expression,
 }
 
@@ -92,6 +97,15 @@ impl Selector {
     /// A prefix in the text, `convert_string_expressions:` or `no_convert_string_expressions:`,
     /// overrules `strings`; of several, the last one does.
     pub fn parse(text: &str, strings: StringNumbers) -> Result<Option<Self>, SelectorError> {
+        Self::parse_in(text, strings, Compatibility::Native)
+    }
+
+    /// The same in a dialect.
+    pub(crate) fn parse_in(
+        text: &str,
+        strings: StringNumbers,
+        dialect: Compatibility,
+    ) -> Result<Option<Self>, SelectorError> {
         if text.len() > SELECTOR_BYTES_MAX {
             return Err(SelectorError::TooLong { bytes: text.len() });
         }
@@ -99,11 +113,12 @@ impl Selector {
         if text[start..].trim().is_empty() {
             return Ok(None);
         }
-        let condition =
-            Parser::parse(text, start).map_err(|place| SelectorError::at(text, start, place))?;
+        let condition = Parser::parse(text, start, dialect)
+            .map_err(|place| SelectorError::at(text, start, place))?;
         Ok(Some(Self {
             text: text.to_owned(),
             strings,
+            dialect,
             condition,
         }))
     }
@@ -115,7 +130,7 @@ impl Selector {
 
     /// The same in three values; `None` is unknown.
     pub fn evaluate<'v>(&'v self, lookup: &impl Fn(&'v Identifier) -> Value<'v>) -> Option<bool> {
-        Evaluation::new(self.strings, lookup).truth(&self.condition)
+        Evaluation::new(self.strings, self.dialect, lookup).truth(&self.condition)
     }
 
     /// Whether the condition is true of a stored message, redelivered as is said beside it.
@@ -147,6 +162,10 @@ impl Selector {
         selector.map_or(0, |selector| selector.text.len())
     }
 
+    pub(crate) fn is_activemq(&self) -> bool {
+        self.dialect.is_activemq()
+    }
+
     /// The selector as it was written, prefixes included.
     pub fn as_str(&self) -> &str {
         &self.text
@@ -165,7 +184,8 @@ impl fmt::Display for Selector {
 }
 
 /// Two selectors are equal if they were written alike and read texts alike: one that only means
-/// the same is another one, as for ActiveMQ's durable subscriptions.
+/// the same is another one, as for ActiveMQ's durable subscriptions. The dialect does not count, or
+/// a change of the `compatibility` key would replace durable subscriptions and delete their messages.
 impl PartialEq for Selector {
     fn eq(&self, other: &Self) -> bool {
         self.text == other.text && self.strings == other.strings

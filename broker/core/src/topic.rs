@@ -16,6 +16,7 @@ use crate::policy::Policy;
 use crate::recovery::Recovery;
 use crate::rest::Rest;
 use crate::slab::Key;
+use crate::statistics::Counters;
 
 /// A topic with a limit deletes what is done with in so many parts at least: producers wait for them.
 const TRIMMED_PARTS: usize = 8;
@@ -72,6 +73,7 @@ pub(crate) struct Topic {
     pub(crate) holders: usize,
     pub(crate) enqueued: u64,
     pub(crate) dequeued: u64,
+    pub(crate) counters: Counters,
     /// Copies that slow subscribers lost.
     pub(crate) dropped: u64,
     /// Stored messages of it may expire.
@@ -101,6 +103,7 @@ impl Topic {
             holders: 0,
             enqueued: 0,
             dequeued: 0,
+            counters: Counters::default(),
             dropped: 0,
             is_mortal,
         }

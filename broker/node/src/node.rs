@@ -282,6 +282,16 @@ impl Node {
         &self.quorum
     }
 
+    /// The id of an open broker.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn broker_id(&self) -> Option<&str> {
+        match &self.service {
+            Service::Open(open) => open.broker.broker_id(),
+            Service::Closed | Service::Booting { .. } => None,
+        }
+    }
+
     /// The destinations of an open broker from behind one of them on, so many at most.
     #[must_use]
     pub fn destinations(

@@ -63,6 +63,7 @@ fn main() {
                 for delivery in deliveries {
                     let consumer_id = &consumer_id;
                     let dispatch = Dispatch {
+                        sent_ms: 0,
                         consumer_id,
                         delivery,
                     };

@@ -4,6 +4,7 @@ mod frames;
 mod openwire;
 mod openwire_session;
 mod session;
+mod transformation;
 mod websocket;
 
 use replicamq_fuzzing::Input;
@@ -12,6 +13,7 @@ pub use frames::stomp_frames;
 pub use openwire::openwire;
 pub use openwire_session::openwire_session;
 pub use session::stomp_session;
+pub use transformation::transformation;
 pub use websocket::websocket;
 
 /// A stream in pieces, as the network may deliver it.
@@ -52,6 +54,11 @@ mod tests {
     #[test]
     fn the_corpus_of_openwire_sessions_passes() {
         replay("openwire_session", super::openwire_session);
+    }
+
+    #[test]
+    fn the_corpus_of_transformations_passes() {
+        replay("transformation", super::transformation);
     }
 
     #[test]

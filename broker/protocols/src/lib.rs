@@ -16,4 +16,5 @@ mod schedule;
 pub mod session;
 pub mod stomp;
 pub mod stranger;
+mod transform;
 pub mod websocket;

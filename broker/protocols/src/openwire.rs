@@ -22,11 +22,13 @@ mod shortened;
 mod store;
 #[cfg(test)]
 mod tests;
-mod text;
+pub(crate) mod text;
 mod violation;
 mod write;
 
+pub(crate) use advisory::subject as advisory_subject;
 pub use codec::{Decoder, Encoder, TooLarge};
+pub(crate) use destination::destination_of;
 pub use dispatch::Dispatch;
 pub use format::{Terms, VERSION};
 pub use frame::*;

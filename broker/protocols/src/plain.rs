@@ -11,6 +11,8 @@ use replicamq_core::{MESSAGE_BYTES_MAX, Primitive, PrimitiveMap, Text};
 use replicamq_proto::store::v1::{BodyType, Format, Message};
 use thiserror::Error;
 
+use crate::transform::{self, Conversion};
+
 /// What stands before the octets of a text, and before those of deflated octets: how many they are.
 const LENGTH_BYTES: usize = 4;
 
@@ -24,7 +26,13 @@ pub struct Body(pub(crate) Result<Vec<u8>, Unreadable>);
 impl Body {
     /// May take a tenth of a second.
     pub fn of(message: &Message) -> Self {
-        Self(body(message).map(Cow::into_owned))
+        Self::converted(message, None)
+    }
+
+    /// The same, with the conversion that a subscription asks for.
+    #[doc(hidden)]
+    pub fn converted(message: &Message, conversion: Option<Conversion>) -> Self {
+        Self(transform::body(message, conversion).map(Cow::into_owned))
     }
 
     /// The memory that it takes.
@@ -49,6 +57,12 @@ pub(crate) enum Unreadable {
         "the body cannot be decompressed, or is larger than {MESSAGE_BYTES_MAX} bytes when decompressed"
     )]
     Compressed,
+    #[error(
+        "the body is a serialized Java object other than a string, which the broker does not deserialize"
+    )]
+    Opaque,
+    #[error("the body is larger than {MESSAGE_BYTES_MAX} bytes when transformed")]
+    TooLarge,
 }
 
 /// What its application added to the message of a JMS client, as texts. Octets, maps and lists are left out.
@@ -118,7 +132,7 @@ fn length_of(bytes: [u8; LENGTH_BYTES]) -> Option<usize> {
     usize::try_from(i32::from_be_bytes(bytes)).ok()
 }
 
-fn inflated(deflated: &[u8]) -> Result<Vec<u8>, Unreadable> {
+pub(crate) fn inflated(deflated: &[u8]) -> Result<Vec<u8>, Unreadable> {
     if deflated.is_empty() {
         return Ok(Vec::new());
     }

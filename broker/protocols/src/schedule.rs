@@ -78,6 +78,7 @@ impl<T: Deref<Target = str>> Words<T> {
             period_ms,
             repeat: repeats(repeat, period_ms)?,
             cron: cron.map(parse).transpose()?,
+            ..Schedule::default()
         }))
     }
 }

@@ -38,6 +38,7 @@ use crate::{openwire, stomp};
 use opening::Opening;
 
 pub use crate::plain::Body;
+pub use crate::transform::Conversion;
 pub use config::{OpenWireSettings, SessionConfig};
 pub use heartbeat::HeartBeat;
 #[doc(hidden)]
@@ -133,6 +134,23 @@ impl Session {
             // JMS clients inflate for themselves.
             Speaking::Nothing(_) | Speaking::OpenWire(_) => None,
             Speaking::Stomp(session) => session.laborious(effect),
+        }
+    }
+
+    /// How [`Body::converted`] is to make the body of a [laborious](Self::laborious) effect.
+    #[doc(hidden)]
+    pub fn conversion(&self, effect: &Effect) -> Option<Conversion> {
+        match &self.0 {
+            Speaking::Nothing(_) | Speaking::OpenWire(_) => None,
+            Speaking::Stomp(session) => session.conversion(effect),
+        }
+    }
+
+    /// Sets the calendar time that the next deliveries report as their time of departure.
+    #[doc(hidden)]
+    pub fn set_unix_ms(&mut self, unix_ms: u64) {
+        if let Speaking::OpenWire(session) = &mut self.0 {
+            session.set_unix_ms(unix_ms);
         }
     }
 

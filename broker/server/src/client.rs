@@ -6,6 +6,7 @@
 
 mod browse_notes;
 mod connection;
+mod content;
 mod lines;
 mod options;
 #[cfg(test)]

@@ -4,6 +4,7 @@
 //! comes out is typed and complete. Nothing behind this module reads a variable.
 
 mod address;
+mod broker_name;
 mod clients;
 mod compatibility;
 mod connector;
@@ -87,6 +88,8 @@ pub(crate) struct Config {
     /// What is so for some destinations.
     pub(crate) policies: Policies,
     pub(crate) compatibility: Compatibility,
+    /// `None` unless it is configured; the default depends on `cluster` and `node`.
+    pub(crate) broker_name: Option<String>,
     /// A filter that parses.
     pub(crate) log: String,
     pub(crate) log_format: LogFormat,

@@ -515,6 +515,7 @@ impl Conversation<'_> {
         let now_ms = clock::monotonic_ms();
         let mut group = Some(first);
         while let Some(effects) = group.take() {
+            self.session.set_unix_ms(clock::unix_ms());
             for effect in &effects {
                 if self.out.write.len() >= WRITE_BYTES {
                     self.write_out().await?;
@@ -526,7 +527,10 @@ impl Conversation<'_> {
                 }
                 // The client may have left it meanwhile.
                 let memory = match self.session.laborious(effect).cloned() {
-                    Some(message) => Box::pin(self.convert(message)).await?,
+                    Some(message) => {
+                        let conversion = self.session.conversion(effect);
+                        Box::pin(self.convert(message, conversion)).await?
+                    }
                     None => None,
                 };
                 let from = self.out.write.len();

@@ -129,6 +129,13 @@ impl Reserved {
         Endpoint::at(self.port.transport, self.address)
     }
 
+    pub(crate) fn set_broker_id(&mut self, id: &str) {
+        let settings = &mut self.port.settings;
+        let changed =
+            settings.with_session(|session| id.clone_into(&mut session.openwire.broker_id));
+        *settings = Arc::new(changed);
+    }
+
     /// Lets clients in.
     pub(crate) fn open(self, places: Places, inbox: InboxSender) -> Result<Open, ListenError> {
         let (address, port) = (self.address, self.port);

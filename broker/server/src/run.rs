@@ -11,6 +11,7 @@ pub(crate) mod engine;
 pub(crate) mod formats;
 mod free_ports;
 mod group_commit;
+mod identity;
 pub(crate) mod inbox;
 mod machine;
 pub(crate) mod memory;
@@ -106,7 +107,7 @@ pub(crate) async fn serve(mut config: Config, moderation: Arc<Moderation>) -> an
     if let Some(tls) = tls.clone() {
         tasks.spawn(async move { tls.watch().await });
     }
-    let mut ports = ports::reserve(&config, &incarnation, tls, (&told, held)).await?;
+    let mut ports = ports::reserve(&config, tls, (&told, held)).await?;
     let mut process = Process {
         incarnation,
         addresses,

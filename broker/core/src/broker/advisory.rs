@@ -184,7 +184,7 @@ impl Broker {
     }
 
     /// Its own, or one like those of JMS clients.
-    fn consumer_id(&self, subscription: &Subscription) -> String {
+    pub(super) fn consumer_id(&self, subscription: &Subscription) -> String {
         let own = subscription.name.clone();
         own.unwrap_or_else(|| {
             let connection = self.connection_name(subscription.connection);
@@ -257,6 +257,7 @@ impl Broker {
     }
 
     pub(super) fn tell_message(&mut self, fate: Fate, source: Source, message: &Message) {
+        self.count_fate(fate, source, message);
         let is_of_each = matches!(fate, Fate::Delivered | Fate::Consumed);
         if !self.is_advised() || is_of_each && self.advisories.of_each == 0 {
             return;
@@ -316,6 +317,7 @@ impl Broker {
             };
             let mut message = message(topic, advisory.headers);
             message.about = advisory.about;
+            message.headers.extend(self.origin_headers());
             self.complete(&mut message);
             let encoded_bytes = message.encoded_len();
             self.publish_to_topic(key, None, (message, encoded_bytes), effects);

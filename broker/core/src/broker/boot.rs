@@ -24,14 +24,15 @@ use crate::broker::temporary::Temporaries;
 use crate::broker::{Broker, Numbers, Places};
 use crate::client::Clients;
 use crate::collection::{Collection, DurableKey};
+use crate::compatibility::Compatibility;
 use crate::duplicate::Duplicates;
 use crate::entry::Memory;
 use crate::feed::{Cursors, Durable, Feed, Owner, Queue};
 use crate::flow::Flow;
 use crate::keyspace::message::Log;
 use crate::keyspace::{
-    Damage, body, branch, collection, duplicate, durable, failure, format, mark, queue, schedule,
-    staged, topic,
+    Damage, body, branch, collection, duplicate, durable, failure, format, identity, mark, queue,
+    schedule, staged, topic,
 };
 use crate::limits::Limits;
 use crate::names::Names;
@@ -129,6 +130,7 @@ pub enum BootError {
 /// The stored records by kind and number.
 #[derive(Debug, Default)]
 struct Records {
+    id: Option<String>,
     queues: BTreeMap<u32, queue::Record>,
     topics: BTreeMap<u32, topic::Record>,
     durables: BTreeMap<u32, durable::Record>,
@@ -148,6 +150,7 @@ pub(super) type Failures = BTreeMap<failure::Of, BTreeMap<u64, failure::Record>>
 impl Records {
     fn add(&mut self, key: &[u8], value: Bytes) -> Result<(), Damage> {
         match key.first().copied() {
+            Some(identity::KIND) => self.id = Some(identity::parse(key, &value)?),
             Some(queue::KIND) => {
                 let (number, record) = queue::parse(key, value)?;
                 self.queues.insert(number, record);
@@ -209,6 +212,7 @@ impl Broker {
         records.lift_topics();
         let mut broker = Self {
             epoch,
+            id: records.id.take(),
             format,
             cluster_format: format::FORMAT,
             was_empty: is_empty,
@@ -270,6 +274,7 @@ impl Broker {
         broker.restore_branches(records.branches, records.staged)?;
         broker.restore_failures(records.failures);
         broker.note_listened();
+        broker.assign_id();
         Ok(broker)
     }
 
@@ -330,7 +335,7 @@ impl Broker {
         let beside = Beside {
             marks,
             selector: match collection {
-                None => stored_selector(&key, &record.selector)?,
+                None => stored_selector(&key, &record.selector, record.activemq_selector)?,
                 Some(key) => self.collections[key].selector.clone(),
             },
             collection,
@@ -346,7 +351,7 @@ impl Broker {
         let mut collections = BTreeMap::new();
         for (number, record) in records {
             let key = collection::key(number);
-            let selector = stored_selector(&key, &record.selector)?;
+            let selector = stored_selector(&key, &record.selector, record.activemq_selector)?;
             let added = self.add_collection(number, record, selector);
             let added = added.map_err(|damage| damaged(&key, &damage))?;
             collections.insert(number, added);
@@ -458,8 +463,17 @@ pub(super) struct Beside {
 }
 
 /// That of a durable subscription whose record has this key, if it has one.
-fn stored_selector(key: &[u8], text: &str) -> Result<Option<Arc<Selector>>, BootError> {
-    let selector = Selector::parse(text, StringNumbers::Keep);
+fn stored_selector(
+    key: &[u8],
+    text: &str,
+    is_activemq: bool,
+) -> Result<Option<Arc<Selector>>, BootError> {
+    let dialect = if is_activemq {
+        Compatibility::ActiveMq
+    } else {
+        Compatibility::Native
+    };
+    let selector = Selector::parse_in(text, StringNumbers::Keep, dialect);
     let selector = selector.map_err(|error| damaged(key, &error))?;
     Ok(selector.map(Arc::new))
 }

@@ -415,10 +415,13 @@ fn decided(is_commit: bool) -> BranchFault {
 /// The rest of what is in a branch is in the store already.
 fn format_of(transaction: &Transaction) -> u32 {
     let sends = transaction.sends.iter();
-    let formats = sends.map(|prepared| format::of(&prepared.message));
+    let formats = sends.map(|prepared| {
+        let planned = prepared.plan.as_ref().map(|plan| plan.schedule.format());
+        format::of(&prepared.message).max(planned.unwrap_or(format::FIRST))
+    });
     let has_expired = |one: &Acknowledged| one.disposition == Disposition::Expired;
     if transaction.acknowledged.iter().any(has_expired) {
-        format::OPENWIRE
+        formats.fold(format::OPENWIRE, u32::max)
     } else {
         formats.fold(format::MODEL, u32::max)
     }

@@ -36,7 +36,7 @@ impl Broker {
         };
         let (key, safe) = self.collection(connection, addresses, (name, terms))?;
         let new = NewSubscription {
-            selector,
+            selector: self.collections[key].selector.clone(),
             ..NewSubscription::new(connection, subscribe)
         };
         let head = self.clients.subscribe(new, &mut self.memory);
@@ -83,11 +83,15 @@ impl Broker {
             name: name.1,
             topics,
             selector: terms.selector_text(),
+            activemq_selector: terms.has_activemq_selector(),
             no_local: terms.no_local,
             shared: terms.shared,
             left_ms: 0,
         };
         self.note_format(format::COLLECTIONS);
+        if record.activemq_selector {
+            self.note_format(format::RELEASE_0_2);
+        }
         let number = self.numbers.collection;
         self.numbers.collection += 1;
         let key = self.add_collection(number, record, terms.selector.cloned());

@@ -29,6 +29,10 @@ impl Terms<'_> {
         let text = self.selector.map(|selector| selector.as_str());
         text.unwrap_or_default().to_owned()
     }
+
+    pub(super) fn has_activemq_selector(self) -> bool {
+        self.selector.is_some_and(|selector| selector.is_activemq())
+    }
 }
 
 impl Broker {
@@ -51,6 +55,7 @@ impl Broker {
             client_id: name.0,
             name: name.1,
             selector: terms.selector_text(),
+            activemq_selector: terms.has_activemq_selector(),
             no_local: terms.no_local,
             shared: terms.shared,
             ..durable::Record::default()
@@ -117,6 +122,10 @@ impl Broker {
         name: &str,
         terms: Terms<'_>,
     ) -> Result<(), Refusal> {
+        if terms.has_activemq_selector() {
+            let feature = "a durable subscription with a selector in ActiveMQ's dialect";
+            self.require_format(format::RELEASE_0_2, feature)?;
+        }
         match known {
             Some(known) if self.is_in_use(known) => {
                 let name = name.to_owned();
@@ -170,7 +179,9 @@ impl Broker {
             dispatched: next,
             ..record
         };
-        if record.no_local || record.shared {
+        if record.activemq_selector {
+            self.note_format(format::RELEASE_0_2);
+        } else if record.no_local || record.shared {
             self.note_format(format::MODEL);
         } else if selector.is_some() {
             self.note_format(format::SELECTORS);

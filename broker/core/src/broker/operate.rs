@@ -96,7 +96,11 @@ impl Broker {
                 selector: None,
             });
         }
-        let selector = Selector::parse(&operation.selector, StringNumbers::Keep);
+        let selector = Selector::parse_in(
+            &operation.selector,
+            StringNumbers::Keep,
+            self.limits.compatibility,
+        );
         let selector = selector.map_err(Refusal::InvalidSelector)?;
         let feed = self.known_queue(&operation.queue)?;
         self.check_target(&operation, feed)?;

@@ -7,6 +7,7 @@ use crate::address::{Address, DestinationKind};
 use crate::broker::Broker;
 use crate::broker::advisory::Change;
 use crate::broker::route::is_list;
+use crate::broker::statistics::is_statistics;
 use crate::client::Connection;
 use crate::command::Command;
 use crate::effect::Refusal;
@@ -83,6 +84,10 @@ impl Broker {
 
     /// None if it is several, or gone for ever.
     fn aim(&mut self, text: &str) -> Result<Option<Aim>, Refusal> {
+        if is_statistics(text) {
+            // A query may contain wildcards, and creates no destination.
+            return Ok(None);
+        }
         let route = self.find_route(text)?;
         let route = route.filter(|_| !is_list(text));
         Ok(route.map(|route| self.aim_at(route.target)))

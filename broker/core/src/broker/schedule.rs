@@ -10,12 +10,14 @@ use replicamq_proto::store::v1::{Header, Message};
 use crate::agenda::Reading;
 use crate::body::external_bytes;
 use crate::broker::{Broker, LoadFor};
+use crate::compatibility::Compatibility;
 use crate::cron::{Cron, CronError};
 use crate::effect::{Effect, LoadRequest, Refusal};
 use crate::keyspace::schedule::{self, Job, Place, Record, TOTALS_KIND};
 use crate::keyspace::{format, kind_range};
 use crate::outbox::Safe;
 use crate::schedule::{Due, Schedule};
+use crate::time_zone::TimeZone;
 use crate::transaction::{Plan, Prepared, Target};
 
 mod errand;
@@ -32,10 +34,22 @@ impl Broker {
     /// When a message of so many bytes is due; none if that is now.
     pub(super) fn plan(
         &self,
-        schedule: Schedule,
+        mut schedule: Schedule,
         encoded_bytes: usize,
     ) -> Result<Option<Box<Plan>>, Refusal> {
         let limits = &self.limits;
+        if limits.compatibility.is_activemq() {
+            let cron = schedule.cron.take();
+            let cron = cron.map(|cron| cron.in_activemq(limits.time_zone.as_ref()));
+            schedule.cron = cron.transpose().map_err(|error| Refusal::Unfit {
+                reason: format!(
+                    "AMQ_SCHEDULED_CRON matches no time if a step selects its multiples, as in ActiveMQ: it is {error}"
+                ),
+            })?;
+        }
+        if schedule.format() == format::RELEASE_0_2 {
+            self.require_format(format::RELEASE_0_2, "this cron expression")?;
+        }
         if schedule.is_repeated() && encoded_bytes > limits.scheduled_repeated_bytes_max {
             return Err(Refusal::LimitReached {
                 what: "the size of a message that is delivered repeatedly",
@@ -97,7 +111,7 @@ impl Broker {
 
     /// A message begins to wait. There is room for it.
     pub(super) fn put_off(&mut self, message: Message, plan: &Plan) -> Safe {
-        self.note_format(format::MODEL.max(format::of(&message)));
+        self.note_format(plan.schedule.format().max(format::of(&message)));
         let job = self.agenda.totals.next_job;
         self.agenda.totals.next_job += 1;
         let record = plan.schedule.record(Some(message), plan.due.left);
@@ -319,12 +333,23 @@ fn job_id(job: u64) -> String {
 }
 
 pub(super) fn schedule_of(record: &Record) -> Result<Schedule, CronError> {
+    let expected = "a time zone rule";
+    let zone = record.time_zone.as_deref();
+    let zone = zone.map(|rule| TimeZone::parse(rule).ok_or(CronError { expected }));
+    let zone = zone.transpose()?;
+    let dialect = if record.activemq_cron {
+        Compatibility::ActiveMq
+    } else {
+        Compatibility::Native
+    };
+    let parse = |line| Cron::parse_in(line, dialect, zone.as_ref());
     Ok(Schedule {
         not_before_ms: 0,
         delay_ms: record.delay_ms,
         period_ms: record.period_ms,
         repeat: record.repeat.into(),
-        cron: record.cron.as_deref().map(Cron::parse).transpose()?,
+        cron: record.cron.as_deref().map(parse).transpose()?,
+        properties: record.properties.clone(),
     })
 }
 

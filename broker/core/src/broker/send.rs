@@ -12,6 +12,7 @@ use crate::client::Connection;
 use crate::command::{Command, Send, TransactionId};
 use crate::duplicate::digest;
 use crate::effect::{Effect, Refusal};
+use crate::header::header;
 use crate::keyspace::format;
 use crate::outbox::Safe;
 use crate::slab::Key;
@@ -27,6 +28,9 @@ impl Broker {
         self.name_own(connection, &mut send.message)?;
         if is_errand(&send.message) {
             return self.take_errand(connection, &send, effects);
+        }
+        if let Some(answered) = self.answer_statistics(&send.message, effects) {
+            return answered;
         }
         let transaction = send.transaction;
         let Some(route) = self.route(connection, &send.message.destination)? else {
@@ -102,9 +106,10 @@ impl Broker {
             message.id = format!("ID:replicamq-{}-{}", self.epoch, self.ids_made);
         }
         // Programs for JMS may do without.
-        if message.timestamp_ms == 0 && message.format() != Format::Openwire {
+        if message.timestamp_ms == 0 && !is_from_jms(message) {
             message.timestamp_ms = self.now_ms;
         }
+        message.broker_in_ms = self.now_ms;
     }
 
     /// What one send makes goes into one batch, as a transaction does.
@@ -205,9 +210,14 @@ impl Broker {
     }
 }
 
+/// A STOMP message that was transformed has OpenWire's format too, but no JMS client sets that header.
+fn is_from_jms(message: &Message) -> bool {
+    message.format() == Format::Openwire && header(message, "transformation").is_none()
+}
+
 /// A temporary destination is no more: nobody waits for an answer. Programs for JMS want to know.
 fn gone(message: &Message) -> Result<Safe, Refusal> {
-    if message.format() == Format::Openwire {
+    if is_from_jms(message) {
         let address = message.destination.clone();
         return Err(Refusal::DestinationGone { address });
     }

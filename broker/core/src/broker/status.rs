@@ -13,6 +13,7 @@ use crate::feed::Feed;
 use crate::flow::Place;
 use crate::slab::Key;
 use crate::topic::Topic;
+use crate::transaction::Target;
 
 pub use durables::DurableStatus;
 
@@ -113,6 +114,28 @@ impl Broker {
             found.extend(topics.take(most - found.len()));
         }
         found
+    }
+
+    /// The status of each target, without the number of waiting connections.
+    pub(super) fn statuses(&self, targets: &[Target]) -> Vec<DestinationStatus> {
+        let has_topic = targets.iter().any(|one| matches!(one, Target::Topic(_)));
+        let shared = if has_topic {
+            self.shared_copies()
+        } else {
+            BTreeMap::new()
+        };
+        let status = |target: &Target| {
+            let name = self.address(*target).name;
+            match target {
+                Target::Queue(key) => queue_status(name, &self.feeds[*key], 0),
+                Target::Topic(key) => {
+                    let mut status = self.topic_status(name, &self.topics[*key]);
+                    status.in_flight += shared.get(key).copied().unwrap_or_default();
+                    status
+                }
+            }
+        };
+        targets.iter().map(status).collect()
     }
 
     /// Copies that subscriptions to several destinations have, by topic.

@@ -55,6 +55,7 @@ impl Broker {
             return self.subscribe_to_several(connection, wants, &addresses, effects);
         }
         let (source, safe) = self.source(connection, subscribe, selector.as_ref())?;
+        let selector = self.stored_selector(source).or(selector);
         let lane = self.lane(source, selector.as_ref());
         let browse = match source {
             Source::Browse(feed) => self.browse([feed]).map(|(_, browse)| browse),
@@ -110,7 +111,7 @@ impl Broker {
             )?;
             self.note_format(format::RELEASE_0_2);
         }
-        let parsed = Selector::parse(text, StringNumbers::Keep);
+        let parsed = Selector::parse_in(text, StringNumbers::Keep, self.limits.compatibility);
         let parsed = parsed.map_err(Refusal::InvalidSelector)?;
         let selector = parsed.map(Arc::new);
         let bytes = Selector::bytes(selector.as_ref());
@@ -123,6 +124,16 @@ impl Broker {
             limit: limit as u64,
             cure: "use shorter selectors, or delete unused durable subscriptions",
         })
+    }
+
+    /// A durable subscription keeps the dialect in which it was created.
+    fn stored_selector(&self, source: Source) -> Option<Arc<Selector>> {
+        if let Source::Feed(feed) = source
+            && let Owner::Durable(durable) = &self.feeds[feed].owner
+        {
+            return durable.selector.clone();
+        }
+        None
     }
 
     pub(super) fn enter_feed(&mut self, key: Key<Feed>, consumer: Key<Subscription>) {

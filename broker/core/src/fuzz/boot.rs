@@ -106,6 +106,7 @@ fn durable_record(input: &mut Input<'_>) -> durable::Record {
         shared: input.bool(),
         left_ms: input.number(),
         collection: input.bool().then(|| input.number_u32()),
+        activemq_selector: false,
     }
 }
 
@@ -120,6 +121,7 @@ fn collection_record(input: &mut Input<'_>) -> collection::Record {
         no_local: input.bool(),
         shared: input.bool(),
         left_ms: input.number(),
+        activemq_selector: false,
     }
 }
 

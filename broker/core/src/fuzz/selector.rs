@@ -36,6 +36,9 @@ pub fn selector(data: &[u8]) {
     let strings = input.pick(&[StringNumbers::Keep, StringNumbers::Convert]);
     let shift = usize::from(input.byte());
     let text = String::from_utf8_lossy(input.rest());
+    if let Ok(Some(selector)) = Selector::parse_in(&text, strings, crate::Compatibility::ActiveMq) {
+        evaluate(&selector, shift);
+    }
     let selector = match Selector::parse(&text, strings) {
         Ok(None) => return,
         Ok(Some(selector)) => selector,

@@ -27,6 +27,9 @@ pub(crate) struct Record {
     pub(crate) shared: bool,
     #[prost(uint64, tag = "7")]
     pub(crate) left_ms: u64,
+    /// The selector is in ActiveMQ's dialect. Format 6.
+    #[prost(bool, tag = "20")]
+    pub(crate) activemq_selector: bool,
 }
 
 pub(crate) fn key(collection: u32) -> NumberKey {
@@ -56,7 +59,7 @@ mod tests {
             shared: bool,
             left_ms: u64,
         ) {
-            let record = Record { client_id, name, topics, selector, no_local, shared, left_ms };
+            let record = Record { client_id, name, topics, selector, no_local, shared, left_ms, activemq_selector: shared };
             let value = Bytes::from(record.encode_to_vec());
             prop_assert_eq!(parse(&key(collection), value), Ok((collection, record)));
         }

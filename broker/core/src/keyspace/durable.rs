@@ -38,6 +38,9 @@ pub(crate) struct Record {
     /// The subscription to several topics that this one is a part of, by its number.
     #[prost(uint32, optional, tag = "10")]
     pub(crate) collection: Option<u32>,
+    /// The selector is in ActiveMQ's dialect. Format 6.
+    #[prost(bool, tag = "20")]
+    pub(crate) activemq_selector: bool,
 }
 
 pub(crate) fn key(durable: u32) -> NumberKey {
@@ -76,7 +79,7 @@ mod tests {
             let (acknowledged, dispatched) = (acknowledged.into(), dispatched.into());
             let record = Record {
                 client_id, name, topic, acknowledged, dispatched, selector, no_local, shared, left_ms,
-                collection,
+                collection, activemq_selector: shared,
             };
             let value = Bytes::from(record.encode_to_vec());
             prop_assert_eq!(parse(&key(durable), value), Ok((durable, record)));

@@ -36,6 +36,15 @@ pub(crate) struct Record {
     /// How often there was no room for it where it is to go.
     #[prost(uint32, tag = "7")]
     pub(crate) tries: u32,
+    /// `cron` is in ActiveMQ's dialect. Format 6.
+    #[prost(bool, tag = "20")]
+    pub(crate) activemq_cron: bool,
+    /// The POSIX rule for the time zone of `cron`, if that is not UTC. Format 6.
+    #[prost(string, optional, tag = "21")]
+    pub(crate) time_zone: Option<String>,
+    /// See `Schedule::properties`.
+    #[prost(bytes = "bytes", tag = "22")]
+    pub(crate) properties: Bytes,
 }
 
 /// Where a job waits.
@@ -152,6 +161,7 @@ mod tests {
                 left,
                 cron,
                 tries: left,
+                ..Record::default()
             };
             let value = Bytes::from(record.encode_to_vec());
             prop_assert_eq!(parse_value(value), Ok(record));

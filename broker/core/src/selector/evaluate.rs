@@ -1,14 +1,35 @@
-//! A selector's value for one message, in the three-valued logic of SQL: nothing is allocated.
+//! A selector's value for one message, in the three-valued logic of SQL: only ActiveMQ's string
+//! concatenation allocates.
 
 use super::StringNumbers;
 use super::expression::{Between, Comparison, Expression, In, Like};
 use super::identifier::Identifier;
-use super::number::Number;
+use super::number::{Number, Operator};
 use super::value::Value;
+use crate::compatibility::Compatibility;
+
+/// A longer concatenation is unknown.
+const JOINED_BYTES_MAX: usize = 64 << 10;
+
+/// The value of an expression, which may be a string that exists nowhere else.
+enum Operand<'v> {
+    Value(Value<'v>),
+    Joined(String),
+}
+
+impl Operand<'_> {
+    fn value(&self) -> Value<'_> {
+        match self {
+            Self::Value(value) => *value,
+            Self::Joined(text) => Value::Str(text),
+        }
+    }
+}
 
 /// One evaluation: how it reads texts, and where its identifiers have their values.
 pub(super) struct Evaluation<'l, L> {
     strings: StringNumbers,
+    dialect: Compatibility,
     lookup: &'l L,
 }
 
@@ -23,13 +44,17 @@ enum Pair<'v> {
 }
 
 impl<'l, 'v, L: Fn(&'v Identifier) -> Value<'v>> Evaluation<'l, L> {
-    pub(super) fn new(strings: StringNumbers, lookup: &'l L) -> Self {
-        Self { strings, lookup }
+    pub(super) fn new(strings: StringNumbers, dialect: Compatibility, lookup: &'l L) -> Self {
+        Self {
+            strings,
+            dialect,
+            lookup,
+        }
     }
 
     /// `None` is unknown. A value that is no boolean is not true.
     pub(super) fn truth(&self, expression: &'v Expression) -> Option<bool> {
-        match self.value(expression) {
+        match self.operand(expression).value() {
             Value::Null => None,
             Value::Bool(truth) => Some(truth),
             Value::Long(_) | Value::Double(_) | Value::Str(_) | Value::Other => Some(false),
@@ -44,29 +69,67 @@ impl<'l, 'v, L: Fn(&'v Identifier) -> Value<'v>> Evaluation<'l, L> {
             Expression::And(conditions) => self.all(conditions, true).into(),
             Expression::Or(conditions) => self.all(conditions, false).into(),
             Expression::Compare(left, comparison, right) => {
-                let (left, right) = (self.value(left), self.value(right));
-                self.compare(left, *comparison, right).into()
+                let (left, right) = (self.operand(left), self.operand(right));
+                self.compare(left.value(), *comparison, right.value())
+                    .into()
             }
             Expression::Between(between) => self.between(between).into(),
             Expression::In(list) => self.is_in(list).into(),
             Expression::Like(like) => self.is_like(like).into(),
             Expression::IsNull { value, negated } => {
-                Value::Bool((self.value(value) == Value::Null) != *negated)
+                Value::Bool((self.operand(value).value() == Value::Null) != *negated)
             }
             Expression::Sign { value, is_minus } => {
-                let number = self.number(self.value(value));
+                let number = self.number(self.operand(value).value());
                 let signed = number.map(|it| if *is_minus { it.negate() } else { it });
                 signed.map_or(Value::Null, Value::from)
             }
-            Expression::Arithmetic { first, rest } => {
-                let first = self.number(self.value(first));
-                let result = rest.iter().fold(first, |left, (operator, right)| {
-                    let right = self.number(self.value(right));
-                    left?.apply(*operator, right?)
-                });
-                result.map_or(Value::Null, Value::from)
-            }
+            Expression::Arithmetic { .. } => match self.operand(expression) {
+                Operand::Value(value) => value,
+                Operand::Joined(_) => Value::Other,
+            },
         }
+    }
+
+    fn operand(&self, expression: &'v Expression) -> Operand<'v> {
+        let Expression::Arithmetic { first, rest } = expression else {
+            return Operand::Value(self.value(expression));
+        };
+        let first = self.operand(first);
+        if self.dialect.is_activemq()
+            && let Value::Str(text) = first.value()
+            && rest.iter().all(|(operator, _)| *operator == Operator::Add)
+        {
+            return self
+                .join(text, rest)
+                .map_or(Operand::Value(Value::Null), Operand::Joined);
+        }
+        let result = rest
+            .iter()
+            .fold(self.number(first.value()), |left, (operator, right)| {
+                let right = self.number(self.operand(right).value());
+                left?.apply(*operator, right?)
+            });
+        Operand::Value(result.map_or(Value::Null, Value::from))
+    }
+
+    /// `None` is unknown.
+    fn join(&self, first: &str, rest: &'v [(Operator, Expression)]) -> Option<String> {
+        let mut joined = String::new();
+        let mut push = |text: &str| {
+            (joined.len() + text.len() <= JOINED_BYTES_MAX).then(|| joined.push_str(text))
+        };
+        push(first)?;
+        for (_, next) in rest {
+            match self.operand(next).value() {
+                Value::Str(text) => push(text),
+                Value::Bool(truth) => push(&truth.to_string()),
+                Value::Long(number) => push(&number.to_string()),
+                Value::Double(number) => push(&format!("{number:?}")),
+                Value::Null | Value::Other => None,
+            }?;
+        }
+        Some(joined)
     }
 
     /// AND, whose neutral condition is true, or OR, whose is false: the other one decides, whatever
@@ -83,23 +146,27 @@ impl<'l, 'v, L: Fn(&'v Identifier) -> Value<'v>> Evaluation<'l, L> {
         result
     }
 
-    fn compare(&self, left: Value<'v>, comparison: Comparison, right: Value<'v>) -> Option<bool> {
+    fn compare(&self, left: Value<'_>, comparison: Comparison, right: Value<'_>) -> Option<bool> {
+        let is_activemq = self.dialect.is_activemq();
         match self.pair(left, right) {
             Pair::Unknown => None,
             Pair::Numbers(left, right) => Some(comparison.holds(left.compare(right))),
+            Pair::Texts(left, right) if is_activemq && !comparison.is_equality() => {
+                Some(comparison.holds(Some(left.encode_utf16().cmp(right.encode_utf16()))))
+            }
             Pair::Texts(left, right) => {
                 Some(comparison.is_equality() && comparison.holds(Some(left.cmp(right))))
             }
             Pair::Bools(left, right) => {
                 Some(comparison.is_equality() && comparison.holds(Some(left.cmp(&right))))
             }
-            Pair::Unlike => Some(false),
+            Pair::Unlike => Some(is_activemq && comparison == Comparison::NotEqual),
         }
     }
 
     fn between(&self, between: &'v Between) -> Option<bool> {
-        let value = self.value(&between.value);
-        let (low, high) = (self.value(&between.low), self.value(&between.high));
+        let operands = [&between.value, &between.low, &between.high].map(|one| self.operand(one));
+        let [value, low, high] = operands.each_ref().map(Operand::value);
         if between.negated {
             let below = self.compare(value, Comparison::Less, low);
             let above = self.compare(value, Comparison::Greater, high);
@@ -111,9 +178,10 @@ impl<'l, 'v, L: Fn(&'v Identifier) -> Value<'v>> Evaluation<'l, L> {
         }
     }
 
-    /// False, negated or not, if the list has nothing that is like the value.
+    /// False, negated or not, if the list has nothing that is like the value; unknown in ActiveMQ's dialect.
     fn is_in(&self, list: &'v In) -> Option<bool> {
-        let value = self.value(&list.value);
+        let operand = self.operand(&list.value);
+        let value = operand.value();
         let mut is_comparable = false;
         for literal in &list.list {
             let is_equal = match self.pair(value, literal.value()) {
@@ -127,19 +195,24 @@ impl<'l, 'v, L: Fn(&'v Identifier) -> Value<'v>> Evaluation<'l, L> {
             }
             is_comparable = true;
         }
+        if !is_comparable && self.dialect.is_activemq() {
+            return None;
+        }
         Some(is_comparable && list.negated)
     }
 
-    /// False, negated or not, of what is no text.
+    /// False of what is no text. Only ActiveMQ's dialect negates that.
     fn is_like(&self, like: &'v Like) -> Option<bool> {
-        match self.value(&like.value) {
+        match self.operand(&like.value).value() {
             Value::Null => None,
             Value::Str(text) => Some(like.pattern.matches(text) != like.negated),
-            Value::Bool(_) | Value::Long(_) | Value::Double(_) | Value::Other => Some(false),
+            Value::Bool(_) | Value::Long(_) | Value::Double(_) | Value::Other => {
+                Some(like.negated && self.dialect.is_activemq())
+            }
         }
     }
 
-    fn pair(&self, left: Value<'v>, right: Value<'v>) -> Pair<'v> {
+    fn pair<'a>(&self, left: Value<'a>, right: Value<'a>) -> Pair<'a> {
         match (left, right) {
             (Value::Null, _) | (_, Value::Null) => Pair::Unknown,
             (Value::Str(left), Value::Str(right)) => Pair::Texts(left, right),
@@ -157,7 +230,7 @@ impl<'l, 'v, L: Fn(&'v Identifier) -> Value<'v>> Evaluation<'l, L> {
     }
 
     /// `None`: it is no number.
-    fn number(&self, value: Value<'v>) -> Option<Number> {
+    fn number(&self, value: Value<'_>) -> Option<Number> {
         match value {
             Value::Long(number) => Some(Number::Exact(number)),
             Value::Double(number) => Some(Number::Approximate(number)),

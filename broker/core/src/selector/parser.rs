@@ -22,6 +22,7 @@ use super::expression::{Comparison, Expression, Literal};
 use super::identifier::Identifier;
 use super::lexer::{EXACT_MAX, Keyword, Kind, Lexer, Symbol, Token};
 use super::number::{Number, Operator};
+use crate::compatibility::Compatibility;
 use crate::limits::SELECTOR_DEPTH_MAX;
 
 mod predicate;
@@ -62,6 +63,7 @@ pub(super) struct Parser<'t> {
     /// Where the last token that was taken ends.
     end: usize,
     depth: usize,
+    dialect: Compatibility,
 }
 
 /// What an expression can be, as far as it is known.
@@ -84,7 +86,11 @@ struct Parsed {
 
 impl<'t> Parser<'t> {
     /// Reads the condition that begins at a byte and reaches to the end.
-    pub(super) fn parse(text: &'t str, start: usize) -> Result<Expression, Place> {
+    pub(super) fn parse(
+        text: &'t str,
+        start: usize,
+        dialect: Compatibility,
+    ) -> Result<Expression, Place> {
         let mut lexer = Lexer::new(text, start);
         let token = lexer.next()?;
         let mut parser = Self {
@@ -93,6 +99,7 @@ impl<'t> Parser<'t> {
             token,
             end: start,
             depth: 0,
+            dialect,
         };
         let whole = parser.condition()?;
         if parser.token.kind != Kind::End {
@@ -133,11 +140,17 @@ impl<'t> Parser<'t> {
     }
 
     fn negation(&mut self) -> Result<Parsed, Place> {
-        let from = self.token.from;
-        if !self.take(Kind::Keyword(Keyword::Not))? {
+        if self.dialect.is_activemq() || self.token.kind != Kind::Keyword(Keyword::Not) {
             return self.predicate();
         }
-        let condition = self.deeper(from, Self::negation)?;
+        self.not(Self::negation)
+    }
+
+    /// Takes NOT and its operand.
+    fn not(&mut self, operand: fn(&mut Self) -> Result<Parsed, Place>) -> Result<Parsed, Place> {
+        let from = self.token.from;
+        self.advance()?;
+        let condition = self.deeper(from, operand)?;
         self.check(&condition, &[Type::Condition], A_CONDITION)?;
         let not = Expression::Not(Box::new(condition.expression));
         Ok(self.parsed(from, Type::Condition, not))
@@ -158,12 +171,18 @@ impl<'t> Parser<'t> {
     ) -> Result<Parsed, Place> {
         let first = part(self)?;
         let mut rest = Vec::new();
+        // In ActiveMQ's dialect, `+` appends any value to a string.
+        let mut may_be_text =
+            self.dialect.is_activemq() && matches!(first.kind, Type::Text | Type::Any);
         while let Some(operator) = self.take_one_of(operators)? {
-            if rest.is_empty() {
+            may_be_text &= operator == Operator::Add;
+            if !may_be_text {
                 self.check(&first, &[Type::Number], A_NUMBER)?;
             }
             let next = part(self)?;
-            self.check(&next, &[Type::Number], A_NUMBER)?;
+            if !may_be_text {
+                self.check(&next, &[Type::Number], A_NUMBER)?;
+            }
             rest.push((operator, next.expression));
         }
         if rest.is_empty() {
@@ -173,11 +192,15 @@ impl<'t> Parser<'t> {
             first: Box::new(first.expression),
             rest: rest.into(),
         };
-        Ok(self.parsed(first.from, Type::Number, arithmetic))
+        let kind = if may_be_text { Type::Any } else { Type::Number };
+        Ok(self.parsed(first.from, kind, arithmetic))
     }
 
     fn signed(&mut self) -> Result<Parsed, Place> {
         let from = self.token.from;
+        if self.dialect.is_activemq() && self.token.kind == Kind::Keyword(Keyword::Not) {
+            return self.not(Self::signed);
+        }
         let Some(operator) = self.take_one_of(SUM)? else {
             return self.operand();
         };

@@ -1,5 +1,6 @@
 //! One check for all tables: a selector, the headers of a message, and what comes out.
 
+mod dialect;
 mod errors;
 mod grammar;
 mod like;

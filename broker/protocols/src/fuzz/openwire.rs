@@ -127,6 +127,7 @@ fn reaches_everybody(terms: &Terms, message: Message) {
     let mut written = BytesMut::new();
     let id = stored.id.clone();
     let dispatch = Dispatch {
+        sent_ms: 0,
         consumer_id: &ConsumerId::default(),
         delivery: &delivery(stored),
     };

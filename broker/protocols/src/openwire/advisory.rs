@@ -17,7 +17,7 @@ const TOPICS: &str = "/topic/ActiveMQ.Advisory.";
 const COUNTS: [&str; 3] = ["consumerCount", "producerCount", "discardedCount"];
 
 /// The structure that such a message has beside its properties; none if it is another message, or about one.
-pub(super) fn subject(message: &store::Message) -> Option<Structure> {
+pub(crate) fn subject(message: &store::Message) -> Option<Structure> {
     if !message.destination.starts_with(TOPICS) {
         return None;
     }

@@ -91,14 +91,26 @@ impl<'a> Place<'a> {
     fn parse_list(address: &'a str) -> Option<Self> {
         let parts = address.split(COMMA).map(str::trim);
         let parts: Vec<Self> = parts.map(Place::parse).collect::<Option<_>>()?;
-        let names = parts
-            .iter()
-            .map(|part| [part.kind.scheme(), &part.name].concat());
+        let kind = parts.first()?.kind;
+        // As in ActiveMQ's clients, only a part of another type has a scheme.
+        let names = parts.iter().map(|part| {
+            let scheme = if part.kind == kind {
+                ""
+            } else {
+                part.kind.scheme()
+            };
+            [scheme, &part.name].concat()
+        });
         Some(Self {
-            kind: parts.first()?.kind,
+            kind,
             name: names.collect::<Vec<String>>().join(",").into(),
         })
     }
+}
+
+/// The destination at a stored address.
+pub(crate) fn destination_of(address: &str) -> Option<Destination> {
+    Place::parse(address).map(Destination::from)
 }
 
 impl Encode for Place<'_> {
@@ -163,7 +175,7 @@ mod tests {
         let list = destination(DestinationType::Queue, "a, topic://b ,,queue://c");
         assert_eq!(list.address(), "queue://a,topic://b,queue://c");
         let back = Place::parse("/queue/a,/topic/b").unwrap();
-        assert_eq!(back.name, "queue://a,topic://b");
+        assert_eq!(back.name, "a,topic://b");
         assert_eq!(Place::parse("/queue/a,/x/b"), None);
     }
 

@@ -36,6 +36,8 @@ pub struct Dispatch<'a> {
     pub consumer_id: &'a ConsumerId,
     /// What.
     pub delivery: &'a Delivery,
+    /// The current time in milliseconds since the Unix epoch, for `JMSActiveMQBrokerOutTime`.
+    pub sent_ms: u64,
 }
 
 impl Encode for Dispatch<'_> {
@@ -44,7 +46,10 @@ impl Encode for Dispatch<'_> {
     }
 
     fn write(&self, writer: &mut Writer<'_>) {
-        let stored = Stored::new(self.delivery);
+        let stored = Stored {
+            sent_ms: self.sent_ms,
+            ..Stored::new(self.delivery)
+        };
         writer.base(BaseCommand::default());
         writer.cached(Some(self.consumer_id));
         writer.cached(stored.destination.as_ref());
@@ -65,6 +70,7 @@ struct Stored<'a> {
     redeliveries: i32,
     is_doubtful: bool,
     begins_group: bool,
+    sent_ms: u64,
     /// What an advisory is about.
     data_structure: Option<Structure>,
 }
@@ -95,6 +101,7 @@ impl<'a> Stored<'a> {
             redeliveries: 0,
             is_doubtful: false,
             begins_group: false,
+            sent_ms: 0,
             data_structure: None,
         }
     }
@@ -224,8 +231,8 @@ impl Stored<'_> {
         }
         if writer.speaks(3, u8::MAX) {
             writer.array(NO_BROKERS);
-            writer.long(0);
-            writer.long(0);
+            writer.long(self.message.broker_in_ms.cast_signed());
+            writer.long(self.sent_ms.cast_signed());
         }
         if writer.speaks(10, u8::MAX) {
             writer.bool(self.begins_group);

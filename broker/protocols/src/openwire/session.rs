@@ -79,6 +79,8 @@ struct Producer {
 /// One conversation.
 #[derive(Debug)]
 pub struct Session {
+    /// The calendar time, as last set by the owner of the socket.
+    unix_ms: u64,
     config: Arc<SessionConfig>,
     phase: Phase,
     decoder: Decoder,
@@ -114,6 +116,7 @@ impl Session {
     pub fn new(config: Arc<SessionConfig>, opened_ms: u64) -> Self {
         Self {
             config,
+            unix_ms: 0,
             phase: Phase::Greeting,
             decoder: Decoder::default(),
             encoder: Encoder::default(),

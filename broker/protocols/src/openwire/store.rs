@@ -96,6 +96,7 @@ impl Message {
             body_type: BodyType::from(self.kind).into(),
             about: None,
             external_body: None,
+            broker_in_ms: 0,
             compressed: self.compressed,
         };
         Ok((stored, schedule))
@@ -161,7 +162,10 @@ fn schedule(properties: Bytes) -> Result<(Option<Schedule>, Bytes), Unfit> {
     if !is_scheduled {
         return Ok((None, properties));
     }
-    let schedule = words.schedule()?;
+    let mut schedule = words.schedule()?;
+    if let Some(schedule) = &mut schedule {
+        schedule.properties = without(&properties, |name| !name.starts_with(PREFIX));
+    }
     Ok((
         schedule,
         without(&properties, |name| words.place(name).is_some()),
@@ -178,7 +182,7 @@ fn without(map: &[u8], mut is_left_out: impl FnMut(&str) -> bool) -> Bytes {
     while let Some(Ok((name, _))) = entries.next() {
         let (entry, rest) = left.split_at(left.len() - entries.rest().len());
         left = rest;
-        if !name.as_str().is_some_and(&mut is_left_out) {
+        if !is_left_out(&name.read()) {
             kept.put_slice(entry);
             count += 1;
         }

@@ -44,7 +44,7 @@ pub(super) fn is_ascii(text: &str) -> bool {
 }
 
 /// Appends a text.
-pub(super) fn encode(text: &str, out: &mut BytesMut) {
+pub(crate) fn encode(text: &str, out: &mut BytesMut) {
     let is_same = |byte: &u8| (1..0xf0).contains(byte);
     if text.as_bytes().iter().all(is_same) {
         out.put_slice(text.as_bytes());

@@ -41,7 +41,7 @@ pub struct OpenWireSettings {
     /// The same on all nodes of a cluster: other brokers name the durable subscriptions of
     /// their bridges after it.
     pub broker_name: String,
-    /// No other process has it.
+    /// The same on all nodes of a cluster, and different from that of any other store.
     pub broker_id: String,
     /// Where clients reach this port, e.g. `tcp://broker-1:61616`.
     pub url: String,

@@ -21,10 +21,11 @@ use self::owed::{Answer, Owed};
 use self::subscriptions::Subscriptions;
 use super::write::Writer;
 use super::{Decoder, Frame, HeartBeat, Limits, Verb, Version};
-use crate::plain::{Body, is_laborious};
+use crate::plain::Body;
 use crate::session::{
     Flow, Gap, Intake, Login, Outputs, Pulse, SessionConfig, UNCONNECTED_BYTES_MAX,
 };
+use crate::transform::{Conversion, is_laborious};
 
 pub use self::fault::Fault;
 
@@ -289,7 +290,17 @@ impl Session {
         };
         let is_written = self.phase == Phase::Connected
             && self.subscriptions.get(delivery.subscription).is_some();
-        Some(&delivery.message).filter(|message| is_written && is_laborious(message))
+        Some(&delivery.message)
+            .filter(|message| is_written && is_laborious(message, self.conversion(effect)))
+    }
+
+    /// See [`crate::session::Session::conversion`].
+    pub(crate) fn conversion(&self, effect: &Effect) -> Option<Conversion> {
+        let Effect::Deliver(delivery) = effect else {
+            return None;
+        };
+        let subscription = self.subscriptions.get(delivery.subscription)?;
+        subscription.wanted.conversion(&delivery.message)
     }
 
     pub(crate) fn allow_chunks(&mut self, allowed: bool) {

@@ -45,6 +45,7 @@ pub(super) async fn look(args: &BenchArgs, queue: &str) -> anyhow::Result<()> {
         browse: true,
         must_exist: false,
         durable: None,
+        describe: false,
     });
     let first = async {
         loop {

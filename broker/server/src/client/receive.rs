@@ -4,12 +4,13 @@ use std::collections::VecDeque;
 use std::num::{NonZeroU32, NonZeroU64};
 use std::time::Duration;
 
-use anyhow::bail;
+use anyhow::{Context, bail};
 use clap::{Args, ValueEnum};
 use replicamq_protocols::stomp::{Frame, Verb};
 use tokio::time::timeout;
 
 use super::browse_notes::{dead_letter_cause, is_missing};
+use super::content::{self, Unprintable};
 use super::options::destination;
 use super::show::{Show, show};
 use super::unconfirmed::Unconfirmed;
@@ -26,10 +27,15 @@ const UNCONFIRMED_MAX: usize = 10_000;
 /// were not made come again within this time.
 const SETTLE: Duration = Duration::from_secs(5);
 
+const LEFT: &str = "stopped at a message and left it with the broker; consume it with a JMS client, or move it with `replicamq queue move --id`";
+
 /// Receive messages from a queue or a topic, and print their bodies.
 ///
 /// Each message is acknowledged after it is printed, so an interrupted command loses no messages. The command stops after
 /// --count messages, when no message has arrived for --timeout, or on Ctrl-C.
+///
+/// JMS map and stream messages are printed as JSON, and an object message that holds a string as that string. At a message whose
+/// content it cannot print, such as another Java object, the command stops and leaves the message with the broker.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -41,8 +47,8 @@ Examples:
   replicamq receive /topic/news --durable reader --client-id kiosk-7
   replicamq receive /queue/orders --broker 'failover:(tcp://a:61613,tcp://b:61613,tcp://c:61613)'
 
-The exit code is 1 if the command stopped before --count messages arrived or while it was disconnected, or if the broker did not
-confirm the acknowledgement of a printed message. Such a message may be redelivered.")]
+The exit code is 1 if the command stopped before --count messages arrived, while it was disconnected or at a message that it cannot
+print, or if the broker did not confirm the acknowledgement of a printed message. Such a message may be redelivered.")]
 pub(crate) struct ReceiveArgs {
     /// Destination to receive from: /queue/NAME or /topic/NAME; a bare NAME is a queue
     #[arg(value_parser = destination)]
@@ -111,7 +117,7 @@ pub(crate) struct BrowseArgs {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Ack {
-    /// The broker acknowledges each message on delivery; messages in transit are lost if this command stops
+    /// The broker acknowledges each message of a topic on delivery; for a queue or a durable subscription, the same as individual
     Auto,
     /// This command acknowledges cumulatively: each acknowledgement covers all earlier messages
     Client,
@@ -140,10 +146,16 @@ struct Receiver<'a, P> {
     /// The open transaction: its name, and how many it holds.
     transaction: Option<(String, u64)>,
     transactions: u64,
+    /// A delivery on this connection could not be printed.
+    has_failed: bool,
 }
 
-pub(crate) async fn receive(args: ReceiveArgs) -> anyhow::Result<()> {
-    let topic = args.destination.starts_with("/topic/") && args.durable.is_none();
+pub(crate) async fn receive(mut args: ReceiveArgs) -> anyhow::Result<()> {
+    let topic = args.durable.is_none()
+        && args
+            .destination
+            .split(',')
+            .all(|part| part.trim().starts_with("/topic/"));
     if args.ack == Ack::Auto && args.count.is_some() && !topic {
         bail!(
             "--ack auto with --count would lose the messages that the broker sends beyond the count: omit --ack"
@@ -151,6 +163,10 @@ pub(crate) async fn receive(args: ReceiveArgs) -> anyhow::Result<()> {
     }
     if args.ack == Ack::Auto && args.transaction.is_some() {
         bail!("--ack auto leaves nothing to acknowledge in a --transaction: omit --ack");
+    }
+    if args.ack == Ack::Auto && !topic {
+        // The broker would delete messages that turn out not to be printable.
+        args.ack = Ack::Individual;
     }
     let limit = args.timeout.map(|Interval(limit)| limit);
     let (broker, opening) = (args.client.broker.clone(), args.client.opening()?);
@@ -165,14 +181,22 @@ pub(crate) async fn receive(args: ReceiveArgs) -> anyhow::Result<()> {
         browse: false,
         must_exist: false,
         durable: args.durable.clone(),
+        describe: true,
     });
-    let print = |message: &Frame| show(message, args.show);
+    let print = |message: &Frame| {
+        if topic {
+            // The broker keeps no copy for this subscriber, so stopping would save nothing.
+            return show_with_remark(message, args.show);
+        }
+        content::check(message).context(LEFT)?;
+        show(message, args.show)
+    };
     let mut receiver = Receiver::new(&args, session, print);
     let (mut lost, mut interrupted) = (false, false);
     // However it ends, what was printed will be acknowledged below.
     let mut printing = tokio::select! {
         done = receiver.run(count) => match done {
-            Err(error) if terminal::is_output(&error) => Err(error),
+            Err(error) if terminal::is_output(&error) || error.is::<Unprintable>() => Err(error),
             done => {
                 done?;
                 lost = !receiver.session.is_connected();
@@ -224,6 +248,7 @@ impl<'a, P: FnMut(&Frame) -> anyhow::Result<()>> Receiver<'a, P> {
             waiting: VecDeque::new(),
             transaction: None,
             transactions: 0,
+            has_failed: false,
         }
     }
 
@@ -258,7 +283,7 @@ impl<'a, P: FnMut(&Frame) -> anyhow::Result<()>> Receiver<'a, P> {
     fn take(&mut self, message: &Frame) -> anyhow::Result<()> {
         let id = message.header("message-id").unwrap_or_default();
         if !self.unconfirmed.comes_again(id) {
-            (self.print)(message)?;
+            (self.print)(message).inspect_err(|_| self.has_failed = true)?;
             self.printed += 1;
         }
         match (self.args.ack, self.args.transaction) {
@@ -327,7 +352,7 @@ impl<'a, P: FnMut(&Frame) -> anyhow::Result<()>> Receiver<'a, P> {
         self.commit();
         // An acknowledgement may cover all that came before, and must not cover what was not printed.
         let covers = self.args.ack == Ack::Client;
-        let mut has_unprinted = !self.waiting.is_empty();
+        let mut has_unprinted = self.has_failed || !self.waiting.is_empty();
         while !self.unconfirmed.is_empty() {
             let Ok(event) = timeout(SETTLE, self.session.next()).await else {
                 return Ok(());
@@ -356,6 +381,14 @@ impl<'a, P: FnMut(&Frame) -> anyhow::Result<()>> Receiver<'a, P> {
     }
 }
 
+/// Prints what the frame has, and says on stderr if that is not the whole content.
+fn show_with_remark(message: &Frame, how: Show) -> anyhow::Result<()> {
+    if let Err(unprintable) = content::check(message) {
+        terminal::remark(&unprintable.to_string());
+    }
+    show(message, how)
+}
+
 pub(crate) async fn browse(args: BrowseArgs) -> anyhow::Result<()> {
     if !args.destination.starts_with("/queue/") {
         bail!("only a queue can be browsed: use /queue/NAME");
@@ -370,6 +403,7 @@ pub(crate) async fn browse(args: BrowseArgs) -> anyhow::Result<()> {
         browse: true,
         must_exist: true,
         durable: None,
+        describe: true,
     });
     let count = args.count.map_or(u64::MAX, NonZeroU64::get);
     let mut printed = 0;
@@ -393,7 +427,7 @@ pub(crate) async fn browse(args: BrowseArgs) -> anyhow::Result<()> {
                 if let Some(cause) = dead_letter_cause(&message) {
                     terminal::remark(&cause);
                 }
-                show(&message, args.show)?;
+                show_with_remark(&message, args.show)?;
                 printed += 1;
             }
             Event::Reconnected if printed > 0 => {

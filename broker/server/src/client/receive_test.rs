@@ -199,3 +199,34 @@ async fn a_broker_that_was_lost_for_good_is_an_error() {
     let error = format!("{:#}", error.unwrap_err());
     assert!(error.contains("no broker was found at"), "{error}");
 }
+
+#[tokio::test]
+async fn a_cumulative_acknowledgement_never_covers_a_message_that_was_not_printed() {
+    let (listener, uri) = listener().await;
+    let mut broker = JoinSet::new();
+    broker.spawn(async move {
+        let mut peer = subscribed(listener).await;
+        deliver(&mut peer, 0..2).await;
+        // Another message with the id of the printed one follows the one that fails.
+        deliver(&mut peer, 0..1).await;
+        let first = acknowledgements(&mut peer, 1).await;
+        peer.receipt(&first[0]).await;
+        peer.read().await.verb
+    });
+    let args = args(&["--ack", "client"]);
+    let session = Session::open(uri.parse().unwrap(), Opening::default());
+    let print = |message: &Frame| match &*message.body {
+        b"1" => bail!("the disk is full"),
+        _ => Ok(()),
+    };
+    let mut receiver = Receiver::new(&args, session.await.unwrap(), print);
+    receiver.session.send_once(&Frame::new(Verb::Subscribe));
+    let received = async {
+        receiver.run(3).await.unwrap_err();
+        receiver.settle().await.unwrap();
+        receiver.session.send_once(&Frame::new(Verb::Disconnect));
+        receiver.session.flush().await.unwrap();
+        broker.join_next().await.unwrap().unwrap()
+    };
+    assert_eq!(timeout(PATIENCE, received).await, Ok(Verb::Disconnect));
+}

@@ -102,6 +102,8 @@ pub(crate) struct Subscription {
     /// A browser does not create its queue.
     pub(crate) must_exist: bool,
     pub(crate) durable: Option<String>,
+    /// Asks the broker to render every body that it can, and to name its type.
+    pub(crate) describe: bool,
 }
 
 impl Subscription {
@@ -111,6 +113,9 @@ impl Subscription {
             .with("destination", &self.destination)
             .with("ack", self.ack)
             .with("activemq.prefetchSize", &self.prefetch.to_string());
+        if self.describe {
+            frame.push(replicamq_protocols::stomp::DESCRIBE_HEADER, "true");
+        }
         if self.browse {
             frame.push("browser", "true");
             if self.must_exist {

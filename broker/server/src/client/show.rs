@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use clap::Args;
-use replicamq_protocols::stomp::Frame;
+use replicamq_protocols::stomp::{BODY_TYPE_HEADER, Frame};
 use serde::Serialize;
 
 use crate::terminal;
@@ -30,6 +30,9 @@ struct Shown<'m> {
     destination: &'m str,
     redelivered: bool,
     headers: BTreeMap<&'m str, &'m str>,
+    /// Absent if the broker does not report it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    body_type: Option<&'m str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     body: Option<&'m str>,
     /// In place of `body` when that is not text.
@@ -41,7 +44,7 @@ impl<'m> Shown<'m> {
     fn new(message: &'m Frame) -> Self {
         let header = |name| message.header(name).unwrap_or_default();
         let mut headers = BTreeMap::new();
-        for (name, value) in message.headers() {
+        for (name, value) in printed_headers(message) {
             headers.entry(name).or_insert(value);
         }
         let text = std::str::from_utf8(&message.body).ok();
@@ -50,10 +53,18 @@ impl<'m> Shown<'m> {
             destination: header("destination"),
             redelivered: header("redelivered") == "true",
             headers,
+            body_type: message.header(BODY_TYPE_HEADER),
             body: text,
             body_hex: text.is_none().then(|| hex(&message.body)),
         }
     }
+}
+
+/// The headers of the message, without the one that this command asked the broker to add.
+fn printed_headers(message: &Frame) -> impl Iterator<Item = (&str, &str)> {
+    message
+        .headers()
+        .filter(|(name, _)| *name != BODY_TYPE_HEADER)
 }
 
 fn hex(bytes: &[u8]) -> String {
@@ -75,11 +86,10 @@ pub(super) fn show(message: &Frame, how: Show) -> anyhow::Result<()> {
             return terminal::line(&json);
         }
         if how.raw {
-            terminal::raw(&message.body)?;
-            return terminal::flush();
+            return terminal::raw(&message.body);
         }
         if how.headers {
-            for (name, value) in message.headers() {
+            for (name, value) in printed_headers(message) {
                 terminal::line(&format!("{name}: {value}"))?;
             }
             terminal::line("")?;
@@ -88,7 +98,10 @@ pub(super) fn show(message: &Frame, how: Show) -> anyhow::Result<()> {
         }
         terminal::raw_line(&message.body)
     };
-    print().map_err(terminal::Output)?;
+    // The caller may acknowledge the message next.
+    print()
+        .and_then(|()| terminal::flush())
+        .map_err(terminal::Output)?;
     Ok(())
 }
 

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use serde::{Deserialize, Serialize};
 
 use super::address::{Address, Connector, HostName, NodeName, ZkAddress, ZkPath};
+use super::broker_name::BrokerName;
 use super::clients::{ClientAuth, WebOrigins};
 use super::compatibility::Mode;
 use super::connector::ClientConnector;
@@ -53,6 +54,8 @@ keys! {
         hostname: HostName, "REPLICAMQ_HOSTNAME", "NAME";
         /// Name of this node in the cluster; it is recorded in the data directory and cannot be changed later [default: the hostname; a standalone broker keeps the name that its directory records]
         node: NodeName, "REPLICAMQ_NODE", "NAME";
+        /// Name of the broker, which clients see; use the same value on every node [default: zk_path with dots for slashes, or the node name without zk_address]
+        broker_name: BrokerName, "REPLICAMQ_BROKER_NAME", "NAME";
         /// Data directory, created if it is missing; ~ and environment variables are expanded [default: replicamq/NODE, or replicamq/standalone without zk_address, in $XDG_DATA_HOME or ~/.local/share]
         directory: PathBuf, "REPLICAMQ_DIRECTORY", "DIR";
         /// Log filter: a level (off, error, warn, info, debug or trace), target=level pairs, or both, comma-separated [default: info,zookeeper_client=error]

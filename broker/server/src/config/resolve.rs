@@ -123,6 +123,7 @@ impl Resolver {
             intervals,
             limits,
             policies,
+            broker_name: self.keys.broker_name.clone().map(|name| name.0),
             compatibility: self.keys.compatibility.get_or_insert_default().0,
             log,
             log_format: *self.keys.log_format.get_or_insert(LogFormat::Text),

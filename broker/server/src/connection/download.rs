@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::{Buf, Bytes, BytesMut};
 use replicamq_core::{CHUNK_BYTES, MESSAGE_BYTES_MAX, Transcoder, body_id};
 use replicamq_proto::store::v1::{ExternalBody, Message};
-use replicamq_protocols::session::Gap;
+use replicamq_protocols::session::{Conversion, Gap};
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::room::convert;
@@ -101,12 +101,15 @@ impl Conversation<'_> {
     pub(super) async fn convert(
         &mut self,
         message: Arc<Message>,
+        conversion: Option<Conversion>,
     ) -> Result<Option<OwnedSemaphorePermit>, End> {
         let mut memory = None;
         loop {
             let turn = self.keeping_alive(self.budget.turn()).await?;
             let whole = self.load(&message).await?;
-            let body = self.keeping_alive(convert(whole, turn)).await??;
+            let body = self
+                .keeping_alive(convert(whole, conversion, turn))
+                .await??;
             if body.bytes() > CHUNK_BYTES && memory.is_none() {
                 memory = self.budget.try_converted(body.bytes());
                 if memory.is_none() {

@@ -10,7 +10,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use replicamq_core::CHUNK_BYTES;
 use replicamq_proto::store::v1::Message;
-use replicamq_protocols::session::Body;
+use replicamq_protocols::session::{Body, Conversion};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::run::memory::Shares;
@@ -85,10 +85,14 @@ async fn acquire(share: &Arc<Semaphore>, count: usize) -> OwnedSemaphorePermit {
 }
 
 /// The body of a message, made on a thread where it holds up nobody.
-pub(super) async fn convert(message: Arc<Message>, turn: OwnedSemaphorePermit) -> io::Result<Body> {
+pub(super) async fn convert(
+    message: Arc<Message>,
+    conversion: Option<Conversion>,
+    turn: OwnedSemaphorePermit,
+) -> io::Result<Body> {
     let convert = move || {
         let _turn = turn;
-        Body::of(&message)
+        Body::converted(&message, conversion)
     };
     Ok(tokio::task::spawn_blocking(convert).await?)
 }

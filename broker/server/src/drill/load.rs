@@ -128,6 +128,7 @@ impl Load {
                 browse: false,
                 must_exist: false,
                 durable: None,
+                describe: false,
             });
             session.flush().await?;
             let consumer = Consumer {

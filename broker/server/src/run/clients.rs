@@ -72,6 +72,15 @@ impl Clients {
         }
     }
 
+    /// Sets the broker id that the ports announce once they are opened.
+    pub(crate) fn identify(&mut self, broker_id: Option<&str>) {
+        if let (Ports::Reserved(ports), Some(id)) = (&mut self.ports, broker_id) {
+            for port in ports {
+                port.set_broker_id(id);
+            }
+        }
+    }
+
     pub(crate) fn open(&mut self) -> Result<(), ListenError> {
         let reserved = match self.ports.take() {
             Ports::Reserved(reserved) => reserved,

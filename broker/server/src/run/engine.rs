@@ -423,6 +423,7 @@ impl Engine {
                 }),
                 Effect::Serve { epoch } => {
                     self.log_serving(epoch);
+                    self.clients.identify(self.node.broker_id());
                     self.clients.open()?;
                 }
                 Effect::Retire => {

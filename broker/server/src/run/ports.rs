@@ -8,6 +8,7 @@ use replicamq_protocols::websocket::Origins;
 use tokio::sync::watch;
 
 use super::addresses::Addresses;
+use super::identity::broker_name;
 use super::memory::Shares;
 use super::resolve;
 use crate::config::{ANY_ORIGIN, ClientPort, Config, Endpoint};
@@ -24,14 +25,12 @@ const HEART_BEAT_MS_MIN: u64 = 100;
 /// gives up a silent broker after two to three of these, by which time there is a new master.
 const FAILOVER_INACTIVITY_MS: u64 = 1_500;
 
-/// `incarnation` tells this process from all others.
 pub(super) async fn reserve(
     config: &Config,
-    incarnation: &str,
     tls: Option<Arc<Acceptor>>,
     (addresses, lease): (&watch::Receiver<Addresses>, watch::Receiver<u64>),
 ) -> anyhow::Result<Vec<Reserved>> {
-    let settings = settings(config, incarnation, tls)?
+    let settings = settings(config, tls)?
         .with_addresses(addresses.clone())
         .with_lease(lease);
     let mut reserved = Vec::new();
@@ -65,11 +64,7 @@ fn configured(port: &ClientPort, settings: &Settings) -> Port {
 }
 
 /// What is so at every port.
-fn settings(
-    config: &Config,
-    incarnation: &str,
-    tls: Option<Arc<Acceptor>>,
-) -> anyhow::Result<Settings> {
+fn settings(config: &Config, tls: Option<Arc<Acceptor>>) -> anyhow::Result<Settings> {
     let usual = stomp::Settings::default();
     let stomp = stomp::Settings {
         heart_beat: stomp::HeartBeat {
@@ -87,7 +82,6 @@ fn settings(
     let openwire = OpenWireSettings {
         failover_inactivity_ms: is_replicated.then_some(FAILOVER_INACTIVITY_MS),
         broker_name: broker_name(config),
-        broker_id: format!("ID:{}-{incarnation}", config.node),
         ..OpenWireSettings::default()
     };
     let shares = Shares::of(config.limits.connection_bytes_max);
@@ -110,12 +104,4 @@ fn settings(
         .with_shares(shares)
         .with_entry(tls, origins)
         .with_users(users))
-}
-
-/// All nodes of a cluster have one name: its place in `ZooKeeper`, as in `replicamq` or `brokers.orders`.
-fn broker_name(config: &Config) -> String {
-    match &config.cluster {
-        Some(cluster) => cluster.zk_path.trim_matches('/').replace('/', "."),
-        None => config.node.clone(),
-    }
 }

@@ -382,6 +382,8 @@ impl Process {
             transaction_operations_max: config.limits.transaction_acks_max,
             outstanding_bytes_max: shares.deliveries,
             waiting_memory_bytes: shares.blocked,
+            identity: Some(super::identity::identity(config)),
+            time_zone: super::identity::time_zone(config),
             volatile_bytes_max: half,
             volatile_queue_bytes_max: half / 4,
             windows_bytes_max: half,

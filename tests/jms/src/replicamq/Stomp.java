@@ -41,7 +41,7 @@ final class Stomp implements Closeable {
         assertEquals("RECEIPT", answer.command(), answer.toString());
     }
 
-    private void write(String command, String body, String... headers) throws IOException {
+    void write(String command, String body, String... headers) throws IOException {
         String frame = command + "\n" + String.join("\n", headers) + "\n\n" + body + "\0";
         socket.getOutputStream().write(frame.getBytes("UTF-8"));
     }

@@ -14,6 +14,10 @@ use crate::slab::Key;
 use crate::topic::{Publication, Topic};
 use crate::transaction::Target;
 
+/// Each new subscriber gets one message there, so a client hears from every master that it reaches.
+/// Subscribers to a pattern do not: they may expect a `dataStructure` on connecting.
+const MASTER: &str = "MasterBroker";
+
 impl Broker {
     /// Who listens by a pattern is told by topics that nobody needed before.
     pub(in crate::broker) fn make_present(&mut self, pattern: &Pattern) {
@@ -49,9 +53,14 @@ impl Broker {
         let Some(subject) = name.strip_prefix(ADVISORIES) else {
             return;
         };
+        let bundle = self.clients.subscriptions[key].bundle.as_ref();
+        if subject == MASTER && bundle.is_some_and(|bundle| !bundle.patterns.is_empty()) {
+            return;
+        }
         let name = name.clone();
         for headers in self.present(subject) {
             let mut message = message(&name, headers);
+            message.headers.extend(self.origin_headers());
             self.complete(&mut message);
             let record = &mut self.topics[topic].record;
             let publication = Publication {
@@ -77,6 +86,7 @@ impl Broker {
             return self.present_producers(destination);
         }
         let targets: Vec<Target> = match subject {
+            MASTER if self.broker_id().is_some() => return vec![Vec::new()],
             "Connection" => {
                 let all = self.clients.by_id.values();
                 return all

@@ -15,6 +15,7 @@ use crate::effect::{Effect, Refusal};
 use crate::header::header;
 use crate::keyspace::schedule::{FOREVER, Job, Place, Record};
 use crate::outbox::Safe;
+use crate::primitive::PrimitiveMap;
 use crate::selector::{Value, property};
 use crate::slab::Key;
 
@@ -146,8 +147,11 @@ impl Broker {
         record: Record,
         effects: &mut Vec<Effect>,
     ) -> bool {
-        let plan = plan(&record, place);
+        let mut plan = plan(&record, place);
         let mut message = record.message.unwrap_or_default();
+        let typed = PrimitiveMap::new(&record.properties);
+        plan.retain(|(name, _)| typed.get(name).is_none());
+        message.properties = joined(&message.properties, &record.properties);
         message.id.clear();
         message.persistent = false;
         message.expires_ms = 0;
@@ -167,6 +171,24 @@ impl Broker {
         }
         self.publish(prepared, effects);
         true
+    }
+}
+
+/// The entries of two primitive maps as one map.
+fn joined(first: &Bytes, second: &Bytes) -> Bytes {
+    match (first.split_first_chunk(), second.split_first_chunk()) {
+        (Some((count, entries)), Some((more, others))) => {
+            let [count, more] = [count, more].map(|bytes| i32::from_be_bytes(*bytes).max(0));
+            // A map may have bytes after its last entry.
+            let mut map = PrimitiveMap::new(first);
+            map.by_ref().for_each(drop);
+            let entries = &entries[..entries.len() - map.rest().len()];
+            [&count.saturating_add(more).to_be_bytes(), entries, others]
+                .concat()
+                .into()
+        }
+        (None, _) => second.clone(),
+        (_, None) => first.clone(),
     }
 }
 

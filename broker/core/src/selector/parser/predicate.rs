@@ -106,7 +106,9 @@ impl Parser<'_> {
     }
 
     fn like(&mut self, value: Parsed, negated: bool) -> Result<Expression, Place> {
-        self.check(&value, &[Type::Text], "a string")?;
+        if !self.dialect.is_activemq() {
+            self.check(&value, &[Type::Text], "a string")?;
+        }
         let at = self.token.from;
         let pattern = self.text_literal()?;
         let has_escape = self.take(Kind::Keyword(Keyword::Escape))?;

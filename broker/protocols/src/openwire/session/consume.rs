@@ -126,6 +126,11 @@ impl Session {
         }
     }
 
+    /// See [`crate::session::Session::set_unix_ms`].
+    pub(crate) fn set_unix_ms(&mut self, unix_ms: u64) {
+        self.unix_ms = unix_ms;
+    }
+
     /// Hands a message over. One for a consumer that has gone meanwhile goes to somebody else.
     pub(super) fn deliver(&mut self, delivery: &Delivery, write: &mut BytesMut) {
         let subscription = delivery.subscription;
@@ -137,6 +142,7 @@ impl Session {
         let dispatch = Dispatch {
             consumer_id: &consumer.id,
             delivery,
+            sent_ms: self.unix_ms,
         };
         if let Err(too_large) = self.encoder.encode(&dispatch, write) {
             let unfit = unfit(delivery, &too_large);

@@ -56,6 +56,7 @@ fn dispatched(message: store::Message, terms: &Terms) -> Message {
     for _ in 0..2 {
         let mut frame = BytesMut::new();
         let written = Dispatch {
+            sent_ms: 0,
             consumer_id: &consumer_id,
             delivery: &delivery,
         };

@@ -7,6 +7,7 @@ use super::{Fault, Session, boolean, invalid, without_options};
 use crate::schedule::{self, Unclear, Words};
 use crate::session::marker;
 use crate::stomp::{Frame, Verb};
+use crate::transform::transform_sent;
 
 /// JMS's default.
 const PRIORITY_DEFAULT: u32 = 4;
@@ -81,7 +82,7 @@ impl Session {
         let producers_id = known.message_id.filter(|_| !known.is_forwarded);
         let duplicate_key = known.duplicate_key.or(producers_id);
         let id = known.message_id.or(known.duplicate_key).unwrap_or_default();
-        let message = Message {
+        let mut message = Message {
             id: id.to_owned(),
             destination: without_options(destination).into_owned(),
             timestamp_ms: known.timestamp_ms,
@@ -98,6 +99,9 @@ impl Session {
             external_body: marker(self.decoder.chunked_bytes()),
             ..Message::default()
         };
+        if !known.has_length {
+            transform_sent(&mut message);
+        }
         let transaction = self.transaction_of(known.transaction)?;
         commands.push(Command::Send(Box::new(Send {
             message,

@@ -5,6 +5,7 @@ use replicamq_core::{AcknowledgeMode, Address, Command, DestinationKind, Subscri
 use super::subscriptions::{Name, Opening};
 use super::{Fault, Session, boolean, check_name, invalid, required, without_options};
 use crate::stomp::{Frame, Verb, Version};
+use crate::transform::{self, Transformation, Wanted};
 
 /// ActiveMQ's name (and its old misspelling, which it still accepts), then Artemis's.
 const DURABLE_NAMES: [&str; 4] = [
@@ -75,6 +76,7 @@ impl Session {
         let opening = Opening {
             name,
             mode,
+            wanted: wanted(frame)?,
             destination: destination.to_owned(),
             durable: durable.map(str::to_owned),
         };
@@ -212,6 +214,16 @@ fn pending_max(frame: &Frame) -> Result<Option<u32>, Fault> {
         invalid(frame.verb, name, value, expected)
     })?;
     Ok(u32::try_from(limit).ok().filter(|limit| *limit > 0))
+}
+
+fn wanted(frame: &Frame) -> Result<Wanted, Fault> {
+    if flag(frame, transform::DESCRIBE_HEADER)? {
+        return Ok(Wanted::Described);
+    }
+    let transformation = frame
+        .header(transform::HEADER)
+        .and_then(Transformation::named);
+    Ok(transformation.map_or(Wanted::Unspecified, Wanted::Transformed))
 }
 
 fn selector(frame: &Frame) -> Option<String> {

@@ -17,6 +17,7 @@ use crate::stomp::write::{
     Escapes, Part, put_bare_body, put_body, put_decimal, put_gap, put_header, put_number_header,
     put_text,
 };
+use crate::transform::{self, Conversion, Wanted};
 
 /// What a JMS client's property cannot be called here: some clients believe the last header of a name.
 const OWN: [&str; 10] = [
@@ -31,9 +32,6 @@ const OWN: [&str; 10] = [
     "subscription",
     "timestamp",
 ];
-
-/// ActiveMQ's header for why a message has no body.
-const ERROR: &str = "transformation-error";
 
 /// Room for the headers of a MESSAGE whose length is known beforehand.
 const MESSAGE_EXTRA_BYTES: usize = 192;
@@ -61,6 +59,7 @@ pub(super) struct Subscription {
     pub(super) mode: AcknowledgeMode,
     pub(super) durable: Option<String>,
     pub(super) outstanding: Outstanding,
+    pub(super) wanted: Wanted,
     destination: String,
     /// The beginning of every MESSAGE, as bytes.
     head: Vec<u8>,
@@ -75,6 +74,7 @@ pub(super) struct Subscription {
 pub(super) struct Opening {
     pub(super) name: Name,
     pub(super) mode: AcknowledgeMode,
+    pub(super) wanted: Wanted,
     pub(super) destination: String,
     pub(super) durable: Option<String>,
 }
@@ -219,6 +219,7 @@ impl Subscription {
             mode: opening.mode,
             durable: opening.durable,
             outstanding,
+            wanted: opening.wanted,
             destination: opening.destination,
             head: head.to_vec(),
             head_wants_delivery,
@@ -233,6 +234,65 @@ impl Subscription {
         escapes: Escapes,
         out: &mut BytesMut,
     ) -> Option<Gap> {
+        let message: &Message = &delivery.message;
+        self.write_head(delivery, escapes, out);
+        let streamed = for_stomp(message).filter(|_| body.is_none());
+        let conversion = self.wanted.conversion(message);
+        let body = body.map_or_else(
+            || transform::body(message, conversion),
+            |Body(made)| made.map(Cow::Owned),
+        );
+        if self.wanted == Wanted::Described {
+            let failure = body.as_ref().err().filter(|_| streamed.is_none());
+            let description = transform::description(message, failure.copied());
+            put_header(out, transform::BODY_TYPE_HEADER, description, escapes);
+        }
+        let transformation = conversion.and_then(Conversion::name);
+        if let Some(name) = transformation {
+            put_header(out, transform::HEADER, name, escapes);
+        }
+        let is_replaced = |name: &str| transformation.is_some() && name == transform::HEADER;
+        for header in message.headers.iter().filter(|one| !is_replaced(&one.name)) {
+            put_header(out, &header.name, &header.value, escapes);
+        }
+        let properties = plain::properties(message)
+            .filter(|(name, _)| !OWN.contains(&&**name) && !is_replaced(name));
+        for (name, value) in properties {
+            put_header(out, &name, &value, escapes);
+        }
+        // Without `content-length`, a client that forwards a transformed message has it transformed back.
+        let is_text = message.body_type() == BodyType::Text || transformation.is_some();
+        if let Some((conversion, bytes)) = streamed {
+            let has_nul = message
+                .external_body
+                .as_ref()
+                .is_some_and(|body| body.has_nul);
+            return Some(Gap {
+                message: Arc::clone(&delivery.message),
+                conversion,
+                bytes,
+                tail_bytes: put_gap(out, (has_nul || !is_text).then_some(bytes)),
+            });
+        }
+        let body = body.unwrap_or_else(|unreadable| {
+            put_header(
+                out,
+                transform::ERROR_HEADER,
+                &unreadable.to_string(),
+                escapes,
+            );
+            Cow::default()
+        });
+        if is_text && memchr::memchr(0, &body).is_none() {
+            put_bare_body(out, &body);
+        } else {
+            put_body(out, &body);
+        }
+        None
+    }
+
+    /// Writes the command and the headers that the broker sets on every MESSAGE.
+    fn write_head(&self, delivery: &Delivery, escapes: Escapes, out: &mut BytesMut) {
         let message: &Message = &delivery.message;
         out.reserve(self.head.len() + message_bytes(message));
         out.put_slice(&self.head);
@@ -256,37 +316,6 @@ impl Subscription {
             let count = u64::from(delivery.redeliveries) + 1;
             put_number_header(out, b"JMSXDeliveryCount:", count);
         }
-        for header in &message.headers {
-            put_header(out, &header.name, &header.value, escapes);
-        }
-        let properties = plain::properties(message).filter(|(name, _)| !OWN.contains(&&**name));
-        for (name, value) in properties {
-            put_header(out, &name, &value, escapes);
-        }
-        let is_text = message.body_type() == BodyType::Text;
-        if let Some((conversion, bytes)) = for_stomp(message).filter(|_| body.is_none()) {
-            let has_nul = message
-                .external_body
-                .as_ref()
-                .is_some_and(|body| body.has_nul);
-            return Some(Gap {
-                message: Arc::clone(&delivery.message),
-                conversion,
-                bytes,
-                tail_bytes: put_gap(out, (has_nul || !is_text).then_some(bytes)),
-            });
-        }
-        let body = body.map_or_else(|| plain::body(message), |Body(made)| made.map(Cow::Owned));
-        let body = body.unwrap_or_else(|unreadable| {
-            put_header(out, ERROR, &unreadable.to_string(), escapes);
-            Cow::default()
-        });
-        if is_text && memchr::memchr(0, &body).is_none() {
-            put_bare_body(out, &body);
-        } else {
-            put_body(out, &body);
-        }
-        None
     }
 
     /// Tells a browser that it has seen everything, the way ActiveMQ does.

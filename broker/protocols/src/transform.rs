@@ -1,0 +1,245 @@
+//! STOMP's `transformation` header: maps, string objects and advisories as JSON or XML, in the layout of
+//! ActiveMQ (XStream and Jettison).
+//!
+//! Serialized Java objects are never deserialized. Only the encoding of a single string is recognized.
+
+mod advisory;
+mod element;
+mod object;
+mod parse;
+mod render;
+#[cfg(test)]
+mod tests;
+
+use std::borrow::Cow;
+
+use replicamq_core::{Primitive, PrimitiveList, PrimitiveMap};
+use replicamq_proto::store::v1::{BodyType, Format, Message};
+
+use crate::plain::{self, Unreadable};
+
+pub(crate) use parse::transform_sent;
+
+pub(crate) const HEADER: &str = "transformation";
+
+/// Says why a body was not transformed.
+pub(crate) const ERROR_HEADER: &str = "transformation-error";
+
+/// A SUBSCRIBE header of `replicamq receive` and `browse`. It asks for maps and streams as ordinary JSON,
+/// for string objects as their text, and for [`BODY_TYPE_HEADER`] on every message.
+pub const DESCRIBE_HEADER: &str = "replicamq.describe-body";
+
+/// `text`, `bytes`, `map`, `stream`, `object` or `empty` if the frame has the whole content, and otherwise
+/// `opaque-object`, `blob` or `unreadable`.
+pub const BODY_TYPE_HEADER: &str = "replicamq.body-type";
+
+/// Converting a larger body can take more than a millisecond.
+const AT_ONCE_BYTES_MAX: usize = 4 << 10;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Syntax {
+    Json,
+    Xml,
+}
+
+/// What the name of a transformation says about the message.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Subject {
+    Any,
+    Map,
+    Object,
+    Advisory,
+}
+
+const NAMES: [(&str, Subject, Syntax); 8] = [
+    ("jms-json", Subject::Any, Syntax::Json),
+    ("jms-xml", Subject::Any, Syntax::Xml),
+    ("jms-map-json", Subject::Map, Syntax::Json),
+    ("jms-map-xml", Subject::Map, Syntax::Xml),
+    ("jms-object-json", Subject::Object, Syntax::Json),
+    ("jms-object-xml", Subject::Object, Syntax::Xml),
+    ("jms-advisory-json", Subject::Advisory, Syntax::Json),
+    ("jms-advisory-xml", Subject::Advisory, Syntax::Xml),
+];
+
+/// A known value of the `transformation` header.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Transformation {
+    subject: Subject,
+    syntax: Syntax,
+}
+
+impl Transformation {
+    /// `None` for `jms-byte` and unknown names, which leave a message as it is.
+    pub(crate) fn named(name: &str) -> Option<Self> {
+        let found = NAMES.into_iter().find(|(known, ..)| *known == name);
+        found.map(|(_, subject, syntax)| Self { subject, syntax })
+    }
+
+    fn name(self) -> Option<&'static str> {
+        let is_own =
+            |(_, subject, syntax): &(_, _, _)| (*subject, *syntax) == (self.subject, self.syntax);
+        NAMES.into_iter().find(is_own).map(|(name, ..)| name)
+    }
+}
+
+/// What a subscription asks for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Wanted {
+    Unspecified,
+    Transformed(Transformation),
+    /// See [`DESCRIBE_HEADER`].
+    Described,
+}
+
+/// How the body of one delivery is converted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[doc(hidden)]
+pub struct Conversion(Style);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Style {
+    ActiveMq(Transformation),
+    Described,
+}
+
+impl Conversion {
+    /// The value of the delivery's `transformation` header, which replaces the producer's.
+    pub(crate) fn name(self) -> Option<&'static str> {
+        match self.0 {
+            Style::ActiveMq(transformation) => transformation.name(),
+            Style::Described => None,
+        }
+    }
+}
+
+impl Wanted {
+    /// `None` if the message is delivered as it is.
+    pub(crate) fn conversion(self, message: &Message) -> Option<Conversion> {
+        let subject = subject(message);
+        let mut chosen = match (self, subject) {
+            (Self::Described, Subject::Advisory) | (Self::Unspecified, _) => {
+                default(message, subject)?
+            }
+            (Self::Described, _) => return Some(Conversion(Style::Described)),
+            (Self::Transformed(_), _) if message.body_type() == BodyType::Bytes => return None,
+            (Self::Transformed(transformation), _) => transformation,
+        };
+        if chosen.subject == Subject::Any {
+            chosen.subject = subject;
+        }
+        Some(Conversion(Style::ActiveMq(chosen)))
+    }
+}
+
+/// A message that a STOMP producer had transformed keeps its syntax. Advisories and replies to statistics
+/// queries have ActiveMQ's defaults.
+fn default(message: &Message, subject: Subject) -> Option<Transformation> {
+    let syntax = match subject {
+        Subject::Any => return None,
+        Subject::Advisory => Syntax::Json,
+        Subject::Map if is_typed_advisory(message) && header(message, HEADER).is_none() => {
+            Syntax::Xml
+        }
+        Subject::Map | Subject::Object => return Transformation::named(header(message, HEADER)?),
+    };
+    Some(Transformation { subject, syntax })
+}
+
+fn subject(message: &Message) -> Subject {
+    match (message.format(), message.body_type()) {
+        (Format::Openwire, BodyType::Map) => Subject::Map,
+        (Format::Openwire, BodyType::Object) => Subject::Object,
+        // Clients always give their messages a body type.
+        (Format::Stomp, BodyType::Unspecified)
+            if message.body.is_empty() && is_typed_advisory(message) =>
+        {
+            Subject::Advisory
+        }
+        _ => Subject::Any,
+    }
+}
+
+fn is_typed_advisory(message: &Message) -> bool {
+    header(message, "type") == Some("Advisory")
+}
+
+fn header<'a>(message: &'a Message, name: &str) -> Option<&'a str> {
+    let found = message.headers.iter().find(|header| header.name == name);
+    found.map(|header| &*header.value)
+}
+
+/// Whether [`body`] may take long.
+pub(crate) fn is_laborious(message: &Message, conversion: Option<Conversion>) -> bool {
+    let is_structured = matches!(
+        message.body_type(),
+        BodyType::Map | BodyType::Stream | BodyType::Object
+    );
+    let is_large = message.compressed
+        || message.external_body.is_some()
+        || message.body.len() > AT_ONCE_BYTES_MAX;
+    plain::is_laborious(message) || conversion.is_some() && is_structured && is_large
+}
+
+/// The body of a MESSAGE frame.
+pub(crate) fn body(
+    message: &Message,
+    conversion: Option<Conversion>,
+) -> Result<Cow<'_, [u8]>, Unreadable> {
+    let Some(Conversion(style)) = conversion else {
+        return plain::body(message);
+    };
+    let is_stream = message.format() == Format::Openwire && message.body_type() == BodyType::Stream;
+    let text = match (subject(message), style) {
+        (Subject::Advisory, Style::ActiveMq(Transformation { syntax, .. })) => {
+            advisory::element(message).render(syntax)
+        }
+        (Subject::Map, _) => {
+            let content = content(message)?;
+            render::value(&Primitive::Map(PrimitiveMap::new(&content)), style)?
+        }
+        (Subject::Object, _) => {
+            let content = content(message)?;
+            match (object::string(&content)?, style) {
+                (text, Style::Described) => text
+                    .map(|text| text.read().into_owned())
+                    .unwrap_or_default(),
+                (text, Style::ActiveMq(_)) => {
+                    render::value(&text.map_or(Primitive::Null, Primitive::Text), style)?
+                }
+            }
+        }
+        (Subject::Any, Style::Described) if is_stream => {
+            let content = content(message)?;
+            render::value(&Primitive::List(PrimitiveList::stream(&content)), style)?
+        }
+        (Subject::Any | Subject::Advisory, _) => return plain::body(message),
+    };
+    Ok(Cow::Owned(text.into_bytes()))
+}
+
+fn content(message: &Message) -> Result<Cow<'_, [u8]>, Unreadable> {
+    if message.external_body.is_some() {
+        // The connection loads every body that is small enough to convert.
+        Err(Unreadable::TooLarge)
+    } else if message.compressed {
+        plain::inflated(&message.body).map(Cow::Owned)
+    } else {
+        Ok(Cow::Borrowed(&message.body))
+    }
+}
+
+/// The value of [`BODY_TYPE_HEADER`].
+pub(crate) fn description(message: &Message, failure: Option<Unreadable>) -> &'static str {
+    match (failure, message.body_type()) {
+        (Some(Unreadable::Opaque), _) => "opaque-object",
+        (Some(_), _) => "unreadable",
+        (None, BodyType::Text) => "text",
+        (None, BodyType::Bytes | BodyType::Unspecified) => "bytes",
+        (None, BodyType::Map) => "map",
+        (None, BodyType::Stream) => "stream",
+        (None, BodyType::Object) => "object",
+        (None, BodyType::Blob) => "blob",
+        (None, BodyType::Empty) => "empty",
+    }
+}
