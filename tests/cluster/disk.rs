@@ -9,6 +9,8 @@ use replicamq_harness::load::{self, Load};
 use replicamq_harness::process::{self, Node};
 use replicamq_harness::wait;
 
+use crate::small_volume::incompressible;
+
 #[test]
 fn a_replica_whose_disk_is_full_stops_and_the_cluster_goes_on() {
     full(false, SmallDisk::make);
@@ -44,7 +46,7 @@ fn full(leads: bool, disk: fn(&Node) -> SmallDisk) {
     load.goes_on(100);
     let epoch = cluster.epoch();
     disk.limit(&cluster.nodes[chosen]);
-    let filler = "x".repeat(256 << 10);
+    let filler = incompressible(256 << 10);
     let mut client = load::connect(&cluster.addresses());
     let name = cluster.nodes[chosen].name.clone();
     let ended = wait::until(&format!("{name} ends"), || {
@@ -89,7 +91,7 @@ impl SmallDisk {
         fs::create_dir(&node.directory).expect("its name is free");
         let mounted = mount(&["-t", "tmpfs", "-o", "size=24m", "tmpfs"], &node.directory);
         let copied = Command::new("cp")
-            .arg("-a")
+            .args(["-a", "--sparse=always"])
             .arg(format!("{}/.", aside.display()))
             .arg(&node.directory)
             .status();

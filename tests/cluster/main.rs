@@ -17,4 +17,5 @@ mod modes;
 mod operator;
 mod power;
 mod replicas;
+mod small_volume;
 mod syncs;

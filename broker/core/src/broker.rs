@@ -43,6 +43,7 @@ mod commit;
 mod dead_letter;
 mod delete;
 mod destination;
+mod disk;
 mod dispatch;
 mod drain;
 mod durable;

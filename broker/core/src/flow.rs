@@ -22,6 +22,8 @@ pub(crate) enum Place {
     Temp,
     /// For what cannot be stored: messages to temporary queues.
     Memory,
+    /// The volume that holds the store.
+    Disk,
     /// What goes to the log at once. The next one has room.
     Batch,
     /// The staged transaction with this number, whose messages come first.
@@ -70,6 +72,8 @@ pub(crate) struct Flow {
     pub(crate) stored_bytes: u64,
     /// Bytes of all commands that wait.
     pub(crate) waiting_bytes: usize,
+    /// The free space that the disk must have, while it has less.
+    pub(crate) disk_shortage: Option<u64>,
     lines: BTreeMap<Turn, Key<Connection>>,
     last_turn: u64,
     /// Where room may have been made since somebody looked.
@@ -191,6 +195,13 @@ impl Flow {
     pub(crate) fn free(&mut self, place: Place) {
         if !self.is_idle() {
             self.freed.insert(place);
+        }
+    }
+
+    pub(crate) fn set_disk_shortage(&mut self, free_bytes_min: Option<u64>) {
+        self.disk_shortage = free_bytes_min;
+        if free_bytes_min.is_none() {
+            self.free(Place::Disk);
         }
     }
 

@@ -1,5 +1,6 @@
 //! The loop's body: events in, effects out, nothing else.
 
+mod disk;
 mod format;
 #[cfg(test)]
 mod tests;
@@ -95,6 +96,8 @@ pub struct Node {
     loads: usize,
     /// The newest keyspace format that every member reads, once the caller has set it.
     cluster_format: Option<u32>,
+    /// See [`Node::set_disk_shortage`].
+    disk_shortage: Option<u64>,
     quorum_effects: Vec<replicamq_quorum::Effect>,
     broker_effects: Vec<replicamq_core::Effect>,
 }
@@ -110,6 +113,7 @@ impl Node {
             boots: 0,
             loads: 0,
             cluster_format: None,
+            disk_shortage: None,
             quorum_effects: Vec::new(),
             broker_effects: Vec::new(),
         }
@@ -433,6 +437,7 @@ impl Node {
                     deferred: VecDeque::new(),
                 }));
                 self.apply_cluster_format();
+                self.set_disk_shortage(self.disk_shortage);
                 effects.push(Effect::Serve { epoch });
             }
             Err(error) => effects.push(Effect::Unreadable {

@@ -113,6 +113,8 @@ pub(crate) struct Board {
     last_note: String,
     last_election_reason: String,
     no_checkpoint: String,
+    client_addresses: String,
+    is_short_of_space: bool,
 }
 
 impl Board {
@@ -128,7 +130,21 @@ impl Board {
             last_note: String::new(),
             last_election_reason: String::new(),
             no_checkpoint: String::new(),
+            client_addresses: String::new(),
+            is_short_of_space: false,
         }
+    }
+
+    pub(crate) fn node(&self) -> &NodeId {
+        &self.node
+    }
+
+    pub(crate) fn client_addresses(&mut self, addresses: String) {
+        self.client_addresses = addresses;
+    }
+
+    pub(crate) fn short_of_space(&mut self, is_short: bool) {
+        self.is_short_of_space = is_short;
     }
 
     pub(crate) fn replicas(&self) -> usize {
@@ -179,6 +195,10 @@ impl Board {
             .expect("the own member was just added");
         fill_own(own, node, sizes);
         own.no_checkpoint.clone_from(&self.no_checkpoint);
+        own.is_short_of_space = self.is_short_of_space;
+        if own.client_addresses.is_empty() {
+            own.client_addresses.clone_from(&self.client_addresses);
+        }
         for replica in node.quorum().replicas() {
             if let Some(member) = members
                 .iter_mut()
@@ -286,6 +306,10 @@ impl Board {
             client_addresses: info.client_addresses.clone(),
             weight: info.weight,
             format: formats::of_member(info),
+            log_bytes: info.disk.log_bytes,
+            store_bytes: info.disk.store_bytes,
+            spare_bytes: info.disk.spare_bytes,
+            is_short_of_space: info.disk.is_short,
             ..Default::default()
         }
     }

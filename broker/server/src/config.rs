@@ -221,6 +221,8 @@ pub(crate) struct Limits {
     pub(crate) temp_bytes_max: Share,
     pub(crate) log_segment_bytes: u64,
     pub(crate) log_retention_bytes: u64,
+    /// Only the default is reduced on a small volume.
+    pub(crate) is_log_retention_default: bool,
     pub(crate) log_retention_age: Duration,
     /// Bytes a second for each; 0: as many as go.
     pub(crate) snapshot_rate: u64,

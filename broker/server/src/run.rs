@@ -7,6 +7,7 @@ pub(crate) mod addresses;
 mod attempts;
 mod clients;
 mod damage;
+mod disk;
 pub(crate) mod engine;
 pub(crate) mod formats;
 mod free_ports;

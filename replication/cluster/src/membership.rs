@@ -139,6 +139,26 @@ pub struct MemberInfo {
     pub durable: Position,
     /// The newest keyspace format that it reads. Release 0.1.0 does not advertise one.
     pub keyspace_format: Option<u32>,
+    /// Its disk usage. Release 0.1.0 advertises none.
+    #[doc(hidden)]
+    pub disk: DiskUsage,
+}
+
+/// What a node advertises about its disk.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[serde(default)]
+pub struct DiskUsage {
+    /// The log segments in use.
+    pub log_bytes: u64,
+    /// RocksDB's tables.
+    pub store_bytes: u64,
+    /// Space that is allocated in advance.
+    pub spare_bytes: u64,
+    /// Free space is low, and the node gives back what it can.
+    pub is_low: bool,
+    /// Free space is too low to store more messages.
+    pub is_short: bool,
 }
 
 /// What happened in ZooKeeper.
@@ -268,6 +288,7 @@ struct Advert {
     role: String,
     durable: Position,
     past: Past,
+    disk: DiskUsage,
 }
 
 /// The membership of this node. Dropping it closes the session.
@@ -289,6 +310,7 @@ impl Membership {
             role: "electing".to_owned(),
             durable: Position::default(),
             past: Past::default(),
+            disk: DiskUsage::default(),
         });
         let (filled, is_filled) = watch::channel(false);
         let (stop, stopped) = oneshot::channel();
@@ -338,6 +360,13 @@ impl Membership {
             advert.past = past;
             changed
         });
+    }
+
+    /// Publishes this node's disk usage: at most once a second, and at once when `is_short` changes.
+    #[doc(hidden)]
+    pub fn advertise_disk(&self, disk: DiskUsage) {
+        self.advert
+            .send_if_modified(|advert| std::mem::replace(&mut advert.disk, disk) != disk);
     }
 
     /// The directory has it noted, durably, that it joined so often, this time included.

@@ -27,6 +27,7 @@ pub use dry::DryDisk;
 pub use error::{Context, DiskError, LogError, OpenError, remedy};
 pub use files::PAGE_BYTES;
 pub use log::{
-    BATCH_BYTES_MAX, Cursor, Floor, Held, Index, Log, LogOptions, Retention, log_begins,
+    BATCH_BYTES_MAX, Cursor, Floor, Held, Index, Log, LogOptions, Retention, drop_applied,
+    log_begins,
 };
 pub use notes::{Fill, Notes, Preview, Recovery};

@@ -7,6 +7,7 @@ mod record;
 mod recover;
 mod scan;
 mod segment;
+mod space;
 mod spare;
 #[cfg(test)]
 mod tests;
@@ -20,6 +21,7 @@ use replicamq_quorum::{Entry, EpochHistory, Position, Sequence};
 pub use index::{Cursor, Index};
 pub(crate) use recover::{Examined, begin_anew, examine};
 pub use recover::{Floor, log_begins};
+pub use space::drop_applied;
 
 use crate::error::Context;
 use crate::files::{self, PAGE_BYTES};

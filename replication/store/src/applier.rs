@@ -12,14 +12,17 @@ use replicamq_quorum::{Entry, Sequence};
 
 use crate::directory::Directory;
 use crate::flush::FlushPolicy;
-use crate::options::{APPLY_BYTES_MAX, PENDING_BYTES_MAX};
+use crate::options::APPLY_BYTES_MAX;
 use crate::pending::Pending;
 use crate::store::{Notify, Progress};
 use crate::table::Table;
-use crate::{FatalError, Load, StoreEvent};
+use crate::{FatalError, Load, Pressure, StoreEvent};
 use replicamq_log::pace::Pace;
 
 const UPKEEP_EVERY: Duration = Duration::from_secs(1);
+
+/// Space that a flush needs in addition to the pending changes.
+const FLUSH_OVERHEAD_BYTES: u64 = 64 << 10;
 
 pub(crate) enum Command {
     Apply(Vec<Entry>),
@@ -42,6 +45,7 @@ pub(crate) struct Applier {
     /// What the store holds, with what is pending.
     pub(crate) floor: Floor,
     pub(crate) pending: Pending,
+    pub(crate) pending_bytes_max: usize,
     pub(crate) flush: FlushPolicy,
 }
 
@@ -81,8 +85,12 @@ impl Applier {
                 Some(Command::RemoveAside) => drop(self.directory.remove_aside()),
                 None => {}
             }
-            if pace.due() || self.flush.wants_look() {
+            let is_due = pace.due();
+            if is_due || self.flush.wants_look() {
                 self.check_flushed()?;
+            }
+            if is_due {
+                self.flush_if_space_is_low()?;
             }
         }
         self.write()?;
@@ -159,7 +167,7 @@ impl Applier {
             self.floor.applied = entry.position;
         }
         self.flush.applied(bytes as u64);
-        if self.pending.bytes() >= PENDING_BYTES_MAX {
+        if self.pending.bytes() >= self.pending_bytes_max {
             self.write()?;
         }
         Ok(bytes)
@@ -167,6 +175,7 @@ impl Applier {
 
     /// RocksDB gets what is pending.
     fn write(&mut self) -> Result<(), FatalError> {
+        self.progress.space.measure(self.pending.bytes() as u64);
         self.table.write(self.pending.take(), &self.floor)
     }
 
@@ -186,6 +195,22 @@ impl Applier {
             pairs,
             more,
         });
+        Ok(())
+    }
+
+    /// Log segments and deleted messages can be removed only after a flush.
+    fn flush_if_space_is_low(&mut self) -> Result<(), FatalError> {
+        let (space, applied) = (&self.progress.space, self.floor.applied.sequence);
+        if space.pressure() == Pressure::None
+            || self.progress.flushed.load(Ordering::Acquire) >= applied.0
+        {
+            return Ok(());
+        }
+        let needed = self.pending.bytes() as u64 + FLUSH_OVERHEAD_BYTES;
+        if space.measure(needed) >= needed {
+            self.write()?;
+            self.table.flush(false)?;
+        }
         Ok(())
     }
 

@@ -7,6 +7,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
 use crate::directory::{ASIDE, GENERATION, LOG, OUTGOING, STAGING};
+use crate::space::RESERVE;
 
 /// Bytes on the disk that neither the log nor the store needs.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -17,7 +18,7 @@ pub struct Aside {
     pub staging_bytes: u64,
     /// Of checkpoints for replicas, without what the store itself still has.
     pub outgoing_bytes: u64,
-    /// Files that wait to become segments of the log.
+    /// Files that wait to become segments of the log, and the reserve for a full volume.
     pub spare_bytes: u64,
 }
 
@@ -33,7 +34,10 @@ impl Aside {
             outgoing_bytes: own_bytes(&directory.join(OUTGOING))?,
             spare_bytes: 0,
         };
-        for (name, _) in list(directory)? {
+        for (name, metadata) in list(directory)? {
+            if name == RESERVE {
+                aside.spare_bytes += metadata.len();
+            }
             if !name.starts_with(GENERATION) {
                 continue;
             }

@@ -6,6 +6,7 @@
 //! IDENTITY   whose it is
 //! CURRENT    the generation that counts, and whether it is filled
 //! PROMISE    the highest epoch promised; outlives generations
+//! RESERVE    space that is released when the volume is full
 //! CREATING   there while the directory is being made
 //! generation-N/log, generation-N/store
 //! damaged/   the last generation that did not open, for a human, until the node is filled

@@ -33,8 +33,13 @@ pub(crate) fn create_directories(path: &Path) -> Result<(), DiskError> {
 
 /// What an ordinary user may still write on the file system of a directory; 0 if it does not say.
 pub(crate) fn free_bytes(path: &Path) -> u64 {
-    let disk = rustix::fs::statvfs(path);
-    disk.map_or(0, |disk| disk.f_bavail.saturating_mul(disk.f_frsize))
+    available_bytes(path).unwrap_or(0)
+}
+
+/// The free space of a directory's file system, or `None` if it cannot be determined.
+pub(crate) fn available_bytes(path: &Path) -> Option<u64> {
+    let disk = rustix::fs::statvfs(path).ok()?;
+    Some(disk.f_bavail.saturating_mul(disk.f_frsize))
 }
 
 /// Syncs every file in a flat directory, and the directory.

@@ -12,6 +12,7 @@
 
 mod applier;
 mod aside;
+mod budget;
 mod damage;
 mod directory;
 mod error;
@@ -28,13 +29,17 @@ mod options;
 mod pending;
 mod readable;
 mod reader;
+mod reclaim;
 mod salvage;
 mod scrub;
+mod space;
 mod store;
 mod table;
 mod writer;
 
 pub use aside::Aside;
+#[doc(hidden)]
+pub use budget::DiskBudget;
 pub use damage::Damage;
 pub use directory::{outgoing_directory, owner, staging_directory};
 pub use error::{CheckpointError, ClusterError, FatalError, InstallError, OpenError};
@@ -47,4 +52,6 @@ pub use options::{COMMANDS_MAX, Options, Scrub, SyncMode};
 pub use readable::copy_readable;
 pub use replicamq_log::{BATCH_BYTES_MAX, DiskError, Fill, LogError};
 pub use salvage::{check_tables, salvage};
+#[doc(hidden)]
+pub use space::{Pressure, SpaceReport};
 pub use store::{CheckpointInfo, Notify, Opened, Sizes, Store};

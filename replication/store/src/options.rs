@@ -3,6 +3,8 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use crate::DiskBudget;
+
 /// Commands that wait for one of the threads. The caller bounds their bytes.
 pub const COMMANDS_MAX: usize = 4096;
 
@@ -71,6 +73,9 @@ pub struct Options {
     pub write_buffer_bytes: usize,
     /// `None`: what nobody reads may rot unseen.
     pub scrub: Option<Scrub>,
+    /// Set by [`DiskBudget::apply`]. Without one, the store does not watch the free space.
+    #[doc(hidden)]
+    pub budget: Option<DiskBudget>,
 }
 
 impl Options {
@@ -90,7 +95,13 @@ impl Options {
             block_cache_bytes: 8 << 20,
             write_buffer_bytes: 8 << 20,
             scrub: None,
+            budget: None,
         }
+    }
+
+    pub(crate) fn pending_bytes_max(&self) -> usize {
+        self.budget
+            .map_or(PENDING_BYTES_MAX, DiskBudget::pending_bytes)
     }
 
     /// Segments are whole pages, so that a write never has to read one first.

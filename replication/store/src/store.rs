@@ -2,6 +2,7 @@
 //! which answers in its own order, and one that looks for damage by itself.
 
 use std::cell::Cell;
+use std::convert::Infallible;
 use std::fmt;
 use std::fs;
 use std::io;
@@ -21,7 +22,9 @@ use crate::flush::FlushPolicy;
 use crate::holds::{Holds, LogHold};
 use crate::pending::Pending;
 use crate::reader::Reader;
+use crate::reclaim::Reclaimer;
 use crate::scrub::{self, Scrubber};
+use crate::space::{self, Space, SpaceReport};
 use crate::table::{self, Table, TableError};
 use crate::writer::{self, Writer};
 use crate::{
@@ -47,6 +50,8 @@ pub struct Store {
     /// `None` only while it is dropped.
     queues: Option<Queues>,
     threads: Vec<JoinHandle<()>>,
+    /// Ended after the others, whose last flush must not be cancelled with its compaction.
+    reclaimer: Option<(SyncSender<Infallible>, JoinHandle<()>)>,
     options: Options,
 }
 
@@ -67,6 +72,7 @@ pub(crate) struct Progress {
     pub(crate) waits_for_flush: AtomicU64,
     /// Replicas that the log waits for.
     pub(crate) holds: Arc<Holds>,
+    pub(crate) space: Space,
 }
 
 /// What [`Store::open`] gives.
@@ -107,11 +113,13 @@ pub struct CheckpointInfo {
 impl Store {
     /// Locks the directory, finds what it holds, and starts the threads.
     pub fn open(options: Options, notify: Notify) -> Result<Opened, OpenError> {
+        space::release_reserve_if_full(&options);
         let Begun {
             directory,
             created,
             mut damage,
         } = Locked::take(&options.directory)?.open(&options)?;
+        space::free_if_full(&directory, &options);
         if directory.begin_run(options.sync)? {
             damage.get_or_insert(Damage::UnsyncedLost);
         }
@@ -151,6 +159,7 @@ impl Store {
             flushed: AtomicU64::new(floor.applied.sequence.0),
             waits_for_flush: AtomicU64::new(0),
             holds: Arc::new(Holds::default()),
+            space: Space::new(&options),
         };
         let mut store = Self {
             index: log.index(),
@@ -160,6 +169,7 @@ impl Store {
             notify: Arc::clone(&notify),
             queues: None,
             threads: Vec::new(),
+            reclaimer: None,
             options,
         };
         store.start(log, (floor, pending), notify)?;
@@ -178,7 +188,9 @@ impl Store {
         (floor, pending): (Floor, Pending),
         notify: Notify,
     ) -> Result<(), OpenError> {
+        self.start_reclaimer()?;
         let writer = Writer {
+            retention_bytes: self.options.retention_bytes,
             log,
             sync: self.options.sync,
             directory: Arc::clone(&self.directory),
@@ -193,6 +205,7 @@ impl Store {
             notify: Arc::clone(&notify),
             floor,
             pending,
+            pending_bytes_max: self.options.pending_bytes_max(),
             flush: FlushPolicy::new(self.options.replay_bytes_max),
         };
         let reader = Reader {
@@ -217,6 +230,19 @@ impl Store {
                 .map(|scrubber| self.spawn("replicamq-scrub", |commands| scrubber.run(&commands)))
                 .transpose()?,
         });
+        Ok(())
+    }
+
+    fn start_reclaimer(&mut self) -> Result<(), DiskError> {
+        let Some(budget) = self.options.budget else {
+            return Ok(());
+        };
+        // The first report must already be right.
+        self.progress.space.measure(0);
+        let (table, progress) = (Arc::clone(&self.table), Arc::clone(&self.progress));
+        let reclaimer = Reclaimer::new(table, progress, self.options.directory.clone(), budget);
+        let stop = self.spawn("replicamq-space", |stop| reclaimer.run(&stop))?;
+        self.reclaimer = self.threads.pop().map(|thread| (stop, thread));
         Ok(())
     }
 
@@ -286,6 +312,8 @@ impl Store {
     /// compaction that met the damage would end this store's life. So its tables are compacted no more, and heap
     /// up, until a later scrub finds them whole, or it is opened again.
     pub fn keep_rotten(&self, is_rotten: bool) {
+        let space = &self.progress.space;
+        space.is_corrupt.store(is_rotten, Ordering::Release);
         let compacts = !is_rotten;
         send(&self.queues().applier, applier::Command::Compact(compacts));
     }
@@ -414,6 +442,31 @@ impl Store {
         }
     }
 
+    /// The latest measurements of disk usage, at most about a second old. Never waits for the disk.
+    #[doc(hidden)]
+    pub fn space(&self) -> SpaceReport {
+        let space = &self.progress.space;
+        SpaceReport {
+            pressure: space.pressure(),
+            log_bytes: self.index.bytes(),
+            store_bytes: space.store_bytes.load(Ordering::Acquire),
+            spare_bytes: space.spare_bytes.load(Ordering::Acquire),
+        }
+    }
+
+    /// How scarce free space was at the last measurement.
+    #[doc(hidden)]
+    pub fn pressure(&self) -> crate::Pressure {
+        self.progress.space.pressure()
+    }
+
+    /// While set, the store gives back what space it can, however much is free.
+    #[doc(hidden)]
+    pub fn want_space(&self, is_wanted: bool) {
+        let space = &self.progress.space;
+        space.is_wanted.store(is_wanted, Ordering::Release);
+    }
+
     /// Carries out what was asked, flushes, and ends the threads.
     pub fn close(self) {
         drop(self);
@@ -423,14 +476,20 @@ impl Store {
 impl Drop for Store {
     fn drop(&mut self) {
         self.queues = None;
-        for thread in self.threads.drain(..) {
-            let joined = thread.join();
-            assert!(
-                joined.is_ok() || thread::panicking(),
-                "the threads of a store do not panic"
-            );
+        self.threads.drain(..).for_each(join);
+        if let Some((stop, thread)) = self.reclaimer.take() {
+            drop(stop);
+            self.table.cancel_compactions();
+            join(thread);
         }
     }
+}
+
+fn join(thread: JoinHandle<()>) {
+    assert!(
+        thread.join().is_ok() || thread::panicking(),
+        "the threads of a store do not panic"
+    );
 }
 
 impl fmt::Debug for Store {

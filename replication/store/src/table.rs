@@ -248,6 +248,26 @@ impl Table {
         Ok(())
     }
 
+    /// Compacts every level into the next, which drops deleted data. A failure shows in the next write.
+    pub(crate) fn compact(&self) {
+        for family in [self.data(), self.meta()] {
+            self.db
+                .compact_range_cf(family, None::<&[u8]>, None::<&[u8]>);
+        }
+    }
+
+    /// Ends running compactions. The store can only be closed afterwards.
+    pub(crate) fn cancel_compactions(&self) {
+        self.db.cancel_all_background_work(false);
+    }
+
+    /// The size of the tables in level 0, which a compaction takes all at once.
+    pub(crate) fn level_zero_bytes(&self) -> u64 {
+        let files = self.db.live_files().unwrap_or_default();
+        let files = files.iter().filter(|file| file.level == 0);
+        files.map(|file| file.size as u64).sum()
+    }
+
     /// The pairs of a range with what is pending, and whether there are more.
     pub(crate) fn load(
         &self,
@@ -416,6 +436,11 @@ fn families(options: &Options) -> Vec<ColumnFamilyDescriptor> {
         family.set_max_write_buffer_number(WRITE_BUFFERS_MAX);
         family.set_target_file_size_base(FILE_BYTES);
         family.set_max_bytes_for_level_base(LEVEL_BASE_BYTES);
+        if let Some(budget) = options.budget {
+            family.set_target_file_size_base(budget.table_bytes());
+            family.set_max_bytes_for_level_base(budget.level_base_bytes());
+            family.set_max_compaction_bytes(budget.compaction_bytes());
+        }
         family.add_compact_on_deletion_collector_factory(DELETION_WINDOW, DELETION_WINDOW / 2, 0.5);
         family
     };

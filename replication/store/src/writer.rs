@@ -12,7 +12,7 @@ use replicamq_quorum::{Entry, Epoch, Position, Sequence};
 use crate::directory::Directory;
 use crate::options::GROUP_BYTES_MAX;
 use crate::store::{Notify, Progress};
-use crate::{FatalError, StoreEvent, SyncMode};
+use crate::{FatalError, Pressure, StoreEvent, SyncMode};
 use replicamq_log::pace::{self, Pace};
 
 /// The mark is synced, and in memory mode the log, at least so often.
@@ -29,6 +29,8 @@ pub(crate) enum Command {
 
 pub(crate) struct Writer {
     pub(crate) log: Log,
+    /// The retention while there is enough free space.
+    pub(crate) retention_bytes: u64,
     pub(crate) sync: SyncMode,
     pub(crate) directory: Arc<Directory>,
     pub(crate) progress: Arc<Progress>,
@@ -73,6 +75,7 @@ impl Writer {
             if pace.due() {
                 self.sync()?;
                 self.log.sync_mark()?;
+                self.adapt_to_space(0)?;
                 self.trim()?;
                 let unneeded = self.log.unneeded(self.held()).unwrap_or_default();
                 let waits = &self.progress.waits_for_flush;
@@ -94,13 +97,13 @@ impl Writer {
         entries: &[Entry],
         commands: &Receiver<Command>,
     ) -> Result<Option<Command>, FatalError> {
-        self.log.stage(entries)?;
+        self.stage(entries)?;
         let mut bytes = bytes(entries);
         let mut held = None;
         while bytes < GROUP_BYTES_MAX {
             match commands.try_recv() {
                 Ok(Command::Append(entries)) => {
-                    self.log.stage(&entries)?;
+                    self.stage(&entries)?;
                     bytes += self::bytes(&entries);
                 }
                 Ok(other) => {
@@ -119,6 +122,32 @@ impl Writer {
         self.log.prepare();
         self.trim()?;
         Ok(held)
+    }
+
+    fn stage(&mut self, entries: &[Entry]) -> Result<(), FatalError> {
+        if let Some(bytes) = self.log.overflow_bytes(entries) {
+            self.adapt_to_space(bytes)?;
+        }
+        Ok(self.log.stage(entries)?)
+    }
+
+    /// Gives up retained log while space is low. `needed` bytes are about to be allocated.
+    fn adapt_to_space(&mut self, needed: u64) -> Result<(), FatalError> {
+        loop {
+            self.progress.space.measure(needed);
+            let pressure = self.progress.space.pressure();
+            self.log.set_short_of_space(pressure == Pressure::Short)?;
+            if pressure == Pressure::None {
+                self.log.set_retention_bytes(self.retention_bytes);
+                return Ok(());
+            }
+            self.log.set_retention_bytes(0);
+            let first = self.log.first();
+            self.trim()?;
+            if self.log.first() == first {
+                return Ok(());
+            }
+        }
     }
 
     fn truncate(&mut self, keep: Position) -> Result<(), FatalError> {
@@ -165,7 +194,8 @@ impl Writer {
     fn held(&self) -> Option<Held> {
         let held = self.progress.holds.first(pace::now())?;
         let wanted = HELD_FREE_SEGMENTS * self.log.segment_bytes();
-        (self.directory.free_bytes() > wanted).then_some(held)
+        let is_short = self.progress.space.pressure() == Pressure::Short;
+        (!is_short && self.directory.free_bytes() > wanted).then_some(held)
     }
 }
 

@@ -40,6 +40,8 @@ const CURE: &str = "producers are blocked until messages are consumed; consume o
 /// The same for a topic, where each durable subscription keeps messages.
 const TOPIC_CURE: &str = "producers are blocked until the slowest durable subscription consumes messages; delete unused subscriptions (replicamq durable list), or raise the limit";
 
+const DISK_CURE: &str = "producers are blocked until space is free; consume or purge messages, or free space on the nodes that `replicamq status` names";
+
 /// What cannot be stored may take so many times the memory that everything else has to share.
 const MEMORY_FACTOR: u64 = 2;
 
@@ -146,7 +148,7 @@ impl Broker {
 
     /// What is not persistent is stored, too, where memory is short or nobody listens; and of a topic only what
     /// durable subscriptions are to have.
-    fn needs_store(&self, target: Target, message: &Message) -> bool {
+    pub(super) fn needs_store(&self, target: Target, message: &Message) -> bool {
         let bytes = message.encoded_len();
         match target {
             Target::Queue(key) => {
@@ -201,15 +203,16 @@ impl Broker {
             queue.is_none_or(|queue| !taken.contains(&queue))
         });
         let makes_room = LazyCell::new(|| self.makes_room(transaction));
-        targets.find_map(|(target, message)| {
+        let full = targets.find_map(|(target, message)| {
             let place = self.full(target, message)?;
             let is_of_store = matches!(place, Place::Store | Place::Temp);
             (!is_of_store || !*makes_room).then_some((target, place))
-        })
+        });
+        full.or_else(|| self.disk_full_for(transaction))
     }
 
     /// Whether a transaction takes at least as much from the store as it brings.
-    fn makes_room(&self, transaction: &Transaction) -> bool {
+    pub(super) fn makes_room(&self, transaction: &Transaction) -> bool {
         let taken = transaction.acknowledged.iter().filter(|one| {
             // What a durable subscription is done with may still be for others; a temporary queue may be gone.
             let feed = one.feed().and_then(|feed| self.feeds.get(feed));
@@ -264,6 +267,10 @@ impl Broker {
                     Bound(topic.record.bytes, most, "bytes", "topic_bytes_max")
                 });
                 return [bound, NONE, NONE];
+            }
+            Place::Disk => {
+                let min = self.flow.disk_shortage.unwrap_or(0);
+                return [Bound(min, min, "bytes", "minimum free space"), NONE, NONE];
             }
             Place::Batch => return [NONE, NONE, NONE],
             Place::Release(number) => {
@@ -366,6 +373,7 @@ impl Broker {
             Place::Release(_) => {
                 "producers continue when its messages have reached their destinations"
             }
+            Place::Disk => DISK_CURE,
             Place::Queue(_) | Place::Store | Place::Temp | Place::Memory | Place::Batch => CURE,
         };
         let place = match place {
@@ -375,6 +383,7 @@ impl Broker {
             Place::Temp => "the store for non-persistent messages".to_owned(),
             Place::Memory => "the memory for temporary queues".to_owned(),
             Place::Release(_) => "the commit in progress".to_owned(),
+            Place::Disk => "the disk".to_owned(),
             Place::Batch => "the pending log batch".to_owned(),
         };
         Refusal::Full {
@@ -388,7 +397,7 @@ impl Broker {
 
     /// Whether what a topic keeps may be in the way of others.
     pub(super) fn is_crowded(&self, key: Key<Topic>) -> bool {
-        self.is_full(Place::Temp) || self.is_full(Place::Topic(key))
+        self.is_full(Place::Temp) || self.is_full(Place::Disk) || self.is_full(Place::Topic(key))
     }
 
     /// What durable subscriptions are done with is deleted in large parts; not while it is in the way

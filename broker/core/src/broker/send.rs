@@ -37,11 +37,7 @@ impl Broker {
             return gone(&send.message);
         };
         if transaction.is_none()
-            && !send
-                .schedule
-                .as_ref()
-                .is_some_and(|one| self.is_for_later(one))
-            && let Some(full) = self.full_on(&route, &send.message)
+            && let Some(full) = self.full_for_send(&route, &send)
             && !self.is_repetition(&send)
         {
             return self.wait(connection, Command::Send(send), full, effects);

@@ -158,9 +158,9 @@ keys! {
         store_bytes_max: Share, "REPLICAMQ_STORE_BYTES_MAX", "SIZE";
         /// Store usage, as a size or a percentage of the disk, at which non-persistent messages stop overflowing to the store and their producers block; 0 means that only store_bytes_max applies [default: 0]
         temp_bytes_max: Share, "REPLICAMQ_TEMP_BYTES_MAX", "SIZE";
-        /// Size of each segment file of the replication log, at least 1MiB [default: 64MiB]
+        /// Size of each segment file of the replication log, at least 1MiB; reduced to 1/64 of the disk if that is less [default: 64MiB]
         log_segment_bytes: Bytes, "REPLICAMQ_LOG_SEGMENT_BYTES", "BYTES";
-        /// Amount of replication log kept so that replicas can catch up; a replica that is further behind resynchronizes from a snapshot [default: 1GiB]
+        /// Amount of replication log kept so that replicas can catch up; a replica that is further behind resynchronizes from a snapshot; the default is reduced to 1/16 of the disk if that is less [default: 1GiB]
         log_retention_bytes: Bytes, "REPLICAMQ_LOG_RETENTION_BYTES", "BYTES";
         /// Time, at least 1m, for which a replication log segment is kept after the next one is started, even if log_retention_bytes is not reached [default: 7d]
         log_retention_age: Interval, "REPLICAMQ_LOG_RETENTION_AGE", "TIME";

@@ -27,6 +27,7 @@ use crate::clock;
 use crate::run::addresses::Addresses;
 use crate::run::attempts::Attempts;
 use crate::run::clients::Clients;
+use crate::run::disk::DiskWatch;
 use crate::run::group_commit::GroupCommit;
 use crate::run::inbox::Input;
 use crate::run::network::{Happened, Network};
@@ -84,6 +85,7 @@ pub(crate) struct Engine {
     /// Removes what an abandoned fetch left.
     pub(super) clearing: JoinSet<()>,
     pub(super) attempts: Attempts,
+    pub(super) disk: DiskWatch,
     pub(super) reminder: Reminder,
     pub(super) repeats: Repeats,
     /// What a scrub found, while the others cannot do without this copy.
@@ -107,6 +109,7 @@ impl Engine {
         let mut ticks = tokio::time::interval(self.tick);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
+            self.check_disk();
             let accepts = self.node.accepts_commands(now());
             let holds = self.group_commit.is_holding();
             let seal_due_ms = self.node.seal_due_ms().filter(|_| !holds);
@@ -236,6 +239,7 @@ impl Engine {
     fn on_tick(&mut self) {
         self.on_quorum(QuorumEvent::Tick);
         self.advertise();
+        self.tend_disk();
         let quorum = self.node.quorum();
         let now_ms = clock::monotonic_ms();
         let without = quorum.serving_master().is_none();
@@ -296,11 +300,13 @@ impl Engine {
                 if matches!(event, QuorumEvent::KeeperLost) {
                     // A member may be downgraded while this node cannot see it.
                     self.update_format(&BTreeMap::new());
+                    self.update_member_disks(&BTreeMap::new());
                 }
                 self.on_quorum(event);
             }
             Happened::Members(members) => {
                 self.update_format(&members);
+                self.update_member_disks(&members);
                 if let Some(told) = &self.addresses {
                     Addresses::of(&members).tell(told);
                 }

@@ -20,7 +20,7 @@ use replicamq_quorum::{
     SyncMode,
 };
 use replicamq_store::{
-    BATCH_BYTES_MAX, FatalError, LogError, Opened, Options, Scrub, Store, StoreEvent,
+    BATCH_BYTES_MAX, DiskBudget, FatalError, LogError, Opened, Options, Scrub, Store, StoreEvent,
     SyncMode as StoreSync, outgoing_directory, staging_directory,
 };
 use tokio::sync::{RwLock, mpsc};
@@ -29,9 +29,10 @@ use tonic::service::Routes;
 
 use super::attempts::Attempts;
 use super::clients::Clients;
+use super::disk::DiskWatch;
 use super::engine::{Ended, Engine, now, stopped};
 use super::group_commit::GroupCommit;
-use super::machine::{disk_bytes, memory_bytes};
+use super::machine::{disk_budget, disk_bytes, memory_bytes};
 use super::memory::Shares;
 use super::network::{ClusterNetwork, Network};
 use super::repeats::Repeats;
@@ -127,6 +128,7 @@ impl Process {
             fetching: JoinSet::new(),
             clearing: JoinSet::new(),
             attempts: Attempts::default(),
+            disk: DiskWatch::new(disk_budget(&self.config.directory)),
             reminder: Reminder::default(),
             repeats: Repeats::default(),
             rotten: None,
@@ -201,7 +203,9 @@ impl Process {
 
     fn board(&self, node: &NodeId) -> Board {
         let replicas = self.config.cluster.as_ref().map_or(1, |c| c.replicas);
-        Board::new(node.clone(), replicas, self.config.sync.to_string())
+        let mut board = Board::new(node.clone(), replicas, self.config.sync.to_string());
+        board.client_addresses(self.config.client_addresses());
+        board
     }
 
     pub(super) async fn open_store(
@@ -209,7 +213,7 @@ impl Process {
         events: mpsc::Sender<StoreEvent>,
     ) -> anyhow::Result<Opened> {
         let config = &self.config;
-        let options = Options {
+        let mut options = Options {
             incarnation: Some(self.incarnation.clone()),
             created_unfilled: config.cluster.is_some(),
             adopts: config.cluster.is_some(),
@@ -224,6 +228,12 @@ impl Process {
             },
             ..Options::new(&config.directory, &config.node)
         };
+        if let Some(budget) = disk_budget(&config.directory) {
+            options = budget.apply(options);
+            if config.limits.is_log_retention_default {
+                options.retention_bytes = options.retention_bytes.min(budget.retention_bytes());
+            }
+        }
         tracing::info!(node = config.node, directory = %config.directory.display(), "opening the store");
         // Once the loop has ended, nobody is left to hear what the disk says.
         let notify = move |event| drop(events.blocking_send(event));
@@ -353,6 +363,9 @@ impl Process {
     fn node_config(&self, node: NodeId) -> anyhow::Result<NodeConfig> {
         let config = &self.config;
         let ms = |interval: Duration| u64::try_from(interval.as_millis()).unwrap_or(u64::MAX);
+        let usual = QuorumLimits::default();
+        let in_flight =
+            disk_budget(&config.directory).map_or(usize::MAX, DiskBudget::in_flight_bytes);
         let quorum = QuorumConfig {
             node,
             replicas: config.cluster.as_ref().map_or(1, |c| c.replicas as usize),
@@ -362,7 +375,8 @@ impl Process {
                 heartbeat_ms: ms(config.intervals.heartbeat),
                 lease_ms: ms(config.intervals.lease),
                 suspicion_ms: ms(config.intervals.suspicion),
-                ..QuorumLimits::default()
+                unapplied_bytes_max: usual.unapplied_bytes_max.min(in_flight),
+                ..usual
             },
         };
         let disk = || disk_bytes(&config.directory);

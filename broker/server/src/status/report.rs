@@ -70,6 +70,9 @@ pub(crate) struct Member {
     /// The newest keyspace format that it reads; 0 if unknown.
     #[serde(default)]
     pub(crate) format: u32,
+    /// Its disk has too little free space to store more messages.
+    #[serde(default)]
+    pub(crate) is_short_of_space: bool,
 }
 
 /// A queue or a topic.
@@ -160,6 +163,7 @@ impl From<MemberStatus> for Member {
             spare_bytes: member.spare_bytes,
             no_checkpoint: member.no_checkpoint,
             format: member.format,
+            is_short_of_space: member.is_short_of_space,
         }
     }
 }
@@ -253,6 +257,8 @@ impl Report {
         lines.extend(table(&Member::HEADINGS, &members));
         lines.extend(self.members.iter().filter_map(Member::aside_line));
         lines.extend(self.members.iter().filter_map(Member::unfilled_line));
+        let short = self.members.iter().filter(|one| one.is_short_of_space);
+        lines.extend(short.map(|one| format!("{} is short of disk space", one.node)));
         lines.push(String::new());
         if self.destinations.is_empty() {
             lines.push("no destinations".to_owned());

@@ -306,7 +306,12 @@ impl Runner {
             let advert = self.commands.adverts.borrow_and_update().clone();
             let due = match &written {
                 Some(written) if advert == *written => None,
-                Some(written) if advert.role == written.role => Some(write_after),
+                Some(written)
+                    if advert.role == written.role
+                        && advert.disk.is_short == written.disk.is_short =>
+                {
+                    Some(write_after)
+                }
                 Some(_) | None => Some(Instant::now()),
             };
             tokio::select! {

@@ -258,5 +258,6 @@ fn info(member: MemberNode) -> MemberInfo {
         weight: member.weight,
         role: member.role,
         keyspace_format: member.keyspace_format,
+        disk: member.disk,
     }
 }

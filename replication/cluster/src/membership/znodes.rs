@@ -3,7 +3,7 @@
 use replicamq_quorum::{Epoch, EpochRecord, NodeId, Position};
 use serde::{Deserialize, Serialize};
 
-use super::{Advert, MembershipConfig, Past, RefusedMembership};
+use super::{Advert, DiskUsage, MembershipConfig, Past, RefusedMembership};
 
 /// How the znode of a live node begins.
 pub(super) const MEMBER: &str = "member-";
@@ -197,6 +197,8 @@ pub(super) struct MemberNode {
     /// Release 0.1.0 neither writes nor reads this field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) keyspace_format: Option<u32>,
+    #[serde(default)]
+    pub(super) disk: DiskUsage,
 }
 
 /// A position in the log.
@@ -234,6 +236,7 @@ impl MemberNode {
             incarnation: config.incarnation.clone(),
             store: config.store.clone(),
             keyspace_format: Some(config.keyspace_format),
+            disk: advert.disk,
         }
     }
 

@@ -456,7 +456,7 @@ fn behind(scan: &mut Scan<'_>, last: Sequence) -> Result<Behind, DiskError> {
 }
 
 /// The segments by number.
-fn list(disk: &dyn Disk, directory: &Path) -> Result<Vec<(u64, PathBuf)>, DiskError> {
+pub(super) fn list(disk: &dyn Disk, directory: &Path) -> Result<Vec<(u64, PathBuf)>, DiskError> {
     let names = disk.list(directory).context("list", directory)?;
     let mut segments: Vec<_> = names
         .iter()

@@ -21,6 +21,9 @@ const PAUSE_FACTOR: u32 = 9;
 /// …but for no longer than this.
 const PAUSE_MAX: Duration = Duration::from_millis(50);
 
+/// While space is short, a new segment has the usual size divided by this.
+const SHORT_DIVISOR: u64 = 8;
+
 #[derive(Debug)]
 pub(crate) struct Spares {
     disk: Arc<dyn Disk>,
@@ -31,6 +34,7 @@ pub(crate) struct Spares {
     making: Option<Aside>,
     need: Arc<Need>,
     made: u64,
+    is_short_of_space: bool,
 }
 
 /// How soon a file is needed that is being made.
@@ -62,6 +66,7 @@ impl Spares {
             making: None,
             need: Arc::default(),
             made: 0,
+            is_short_of_space: false,
         };
         let disk = &*options.disk;
         let mut fitting = None;
@@ -98,9 +103,26 @@ impl Spares {
         make(&*self.disk, self.name("first"), bytes, &need)
     }
 
+    /// While space is short, no file is kept in advance.
+    pub(crate) fn set_short_of_space(&mut self, is_short: bool) -> Result<(), DiskError> {
+        self.is_short_of_space = is_short;
+        if !is_short {
+            return Ok(());
+        }
+        if let Some(making) = self.making.take() {
+            self.need.is_over.store(true, Ordering::Release);
+            // An interrupted file is removed by its thread.
+            self.ready = making.join().ok();
+        }
+        match self.ready.take() {
+            Some((path, _)) => files::remove(&*self.disk, &path),
+            None => Ok(()),
+        }
+    }
+
     /// Starts to make a file ready, unless there is one.
     pub(crate) fn prepare(&mut self) {
-        if self.ready.is_some() || self.making.is_some() {
+        if self.ready.is_some() || self.making.is_some() || self.is_short_of_space {
             return;
         }
         self.made += 1;
@@ -137,8 +159,13 @@ impl Spares {
         self.made += 1;
         let path = self.name("new");
         let file = self.disk.create(&path).context("create", &path)?;
+        let divisor = if self.is_short_of_space {
+            SHORT_DIVISOR
+        } else {
+            1
+        };
         let bytes = bytes
-            .max(self.segment_bytes)
+            .max(self.segment_bytes / divisor)
             .next_multiple_of(files::PAGE_BYTES);
         file.reserve(bytes).context("reserve space for", &path)?;
         Ok((path, file))
@@ -146,7 +173,7 @@ impl Spares {
 
     /// Keeps the file of a segment that is no longer needed, or removes it.
     pub(crate) fn recycle(&mut self, segment: &Segment) -> Result<(), DiskError> {
-        let fits = segment.bytes == self.segment_bytes;
+        let fits = segment.bytes == self.segment_bytes && !self.is_short_of_space;
         if self.ready.is_some() || self.making.is_some() || !fits {
             return files::remove(&*self.disk, &segment.path);
         }

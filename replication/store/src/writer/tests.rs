@@ -116,6 +116,7 @@ fn told(sync: SyncMode) -> (Vec<StoreEvent>, Fill) {
     disk.0.store(true, Ordering::Release);
     let (sender, events) = mpsc::channel();
     let writer = Writer {
+        retention_bytes: u64::MAX,
         log,
         sync,
         directory: Arc::clone(&opened),
@@ -124,6 +125,7 @@ fn told(sync: SyncMode) -> (Vec<StoreEvent>, Fill) {
             flushed: AtomicU64::new(0),
             waits_for_flush: AtomicU64::new(0),
             holds: Arc::default(),
+            space: crate::space::Space::default(),
         }),
         notify: Arc::new(move |event| sender.send(event).unwrap()),
     };

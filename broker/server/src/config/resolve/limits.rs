@@ -50,6 +50,7 @@ fn length(bytes: u64) -> usize {
 impl Resolver {
     pub(super) fn limits(&mut self) -> Result<Limits, Refusal> {
         let usual = replicamq_core::Limits::default();
+        let is_log_retention_default = self.keys.log_retention_bytes.is_none();
         let (log_segment_bytes, log_retention_bytes) = self.log_bytes()?;
         Ok(Limits {
             frame_bytes_max: self.frame_bytes_max()?,
@@ -106,6 +107,7 @@ impl Resolver {
             temp_bytes_max: *self.keys.temp_bytes_max.get_or_insert(NO_LIMIT),
             log_segment_bytes,
             log_retention_bytes,
+            is_log_retention_default,
             log_retention_age: self.log_retention_age()?,
             snapshot_rate: self.snapshot_rate()?,
             scrub_rate: self.keys.scrub_rate.get_or_insert(Bytes(4 << 20)).0,

@@ -1,0 +1,181 @@
+//! Measures the free space of the volume for the store's threads, and manages the reserve file.
+
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
+
+use replicamq_log::drop_applied;
+use rustix::fs::FallocateFlags;
+
+use crate::directory::{Directory, outgoing_directory};
+use crate::table::Table;
+use crate::{DiskBudget, Options, files};
+
+/// Allocated and never written. Deleting it lets a node start and log acknowledgements on a full volume.
+pub(crate) const RESERVE: &str = "RESERVE";
+
+/// The reserve is released below so many times its size of free space…
+const RELEASE_BELOW: u64 = 2;
+/// …and allocated again from so many.
+const ALLOCATE_FROM: u64 = 4;
+
+/// How scarce free space is.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Pressure {
+    /// There is enough.
+    #[default]
+    None,
+    /// The store gives back what it can.
+    Low,
+    /// In addition, producers must wait.
+    Short,
+}
+
+/// The latest measurements of a store's disk usage.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct SpaceReport {
+    /// How scarce free space is.
+    pub pressure: Pressure,
+    /// The log segments in use.
+    pub log_bytes: u64,
+    /// RocksDB's tables.
+    pub store_bytes: u64,
+    /// The spare log file and the reserve.
+    pub spare_bytes: u64,
+}
+
+/// Shared by the store's threads. Reading it never waits for the disk.
+#[derive(Debug, Default)]
+pub(crate) struct Space {
+    directory: PathBuf,
+    budget: Option<DiskBudget>,
+    /// Whether this process has allocated the reserve. Held during a measurement.
+    has_reserve: Mutex<bool>,
+    pressure: AtomicU8,
+    /// The node needs more space than is free, for a snapshot.
+    pub(crate) is_wanted: AtomicBool,
+    /// A table is corrupt, so nothing may be compacted.
+    pub(crate) is_corrupt: AtomicBool,
+    pub(crate) store_bytes: AtomicU64,
+    pub(crate) spare_bytes: AtomicU64,
+}
+
+impl Space {
+    pub(crate) fn new(options: &Options) -> Self {
+        Self {
+            directory: options.directory.clone(),
+            budget: options.budget,
+            ..Self::default()
+        }
+    }
+
+    /// As of the last measurement.
+    pub(crate) fn pressure(&self) -> Pressure {
+        match self.pressure.load(Ordering::Acquire) {
+            0 => Pressure::None,
+            1 => Pressure::Low,
+            _ => Pressure::Short,
+        }
+    }
+
+    /// Updates the pressure before a write of `needed` bytes, and returns the free space.
+    pub(crate) fn measure(&self, needed: u64) -> u64 {
+        let Some(budget) = self.budget else {
+            return u64::MAX;
+        };
+        let mut has_reserve = self.has_reserve.lock().expect("no panic while it is held");
+        let Some(mut free) = files::available_bytes(&self.directory) else {
+            return u64::MAX;
+        };
+        let (path, reserve) = (self.directory.join(RESERVE), budget.reserve_bytes());
+        if *has_reserve && free < needed + RELEASE_BELOW * reserve {
+            drop(fs::remove_file(&path));
+            *has_reserve = false;
+            free = files::free_bytes(&self.directory);
+        } else if !*has_reserve && free >= needed + ALLOCATE_FROM * reserve {
+            allocate(&path, reserve);
+            *has_reserve = true;
+            free = files::free_bytes(&self.directory);
+        }
+        let is_wanted = self.is_wanted.load(Ordering::Acquire);
+        let floor = if is_wanted {
+            Pressure::Low
+        } else {
+            Pressure::None
+        };
+        let pressure = next_pressure(budget, self.pressure(), free.saturating_sub(needed));
+        self.pressure
+            .store(pressure.max(floor) as u8, Ordering::Release);
+        free
+    }
+}
+
+fn next_pressure(budget: DiskBudget, before: Pressure, free: u64) -> Pressure {
+    let short_below = match before {
+        Pressure::Short => budget.resume_at_bytes(),
+        Pressure::None | Pressure::Low => budget.block_below_bytes(),
+    };
+    if free < short_below {
+        Pressure::Short
+    } else if free < budget.reclaim_below_bytes() {
+        Pressure::Low
+    } else {
+        Pressure::None
+    }
+}
+
+/// A file system that cannot allocate space in advance gets no reserve.
+fn allocate(path: &Path, bytes: u64) {
+    let is_allocated = File::create(path)
+        .is_ok_and(|file| rustix::fs::fallocate(&file, FallocateFlags::empty(), 0, bytes).is_ok());
+    if !is_allocated {
+        drop(fs::remove_file(path));
+    }
+}
+
+/// Whether too little is free to open the store safely.
+fn is_full(options: &Options) -> bool {
+    let budget = options
+        .budget
+        .zip(files::available_bytes(&options.directory));
+    budget.is_some_and(|(budget, free)| free < ALLOCATE_FROM * budget.reserve_bytes())
+}
+
+/// Deletes the reserve on a full volume. Even taking the directory's lock writes to the disk.
+pub(crate) fn release_reserve_if_full(options: &Options) {
+    if is_full(options) {
+        drop(fs::remove_file(options.directory.join(RESERVE)));
+    }
+}
+
+/// On a full volume, deletes what a start does not need: snapshots in transit, and the log that the
+/// tables already contain. Errors are left to the start, which meets and reports them.
+pub(crate) fn free_if_full(directory: &Directory, options: &Options) {
+    if !is_full(options) {
+        return;
+    }
+    drop(directory.empty_staging());
+    drop(files::remove_tree(&outgoing_directory(&options.directory)));
+    if let Ok(floor) = Table::inspect(&directory.table_path()) {
+        let log = directory.log_options(options);
+        drop(drop_applied(&log, floor.applied.sequence));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn producers_resume_at_more_free_space_than_blocked_them() {
+        let budget = DiskBudget::of_volume(64 << 20).unwrap();
+        let mut pressure = Pressure::None;
+        let seen = [12, 11, 8, 7, 9, 10, 12].map(|free_mib: u64| {
+            pressure = next_pressure(budget, pressure, free_mib << 20);
+            pressure
+        });
+        let (none, low, short) = (Pressure::None, Pressure::Low, Pressure::Short);
+        assert_eq!(seen, [none, low, low, short, short, low, none]);
+    }
+}
