@@ -7,6 +7,7 @@ mod damage;
 mod disk;
 mod formats;
 mod free_ports;
+mod founding;
 mod input;
 mod install;
 mod intruders;

@@ -2,5 +2,6 @@
 //! who wins a claim, and what happens when ZooKeeper goes and comes back.
 
 mod faults;
+mod founding;
 mod joining;
 mod node;

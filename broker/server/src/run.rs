@@ -20,6 +20,7 @@ pub(crate) mod moderation;
 pub(crate) mod network;
 mod operators;
 mod ports;
+mod rejoin;
 mod repeats;
 mod start;
 pub(crate) mod without_master;
@@ -123,6 +124,7 @@ pub(crate) async fn serve(mut config: Config, moderation: Arc<Moderation>) -> an
         let ended = process.live(&mut ports).await?;
         match ended {
             Ended::Stopped => break,
+            Ended::Superseded(refusal) => process.leave_cluster(refusal).await?,
             Ended::Damaged => process.damaged = true,
             Ended::Install {
                 staging,

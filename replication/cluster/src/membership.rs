@@ -3,6 +3,8 @@
 //! One task owns the session. It registers, watches and reads everything anew
 //! after each disconnection and in each new session; it never decides who leads.
 
+mod advice;
+mod founding;
 #[cfg(any(test, fuzzing))]
 mod fuzz;
 mod join;
@@ -218,7 +220,7 @@ pub enum RefusedMembership {
     },
     /// The data directory comes from elsewhere.
     #[error(
-        "this data directory belongs to cluster {store}, but {path} is cluster {keeper}: check zk_path and directory, or start with an empty directory"
+        "this data directory belongs to cluster {store}, but {path} is cluster {keeper}: check zk_path and directory. Keep this directory: it may hold the only copy of its messages. If ZooKeeper lost its data and empty nodes have formed a new cluster there, stop all nodes, delete {path} in ZooKeeper, and start a node that has data first"
     )]
     OtherCluster {
         /// The directory's.
@@ -226,6 +228,25 @@ pub enum RefusedMembership {
         /// ZooKeeper's.
         keeper: String,
         /// Where.
+        path: String,
+    },
+    /// The directory's cluster never had a master, and has yielded to nodes with data.
+    #[doc(hidden)]
+    #[error(
+        "this data directory belongs to cluster {store}, which has been replaced at {path} by an older cluster with data: move the directory aside, and start the node with an empty one"
+    )]
+    Superseded {
+        /// The directory's cluster.
+        store: String,
+        /// The cluster's path.
+        path: String,
+    },
+    /// The cluster's path does not exist, and the access list of its parent forbids creating it.
+    #[error(
+        "{path} does not exist in ZooKeeper, and the access list of its parent does not allow this node to create it: create it with access for this node, or choose another zk_path"
+    )]
+    CannotCreate {
+        /// The cluster's path.
         path: String,
     },
     /// Nodes disagree on how many they are; quorums would not intersect.

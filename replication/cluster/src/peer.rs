@@ -113,7 +113,7 @@ fn report(shared: &Shared, node: &NodeId, status: &Status) {
             address,
             "the address is not a node's replication port ({text}): check `bind` and `advertise_replication` of that node"
         );
-    } else if refused && shared.quiet.allows(&format!("{node} {text}")) {
+    } else if refused && shared.quiet.allows_refusal(&format!("{node} {text}")) {
         tracing::warn!(%node, code = ?status.code(), "refused by another node: {text}");
     } else {
         tracing::debug!(%node, code = ?status.code(), "no answer: {text}");

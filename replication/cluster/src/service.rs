@@ -20,6 +20,7 @@ use crate::limits::{
     ASK_TIMEOUT, CHUNK_MESSAGE_BYTES_MAX, HELLO_TIMEOUT, PROMISE_TIMEOUT, REQUEST_BYTES_MAX,
 };
 use crate::pieces::{self, Outbound, Sink};
+use crate::quiet::NOT_A_MEMBER;
 use crate::snapshot::SnapshotSender;
 use crate::state::{Item, Opened, Said, Shared, replaced};
 use crate::token::TokenCheck;
@@ -49,7 +50,7 @@ impl Service {
     fn check(&self, sender: Option<wire::Sender>) -> Result<(NodeId, String), Status> {
         let checked = self.check_sender(sender);
         if let Err(status) = &checked
-            && self.shared.quiet.allows(status.message())
+            && self.shared.quiet.allows_refusal(status.message())
         {
             tracing::warn!("refused a node: {}", status.message());
         }
@@ -61,7 +62,7 @@ impl Service {
         let ours = &self.shared.config;
         if sender.cluster != ours.cluster {
             return Err(Status::permission_denied(format!(
-                "node {} belongs to cluster {}, node {} to cluster {}: check the addresses, or give the node an empty directory",
+                "node {} belongs to cluster {}, node {} to cluster {}: check the addresses, and the zk_path and directory of both nodes",
                 sender.node, sender.cluster, ours.node, ours.cluster
             )));
         }
@@ -76,7 +77,7 @@ impl Service {
         let state = self.shared.state();
         if !state.peers.contains_key(&node) {
             return Err(Status::permission_denied(format!(
-                "node {node} is not a member of this cluster according to node {}",
+                "node {node} {NOT_A_MEMBER} according to node {}",
                 ours.node
             )));
         }

@@ -54,10 +54,10 @@ fn cure(error: &io::Error) -> String {
     match remedy(kind) {
         Some(remedy) => format!("{remedy}, then start the node again"),
         None if kind == io::ErrorKind::NotFound => {
-            "if the disk is mounted, the file was removed: restore it, or start with an empty directory".to_owned()
+            "if the disk is mounted, the file was removed: restore it. If the other nodes of a cluster are in sync, you can instead move the directory aside and start with an empty directory".to_owned()
         }
         None => {
-            "check the disk (dmesg, smartctl); if it is faulty, replace it and start with an empty directory to resynchronize from the master".to_owned()
+            "check the disk (dmesg, smartctl); if it is faulty, copy the data directory to a healthy disk. If the other nodes of a cluster are in sync, you can instead start with an empty directory to resynchronize from the master".to_owned()
         }
     }
 }

@@ -550,7 +550,7 @@ impl Quorum {
                     let reason = if replica.heard {
                         format!("lost the connection to master {node}")
                     } else {
-                        format!("{node} is not accepting replicas")
+                        format!("{node} cannot be reached")
                     };
                     self.give_up(reason, effects);
                 }

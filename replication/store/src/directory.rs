@@ -239,6 +239,17 @@ impl Directory {
         }
     }
 
+    /// Makes this the directory of no cluster. It must be resynchronized before it votes.
+    pub(crate) fn forget_cluster(&self) -> Result<(), DiskError> {
+        self.notes.set_fill(Fill::Unfilled)?;
+        let mut identity = self.lock_identity();
+        let without = Identity {
+            cluster: None,
+            ..identity.clone()
+        };
+        self.replace_identity(&mut identity, without)
+    }
+
     pub(crate) fn record_join(&self, earlier: u64) -> Result<u64, DiskError> {
         let mut identity = self.lock_identity();
         let joins = identity.joins.max(earlier).saturating_add(1);

@@ -218,7 +218,7 @@ pub enum ClusterError {
     Disk(#[from] DiskError),
     /// The store has entries of another cluster.
     #[error(
-        "this store belongs to cluster {found:?}, not {wanted:?}; point the node at its own cluster, or start with an empty directory"
+        "this store belongs to cluster {found:?}, not {wanted:?}; point the node at its own cluster, or keep this directory and give the node another one"
     )]
     OtherCluster {
         /// Whose entries it has.

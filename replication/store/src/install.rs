@@ -3,11 +3,11 @@
 use std::path::Path;
 
 use replicamq_log::{Fill, Floor};
-use replicamq_quorum::Position;
+use replicamq_quorum::{Epoch, Position};
 
 use crate::directory::Locked;
 use crate::table::Table;
-use crate::{CheckpointInfo, InstallError, OpenError};
+use crate::{CheckpointInfo, InstallError, OpenError, Options, look};
 
 /// Puts the checkpoint in `staging` in place of log and store, which must be
 /// closed. The new log is empty and continues after what the checkpoint holds.
@@ -43,6 +43,21 @@ pub fn install(
 pub fn give_up(directory: &Path) -> Result<(), OpenError> {
     let directory = Locked::take(directory)?.read()?;
     Ok(directory.notes().set_fill(Fill::Unfilled)?)
+}
+
+/// Removes the cluster id from a closed store that has never voted or held an entry, so that it can
+/// join another cluster. Returns false, and changes nothing, for any other store.
+#[doc(hidden)]
+pub fn leave_cluster_if_unused(options: &Options) -> Result<bool, OpenError> {
+    let is_unused = look(options)?.is_some_and(|seen| {
+        seen.damage.is_none()
+            && seen.last == Position::default()
+            && seen.promised == Epoch::default()
+    });
+    if is_unused {
+        Locked::take(&options.directory)?.read()?.forget_cluster()?;
+    }
+    Ok(is_unused)
 }
 
 /// Reads all of the checkpoint in `staging`, while the old store is in use. What rotted on the

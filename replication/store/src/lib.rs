@@ -46,7 +46,7 @@ pub use error::{CheckpointError, ClusterError, FatalError, InstallError, OpenErr
 pub use event::{Load, ReadLog, StoreEvent};
 pub use holds::LogHold;
 pub use identity::Identity;
-pub use install::{give_up, install, verify};
+pub use install::{give_up, install, leave_cluster_if_unused, verify};
 pub use look::{Seen, look};
 pub use options::{COMMANDS_MAX, Options, Scrub, SyncMode};
 pub use readable::copy_readable;

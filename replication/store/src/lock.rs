@@ -60,7 +60,12 @@ impl Lock {
             .truncate(false)
             .open(&path)
             .context("open", &path)?;
-        let file = hold(file, &path, directory)?;
+        let file = hold(
+            file,
+            FlockOperation::NonBlockingLockExclusive,
+            &path,
+            directory,
+        )?;
         let place = place(&file.0).context("inspect", &path)?;
         let text = read(&file.0).context("read", &path)?;
         let lock = Self {
@@ -121,17 +126,24 @@ impl Drop for Held {
 /// Keeps other processes out and writes nothing. `None` where no process was ever in.
 pub(crate) fn look(directory: &Path) -> Result<Option<Held>, OpenError> {
     let path = directory.join("LOCK");
-    match File::open(&path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        opened => {
-            let file = opened.context("open", &path)?;
-            hold(file, &path, directory).map(Some)
-        }
-    }
+    // NFS grants an exclusive lock only on a file that is open for writing. Without write access, a
+    // shared lock still excludes a broker.
+    let (opened, operation) = match OpenOptions::new().read(true).write(true).open(&path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+        Err(_) => (File::open(&path), FlockOperation::NonBlockingLockShared),
+        opened => (opened, FlockOperation::NonBlockingLockExclusive),
+    };
+    let file = opened.context("open", &path)?;
+    hold(file, operation, &path, directory).map(Some)
 }
 
-fn hold(file: File, path: &Path, directory: &Path) -> Result<Held, OpenError> {
-    match rustix::fs::flock(&file, FlockOperation::NonBlockingLockExclusive) {
+fn hold(
+    file: File,
+    operation: FlockOperation,
+    path: &Path,
+    directory: &Path,
+) -> Result<Held, OpenError> {
+    match rustix::fs::flock(&file, operation) {
         Ok(()) => Ok(Held(file)),
         Err(rustix::io::Errno::WOULDBLOCK) => {
             let text = read(&file).context("read", path)?;
@@ -198,6 +210,18 @@ mod tests {
 
     fn copy(from: &Path, to: &Path) {
         fs::copy(from.join("LOCK"), to.join("LOCK")).unwrap();
+    }
+
+    #[test]
+    fn looking_locks_a_file_that_is_open_for_writing_and_changes_nothing() {
+        let directory = tempfile::tempdir().unwrap();
+        pass(directory.path(), "first");
+        let before = fs::read(directory.path().join("LOCK")).unwrap();
+        let held = look(directory.path()).unwrap().unwrap();
+        let flags = rustix::fs::fcntl_getfl(&held.0).unwrap();
+        assert!(flags.contains(rustix::fs::OFlags::RDWR), "as NFS requires");
+        assert!(Lock::take(directory.path()).is_err());
+        assert_eq!(fs::read(directory.path().join("LOCK")).unwrap(), before);
     }
 
     #[test]

@@ -162,12 +162,12 @@ fn make_do(args: &AcceptLossArgs, options: &Options) -> anyhow::Result<()> {
     }
     if !args.salvage {
         bail!(
-            "accepting the loss would discard the entire store: add --salvage to keep its readable data. In a cluster, salvage only one node, because its store will differ from the others. Then empty the other nodes' directories, start and stop one of them, and accept the loss on that node too"
+            "accepting the loss would discard the entire store: add --salvage to keep its readable data. In a cluster, salvage only one node, because its store will differ from the others. Then move the other nodes' directories aside, start and stop one of them, and accept the loss on that node too"
         );
     }
     let lost = salvage(options)?;
     print(&[format!(
-        "Salvaged. Any partly unreadable files were moved to {}; you can keep or delete them.",
+        "Salvaged. Any partly unreadable files were moved to {}; keep them until you have checked that no message is missing.",
         lost.display()
     )])
 }

@@ -106,6 +106,9 @@ impl FromStr for Address {
         match text.split_once("://") {
             None => Self::from_authority(text),
             Some(("tcp", authority)) => Self::from_authority(authority),
+            Some(("tcp+tls", _)) => Err(format!(
+                "`{text}` asks for a TLS connection to ZooKeeper, which is not supported: use the ensemble's plain clientPort"
+            )),
             Some((scheme, _)) => Err(format!(
                 "`{text}` has the unsupported scheme {scheme}://: use tcp://"
             )),

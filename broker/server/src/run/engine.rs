@@ -54,6 +54,8 @@ pub(crate) enum Ended {
     Stopped,
     /// The store was found damaged, which is noted in it: opened again, it waits to be filled.
     Damaged,
+    /// The store's cluster has yielded to nodes with data; the error applies if the store was used.
+    Superseded(anyhow::Error),
     /// A checkpoint is ready to be put in place of the store.
     Install {
         staging: PathBuf,
@@ -313,7 +315,7 @@ impl Engine {
                 self.board.members(members);
             }
             Happened::Replaced => self.on_replaced()?,
-            Happened::Refused(reason) => anyhow::bail!("{reason}"),
+            Happened::Refused(reason) => return Err(reason.into()),
         }
         Ok(())
     }
@@ -534,7 +536,7 @@ impl Engine {
                 }
             }
             QuorumEffect::Diverged(found) => anyhow::bail!(
-                "{found}: acknowledged messages are at risk, so this node keeps its data and stops. The most likely cause is that an old backup was restored on another node. If the master's data is correct, empty this node's directory; if this node's data is correct, stop the other nodes, empty their directories, and see `replicamq cluster accept-loss --help`"
+                "{found}: acknowledged messages are at risk, so this node keeps its data and stops. The most likely cause is that an old backup was restored on another node. Delete nothing until you know which data is correct. If it is the master's, move this node's directory aside and start the node; if it is this node's, stop the other nodes, move their directories aside, and see `replicamq cluster accept-loss --help`"
             ),
             QuorumEffect::Note(note) => {
                 self.board.note(&note);

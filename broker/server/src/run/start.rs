@@ -35,6 +35,7 @@ use super::group_commit::GroupCommit;
 use super::machine::{disk_budget, disk_bytes, memory_bytes};
 use super::memory::Shares;
 use super::network::{ClusterNetwork, Network};
+use super::rejoin::superseded;
 use super::repeats::Repeats;
 use super::without_master::Reminder;
 use super::{Process, resolve};
@@ -104,10 +105,11 @@ impl Process {
             Some(cluster) => {
                 let joined = self
                     .join(&cluster, (&store, &lent), &mut recovered, &mut board)
-                    .await?;
+                    .await;
                 match joined {
-                    Joined::Network(network) => *network,
-                    Joined::Stopped => return Ok(Ended::Stopped),
+                    Ok(Joined::Network(network)) => *network,
+                    Ok(Joined::Stopped) => return Ok(Ended::Stopped),
+                    Err(error) => return superseded(error),
                 }
             }
         };
@@ -153,7 +155,7 @@ impl Process {
                 tracing::error!("{error:#}; closing the store to resynchronize from the master");
                 Ended::Damaged
             }
-            ended => ended?,
+            ended => ended.or_else(superseded)?,
         };
         *ports = retired?;
         Ok(ended)
@@ -170,7 +172,7 @@ impl Process {
         }
         if std::mem::take(&mut self.damaged) && !unfilled {
             return Err(anyhow!(
-                "cannot record the damage in {directory}: empty the directory, then start the node again"
+                "cannot record the damage in {directory}: check the disk. If the other nodes are in sync, move the directory aside and start the node again; otherwise keep it, and see `replicamq cluster accept-loss --help`"
             ));
         }
         self.check_whose(opened.identity.cluster.as_deref())?;
@@ -195,7 +197,7 @@ impl Process {
                 "directory {directory} belongs to cluster {cluster} and cannot be used by a standalone broker: set zk_address, or use another directory"
             )),
             (Some(_), Some(ALONE)) => Err(anyhow!(
-                "directory {directory} belongs to a standalone broker: give this node an empty directory; to keep the messages, serve the old directory without zk_address and move them with `replicamq receive` and `replicamq send`"
+                "directory {directory} belongs to a standalone broker and may hold the only copy of its messages: keep it, and give this node another directory. To move the messages, serve the old directory without zk_address and forward them with a client of the protocol that sent them"
             )),
             (Some(_), Some(_)) => Ok(()),
         }
@@ -428,7 +430,7 @@ fn settle(
         // It lost its IDENTITY, or this would have shown before.
         Standing::New if recovered.unfilled => {
             return Err(anyhow!(
-                "this node is new to the cluster, but its directory contains entries of unknown origin, up to {}: give it an empty directory",
+                "this node is new to the cluster, but its directory contains entries of unknown origin, up to {}: check zk_path and directory. They may be the only copy of their messages, so keep this directory and give the node another one",
                 recovered.last
             ));
         }
@@ -443,7 +445,7 @@ fn settle(
         Standing::Outdated(past) if !recovered.filling && !recovered.unfilled => {
             tracing::error!(
                 directory = %directory.display(),
-                "this data directory is outdated: it has {}, but this node previously had {past}. Was a backup restored? The node will resynchronize from the master before it votes. Never restore a single node of a cluster from a backup: start it with an empty directory",
+                "this data directory is outdated: it has {}, but this node previously had {past}. Was a backup restored? The node will resynchronize from the master before it votes. Keep the directory until then. To restore a backup, restore the whole cluster",
                 self::past(store, recovered)
             );
             store.mark_unfilled()?;

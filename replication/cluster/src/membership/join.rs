@@ -77,7 +77,7 @@ impl Runner {
         access_list(self.config.password.as_deref())
     }
 
-    fn persistent(&self) -> zk::CreateOptions<'static> {
+    pub(super) fn persistent(&self) -> zk::CreateOptions<'static> {
         zk::CreateMode::Persistent.with_acls(self.acls())
     }
 
@@ -88,7 +88,7 @@ impl Runner {
         let options = self.persistent();
         // This server of ZooKeeper may be behind: what follows is read as it is now.
         session.during(client.sync(&paths.root)).await?;
-        session.during(client.mkdir(&paths.root, &options)).await?;
+        self.create_root(session).await?;
         // It is made after `nodes`: whoever sees it and still makes `nodes`, makes that anew.
         let before = session.during(get(&client, &paths.cluster, false)).await?;
         if let Some((data, ..)) = &before {
@@ -127,26 +127,23 @@ impl Runner {
         };
         let options = self.persistent();
         loop {
-            if let Some((data, ..)) = session.during(get(&client, &path, false)).await? {
+            if let Some((data, stat, _)) = session.during(get(&client, &path, false)).await? {
                 let found = parse::<ClusterNode>(&path, &data)?;
                 let found = found.known(&path).map_err(Broken::Refused)?;
-                return match ours {
-                    Some(store) if store != found.cluster => {
-                        let path = session.paths.root.clone();
-                        let refused = RefusedMembership::OtherCluster {
-                            store,
-                            keeper: found.cluster,
-                            path,
-                        };
-                        Err(Broken::Refused(refused))
+                match &ours {
+                    Some(store) if *store != found.cluster => {
+                        self.supersede(session, store, found, stat.version).await?;
+                        continue;
                     }
-                    _ => Ok(found),
-                };
+                    _ => return Ok(found),
+                }
             }
             let data = to_json(&ClusterNode {
                 cluster: ours.clone().unwrap_or_else(random_id),
                 format: FORMAT,
                 recreated: ours.is_some(),
+                unused: ours.is_some() && !self.has_history(),
+                supersedes: None,
             });
             match session.during(client.create(&path, &data, &options)).await {
                 // Read again: it may be somebody else's.
@@ -459,7 +456,10 @@ impl Runner {
 }
 
 /// A znode that somebody else wrote; damage is the operator's.
-fn parse<'a, T: serde::Deserialize<'a>>(path: &str, data: &'a [u8]) -> Result<T, Broken> {
+pub(super) fn parse<'a, T: serde::Deserialize<'a>>(
+    path: &str,
+    data: &'a [u8],
+) -> Result<T, Broken> {
     serde_json::from_slice(data).map_err(|error| {
         Broken::Refused(RefusedMembership::Config {
             name: "zk_path",

@@ -5,6 +5,7 @@ use std::time::Duration;
 use replicamq_quorum::{Epoch, NodeId, majority};
 use zookeeper_client as zk;
 
+use super::advice::{explain, explain_connect};
 use super::run::credentials;
 use super::view::get;
 use super::znodes::{
@@ -127,7 +128,7 @@ pub enum OperateError {
         reason: String,
     },
     /// Anything else.
-    #[error("ZooKeeper refused: {0}")]
+    #[error("ZooKeeper refused: {}", explain(.0))]
     Keeper(zk::Error),
 }
 
@@ -245,7 +246,7 @@ impl Operator {
         let connected = tokio::time::timeout(access.timeout, connector.connect(&paths.hosts)).await;
         let client = connected
             .map_err(|_| unreachable("timed out".to_owned()))?
-            .map_err(|error| unreachable(error.to_string()))?;
+            .map_err(|error| unreachable(explain_connect(&error)))?;
         Ok(Self {
             access,
             client,

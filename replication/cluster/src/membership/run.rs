@@ -7,6 +7,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 use zookeeper_client as zk;
 
+use super::advice::{explain, explain_connect};
 use super::names::unresolved;
 use super::view::Watches;
 use super::znodes::{EpochNode, MemberNode, Paths, VoterNode, to_json};
@@ -215,6 +216,16 @@ impl Runner {
                     }
                     tracing::info!("connected to ZooKeeper again, in the same session");
                 }
+                Broken::State(zk::SessionState::AuthFailed) => {
+                    if self.quiet.allows("session") {
+                        tracing::warn!(
+                            "the ZooKeeper session ended: {}",
+                            explain(&zk::Error::AuthFailed)
+                        );
+                    }
+                    tokio::time::sleep(BACKOFF.1).await;
+                    return None;
+                }
                 Broken::State(state) => {
                     if self.quiet.allows("session") {
                         tracing::warn!("the ZooKeeper session ended: {state}");
@@ -237,7 +248,10 @@ impl Runner {
                 }
                 Broken::Error(error) => {
                     if self.quiet.allows("operation") {
-                        tracing::warn!("a ZooKeeper operation failed, retrying: {error}");
+                        tracing::warn!(
+                            "a ZooKeeper operation failed, retrying: {}",
+                            explain(&error)
+                        );
                     }
                     tokio::time::sleep(backoff).await;
                     backoff = (backoff * 2).min(BACKOFF.1);
@@ -260,7 +274,7 @@ impl Runner {
             let failed = match tokio::time::timeout(timeout, connector.connect(&paths.hosts)).await
             {
                 Ok(Ok(client)) => return client,
-                Ok(Err(error)) => error.to_string(),
+                Ok(Err(error)) => explain_connect(&error),
                 Err(_) => "timed out".to_owned(),
             };
             if self.quiet.allows("connect") {

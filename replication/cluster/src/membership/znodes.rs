@@ -96,6 +96,12 @@ pub(super) struct ClusterNode {
     /// Made anew by a store that knew the id: `ZooKeeper` had lost what lay here.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) recreated: bool,
+    /// The node that recreated this znode had never voted or stored an entry.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) unused: bool,
+    /// The cluster without a master that was here before. Its nodes may join this one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) supersedes: Option<String>,
 }
 
 /// What this build writes, and the newest that it reads.

@@ -57,7 +57,7 @@ pub enum SnapshotError {
         why: String,
     },
     /// It would fill the disk.
-    #[error("not enough disk space for a snapshot: {needed} more bytes are needed in {}, and {free} are free. Free some space; the old store is deleted only after the new one is complete. If all other nodes are in sync, you can instead stop this node and start it with an empty directory", .directory.display())]
+    #[error("not enough disk space for a snapshot: {needed} more bytes are needed in {}, and {free} are free. Free some space; the old store is deleted only after the new one is complete. If `replicamq status` shows that all other nodes are in sync, you can instead stop this node and start it with an empty directory", .directory.display())]
     NoRoom {
         /// Where it is put together.
         directory: PathBuf,

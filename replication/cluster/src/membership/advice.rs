@@ -1,0 +1,39 @@
+//! Names the cause when a ZooKeeper ensemble is reachable but cannot be used.
+
+use zookeeper_client as zk;
+
+/// The error's text, followed by its cause and remedy if the ensemble itself is unsuitable.
+pub(super) fn explain(error: &zk::Error) -> String {
+    match error {
+        zk::Error::Unimplemented => format!(
+            "{error}: the server is probably ZooKeeper 3.4 or older, and ReplicaMQ needs ZooKeeper 3.5 or later"
+        ),
+        zk::Error::AuthFailed => format!(
+            "{error}: the server probably requires SASL, which ReplicaMQ does not support; use an ensemble that accepts clients without SASL"
+        ),
+        error => error.to_string(),
+    }
+}
+
+/// Why a connection attempt failed. A server that only speaks TLS just closes the connection.
+pub(super) fn explain_connect(error: &zk::Error) -> String {
+    match error {
+        zk::Error::NoHosts | zk::Error::ConnectionLoss => format!(
+            "{error} (if ZooKeeper is running, check that this is its plain clientPort: TLS is not supported)"
+        ),
+        error => explain(error),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_unsuitable_ensemble_is_named_as_the_cause() {
+        assert!(explain(&zk::Error::Unimplemented).contains("ZooKeeper 3.5 or later"));
+        assert!(explain_connect(&zk::Error::AuthFailed).contains("requires SASL"));
+        assert!(explain_connect(&zk::Error::NoHosts).contains("TLS is not supported"));
+        assert_eq!(explain(&zk::Error::NoNode), zk::Error::NoNode.to_string());
+    }
+}
