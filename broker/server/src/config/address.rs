@@ -106,9 +106,6 @@ impl FromStr for Address {
         match text.split_once("://") {
             None => Self::from_authority(text),
             Some(("tcp", authority)) => Self::from_authority(authority),
-            Some(("tcp+tls", _)) => Err(format!(
-                "`{text}` asks for a TLS connection to ZooKeeper, which is not supported: use the ensemble's plain clientPort"
-            )),
             Some((scheme, _)) => Err(format!(
                 "`{text}` has the unsupported scheme {scheme}://: use tcp://"
             )),
@@ -184,6 +181,10 @@ impl FromStr for ZkAddress {
                     !server.is_empty() && !server.contains([':', '/', '[']);
                 if named_without_port {
                     Address::from_authority(&format!("{server}:{ZK_PORT}"))
+                } else if server.starts_with("tcp+tls://") {
+                    Err(format!(
+                        "`{server}` needs TLS, which is not supported for ZooKeeper: use host:port of its plain clientPort"
+                    ))
                 } else if server.contains('/') {
                     Err(format!(
                         "`{server}` is not a ZooKeeper server: use host:port only, and put the path in zk_path"
