@@ -10,7 +10,8 @@ fn expect_formats(cluster: &Cluster, nodes: [u32; 3], writable: u32) {
         let status = status(cluster.nodes[cluster.master()].admin)?;
         let mut pairs = cluster.nodes.iter().zip(nodes);
         let agree = pairs.all(|(node, format)| {
-            member(&status, &node.name).is_some_and(|member| member["format"] == format)
+            // A node that has never joined is not listed.
+            member(&status, &node.name).map_or(format == 0, |member| member["format"] == format)
         });
         (agree && status["writable_format"] == writable).then_some(())
     });
