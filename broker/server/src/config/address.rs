@@ -357,6 +357,8 @@ mod tests {
         assert_eq!(servers.to_string(), "zk1:2181,zk2:2182,zk3:2181");
         let error = "zk1:2181/brokers".parse::<ZkAddress>().unwrap_err();
         assert!(error.contains("zk_path"), "{error}");
+        let error = "tcp+tls://zk1:2281".parse::<ZkAddress>().unwrap_err();
+        assert!(error.contains("needs TLS"), "{error}");
         assert!("zk1,,zk2".parse::<ZkAddress>().is_err());
     }
 
