@@ -51,6 +51,10 @@ impl BatchEncoder {
 
     pub(crate) fn take(&mut self) -> Bytes {
         self.last_bytes = self.buffer.len();
+        // Replication bounds its memory by the lengths of entries, so a large one must not hold much more.
+        if self.buffer.capacity() - self.buffer.len() > CAPACITY_MAX / 4 {
+            self.buffer.shrink_to_fit();
+        }
         Bytes::from(std::mem::take(&mut self.buffer))
     }
 

@@ -84,6 +84,8 @@ impl World {
             window_messages_max: 6,
             dispatched_step: 5,
             browse_page_messages: 3,
+            // A branch with two sends stages them.
+            staging_bytes: 500,
             ..Limits::default()
         });
         for number in 0..MESSAGES {
