@@ -2,8 +2,11 @@
 
 import random
 import subprocess
+from hashlib import sha256
 
 import pytest
+
+from cluster_handle import binary, clean_environment
 
 MIB = 1 << 20
 
@@ -30,10 +33,10 @@ def test_100_mib_reach_many_virtual_topic_queues_through_a_failover(cluster, cli
     try:
         cluster.master(besides=before["master"])
         for queue in (queues[0], queues[-1]):
-            consumer = client()
-            consumer.subscribe(queue)
-            (received,) = consumer.bodies(1)
-            assert len(received) == len(body) and hash(received) == hash(body)
+            # stomp.py needs quadratic time to receive a frame.
+            receive = [binary(), "receive", "--broker", cluster.uri, "--count", "1", queue]
+            received = subprocess.run(receive, env=clean_environment(), capture_output=True, timeout=120)
+            assert sha256(received.stdout).digest() == sha256(body + b"\n").digest(), received.stderr
     finally:
         cluster.restart(before["master"])
     cluster.complete()

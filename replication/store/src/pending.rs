@@ -22,6 +22,11 @@ const CHANGE_BYTES: usize = 128;
 /// A larger value is not copied, and keeps all of its entry in memory.
 const COPIED_BYTES_MAX: usize = 512;
 
+/// Large values count several times, so that they reach RocksDB in smaller writes. They arrive faster than
+/// RocksDB flushes, and then each of its write buffers holds a whole write.
+const LARGE_BYTES_MIN: usize = 8 << 10;
+const LARGE_WEIGHT: usize = 4;
+
 /// Most keys are short.
 type Key = SmallVec<[u8; 16]>;
 
@@ -51,7 +56,12 @@ impl Change {
             Self::New(value) | Self::Put(value) => value.len(),
             Self::Delete => 0,
         };
-        CHANGE_BYTES + value
+        CHANGE_BYTES
+            + if value >= LARGE_BYTES_MIN {
+                LARGE_WEIGHT * value
+            } else {
+                value
+            }
     }
 }
 
