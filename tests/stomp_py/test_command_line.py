@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from client import WAIT_SECONDS, Client
+from client import WAIT_SECONDS, Client, tool
 from cluster_handle import binary, clean_environment
 
 HOSTILE = "a\nSECOND\x1b[2J\x9b\u202e"
@@ -157,6 +157,32 @@ def test_stdin_lines_of_a_windows_file(broker: Broker, connect: Callable[..., Cl
     consumer = connect()
     consumer.subscribe("/queue/lines")
     assert consumer.bodies(2) == [b"one", b"two"]
+
+
+@pytest.mark.parametrize(
+    ("stdin", "warning", "count"),
+    [(b"a\n\n \n", "line 2 of stdin is blank", 3), (b"a\rb\r", "line 1 of stdin contains a carriage return", 1)],
+)
+def test_doubtful_lines_are_sent_with_one_warning(broker: Broker, stdin: bytes, warning: str, count: int) -> None:
+    first, last = broker.run("send", "lines", "--stdin-lines", stdin=stdin)[1].splitlines()
+    assert warning in first
+    assert last == f"sent and acknowledged: {count}"
+
+
+def test_empty_files_get_a_warning(tmp_path: Path) -> None:
+    (empty := tmp_path / "empty").touch()
+    warnings = tool("serve", "--check-config", "--config", empty, "--users-file", empty).stderr
+    assert f"the configuration file {empty} is empty" in warnings
+    assert f"users_file = {empty} has no users" in warnings
+
+
+def test_a_password_file_from_windows_gives_a_working_login(stopped: Broker) -> None:
+    command = [str(binary()), "hash-password", "shop"]
+    hashed = subprocess.run(command, input="secret\r\n".encode("utf-8-sig"), capture_output=True, check=True)
+    (stopped.folder / "users").write_text(hashed.stdout.decode().replace(":", " : "), encoding="utf-8-sig")
+    stopped.start("--users-file", "users")
+    stopped.run("send", "orders", "x", "--login", "shop", "--passcode", "secret")
+    assert "login denied" in stopped.run("send", "orders", "x", "--login", "shop", "--passcode", "other", code=1)[1]
 
 
 def test_browse_reports_a_missing_queue_and_does_not_create_it(broker: Broker) -> None:

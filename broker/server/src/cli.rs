@@ -145,7 +145,7 @@ fn serve(args: ServeArgs, matches: &ArgMatches) -> anyhow::Result<ExitCode> {
         loaded.adopt_node(recorded);
     }
     loaded.warnings.extend(tls::check(&loaded)?);
-    users::check(&loaded)?;
+    loaded.warnings.extend(users::check(&loaded)?);
     if args.check_config {
         let shown = loaded.to_toml();
         shown

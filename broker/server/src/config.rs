@@ -305,6 +305,14 @@ pub(crate) fn load(
     };
     let mut loaded = resolve::resolve(keys, origins, &resolve::Surroundings::here())?;
     loaded.warnings.extend(unknown);
+    let is_empty = |path: &&Path| {
+        path.metadata()
+            .is_ok_and(|file| file.is_file() && file.len() == 0)
+    };
+    let empty = file.filter(is_empty);
+    loaded
+        .warnings
+        .extend(empty.map(|path| format!("the configuration file {} is empty", path.display())));
     Ok(loaded)
 }
 

@@ -50,18 +50,24 @@ struct Table {
 
 type Digested = [u8; 32];
 
-/// Refuses a configuration whose file of users cannot be used.
-pub(crate) fn check(loaded: &Loaded) -> Result<(), Refusal> {
+/// Refuses a configuration whose users file cannot be used. Returns a warning if the file has no users.
+pub(crate) fn check(loaded: &Loaded) -> Result<Option<String>, Refusal> {
     let Some(Logins {
         users_file: path, ..
     }) = &loaded.config.logins
     else {
-        return Ok(());
+        return Ok(None);
     };
-    Table::read(path).map(drop).map_err(|unusable| {
+    let table = Table::read(path).map_err(|unusable| {
         let problem = format!("users_file = {}: {}", path.display(), unusable.problem);
         loaded.refuse("users_file", problem, unusable.cure)
-    })
+    })?;
+    Ok(table.hashes.is_empty().then(|| {
+        format!(
+            "users_file = {} has no users, so every login is denied: add a line with `replicamq hash-password NAME`",
+            path.display()
+        )
+    }))
 }
 
 impl Users {

@@ -5,13 +5,16 @@ use bytes::Bytes;
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, BufReader};
 
 use crate::config::{BOM, has_utf16_bom};
+use crate::terminal;
 
 pub(super) struct Lines<R> {
     reader: BufReader<R>,
     /// The part of the next line that has been read.
     line: Vec<u8>,
     line_bytes_max: u64,
-    is_first: bool,
+    /// Lines read so far.
+    count: u64,
+    has_warned: bool,
 }
 
 impl<R: AsyncRead + Unpin> Lines<R> {
@@ -20,7 +23,8 @@ impl<R: AsyncRead + Unpin> Lines<R> {
             reader: BufReader::new(input),
             line: Vec::new(),
             line_bytes_max,
-            is_first: true,
+            count: 0,
+            has_warned: false,
         }
     }
 
@@ -36,7 +40,8 @@ impl<R: AsyncRead + Unpin> Lines<R> {
             line.ends_with(b"\n") || line.len() as u64 <= limit,
             "a line of stdin exceeds the maximum message size of {limit} bytes"
         );
-        if std::mem::take(&mut self.is_first) {
+        self.count += 1;
+        if self.count == 1 {
             ensure!(
                 !has_utf16_bom(&line),
                 "stdin is encoded as UTF-16: save it as UTF-8, or convert it with `iconv -f UTF-16 -t UTF-8`"
@@ -50,7 +55,23 @@ impl<R: AsyncRead + Unpin> Lines<R> {
         }
         line.pop_if(|last| *last == b'\n');
         line.pop_if(|last| *last == b'\r');
+        self.warn_once(&line);
         Ok(Some(line.into()))
+    }
+
+    /// Points out the first line that is probably not meant as one message. It is sent all the same.
+    fn warn_once(&mut self, line: &[u8]) {
+        let problem = if self.has_warned {
+            return;
+        } else if line.trim_ascii().is_empty() {
+            "is blank; each blank line is sent as a message"
+        } else if line.contains(&b'\r') {
+            "contains a carriage return; only LF and CRLF separate messages"
+        } else {
+            return;
+        };
+        self.has_warned = true;
+        terminal::remark(&format!("warning: line {} of stdin {problem}", self.count));
     }
 }
 

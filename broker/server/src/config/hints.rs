@@ -47,6 +47,10 @@ pub(super) fn misplaced_character(line: &str) -> Option<(usize, String, &'static
             (Some(_), _) => {}
             (None, '"' | '\'') => quote = Some(c),
             (None, '#') => return None,
+            (None, '`') => {
+                let hint = "remove Markdown code fences, and put text in straight quotes";
+                return Some((column, "a backtick".to_owned(), hint));
+            }
             (None, c) => {
                 if let Some((name, hint)) = lookalike(c) {
                     return Some((column, name, hint));

@@ -37,7 +37,9 @@ impl Line {
         let line_start = text[..start].rfind('\n').map_or(0, |at| at + 1);
         let line_end = text[start..].find('\n').map_or(text.len(), |at| start + at);
         let end = floor(text, span.end).clamp(start, line_end);
-        let line = text[line_start..line_end].trim_end_matches('\r');
+        // With CR line ends, the rest would be the whole file, including its secrets.
+        let mut parts = text[line_start..line_end].split('\r');
+        let line = parts.next().unwrap_or_default();
         let from = text[line_start..start].chars().count();
         let width = text[start..end].chars().count().max(1);
         Self {

@@ -128,6 +128,7 @@ fn errors_name_the_cause() {
             "stomp = \"a:1?maximumConnections:5\"",
             "write maximumConnections=5",
         ),
+        ("```toml\nweight = 1\n```", "remove Markdown code fences"),
         ("stomp = []", "the list is empty"),
         ("directory = [\"a\"]", "expected a path in quotes"),
         ("weight = \"1.5\"", "expected a whole number"),
@@ -146,6 +147,13 @@ fn errors_name_the_cause() {
         let error = load(typed).unwrap_err();
         assert!(error.contains(expected), "{typed}: {error}");
     }
+}
+
+#[test]
+fn an_error_about_cr_line_ends_does_not_show_the_rest_of_the_file() {
+    let error = load("weight = 1\rsecurity_token = \"hunter2\"\r").unwrap_err();
+    assert!(error.contains("carriage return"), "{error}");
+    assert!(!error.contains("hunter2"), "{error}");
 }
 
 #[test]
