@@ -24,6 +24,7 @@ use crate::pending::PendingMax;
 use crate::redelivery::{Counts, Failed};
 
 mod page;
+mod progress;
 mod purge;
 mod read;
 mod sieve;
@@ -86,6 +87,8 @@ pub(crate) struct Backlog {
     open: BTreeSet<u64>,
     /// Those of them that prepared transactions have: they are not even shown.
     withheld: BTreeSet<u64>,
+    /// Copies of the open non-persistent messages, which browsers cannot find in the store.
+    open_volatile: BTreeMap<u64, Entry>,
     loading: Option<Loading>,
     /// Messages below are committed.
     pub(crate) visible: u64,
@@ -115,6 +118,7 @@ impl Backlog {
             kept_bytes: 0,
             open: BTreeSet::new(),
             withheld: BTreeSet::new(),
+            open_volatile: BTreeMap::new(),
             loading: None,
             visible: next,
             recovered_below,
@@ -417,6 +421,7 @@ impl Backlog {
     /// A taken message is no longer with a consumer.
     pub(crate) fn settle(&mut self, sequence: u64) {
         self.withheld.remove(&sequence);
+        self.open_volatile.remove(&sequence);
         let was_open = self.open.remove(&sequence);
         assert!(was_open, "only what was taken is settled");
     }
@@ -565,7 +570,7 @@ impl Backlog {
     }
 }
 
-fn never_if_0(expires_ms: u64) -> u64 {
+pub(crate) fn never_if_0(expires_ms: u64) -> u64 {
     match expires_ms {
         0 => u64::MAX,
         ms => ms,

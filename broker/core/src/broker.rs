@@ -47,6 +47,7 @@ mod disk;
 mod dispatch;
 mod drain;
 mod durable;
+mod evict;
 mod expiry;
 mod fan_out;
 mod flow;
@@ -56,7 +57,9 @@ mod identity;
 mod operate;
 mod produce;
 mod publish;
+mod recount;
 mod redeliver;
+mod retention;
 mod retroactive;
 mod route;
 mod schedule;
@@ -72,12 +75,14 @@ mod sweep;
 mod temporary;
 mod transact;
 mod upgrade;
+mod wildcard_queue;
+mod withdraw;
 
 #[cfg(test)]
 mod tests;
 
 pub use boot::{Boot, BootError};
-pub use dead_letter::DEAD_LETTER_HEADERS;
+pub use dead_letter::{DEAD_LETTER_COPY, DEAD_LETTER_HEADERS};
 pub use status::{DestinationStatus, DurableStatus, WaitingStatus};
 
 /// What a master does for clients. Lives as long as one mastership: a new
@@ -153,6 +158,8 @@ pub struct Broker {
     expired_next: usize,
     /// Where the search for what nobody uses goes on.
     unused_next: Places,
+    eviction: evict::Eviction,
+    recounts: recount::Recounts,
     /// Durable subscriptions whose consumers were there when an earlier master died: their records are too far ahead.
     listened: Vec<Key<Feed>>,
     /// What operators wait for.
@@ -189,6 +196,7 @@ enum LoadFor {
     Sweep(Key<Feed>),
     Schedule(Reading),
     Failed(Key<Feed>),
+    Recount,
     Operation,
     Chunk(ConnectionId),
     Release,
@@ -244,6 +252,7 @@ impl Broker {
             }
             Err(refusal) => self.refuse(connection, (receipt, refusal), effects),
         }
+        self.evict_destinations();
     }
 
     /// Says why something is not done. Clients of JMS go on. Those of STOMP get an ERROR, after which they
@@ -326,7 +335,8 @@ impl Broker {
                 drained,
             } => self.set_credit(connection, (subscription, credit, drained), effects)?,
             Command::Create { address, .. } => self.create(connection, &address)?,
-            Command::Delete { address, .. } => self.delete(connection, &address)?,
+            Command::Delete { address, .. } => self.delete(connection, &address, effects)?,
+            Command::Withdraw { receipts } => self.withdraw(connection, &receipts, effects),
             Command::Produce {
                 producer,
                 destination,
@@ -482,6 +492,7 @@ fn is_patient(command: &Command) -> bool {
         | Command::DeleteDurable { .. }
         | Command::Create { .. }
         | Command::Delete { .. }
+        | Command::Withdraw { .. }
         | Command::Produce { .. }
         | Command::Finish { .. }
         | Command::Begin { .. }
@@ -510,6 +521,7 @@ fn transaction_of(command: &Command) -> Option<TransactionId> {
         | Command::Credit { .. }
         | Command::Create { .. }
         | Command::Delete { .. }
+        | Command::Withdraw { .. }
         | Command::Produce { .. }
         | Command::Finish { .. }
         | Command::Written { .. }
@@ -545,6 +557,9 @@ pub(crate) fn owed(command: &Command) -> Option<Receipt> {
         | Command::Body(BodyStep::Refuse { receipt, .. })
         | Command::Spoil { receipt, .. } => *receipt,
         Command::Credit { drained, .. } => *drained,
-        Command::Disconnect | Command::Written { .. } | Command::Body(_) => None,
+        Command::Disconnect
+        | Command::Written { .. }
+        | Command::Withdraw { .. }
+        | Command::Body(_) => None,
     }
 }

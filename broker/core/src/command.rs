@@ -142,6 +142,11 @@ pub enum Command {
         /// Named in the answer.
         receipt: Receipt,
     },
+    /// Refuse those sends that are blocked by flow control and are owed one of these receipts.
+    Withdraw {
+        /// Receipts that the client has stopped waiting for.
+        receipts: std::collections::BTreeSet<Receipt>,
+    },
     /// Make a destination, if it is not there yet. A temporary one (`temp-queue://NAME`,
     /// `temp-topic://NAME`) is the connection's own.
     Create {

@@ -2,6 +2,7 @@
 //! is known without a look at the others.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound::{Excluded, Included, Unbounded};
 
 use crate::feed::Feed;
 use crate::slab::Key;
@@ -12,15 +13,55 @@ pub(crate) struct Durables {
     /// How far each was when it was last looked at. It can only be further by now.
     cursors: BTreeMap<Key<Feed>, u64>,
     by_cursor: BTreeSet<(u64, Key<Feed>)>,
+    /// The subscriptions that do not want every message.
+    selective: BTreeSet<Key<Feed>>,
 }
 
 impl Durables {
     pub(crate) fn insert(&mut self, key: Key<Feed>, cursor: u64) {
-        self.cursors.insert(key, cursor);
+        if let Some(noted) = self.cursors.insert(key, cursor) {
+            self.by_cursor.remove(&(noted, key));
+        }
         self.by_cursor.insert((cursor, key));
     }
 
+    pub(crate) fn set_selective(&mut self, key: Key<Feed>) {
+        self.selective.insert(key);
+    }
+
+    pub(crate) fn selective(&self) -> impl Iterator<Item = Key<Feed>> {
+        self.selective.iter().copied()
+    }
+
+    pub(crate) fn has_unselective(&self) -> bool {
+        self.selective.len() < self.cursors.len()
+    }
+
+    /// Whether `needs` holds for a subscription whose cursor has not passed `sequence`. The nearest
+    /// cursors are tried first: those far behind often belong to selective subscriptions.
+    pub(crate) fn any_behind(
+        &mut self,
+        sequence: u64,
+        cursor: impl Fn(Key<Feed>) -> u64,
+        needs: impl Fn(Key<Feed>) -> bool,
+    ) -> bool {
+        // No key sorts after this one.
+        let mut end = Included((sequence, Key::nothing()));
+        while let Some(&(noted, key)) = self.by_cursor.range((Unbounded, end)).next_back() {
+            if needs(key) {
+                return true;
+            }
+            let now = cursor(key);
+            if now > sequence && self.cursors.len() > 1 {
+                self.insert(key, now);
+            }
+            end = Excluded((noted, key));
+        }
+        false
+    }
+
     pub(crate) fn remove(&mut self, key: Key<Feed>) {
+        self.selective.remove(&key);
         if let Some(cursor) = self.cursors.remove(&key) {
             self.by_cursor.remove(&(cursor, key));
         }
@@ -47,7 +88,6 @@ impl Durables {
             if now == noted {
                 return Some(now);
             }
-            self.remove(key);
             self.insert(key, now);
         }
     }

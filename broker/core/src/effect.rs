@@ -282,6 +282,14 @@ pub enum Refusal {
         /// Its address.
         address: String,
     },
+    /// A subscription ended because its temporary destination was deleted.
+    #[error("the subscription to {address} was closed because the destination was deleted")]
+    DestinationDeleted {
+        /// The subscription that ended.
+        subscription: SubscriptionId,
+        /// The destination's address.
+        address: String,
+    },
     /// The producer's name is taken.
     #[error("this connection already has a producer with this name")]
     ProducerExists,

@@ -17,6 +17,7 @@ use crate::groups::Groups;
 use crate::keyspace::message::Log;
 use crate::keyspace::{durable, failure, queue};
 use crate::limits::Limits;
+use crate::marks::Marks;
 use crate::policy::Policy;
 use crate::redelivery::Failed;
 use crate::rest::Rest;
@@ -61,7 +62,9 @@ pub(crate) struct Durable {
     /// The subscription to several topics that this one is a part of.
     pub(crate) collection: Option<Key<Collection>>,
     /// Acknowledged ahead of the lowest unacknowledged message.
-    pub(crate) marks: BTreeSet<u64>,
+    pub(crate) marks: Marks,
+    /// Its pending messages that are only in memory.
+    pub(crate) volatile_depth: u64,
     pub(crate) selector: Option<Arc<Selector>>,
 }
 
@@ -79,7 +82,7 @@ impl Durable {
 
     /// Whether marks are to be deleted, where it is done with all before `lowest`.
     pub(crate) fn has_marks_below(&self, lowest: u64) -> bool {
-        self.marks.first().is_some_and(|first| *first < lowest)
+        self.marks.has_below(lowest)
     }
 }
 
@@ -139,6 +142,8 @@ pub(crate) struct Feed {
     pub(crate) failed: Failed,
     /// Those who wait until they are drained: something may yet come from here.
     pub(crate) drains: BTreeSet<Key<Subscription>>,
+    /// Browsers that wait for the commit of messages that were sent before they began.
+    pub(crate) browsers: BTreeSet<Key<Subscription>>,
     pub(crate) dispatched: Watermark,
     /// The last message that somebody got, or is about to get: consumers with a selector may be far
     /// ahead of the others.
@@ -208,6 +213,7 @@ impl Feed {
             gone: Gone::default(),
             failed: Failed::default(),
             drains: BTreeSet::new(),
+            browsers: BTreeSet::new(),
             dispatched: Watermark {
                 committed: dispatched,
                 proposed: dispatched,
@@ -246,7 +252,7 @@ impl Feed {
     pub(crate) fn is_alive(&self, sequence: u64) -> bool {
         let is_marked = match &self.owner {
             Owner::Queue(_) | Owner::Shared(_) => false,
-            Owner::Durable(durable) => durable.marks.contains(&sequence),
+            Owner::Durable(durable) => durable.marks.contains(sequence),
         };
         !is_marked && (self.backlog.lowest(self.next)..self.next).contains(&sequence)
     }
@@ -365,6 +371,9 @@ impl Feed {
             }
         };
         self.views.taken(entry.sequence, &entry.message, memory);
+        if matches!(self.owner, Owner::Queue(_)) {
+            self.backlog.note_taken(&entry);
+        }
         Some(entry)
     }
 

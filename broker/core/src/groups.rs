@@ -62,6 +62,8 @@ pub(crate) struct Groups {
     by_use: BTreeMap<u64, Group>,
     /// The uses again, by owner.
     by_owner: BTreeSet<(Key<Subscription>, u64)>,
+    /// The number of groups of each consumer that owns any.
+    owned: BTreeMap<Key<Subscription>, usize>,
     uses: u64,
     /// Taken for owners that cannot have it yet.
     held: BTreeMap<Key<Subscription>, BTreeMap<Place, Entry>>,
@@ -86,6 +88,20 @@ impl Groups {
         self.owners.get(&group).map(|owner| owner.consumer)
     }
 
+    /// The number of groups that a consumer owns.
+    pub(crate) fn owned_by(&self, consumer: Key<Subscription>) -> usize {
+        self.owned.get(&consumer).copied().unwrap_or(0)
+    }
+
+    fn disown(&mut self, consumer: Key<Subscription>) {
+        match self.owned.get_mut(&consumer) {
+            Some(owned) if *owned > 1 => *owned -= 1,
+            _ => {
+                self.owned.remove(&consumer);
+            }
+        }
+    }
+
     /// A message of the group goes to this consumer, who owns the group from now on. Of too many
     /// groups the one that has been quiet for the longest is forgotten.
     pub(crate) fn assign(
@@ -103,7 +119,12 @@ impl Groups {
             self.by_owner.remove(&(owner.consumer, owner.used));
             self.by_owner.insert((consumer, used));
             owner.has_begun &= owner.consumer == consumer;
-            (owner.consumer, owner.used) = (consumer, used);
+            let previous = std::mem::replace(&mut owner.consumer, consumer);
+            owner.used = used;
+            if previous != consumer {
+                self.disown(previous);
+                *self.owned.entry(consumer).or_default() += 1;
+            }
             return;
         }
         let is_full =
@@ -112,6 +133,7 @@ impl Groups {
             self.close(quiet, memory);
         }
         memory.groups += 1;
+        *self.owned.entry(consumer).or_default() += 1;
         self.by_use.insert(used, group);
         self.by_owner.insert((consumer, used));
         let owner = Owner {
@@ -189,6 +211,7 @@ impl Groups {
     fn close(&mut self, group: Group, memory: &mut Memory) {
         if let Some(owner) = self.owners.remove(&group) {
             memory.groups -= 1;
+            self.disown(owner.consumer);
             self.by_use.remove(&owner.used);
             self.by_owner.remove(&(owner.consumer, owner.used));
         }
@@ -305,6 +328,7 @@ impl Groups {
         self.early.clear();
         memory.groups -= self.owners.len();
         self.owners.clear();
+        self.owned.clear();
         self.by_use.clear();
         self.by_owner.clear();
         let all = self.take_all(memory).into_iter();

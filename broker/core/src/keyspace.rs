@@ -11,7 +11,7 @@
 //! | `t` | topic u32, sequence u64 | message of a topic, once for all durable subscriptions | `message.rs` |
 //! | `d` | durable u32 | record of a durable subscription | `durable.rs` |
 //! | `D` | collection u32 | record of a durable subscription to several topics | `collection.rs` |
-//! | `a` | durable u32, sequence u64 | nothing: acknowledged ahead of the watermark | `mark.rs` |
+//! | `a` | durable u32, sequence u64 | acknowledged ahead of the watermark: nothing, or since format 6 the u64 end of a range | `mark.rs` |
 //! | `f` | queue u32, sequence u64 | how often the message was delivered and given back | `failure.rs` |
 //! | `F` | durable u32, sequence u64 | the same for a durable subscription | `failure.rs` |
 //! | `w` | slot u32 | one remembered key of a send | `duplicate.rs` |

@@ -38,6 +38,7 @@ mod identity;
 mod keyspace;
 mod letters;
 mod limits;
+mod marks;
 mod names;
 mod operation;
 mod outbox;
@@ -67,7 +68,8 @@ pub use address::{Address, DestinationKind};
 pub use body::{Conversion, Encoding, Transcoder, id as body_id};
 pub use branch::{BranchFault, BranchStatus};
 pub use broker::{
-    Boot, BootError, Broker, DEAD_LETTER_HEADERS, DestinationStatus, DurableStatus, WaitingStatus,
+    Boot, BootError, Broker, DEAD_LETTER_COPY, DEAD_LETTER_HEADERS, DestinationStatus,
+    DurableStatus, WaitingStatus,
 };
 #[doc(hidden)]
 pub use command::BodyStep;

@@ -57,7 +57,7 @@ pub struct Limits {
     pub destinations_max: usize,
     /// Durable subscriptions, connected or not.
     pub durables_max: usize,
-    /// Acknowledgements of one durable subscription ahead of its oldest
+    /// Ranges of messages that one durable subscription has acknowledged ahead of its oldest
     /// unacknowledged message; it gets nothing new until that one is settled.
     pub durable_marks_max: usize,
     /// Messages of one queue or durable subscription that wait because consumers gave them back on purpose,

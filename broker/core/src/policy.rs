@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::address::{ADVISORIES, Address, DestinationKind};
 use crate::letters::DeadLetterQueue;
-use crate::pattern::Pattern;
+use crate::pattern::{Pattern, is_wild};
 use crate::pending::PendingMax;
 use crate::virtual_topic;
 
@@ -215,8 +215,9 @@ impl Policies {
             DestinationKind::Queue => {
                 let kind = DestinationKind::Topic;
                 let topic = virtual_topic::topic_of(address.name);
-                let is_fed =
-                    topic.is_some_and(|name| self.of(Address { kind, name }).virtual_topic);
+                let is_fed = topic.is_some_and(|name| {
+                    is_wild(name) || self.of(Address { kind, name }).virtual_topic
+                });
                 // Its consumers may be away, and want what comes.
                 settings.forget_after_ms = is_fed.then_some(0);
             }

@@ -69,6 +69,12 @@ impl<T> Ring<T> {
         *consumer
     }
 
+    /// The consumers of the highest priority, in the order of their turns.
+    pub(crate) fn first_level(&self) -> impl Iterator<Item = Key<T>> {
+        let line = self.levels.iter().take(1).flat_map(|level| &level.line);
+        line.filter_map(|(_, consumer)| *consumer)
+    }
+
     /// The highest priority that is there.
     pub(crate) fn priority(&self) -> Option<i8> {
         self.levels.first().map(|level| level.priority)

@@ -78,6 +78,8 @@ pub(crate) struct Topic {
     pub(crate) dropped: u64,
     /// Stored messages of it may expire.
     pub(crate) is_mortal: bool,
+    /// The earliest expiry among messages stored since its subscriptions were last told to sweep.
+    pub(crate) expires_first_ms: u64,
 }
 
 impl Topic {
@@ -106,6 +108,7 @@ impl Topic {
             counters: Counters::default(),
             dropped: 0,
             is_mortal,
+            expires_first_ms: u64::MAX,
         }
     }
 

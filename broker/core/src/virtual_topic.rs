@@ -25,6 +25,12 @@ pub(crate) fn topics_of(queues: &Pattern) -> Option<(String, Pattern)> {
     consumer.starts_with(CONSUMER).then_some((consumer, topics))
 }
 
+/// The queue for `topic` of the application that owns `sibling`, another consumer queue.
+pub(crate) fn consumer_queue(sibling: &str, topic: &str) -> Option<String> {
+    let (application, _) = sibling.strip_prefix(CONSUMER)?.split_once('.')?;
+    Some(format!("{CONSUMER}{application}.{topic}"))
+}
+
 /// The topic that gets a copy of what goes to this queue, if that is mirrored.
 pub(crate) fn mirror_of(queue: &str) -> String {
     format!("{MIRROR}{queue}")

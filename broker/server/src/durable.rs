@@ -37,7 +37,7 @@ Examples:
   replicamq durable list
   replicamq durable list --json | jq '.[] | select(.consumers == 0)'
 
-WAITING is an upper bound on pending messages: a selector may exclude some.
+WAITING counts pending messages. It is an upper bound while the broker recounts a topic.
 UNUSED FOR is unknown if the master failed while the consumer was connected.")]
 struct ListArgs {
     #[command(flatten)]

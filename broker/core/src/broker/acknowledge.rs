@@ -6,13 +6,13 @@ use std::sync::Arc;
 
 use crate::broker::Broker;
 use crate::broker::advisory::Fate;
+use crate::broker::retention::Retained;
 use crate::client::{Connection, Source, Subscription};
 use crate::command::{Absent, Acknowledge, AcknowledgeMode, Disposition, SubscriptionId};
 use crate::effect::{DeliveryId, Effect, Refusal};
 use crate::entry::{Entry, Held};
 use crate::feed::{Feed, Owner};
 use crate::groups;
-use crate::keyspace::mark;
 use crate::outbox::Safe;
 use crate::priority::level;
 use crate::slab::Key;
@@ -32,6 +32,7 @@ impl Broker {
         if let Some(meant) = self.meant(key, acknowledge) {
             return self.acknowledge_each(connection, acknowledge, meant, effects);
         }
+        self.check_not_taken(key, acknowledge)?;
         let covered = self.covered(key, acknowledge)?;
         if let Some(transaction) = acknowledge.transaction {
             let taken = (&covered, acknowledge.disposition);
@@ -110,6 +111,35 @@ impl Broker {
             safe = safe.max(self.acknowledge(connection, &one, effects)?);
         }
         Ok(safe)
+    }
+
+    /// Refuses a JMS transaction's acknowledgement of a delivery that was settled elsewhere, which makes
+    /// the transaction rollback-only. After a reconnect, one session of a resource adapter can have the
+    /// original delivery and another the redelivery, and only one of them may commit.
+    fn check_not_taken(
+        &self,
+        key: Key<Subscription>,
+        acknowledge: &Acknowledge,
+    ) -> Result<(), Refusal> {
+        let subscription = &self.clients.subscriptions[key];
+        let connection = subscription.connection;
+        let applies = acknowledge.absent == Absent::Settled
+            && matches!(subscription.source, Source::Feed(_) | Source::Several)
+            && self.clients.connections[connection].name.is_some();
+        let id = acknowledge.transaction.filter(|_| applies);
+        let Some(transaction) = id.and_then(|id| self.opened(connection, id)) else {
+            return Ok(());
+        };
+        let is_own = |delivery: DeliveryId| {
+            let mut held = self.transactions[transaction].acknowledged.iter();
+            subscription.outstanding.contains_key(&delivery)
+                || held.any(|one| one.delivery == delivery)
+        };
+        let first = acknowledge.first.filter(|first| *first != DeliveryId(0));
+        if is_own(acknowledge.delivery) && first.is_none_or(is_own) {
+            return Ok(());
+        }
+        Err(Refusal::DeliveryUnknown)
     }
 
     /// Which deliveries an acknowledgement is for.
@@ -267,11 +297,14 @@ impl Broker {
                 self.flow.free_volatile(key);
                 match &mut feed.owner {
                     Owner::Queue(queue) => queue.volatile_depth -= 1,
-                    // The watermark may pass its marks now.
-                    Owner::Durable(durable) if !durable.marks.is_empty() => {
-                        self.outbox.touch_feed(key, feed);
+                    Owner::Durable(durable) => {
+                        durable.volatile_depth -= 1;
+                        if !durable.marks.is_empty() {
+                            // The watermark may pass its marks now.
+                            self.outbox.touch_feed(key, feed);
+                        }
                     }
-                    Owner::Durable(_) | Owner::Shared(_) => {}
+                    Owner::Shared(_) => {}
                 }
                 return Safe::Now;
             }
@@ -287,19 +320,21 @@ impl Broker {
                 feed.delete(entry.sequence, self.outbox.number());
             }
             Owner::Durable(durable) => {
-                // It may be the lowest itself: a new master has yet to read what was with a transaction.
-                if entry.sequence >= feed.backlog.lowest(feed.next) {
-                    durable.marks.insert(entry.sequence);
-                    let key = mark::key(feed.number, entry.sequence);
-                    self.outbox.encoder.put(&key, &[]);
-                }
                 let topic = &mut self.topics[durable.topic];
                 topic.settled_messages += 1;
                 topic.settled_bytes += entry.stored_bytes();
+                let finished = feed.backlog.finished_around(entry.sequence, feed.next);
+                self.mark(key, entry.sequence, &finished);
+                let retained = Retained {
+                    sequence: entry.sequence,
+                    message: &entry.message,
+                    bytes: entry.stored_bytes() as u64,
+                };
+                self.release(key, retained);
             }
             Owner::Shared(_) => unreachable!("nothing of it is stored"),
         }
-        self.outbox.touch_feed(key, feed);
+        self.outbox.touch_feed(key, &mut self.feeds[key]);
         self.outbox.this_batch()
     }
 

@@ -330,7 +330,7 @@ impl Broker {
         if let Some(known) = self.topics_by_name.get(name) {
             return Some(known);
         }
-        (self.has_advisory_room(name) && self.is_overheard_topic(name))
+        (self.is_overheard_topic(name) && self.has_advisory_room(name))
             .then(|| self.make_topic(name))
     }
 

@@ -16,11 +16,14 @@ use crate::branch::Branches;
 use crate::broker::advisory::Advisories;
 use crate::broker::body::Transfers;
 use crate::broker::branch::Stored;
+use crate::broker::evict::Eviction;
 use crate::broker::produce::Producers;
+use crate::broker::recount::Recounts;
 use crate::broker::several::Listeners;
 use crate::broker::slow::Keepers;
 use crate::broker::staging::Staging;
 use crate::broker::temporary::Temporaries;
+use crate::broker::wildcard_queue::collected_topics;
 use crate::broker::{Broker, Numbers, Places};
 use crate::client::Clients;
 use crate::collection::{Collection, DurableKey};
@@ -35,6 +38,7 @@ use crate::keyspace::{
     schedule, staged, topic,
 };
 use crate::limits::Limits;
+use crate::marks::Marks;
 use crate::names::Names;
 use crate::outbox::Outbox;
 use crate::policy::Policy;
@@ -135,7 +139,7 @@ struct Records {
     topics: BTreeMap<u32, topic::Record>,
     durables: BTreeMap<u32, durable::Record>,
     collections: BTreeMap<u32, collection::Record>,
-    marks: BTreeMap<u32, BTreeSet<u64>>,
+    marks: BTreeMap<u32, Marks>,
     failures: Failures,
     slots: Vec<duplicate::Slot>,
     scheduled: schedule::Totals,
@@ -171,7 +175,8 @@ impl Records {
             }
             Some(mark::KIND) => {
                 let (number, sequence) = mark::parse(key)?;
-                self.marks.entry(number).or_default().insert(sequence);
+                let range = sequence..mark::parse_end(sequence, &value)?;
+                self.marks.entry(number).or_default().insert(range);
             }
             Some(branch::KIND | branch::PART_KIND) => self.branches.add(key, value)?,
             Some(body::KIND | body::REFERENCE_KIND) => self.bodies.restore(key, &value)?,
@@ -254,6 +259,8 @@ impl Broker {
             expiry_next_ms: 0,
             expired_next: 0,
             unused_next: Places::default(),
+            eviction: Eviction::default(),
+            recounts: Recounts::default(),
             listened: Vec::new(),
             operations: Vec::new(),
             sweep: None,
@@ -306,7 +313,7 @@ impl Broker {
         &mut self,
         (number, mut record): (u32, durable::Record),
         (topic, collections): (Option<Key<Topic>>, &BTreeMap<u32, Key<Collection>>),
-        marks: BTreeSet<u64>,
+        marks: Marks,
     ) -> Result<(), BootError> {
         let topic = topic.ok_or(BootError::TopicMissing {
             durable: number,
@@ -374,7 +381,9 @@ impl Broker {
         });
         let feed = Feed::new(Log::Queue(number), (number, owner), policy, cursors);
         let key = self.feeds.insert(feed);
-        if let Some(topic) = topic_of(&name) {
+        if let Some(topics) = collected_topics(&name) {
+            self.listeners.wildcard_queues.insert(&topics, key);
+        } else if let Some(topic) = topic_of(&name) {
             let queues = self.consumer_queues.entry(topic.into());
             queues.or_default().insert(key);
         }
@@ -417,12 +426,16 @@ impl Broker {
             dispatched: record.dispatched.min(next),
         };
         let listened = record.dispatched > next;
-        marks = marks.split_off(&record.acknowledged);
+        marks.drop_below(record.acknowledged);
+        if record.pending.is_none() || self.topics[topic].record.messages.is_none() {
+            self.request_recount(topic);
+        }
         let durable = Durable {
             record,
             topic,
             collection,
             marks,
+            volatile_depth: 0,
             selector,
         };
         let (is_selective, is_named) = (durable.is_selective(), self.names_topic(&durable));
@@ -443,6 +456,9 @@ impl Broker {
         let topic = &mut self.topics[topic];
         topic.holders += usize::from(is_named);
         topic.durables.insert(key, lowest);
+        if is_selective {
+            topic.durables.set_selective(key);
+        }
         if is_selective && lowest == next {
             topic.awake.push(key);
         }
@@ -456,7 +472,7 @@ impl Broker {
 /// What belongs to a durable subscription beside its record.
 #[derive(Debug)]
 pub(super) struct Beside {
-    pub(super) marks: BTreeSet<u64>,
+    pub(super) marks: Marks,
     pub(super) selector: Option<Arc<Selector>>,
     /// If it is a part of one.
     pub(super) collection: Option<Key<Collection>>,

@@ -55,7 +55,11 @@ impl Broker {
             }
             XaStep::Commit { one_phase } => self.commit_branch(xid, one_phase, effects),
             XaStep::Rollback => self.roll_back_branch(xid, effects),
-            XaStep::Forget => self.forget_branch(xid),
+            XaStep::Forget => match self.branch(xid)?.stage {
+                // Nothing was promised yet. ActiveMQ rolls it back too, and its C++ client relies on that.
+                Stage::Active(_) => self.roll_back_branch(xid, effects),
+                Stage::Prepared { .. } | Stage::Decided { .. } => self.forget_branch(xid),
+            },
         }
     }
 
@@ -213,6 +217,11 @@ impl Broker {
         let sends: Vec<Part> = lasting.map(sent).collect();
         let mut acknowledged = Vec::new();
         for one in &transaction.acknowledged {
+            if let (Source::Feed(feed), Held::Volatile) = (one.source, one.entry.held)
+                && let Some(feed) = self.feeds.get_mut(feed)
+            {
+                feed.backlog.withhold(one.entry.sequence);
+            }
             // What is in no store dies with its master, and so does its acknowledgement.
             if let (Source::Feed(feed), Held::Stored) = (one.source, one.entry.held) {
                 let feed = &mut self.feeds[feed];

@@ -16,8 +16,8 @@ use crate::priority::{LEVELS, level};
 use crate::slab::Key;
 
 impl Broker {
-    /// A browser sees what is committed now, in one queue after the other, and in each in the order
-    /// in which it would be delivered.
+    /// A browser sees what was sent before it began, in one queue after the other, and in each in the
+    /// order in which it would be delivered.
     pub(super) fn browse(
         &self,
         queues: impl IntoIterator<Item = Key<Feed>>,
@@ -35,7 +35,7 @@ impl Broker {
     /// One, or one for each priority.
     fn browses(&self, key: Key<Feed>) -> Vec<Browse> {
         let feed = &self.feeds[key];
-        let end = feed.backlog.visible;
+        let end = feed.next;
         let all = feed.backlog.lowest(feed.next).min(end)..end;
         let ranges = match &feed.owner {
             // Nobody has noted where the non-persistent ones are.
@@ -93,6 +93,10 @@ impl Broker {
         if waiting > self.limits.browse_page_messages / 2 {
             return;
         }
+        if self.feeds[feed].backlog.visible < browse.end {
+            self.feeds[feed].browsers.insert(key);
+            return;
+        }
         self.last_load += 1;
         browse.loading = Some((self.last_load, browse.end));
         self.loads.insert(self.last_load, LoadFor::Browse(key));
@@ -134,7 +138,7 @@ impl Broker {
         } else {
             end
         };
-        let mut page = feed.backlog.volatile_between(browse.cursor, to);
+        let mut page = feed.backlog.browsable_volatile(browse.cursor, to);
         browse.cursor = to;
         let shown = browse.level;
         page.extend(loaded.map(|(sequence, encoded_bytes, message)| {

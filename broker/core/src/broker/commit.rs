@@ -134,6 +134,9 @@ impl Broker {
         feed.views.stir_waiting();
         feed.gone.forget(committed);
         self.drains.append(&mut feed.drains);
+        for browser in std::mem::take(&mut feed.browsers) {
+            self.refill(browser, effects);
+        }
         self.dispatch(key, effects);
     }
 
@@ -168,6 +171,7 @@ impl Broker {
                 effects.push(Effect::Chunk { connection, data });
             }
             Some(LoadFor::Release) => self.release_loaded((pairs, more), effects),
+            Some(LoadFor::Recount) => self.recount_loaded((pairs, more), effects),
             Some(LoadFor::Operation) => self.operation_loaded(token, pairs, more, effects),
         }
         if !self.operations.is_empty() {
@@ -195,7 +199,7 @@ impl Broker {
             // back than the others'.
             let lowest = feed.backlog.lowest(feed.next);
             loaded.retain(|(sequence, _, message)| {
-                *sequence >= lowest && !durable.marks.contains(sequence) && durable.wants(message)
+                *sequence >= lowest && !durable.marks.contains(*sequence) && durable.wants(message)
             });
         }
         let more = more.then(|| end.expect("the store says there is more but gives nothing"));
@@ -252,8 +256,8 @@ impl Broker {
             Owner::Durable(durable) => {
                 if durable.has_marks_below(lowest) {
                     let from = mark::key(feed.number, 0);
-                    encoder.delete_range(&from, &mark::key(feed.number, lowest));
-                    durable.marks = durable.marks.split_off(&lowest);
+                    let to = mark::key(feed.number, durable.marks.drop_below(lowest));
+                    encoder.delete_range(&from, &to);
                 }
                 let record = &mut durable.record;
                 record.acknowledged = lowest;
@@ -333,11 +337,16 @@ impl Broker {
 /// Stored messages of a feed. What does not parse is damage that the store's
 /// checksums did not catch: to go on would be to lose it in silence.
 pub(super) fn read(feed: &Feed, pairs: Vec<(Bytes, Bytes)>, bodies: &Bodies) -> Vec<Loaded> {
+    read_log(feed.log, pairs, bodies)
+}
+
+/// Like [`read`], for a log that no single feed owns.
+pub(super) fn read_log(log: Log, pairs: Vec<(Bytes, Bytes)>, bodies: &Bodies) -> Vec<Loaded> {
     pairs
         .into_iter()
         .map(|(key, value)| {
             let encoded_bytes = value.len();
-            let sequence = feed.log.parse(&key);
+            let sequence = log.parse(&key);
             let message = parse_value(value);
             match (sequence, message) {
                 (Ok(sequence), Ok(mut message)) => {

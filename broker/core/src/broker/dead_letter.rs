@@ -6,7 +6,7 @@ use std::sync::Arc;
 use prost::Message as _;
 use replicamq_proto::store::v1::{Header, Message};
 
-use crate::address::Address;
+use crate::address::{Address, DestinationKind};
 use crate::broker::Broker;
 use crate::broker::advisory::Fate;
 use crate::broker::temporary::is_temporary;
@@ -28,6 +28,11 @@ const DELIVERY_MODE: &str = "originalDeliveryMode";
 /// The headers that a message gets when it is moved to the dead letters. No
 /// producer writes them, so that a message with one is known to be sent on.
 pub const DEAD_LETTER_HEADERS: [&str; 4] = [CAUSE, ORIGIN, EXPIRATION, DELIVERY_MODE];
+
+/// Tells apart the dead letters of a message that was copied to several queues or subscriptions,
+/// which all have the same message id.
+#[doc(hidden)]
+pub const DEAD_LETTER_COPY: &str = "dlqCopyId";
 
 /// Why a message is a dead letter.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -104,7 +109,9 @@ impl Broker {
         cause: &Cause,
     ) -> Safe {
         let policy = self.source_policy(source, message);
-        let is_lasting = message.persistent && !is_temporary(&message.destination);
+        let is_temporary_topic =
+            matches!(source, Source::Topic(_)) && is_temporary(&message.destination);
+        let is_lasting = message.persistent && !is_temporary_topic;
         let is_wanted = (is_lasting || policy.dead_letter_non_persistent)
             && (*cause != Cause::Expired || policy.dead_letter_expired);
         let letters = policy
@@ -125,6 +132,14 @@ impl Broker {
         }
         let known = self.queues_by_name.get(letters.as_str());
         let letters = known.unwrap_or_else(|| self.make_queue(&letters));
+        let is_copy = header(message, ORIGIN).is_some()
+            || self.origin(source, message).kind == DestinationKind::Topic;
+        if is_copy {
+            letter.headers.push(Header {
+                name: DEAD_LETTER_COPY.to_owned(),
+                value: format!("{}-{}", self.epoch, self.feeds[letters].next),
+            });
+        }
         let encoded_bytes = letter.encoded_len();
         self.tell_message(Fate::Dead, source, message);
         self.enqueue(letters, letter, encoded_bytes)
@@ -194,10 +209,12 @@ pub(super) fn revived(letter: &Message) -> Option<Message> {
     // What it had is over, and what it has is that of the dead letter.
     message.expires_ms = 0;
     message.persistent = header(letter, DELIVERY_MODE).is_none();
-    message
-        .headers
-        .retain(|header| !DEAD_LETTER_HEADERS.contains(&header.name.as_str()));
+    message.headers.retain(|header| !is_of_dead_letter(header));
     Some(message)
+}
+
+fn is_of_dead_letter(header: &Header) -> bool {
+    DEAD_LETTER_HEADERS.contains(&header.name.as_str()) || header.name == DEAD_LETTER_COPY
 }
 
 fn dead_letter(message: &Message, letters: &str, cause: &Cause) -> Message {
@@ -205,9 +222,7 @@ fn dead_letter(message: &Message, letters: &str, cause: &Cause) -> Message {
     letter.destination = format!("/queue/{letters}");
     letter.expires_ms = 0;
     letter.persistent = true;
-    letter
-        .headers
-        .retain(|header| !DEAD_LETTER_HEADERS.contains(&header.name.as_str()));
+    letter.headers.retain(|header| !is_of_dead_letter(header));
     let mut add = |name: &str, value: String| {
         letter.headers.push(Header {
             name: name.to_owned(),

@@ -5,7 +5,7 @@ use crate::address::DestinationKind;
 use crate::broker::Broker;
 use crate::broker::temporary::Written;
 use crate::client::Connection;
-use crate::effect::Refusal;
+use crate::effect::{Effect, Refusal};
 use crate::feed::{Feed, Owner};
 use crate::outbox::Safe;
 use crate::slab::Key;
@@ -38,12 +38,13 @@ impl Broker {
         &mut self,
         connection: Key<Connection>,
         text: &str,
+        effects: &mut Vec<Effect>,
     ) -> Result<Safe, Refusal> {
         if let Some(name) = Written::parse(text) {
-            self.delete_temporary(connection, name)?;
+            self.delete_temporary(connection, name, effects)?;
             return Ok(Safe::Now);
         }
-        let address = self.parse(text)?;
+        let address = self.parse_existing(text)?;
         if !self.limits.policies.of(address).create_destinations {
             return Err(Refusal::WrongKind {
                 address: address.to_string(),

@@ -7,6 +7,7 @@ use crate::effect::Refusal;
 use crate::feed::Feed;
 use crate::keyspace::{queue, topic};
 use crate::outbox::Safe;
+use crate::pattern::is_wild;
 use crate::slab::Key;
 use crate::topic::Topic;
 use crate::transaction::Target;
@@ -27,13 +28,16 @@ impl Broker {
     pub(super) fn queue(&mut self, name: &str) -> Result<Key<Feed>, Refusal> {
         if let Some(key) = self.queues_by_name.get(name) {
             self.feeds[key].rest.end();
+            self.spare(Target::Queue(key))?;
             return Ok(key);
         }
         self.check_destinations()?;
         let kind = DestinationKind::Queue;
         self.check_permitted(Address { kind, name })?;
         self.check_welcome(Address { kind, name })?;
-        Ok(self.make_queue(name))
+        let key = self.make_queue(name);
+        self.spare(Target::Queue(key))?;
+        Ok(key)
     }
 
     /// Nothing is stored until the queue gets a message to store, unless it is there to stay.
@@ -46,7 +50,9 @@ impl Broker {
             ..queue::Record::default()
         };
         let key = self.add_queue(number, record);
-        self.welcome_queue(key, name);
+        if !is_wild(name) {
+            self.welcome_queue(key, name);
+        }
         let feed = &mut self.feeds[key];
         if feed.policy.is_lasting() {
             self.outbox.touch_feed(key, feed);
@@ -69,14 +75,16 @@ impl Broker {
     pub(super) fn topic(&mut self, name: &str) -> Result<Key<Topic>, Refusal> {
         if let Some(key) = self.topics_by_name.get(name) {
             self.topics[key].rest.end();
+            self.spare(Target::Topic(key))?;
             return Ok(key);
         }
         self.check_destinations()?;
         let kind = DestinationKind::Topic;
         self.check_permitted(Address { kind, name })?;
         self.check_welcome(Address { kind, name })?;
-        self.make_queues_for(name);
-        Ok(self.make_topic(name))
+        let key = self.make_topic(name);
+        self.spare(Target::Topic(key))?;
+        Ok(key)
     }
 
     pub(super) fn make_topic(&mut self, name: &str) -> Key<Topic> {
@@ -84,6 +92,7 @@ impl Broker {
         self.numbers.topic += 1;
         let record = topic::Record {
             name: name.to_owned(),
+            messages: Some(0),
             ..topic::Record::default()
         };
         let key = self.add_topic(number, record);
@@ -111,17 +120,6 @@ impl Broker {
         }
         Err(Refusal::DestinationUnknown {
             address: address.to_string(),
-        })
-    }
-
-    pub(super) fn check_destinations(&self) -> Result<(), Refusal> {
-        if self.queues_by_name.len() + self.topics_by_name.len() < self.limits.destinations_max {
-            return Ok(());
-        }
-        Err(Refusal::LimitReached {
-            what: "the number of destinations",
-            limit: self.limits.destinations_max as u64,
-            cure: "use fewer destinations, or raise destinations_max",
         })
     }
 }

@@ -7,6 +7,7 @@ use crate::effect::{Delivery, Effect, LoadRequest};
 use crate::entry::{Entry, Held};
 use crate::feed::{Feed, Lane, Owner};
 use crate::groups;
+use crate::outbox::Touched;
 use crate::slab::Key;
 use crate::transaction::Target;
 
@@ -118,7 +119,8 @@ impl Broker {
             |owner: &Key<Subscription>| self.clients.subscriptions[*owner].wants(&next.message);
         let is_unwanted = owner.is_some_and(|owner| !wants(&owner));
         let owner = owner.filter(wants);
-        let to = owner.unwrap_or(turn);
+        let mut to = owner.unwrap_or(turn);
+        let is_new_group = group.is_some() && owner.is_none() && !is_unwanted;
         // What comes before it for its owner may be yet to be read.
         let is_early = owner.is_some_and(|owner| {
             let own = self.clients.subscriptions[owner].lane;
@@ -135,6 +137,10 @@ impl Broker {
             }
             return false;
         }
+        if is_new_group {
+            to = self.owner_for_new_group(key, lane, turn);
+        }
+        let feed = &mut self.feeds[key];
         let entry = feed.take(lane, &mut self.memory);
         let entry = entry.expect("a message was ready");
         if let Some(group) = group.filter(|_| !is_unwanted) {
@@ -155,6 +161,30 @@ impl Broker {
         }
         self.deliver(key, to, entry, effects);
         true
+    }
+
+    /// The consumer with the fewest groups among those of the highest priority that have credit.
+    fn owner_for_new_group(
+        &mut self,
+        key: Key<Feed>,
+        lane: Lane,
+        turn: Key<Subscription>,
+    ) -> Key<Subscription> {
+        let feed = &mut self.feeds[key];
+        let mut best = (feed.groups.owned_by(turn), turn);
+        if best.0 == 0 {
+            return turn;
+        }
+        let candidates: Vec<Key<Subscription>> = feed.ring(lane).first_level().collect();
+        for candidate in candidates {
+            let owned = feed.groups.owned_by(candidate);
+            if owned < best.0
+                && self.clients.room(candidate, &self.limits, &self.memory) == Room::Free
+            {
+                best = (owned, candidate);
+            }
+        }
+        best.1
     }
 
     fn deliver(
@@ -265,10 +295,10 @@ impl Broker {
         if entry.is_expired(self.now_ms) || feed.is_lost(sequence, &entry.message) {
             // What is only in memory may leave a dead letter.
             let is_buried = entry.held == Held::Volatile && matches!(feed.owner, Owner::Queue(_));
-            let is_for_batch = is_stored || is_buried && !self.is_temporary(Target::Queue(key));
+            let is_for_batch = is_stored || is_buried;
             if is_for_batch && self.outbox.encoder.bytes() >= BATCH_BYTES_ENOUGH {
                 // It goes on when this batch is committed.
-                self.outbox.touch_feed(key, &mut self.feeds[key]);
+                self.dispatch_after_commit(key);
                 return Next::Wait;
             }
             return Next::Expired;
@@ -282,6 +312,21 @@ impl Broker {
             return Next::Wait;
         }
         Next::Deliver
+    }
+
+    fn dispatch_after_commit(&mut self, key: Key<Feed>) {
+        if !self.is_temporary(Target::Queue(key)) {
+            self.outbox.touch_feed(key, &mut self.feeds[key]);
+            return;
+        }
+        // A temporary queue has no record to write.
+        let feed = &self.feeds[key];
+        self.outbox.note(Touched::Feed {
+            feed: key,
+            next: feed.next,
+            dispatched: 0,
+            lowered: feed.dispatched.lowered,
+        });
     }
 
     /// Moves the watermark on before deliveries come close to it.

@@ -80,7 +80,7 @@ impl Broker {
             Source::Browse(feed) => {
                 let browse = subscription.browse.as_ref();
                 let is_read = browse.is_some_and(|browse| browse.loading.is_some());
-                is_read.then_some(feed)
+                (is_read || self.feeds[feed].browsers.contains(&key)).then_some(feed)
             }
             Source::Several => {
                 let bundle = subscription.bundle.as_ref()?;

@@ -1,6 +1,5 @@
 //! Durable subscriptions: made, found again and deleted.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::address::Address;
@@ -11,6 +10,7 @@ use crate::collection::{Collection, DurableKey};
 use crate::effect::{Effect, Note, Refusal};
 use crate::feed::{Durable, Feed, Owner};
 use crate::keyspace::{durable, failure, format, mark};
+use crate::marks::Marks;
 use crate::outbox::Safe;
 use crate::selector::Selector;
 use crate::slab::Key;
@@ -177,6 +177,7 @@ impl Broker {
             topic: self.topics[topic].number,
             acknowledged: next,
             dispatched: next,
+            pending: Some(0),
             ..record
         };
         if record.activemq_selector {
@@ -187,7 +188,7 @@ impl Broker {
             self.note_format(format::SELECTORS);
         }
         let beside = Beside {
-            marks: BTreeSet::new(),
+            marks: Marks::default(),
             selector: selector.cloned(),
             collection,
         };
@@ -359,6 +360,10 @@ impl Broker {
         topic.durables.remove(key);
         topic.awake.remove(key);
         topic.wants_trim = true;
+        if feed.backlog.lowest(feed.next) < topic.record.next_sequence {
+            // It may have been the only one to need some messages.
+            self.request_recount(durable.topic);
+        }
         let encoder = &mut self.outbox.encoder;
         encoder.delete(&durable::key(feed.number));
         if !durable.marks.is_empty() {

@@ -24,6 +24,8 @@ impl Broker {
         self.note_listened();
         self.release_on(effects);
         self.collect_bodies();
+        self.evict_destinations();
+        self.continue_recount(effects);
         let every_ms = self.limits.expiry_interval_ms;
         if !is_due(self.expiry_next_ms, every_ms, now_ms) {
             return;

@@ -143,6 +143,9 @@ impl Broker {
         // There was room for it when it was published: see `is_for_store`.
         let entry = Entry::new(sequence, message, publication.encoded_bytes, Held::Volatile);
         feed.enqueued += 1;
+        if let Owner::Durable(durable) = &mut feed.owner {
+            durable.volatile_depth += 1;
+        }
         self.memory.volatile += entry.bytes;
         feed.volatile_bytes += entry.bytes;
         feed.views.put(&entry, &mut self.memory);

@@ -575,6 +575,7 @@ fn passes(command: &Command) -> bool {
         Command::Connect { .. }
         | Command::Disconnect
         | Command::Written { .. }
+        | Command::Withdraw { .. }
         | Command::Recover { .. } => true,
         Command::Acknowledge(acknowledge) => acknowledge.transaction.is_none(),
         Command::Send(_)
@@ -597,7 +598,7 @@ fn passes(command: &Command) -> bool {
 }
 
 /// The memory that a command costs while it waits.
-fn bytes(command: &Command) -> usize {
+pub(super) fn bytes(command: &Command) -> usize {
     match command {
         Command::Send(send) => cost(send.message.encoded_len()),
         Command::Spoil { reason, .. } => cost(reason.len()),
@@ -619,6 +620,7 @@ fn bytes(command: &Command) -> usize {
         | Command::Xa(_)
         | Command::Recover { .. }
         | Command::Body(_)
+        | Command::Withdraw { .. }
         | Command::Flush { .. } => cost(0),
     }
 }

@@ -12,6 +12,7 @@
 use crate::broker::Broker;
 use crate::broker::advisory::Change;
 use crate::broker::expiry::LOOKS_MAX;
+use crate::broker::wildcard_queue::collected_topics;
 use crate::client::Subscription;
 use crate::collection::Collection;
 use crate::effect::Effect;
@@ -45,6 +46,7 @@ impl Broker {
         for key in topics.map(|(key, _)| key).collect::<Vec<Key<Topic>>>() {
             self.trim_recovery(key);
             self.trim_for_room(key);
+            self.schedule_sweeps(key);
             self.forget_unused_topic(key);
         }
     }
@@ -73,6 +75,19 @@ impl Broker {
         let rest_ms = topic.rest.look(is_empty, counted, self.now_ms);
         if is_empty && topic.policy.forgets_after(rest_ms) {
             self.forget_topic(key);
+        }
+    }
+
+    /// Whether a destination is empty, and has neither users nor uncommitted changes.
+    pub(super) fn is_unused(&self, target: Target) -> bool {
+        match target {
+            Target::Queue(key) => is_empty(&self.feeds[key], self.outbox.committed()),
+            Target::Topic(key) => {
+                let topic = &self.topics[key];
+                let mut feeds = topic.durables.iter().map(|feed| &self.feeds[feed]);
+                let next = topic.record.next_sequence;
+                topic.is_empty() && feeds.all(|feed| feed.backlog.lowest(feed.next) >= next)
+            }
         }
     }
 
@@ -134,7 +149,9 @@ impl Broker {
         self.drains.extend(feed.drains);
         let name = owner.record.name.as_str();
         self.queues_by_name.remove(name);
-        if let Some(topic) = topic_of(name)
+        if let Some(topics) = collected_topics(name) {
+            self.listeners.wildcard_queues.remove(&topics, key);
+        } else if let Some(topic) = topic_of(name)
             && let Some(queues) = self.consumer_queues.get_mut(topic)
         {
             queues.remove(&key);

@@ -142,7 +142,7 @@ impl Broker {
     }
 
     fn known_queue(&self, text: &str) -> Result<Key<Feed>, Refusal> {
-        let address = self.parse(text)?;
+        let address = self.parse_existing(text)?;
         let known = match address.kind {
             DestinationKind::Queue => self.queues_by_name.get(address.name),
             DestinationKind::Topic => None,

@@ -7,6 +7,7 @@ use replicamq_proto::store::v1::Message;
 
 use crate::broker::Broker;
 use crate::broker::advisory::Fate;
+use crate::broker::retention::Retained;
 use crate::client::{Connection, Source};
 use crate::effect::Effect;
 use crate::entry::{Entry, Held, cost, stored_cost};
@@ -268,11 +269,12 @@ impl Broker {
         encoded_bytes: usize,
     ) -> bool {
         let topic = &self.topics[key];
-        if message.persistent
-            || message.external_body.is_some()
-            || topic.awake.len() < topic.durables.len()
-        {
-            return !topic.durables.is_empty();
+        if message.persistent || message.external_body.is_some() {
+            return self.is_wanted(key, message);
+        }
+        let is_missed = |feed| !topic.awake.contains(feed) && self.is_for(feed, message);
+        if topic.awake.len() < topic.durables.len() && topic.durables.iter().any(is_missed) {
+            return true;
         }
         topic.awake.iter().any(|key| {
             let feed = &self.feeds[*key];
@@ -306,6 +308,12 @@ impl Broker {
             .insert_encoded(&message_key, &**message, *encoded_bytes);
         self.outbox.encoder.refer(&message_key, message);
         self.outbox.touch_topic(*key, &mut self.topics);
+        let retained = Retained {
+            sequence: *sequence,
+            message,
+            bytes,
+        };
+        self.retain(*key, retained);
     }
 
     /// The last consumer of a durable subscription is gone. What waits behind a commit, to come to it in

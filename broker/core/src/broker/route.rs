@@ -107,15 +107,17 @@ impl Broker {
         if !self.is_copied(target) {
             return Ok(Vec::new());
         }
-        let name = self.address(target).name;
         match target {
             Target::Queue(_) => {
+                let name = self.address(target).name;
                 let mirror = self.mirror(&virtual_topic::mirror_of(name))?;
                 let mut followers = self.followers(Target::Topic(mirror))?;
                 followers.push(Target::Topic(mirror));
                 Ok(followers)
             }
             Target::Topic(_) => {
+                self.expand_wildcard_queues(target)?;
+                let name = self.address(target).name;
                 let queues = self.consumer_queues.get(name).into_iter().flatten();
                 Ok(queues.copied().map(Target::Queue).collect())
             }
@@ -128,7 +130,6 @@ impl Broker {
             return Ok(key);
         }
         self.check_destinations()?;
-        self.make_queues_for(name);
         Ok(self.make_topic(name))
     }
 

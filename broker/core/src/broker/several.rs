@@ -18,22 +18,22 @@ use crate::effect::{Effect, Refusal};
 use crate::feed::Feed;
 use crate::names::Names;
 use crate::outbox::Safe;
-use crate::pattern::{Pattern, PatternIndex};
+use crate::pattern::{Pattern, PatternIndex, is_wild};
 use crate::pending::PendingMax;
 use crate::selector::Selector;
 use crate::slab::Key;
 use crate::topic::Topic;
-use crate::virtual_topic;
+use crate::transaction::Target;
 
 /// Subscriptions that want to hear of new destinations.
 #[derive(Debug, Default)]
 pub(super) struct Listeners {
     queues: PatternIndex<Key<Subscription>>,
     topics: PatternIndex<Key<Subscription>>,
-    /// Those to the queues of one application that virtual topics feed, by the names of the topics.
-    fed: PatternIndex<Key<Subscription>>,
     /// The same of durable subscriptions.
     pub(super) collections: PatternIndex<Key<Collection>>,
+    /// Wildcard consumer queues, by the virtual topics that they collect from.
+    pub(super) wildcard_queues: PatternIndex<Key<Feed>>,
     /// How often a destination is joined with a subscription.
     pub(super) joined: usize,
 }
@@ -44,28 +44,6 @@ impl Listeners {
             DestinationKind::Queue => &mut self.queues,
             DestinationKind::Topic => &mut self.topics,
         }
-    }
-
-    fn insert(&mut self, kind: DestinationKind, pattern: &Pattern, head: Key<Subscription>) {
-        self.of(kind).insert(pattern, head);
-        if let Some((_, topics)) = fed(kind, pattern) {
-            self.fed.insert(&topics, head);
-        }
-    }
-
-    fn remove(&mut self, kind: DestinationKind, pattern: &Pattern, head: Key<Subscription>) {
-        self.of(kind).remove(pattern, head);
-        if let Some((_, topics)) = fed(kind, pattern) {
-            self.fed.remove(&topics, head);
-        }
-    }
-}
-
-/// Whose queues a subscription is to, if virtual topics feed them, and which topics.
-fn fed(kind: DestinationKind, pattern: &Pattern) -> Option<(String, Pattern)> {
-    match kind {
-        DestinationKind::Queue => virtual_topic::topics_of(pattern),
-        DestinationKind::Topic => None,
     }
 }
 
@@ -106,7 +84,11 @@ impl Broker {
         let mut named = self.named(addresses)?;
         let count = named.queues.len() + named.topics.len();
         self.check_joins(count)?;
-        let queues = named.queues.iter();
+        let wildcards = self.wildcard_queues(if subscribe.browse { &[] } else { addresses })?;
+        named
+            .sources
+            .extend(wildcards.iter().copied().map(Source::Feed));
+        let queues = named.queues.iter().chain(&wildcards);
         let safe = queues.map(|queue| self.safe_queue(*queue));
         let safe = safe.fold(Safe::Now, Safe::max);
         let browse = subscribe
@@ -161,10 +143,11 @@ impl Broker {
                 let pattern = Pattern::parse(address.name).expect("an address was checked");
                 match address.kind {
                     DestinationKind::Queue => {
-                        self.make_queues_of(&pattern);
+                        let queues = matching(&self.queues_by_name, &pattern).into_iter();
+                        let name = |queue: &Key<Feed>| self.address(Target::Queue(*queue)).name;
                         named
                             .queues
-                            .extend(matching(&self.queues_by_name, &pattern));
+                            .extend(queues.filter(|queue| !is_wild(name(queue))));
                     }
                     DestinationKind::Topic => {
                         self.make_present(&pattern);
@@ -194,49 +177,10 @@ impl Broker {
         Ok(named)
     }
 
-    /// An application that takes what comes from all virtual topics of a kind has a queue for each of them.
-    fn make_queues_of(&mut self, queues: &Pattern) {
-        let Some((consumer, pattern)) = virtual_topic::topics_of(queues) else {
-            return;
-        };
-        let topics = matching(&self.topics_by_name, &pattern).into_iter();
-        let topics = topics.map(|topic| &self.topics[topic]);
-        let names: BTreeSet<String> = topics
-            .filter(|topic| topic.policy.virtual_topic)
-            .map(|topic| format!("{consumer}.{}", topic.record.name))
-            .collect();
-        self.make_queues(&names);
-    }
-
-    /// A virtual topic is about to be: the queues that it feeds for those who listen already.
-    pub(super) fn make_queues_for(&mut self, topic: &str) {
-        let kind = DestinationKind::Topic;
-        let address = Address { kind, name: topic };
-        let heads = self.listeners.fed.find(topic);
-        if heads.is_empty() || !self.limits.policies.of(address).virtual_topic {
-            return;
-        }
-        let mut names = BTreeSet::new();
-        for head in heads {
-            let patterns = self.clients.bundle(head).patterns.iter();
-            let fed = patterns.filter_map(|(kind, pattern)| fed(*kind, pattern));
-            let those = fed.filter(|(_, topics)| topics.matches(topic));
-            names.extend(those.map(|(consumer, _)| format!("{consumer}.{topic}")));
-        }
-        self.make_queues(&names);
-    }
-
-    /// A queue that may not be, or for which there is no place, keeps nobody from sending to its topic.
-    fn make_queues(&mut self, names: &BTreeSet<String>) {
-        for name in names {
-            drop(self.queue(name));
-        }
-    }
-
     fn bundle_up(&mut self, head: Key<Subscription>, named: Named) {
         self.clients.bundle_up(head);
         for (kind, pattern) in &named.patterns {
-            self.listeners.insert(*kind, pattern, head);
+            self.listeners.of(*kind).insert(pattern, head);
             if *kind == DestinationKind::Topic {
                 self.advisories.pattern_made(pattern);
             }
@@ -339,7 +283,7 @@ impl Broker {
         let bundle = subscription.bundle.take();
         let bundle = bundle.map_or_else(Bundle::default, |bundle| *bundle);
         for (kind, pattern) in &bundle.patterns {
-            self.listeners.remove(*kind, pattern, head);
+            self.listeners.of(*kind).remove(pattern, head);
             if *kind == DestinationKind::Topic {
                 self.advisories.pattern_gone(pattern);
             }

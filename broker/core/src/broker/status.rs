@@ -9,7 +9,7 @@ use crate::broker::Broker;
 use crate::client::Source;
 use crate::command::{ConnectionId, Peer};
 use crate::effect::Refusal;
-use crate::feed::Feed;
+use crate::feed::{Feed, Owner};
 use crate::flow::Place;
 use crate::slab::Key;
 use crate::topic::Topic;
@@ -165,7 +165,10 @@ impl Broker {
         DestinationStatus {
             kind: DestinationKind::Topic,
             name: name.to_owned(),
-            depth: next - slowest.unwrap_or(next),
+            depth: match topic.record.messages {
+                Some(stored) => stored + durables().map(volatile_depth).max().unwrap_or(0),
+                None => next - slowest.unwrap_or(next),
+            },
             bytes: topic.record.bytes,
             waiting: 0,
             is_paused: false,
@@ -191,6 +194,13 @@ fn queue_status(name: &str, feed: &Feed, waiting: usize) -> DestinationStatus {
         dequeued: feed.dequeued,
         in_flight: feed.in_flight,
         dropped: 0,
+    }
+}
+
+fn volatile_depth(feed: &Feed) -> u64 {
+    match &feed.owner {
+        Owner::Durable(durable) => durable.volatile_depth,
+        Owner::Queue(_) | Owner::Shared(_) => 0,
     }
 }
 

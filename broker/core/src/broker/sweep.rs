@@ -4,19 +4,20 @@
 //! One read at a time, of one queue or subscription, in the pace of ticks, or of commits where something was found:
 //! what it costs does not grow with what lies there. They take turns.
 //!
-//! A subscription is done with what expires before the first message that lives, and looks no further:
-//! for each one beyond it would need a mark.
+//! A subscription needs marks for the expired messages behind a live one. Its sweep therefore ends at
+//! a live message that expires soon, or when it has too many marks.
 
 use std::ops::Bound::{Excluded, Unbounded};
 
 use bytes::Bytes;
 use replicamq_proto::store::v1::Message;
 
-use crate::backlog::Loaded;
+use crate::backlog::{Loaded, never_if_0};
 use crate::broker::advisory::Fate;
 use crate::broker::commit::read;
 use crate::broker::dead_letter::Cause;
 use crate::broker::expiry::LOOKS_MAX;
+use crate::broker::retention::Retained;
 use crate::broker::{Broker, LoadFor};
 use crate::client::Source;
 use crate::effect::{Effect, LoadRequest};
@@ -24,6 +25,9 @@ use crate::entry::stored_cost;
 use crate::feed::{Feed, Owner};
 use crate::priority::level;
 use crate::slab::Key;
+
+/// A subscription's sweep waits for a live message that expires within this time.
+const SOON_MS: u64 = 60_000;
 
 /// The sweep of one feed, from its first message that is only in the store to its last.
 #[derive(Debug)]
@@ -33,6 +37,8 @@ pub(super) struct Sweep {
     cursor: u64,
     /// Where nothing alive begins, as long as nothing alive was found.
     dead_from: Option<u64>,
+    /// A subscription has no pending stored message from here to the cursor.
+    finished_from: u64,
     /// When the first of those that were left expires.
     due_ms: u64,
     /// The read under way, and where it ends.
@@ -66,6 +72,9 @@ impl Broker {
             feed.backlog.sweep_due_ms = feed.backlog.sweep_due_ms.min(sweep.due_ms);
             return;
         };
+        if from > sweep.cursor {
+            sweep.finished_from = from;
+        }
         if from > sweep.cursor && sweep.dead_from.is_some() {
             // Consumers had what is before it read. They may not be done with it.
             sweep.dead_from = Some(from);
@@ -150,6 +159,7 @@ impl Broker {
             feed: key,
             cursor: from,
             dead_from: Some(from),
+            finished_from: from,
             due_ms: u64::MAX,
             reading: None,
             batch: 0,
@@ -248,43 +258,59 @@ impl Broker {
         expired
     }
 
-    /// A durable subscription is done with the first of these, up to one that lives. Gives those that it
-    /// would have got.
+    /// A durable subscription finishes the expired messages of a page. Returns those it would have got.
     fn pass_expired(&mut self, loaded: Vec<Loaded>) -> Vec<(u64, Message)> {
-        let sweep = self.sweep.as_mut().expect("it has just read");
-        let feed = &mut self.feeds[sweep.feed];
-        let Owner::Durable(durable) = &feed.owner else {
-            unreachable!("queues delete what has expired");
-        };
-        let topic = &mut self.topics[durable.topic];
-        let mut expired = Vec::new();
-        let mut living = None;
+        let mut sweep = self.sweep.take().expect("it has just read");
+        let (key, mut expired) = (sweep.feed, Vec::new());
+        self.outbox.touch_feed(key, &mut self.feeds[key]);
         for (sequence, encoded_bytes, message) in loaded {
-            let is_waited_for = feed.backlog.is_only_stored(sequence)
-                && !durable.marks.contains(&sequence)
-                && durable.wants(&message);
-            if !is_waited_for {
+            let retained = Retained {
+                sequence,
+                message: &message,
+                bytes: stored_cost(&message, encoded_bytes) as u64,
+            };
+            let feed = &mut self.feeds[key];
+            let is_needed = feed.needs(retained);
+            let (Owner::Durable(durable), true) = (&feed.owner, is_needed) else {
+                continue;
+            };
+            if !feed.backlog.is_only_stored(sequence) {
+                sweep.finished_from = sequence + 1;
                 continue;
             }
-            if message.expires_ms == 0 || message.expires_ms > self.now_ms {
-                living = Some((sequence, message.expires_ms));
-                break;
+            let has_marks_left = durable.marks.len() < self.limits.durable_marks_max / 2;
+            let expires_ms = never_if_0(message.expires_ms);
+            if expires_ms > self.now_ms || sweep.dead_from.is_none() && !has_marks_left {
+                sweep.finished_from = sequence + 1;
+                sweep.due_ms = sweep.due_ms.min(expires_ms);
+                let is_first = sweep.dead_from.is_some();
+                if let Some(from) = sweep.dead_from.take() {
+                    feed.backlog.swept_through(from, sequence);
+                }
+                if !has_marks_left || is_first && expires_ms - self.now_ms <= SOON_MS {
+                    feed.backlog.note_sweep(sweep.due_ms);
+                    return expired;
+                }
+                continue;
             }
+            let topic = &mut self.topics[durable.topic];
             topic.settled_messages += 1;
             topic.settled_bytes += stored_cost(&message, encoded_bytes);
+            if let Some(from) = &mut sweep.dead_from {
+                let from = std::mem::replace(from, sequence + 1);
+                feed.backlog.swept_through(from, sequence + 1);
+            }
+            if has_marks_left {
+                self.mark(key, sequence, &(sweep.finished_from..sequence + 1));
+            }
+            self.release(key, retained);
             expired.push((sequence, message));
         }
-        let from = sweep.dead_from.expect("it ends with the first that lives");
-        let to = living.map_or(sweep.cursor, |(sequence, _)| sequence);
-        feed.backlog.swept_through(from, to);
-        sweep.dead_from = Some(to);
-        if let Some((_, expires_ms)) = living {
-            feed.backlog.note_sweep(expires_ms);
+        if let Some(from) = &mut sweep.dead_from {
+            let from = std::mem::replace(from, sweep.cursor);
+            self.feeds[key].backlog.swept_through(from, sweep.cursor);
         }
-        self.outbox.touch_feed(sweep.feed, feed);
-        if living.is_some() {
-            self.sweep = None;
-        }
+        self.sweep = Some(sweep);
         expired
     }
 }

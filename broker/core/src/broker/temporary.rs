@@ -17,7 +17,7 @@ use crate::broker::advisory::Change;
 use crate::broker::route::Route;
 use crate::client::{Connection, Source};
 use crate::command::Subscribe;
-use crate::effect::Refusal;
+use crate::effect::{Effect, Refusal};
 use crate::feed::{Cursors, Feed, Owner, Queue};
 use crate::keyspace::message::Log;
 use crate::keyspace::{queue, topic};
@@ -216,11 +216,13 @@ impl Broker {
         }
     }
 
-    /// One that is not there is gone already.
+    /// Deletes a temporary destination, if it exists, and ends its consumers: the C++ client closes
+    /// them without telling the broker.
     pub(super) fn delete_temporary(
         &mut self,
         connection: Key<Connection>,
         name: Written<'_>,
+        effects: &mut Vec<Effect>,
     ) -> Result<(), Refusal> {
         let address = if name.is_own {
             let unique = format!("{}:{}", self.connection_name(connection), name.name);
@@ -240,14 +242,26 @@ impl Broker {
         let target = known.target;
         // Nobody else receives from it.
         let owner = &self.clients.connections[connection];
-        let mut sources = owner.subscriptions.values();
-        if sources.any(|key| self.clients.subscriptions[*key].source.is_of(target)) {
-            return Err(Refusal::DestinationInUse { address });
+        let mut consumers: Vec<_> = owner.subscriptions.values().copied().collect();
+        consumers.retain(|key| self.clients.subscriptions[*key].source.is_of(target));
+        for key in consumers {
+            self.end_drain(key, effects);
+            let subscription = &self.clients.subscriptions[key];
+            effects.push(Effect::Refused {
+                connection: subscription.connection_id,
+                receipt: None,
+                refusal: Refusal::DestinationDeleted {
+                    subscription: subscription.id,
+                    address: address.clone(),
+                },
+            });
+            self.end_subscription(key);
         }
         self.clients.connections[connection]
             .temporaries
             .remove(&address);
         self.forget_temporaries([address]);
+        self.unblock(connection, effects);
         Ok(())
     }
 

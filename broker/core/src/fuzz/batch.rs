@@ -117,6 +117,11 @@ fn is_a_value(input: &mut Input<'_>) {
     }
     if let Ok((number, sequence)) = mark::parse(&key) {
         assert_eq!(mark::key(number, sequence)[..], key);
+        assert!(
+            mark::parse_end(sequence, &value)
+                .ok()
+                .is_none_or(|end| end > sequence)
+        );
     }
     if let Ok(slot) = duplicate::Slot::parse(&key, &value) {
         assert_eq!(slot.value()[..], value);

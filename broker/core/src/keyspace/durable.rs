@@ -41,6 +41,10 @@ pub(crate) struct Record {
     /// The selector is in ActiveMQ's dialect. Format 6.
     #[prost(bool, tag = "20")]
     pub(crate) activemq_selector: bool,
+    /// The stored messages that it needs if it is selective, else 0. Release 0.1.0 drops this field,
+    /// and it is valid only while the topic's record has `messages`.
+    #[prost(uint64, optional, tag = "11")]
+    pub(crate) pending: Option<u64>,
 }
 
 pub(crate) fn key(durable: u32) -> NumberKey {
@@ -49,7 +53,8 @@ pub(crate) fn key(durable: u32) -> NumberKey {
 
 pub(crate) fn parse(key: &[u8], value: Bytes) -> Result<(u32, Record), Damage> {
     let record = Record::decode(value).map_err(|_| Damage::Value)?;
-    if record.acknowledged.max(record.dispatched) > NUMBER_MAX {
+    if record.acknowledged.max(record.dispatched) > NUMBER_MAX || record.pending > Some(NUMBER_MAX)
+    {
         return Err(Damage::Value);
     }
     Ok((parse_number(KIND, key)?, record))
@@ -79,7 +84,7 @@ mod tests {
             let (acknowledged, dispatched) = (acknowledged.into(), dispatched.into());
             let record = Record {
                 client_id, name, topic, acknowledged, dispatched, selector, no_local, shared, left_ms,
-                collection, activemq_selector: shared,
+                collection, activemq_selector: shared, pending: Some(acknowledged),
             };
             let value = Bytes::from(record.encode_to_vec());
             prop_assert_eq!(parse(&key(durable), value), Ok((durable, record)));

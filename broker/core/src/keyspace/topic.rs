@@ -18,19 +18,40 @@ pub(crate) struct Record {
     /// Messages below were deleted: every durable subscription passed them.
     #[prost(uint64, tag = "3")]
     pub(crate) trimmed: u64,
-    /// What the stored messages cost, as far as is known: when some are deleted together, each counts
-    /// for the mean of all.
+    /// What the stored messages cost. Without `messages` it is an estimate: when some are deleted
+    /// together, each counts for the mean of all.
     #[prost(uint64, tag = "4")]
     pub(crate) bytes: u64,
+    /// The number of stored messages, if each of them is needed by a durable subscription and `bytes`
+    /// is exact. Release 0.1.0 drops this field.
+    #[prost(uint64, optional, tag = "5")]
+    pub(crate) messages: Option<u64>,
 }
 
 impl Record {
     /// Messages below `lowest` are deleted. Gives the bytes that are counted for them.
     pub(crate) fn trim(&mut self, lowest: u64) -> u64 {
+        if self.messages.is_some() {
+            // They were subtracted one by one.
+            self.trimmed = lowest;
+            if lowest < self.next_sequence {
+                return 0;
+            }
+            self.messages = Some(0);
+            return std::mem::take(&mut self.bytes);
+        }
         let share = u128::from(self.bytes) * u128::from(lowest - self.trimmed)
             / u128::from(self.next_sequence - self.trimmed);
         self.trimmed = lowest;
         let bytes = u64::try_from(share).expect("it is a part of a whole");
+        self.bytes -= bytes;
+        bytes
+    }
+
+    /// One message of this cost is deleted. Returns the bytes that were counted for it.
+    pub(crate) fn remove(&mut self, bytes: u64) -> u64 {
+        self.messages = self.messages.map(|messages| messages.saturating_sub(1));
+        let bytes = bytes.min(self.bytes);
         self.bytes -= bytes;
         bytes
     }
@@ -42,7 +63,9 @@ pub(crate) fn key(topic: u32) -> NumberKey {
 
 pub(crate) fn parse(key: &[u8], value: Bytes) -> Result<(u32, Record), Damage> {
     let record = Record::decode(value).map_err(|_| Damage::Value)?;
-    if record.trimmed > record.next_sequence || record.next_sequence.max(record.bytes) > NUMBER_MAX
+    if record.trimmed > record.next_sequence
+        || record.next_sequence.max(record.bytes) > NUMBER_MAX
+        || record.messages > Some(NUMBER_MAX)
     {
         return Err(Damage::Value);
     }
@@ -63,6 +86,7 @@ mod tests {
                 next_sequence: u64::from(trimmed) + u64::from(more),
                 trimmed: u64::from(trimmed),
                 bytes: u64::from(bytes),
+                messages: Some(u64::from(more)),
             };
             let value = Bytes::from(record.encode_to_vec());
             prop_assert_eq!(parse(&key(topic), value), Ok((topic, record)));

@@ -182,7 +182,7 @@ impl Encode for Stored<'_> {
             message, fields, ..
         } = self;
         let id = StoredId {
-            parts: Parts::of(&message.id),
+            parts: Parts::of_message(message),
             broker_sequence_id: self.broker_sequence_id,
         };
         let origin = fields.original_destination.and_then(Place::parse);

@@ -7,7 +7,8 @@
 
 use std::fmt;
 
-use replicamq_core::{InvalidXid, Xid};
+use replicamq_core::{DEAD_LETTER_COPY, InvalidXid, Xid};
+use replicamq_proto::store::v1 as store;
 
 use super::structure::{Coded, Encode};
 use super::write::Writer;
@@ -58,6 +59,20 @@ impl<'a> Parts<'a> {
     /// No two texts come to the same.
     pub(super) fn of(text: &'a str) -> Self {
         Self::native(text).unwrap_or_else(|| Self::foreign(text))
+    }
+
+    /// The id under which a message is dispatched. Failover clients suppress a message whose producer
+    /// and sequence they have seen on the same queue, so dead letters that share an id get different
+    /// producers. The text of the id stays the same.
+    pub(super) fn of_message(message: &'a store::Message) -> Self {
+        let mut parts = Self::of(&message.id);
+        let mut headers = message.headers.iter();
+        if let Some(copy) = headers.find(|header| header.name == DEAD_LETTER_COPY) {
+            let mix = |hash: i64, byte| hash.wrapping_mul(131).wrapping_add(i64::from(byte));
+            parts.producer.session_id = copy.value.bytes().fold(1, mix) & i64::MAX;
+            parts.text_view = Some(&message.id);
+        }
+        parts
     }
 
     fn native(text: &'a str) -> Option<Self> {

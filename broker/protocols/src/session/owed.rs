@@ -67,6 +67,15 @@ impl<A> Owed<A> {
         }
     }
 
+    /// The answers that are owed, oldest first.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (Receipt, &A)> {
+        let late = self.late.iter().map(|(number, answer)| (*number, answer));
+        let recent = (self.first..).zip(&self.answers);
+        let recent = recent.filter_map(|(number, answer)| Some((number, answer.as_ref()?)));
+        late.chain(recent)
+            .map(|(number, answer)| (Receipt(number), answer))
+    }
+
     /// How many answers are owed.
     pub(crate) fn len(&self) -> usize {
         self.count

@@ -59,6 +59,10 @@ pub(crate) fn show(command: &Command) -> String {
         | Command::Spoil { .. } => show_transaction(command),
         Command::Body(step) => format!("{step:?}"),
         Command::Xa(xa) => show_xa(xa),
+        Command::Withdraw { receipts } => {
+            let numbers: Vec<u64> = receipts.iter().map(|receipt| receipt.0).collect();
+            format!("withdraw {numbers:?}")
+        }
         Command::Recover { receipt } => format!("recover{}", owed(Some(*receipt))),
         Command::Create { address, receipt } => format!("create {address}{}", owed(*receipt)),
         Command::Delete { address, receipt } => format!("delete {address}{}", owed(*receipt)),

@@ -5,6 +5,7 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 
 import java.util.List;
 import java.util.stream.IntStream;
+import javax.jms.DeliveryMode;
 import javax.jms.JMSException;
 import javax.jms.Message;
 import javax.jms.MessageConsumer;
@@ -56,5 +57,28 @@ class BrowserTest extends BrokerTest {
         assertEquals(List.of("1", "2", "3"), waiting(queue));
         second.acknowledge();
         eventually("two are gone", () -> waiting(queue).equals(List.of("3")));
+    }
+
+    @Test
+    void it_sees_prefetched_non_persistent_messages() throws JMSException {
+        Session session = connect("jms.alwaysSyncSend=true").createSession(false, Session.CLIENT_ACKNOWLEDGE);
+        MessageConsumer consumer = session.createConsumer(queue);
+        MessageProducer producer = session.createProducer(queue);
+        producer.setDeliveryMode(DeliveryMode.NON_PERSISTENT);
+        List<String> sent = List.of("1", "2", "3", "4");
+        for (String text : sent) {
+            producer.send(session.createTextMessage(text));
+        }
+        assertEquals(sent, texts(consumer, 4));
+        assertEquals(sent, waiting(queue));
+    }
+
+    @Test
+    void it_sees_what_its_session_has_just_sent_asynchronously() throws JMSException {
+        Session session = session(connect("jms.useAsyncSend=true"));
+        for (int round = 1; round <= 5; round++) {
+            send(session, queue, "1", "2", "3", "4");
+            assertEquals(4 * round, all(session.createBrowser(queue).getEnumeration()).size());
+        }
     }
 }

@@ -207,4 +207,16 @@ class XaTest extends BrokerTest {
         XAException refusal = assertThrows(XAException.class, () -> resource.commit(branch, false));
         assertEquals(XAException.XAER_NOTA, refusal.errorCode);
     }
+
+    @Test
+    void forgetting_an_unprepared_branch_rolls_it_back() throws Exception {
+        XASession session = xaSession();
+        XAResource resource = session.getXAResource();
+        resource.start(branch, XAResource.TMNOFLAGS);
+        send(session, queue, "forgotten");
+        resource.end(branch, XAResource.TMSUCCESS);
+        resource.forget(branch);
+        assertEquals(XAException.XAER_NOTA, assertThrows(XAException.class, () -> resource.commit(branch, true)).errorCode);
+        assertEquals(List.of(), waiting(queue));
+    }
 }

@@ -87,8 +87,14 @@ impl Broker {
         let Owner::Durable(durable) = &feed.owner else {
             return 0;
         };
-        let next = self.topics[durable.topic].record.next_sequence;
-        next - feed.backlog.lowest(feed.next)
+        let topic = &self.topics[durable.topic].record;
+        if let (Some(_), Some(pending)) = (topic.messages, durable.record.pending)
+            && durable.is_selective()
+        {
+            return pending + durable.volatile_depth;
+        }
+        let lowest = feed.backlog.lowest(feed.next);
+        (topic.next_sequence - lowest).saturating_sub(durable.marks.count_from(lowest))
     }
 
     /// How many messages waited for one that nobody reads, and go with it.

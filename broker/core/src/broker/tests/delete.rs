@@ -128,7 +128,7 @@ fn a_temporary_one_has_the_name_that_its_client_gave_it() {
 }
 
 #[test]
-fn its_owner_deletes_it_when_nobody_receives_from_it() {
+fn its_owner_deletes_it_and_that_ends_its_consumers() {
     let mut harness = Harness::connected(Limits {
         connection_temporaries_max: 1,
         ..Limits::default()
@@ -140,13 +140,12 @@ fn its_owner_deletes_it_when_nobody_receives_from_it() {
     harness.send(B, OWN, "left");
     let taken = harness.delivered().remove(0);
     harness.settle_delivery(&taken, crate::Disposition::Accepted, Some(1));
-    harness.delete(A, OWN);
+    let receipt = harness.delete(A, OWN);
     assert!(matches!(
         harness.refusals.pop(),
-        Some(Refusal::DestinationInUse { .. })
+        Some(Refusal::DestinationDeleted { .. })
     ));
-    harness.unsubscribe(A, 1);
-    let receipt = harness.delete(A, OWN);
+    assert_eq!(harness.broker.clients.subscriptions.len(), 0);
     assert!(harness.has_receipt(receipt));
     assert_eq!(harness.broker.memory.volatile, 0);
     harness.commit_transaction(A, 1);

@@ -1,6 +1,7 @@
 //! Durable subscriptions: one stored log a topic, one cursor a subscription.
 
 use super::harness::*;
+use crate::keyspace::format;
 use crate::{Command, ConnectionId, DestinationKind, Limits, Receipt, Refusal};
 
 const T: &str = "/topic/t";
@@ -145,11 +146,12 @@ fn acknowledgements_out_of_order_survive_a_failover() {
 }
 
 #[test]
-fn marks_ahead_of_one_open_message_are_bounded() {
+fn single_marks_ahead_of_one_open_message_are_bounded() {
     let mut harness = harness(Limits {
         durable_marks_max: 5,
         ..Limits::default()
     });
+    harness.broker.set_cluster_format(format::COLLECTIONS);
     durable(&mut harness, A, "s", 2);
     harness.run();
     send_numbers(&mut harness, 0..50);

@@ -6,7 +6,7 @@ use super::harness::*;
 use crate::broker::expiry::LOOKS_MAX;
 use crate::feed::Owner;
 use crate::transaction::{Prepared, Target};
-use crate::{Broker, ConnectionId, Disposition, Limits, Refusal, TransactionId};
+use crate::{Broker, ConnectionId, Disposition, Limits, TransactionId};
 
 /// As configured by default.
 const AFTER_MS: u64 = 600_000;
@@ -45,13 +45,8 @@ fn used() -> Harness {
 }
 
 #[test]
-fn what_nobody_used_for_long_is_forgotten_and_makes_room() {
+fn what_nobody_used_for_long_is_forgotten() {
     let mut harness = used();
-    harness.send(A, "other", "1");
-    assert!(matches!(
-        harness.refusals.pop(),
-        Some(Refusal::LimitReached { limit: 2, .. })
-    ));
     rest(&mut harness, AFTER_MS / 2);
     assert_eq!(names(&harness), ["q", "t"]);
     rest(&mut harness, AFTER_MS);

@@ -339,7 +339,7 @@ fn room_is_made_for_it_in_a_full_store() {
         harness.accept(&delivery);
     }
     harness.run();
-    assert_eq!(harness.stored(b't'), 2, "deleted in large parts only");
+    assert_eq!(harness.stored(b't'), 0);
     harness.pass(3_000, 100);
     assert_eq!((harness.waiting(), harness.depth("q")), ((0, 0), 1));
 }

@@ -121,7 +121,7 @@ fn queues_take_turns() {
     assert_eq!(depths, [1, 0, 0]);
 }
 
-/// What nobody reads takes no room for ever, as long as nothing before it lives.
+/// What nobody reads takes no room for ever.
 #[test]
 fn a_durable_subscription_that_is_away_is_done_with_what_expires() {
     for fails_over in [false, true] {
@@ -150,11 +150,7 @@ fn a_durable_subscription_that_is_away_is_done_with_what_expires() {
             connect(&mut harness);
         }
         assert!(ticks(&mut harness, 20) <= 5);
-        assert_eq!(
-            harness.stored(b't'),
-            3,
-            "the one that lives, and those behind it"
-        );
+        assert_eq!(harness.stored(b't'), 1, "the one that lives");
         assert_eq!(ticks(&mut harness, 20), 0, "it waits");
         listen(&mut harness);
         let found: Vec<_> = harness.deliveries.drain(..).collect();

@@ -74,8 +74,9 @@ impl Session {
         refusal: &Refusal,
         write: &mut BytesMut,
     ) {
-        if let Refusal::TooSlow { subscription, .. } | Refusal::KeptTooLong { subscription, .. } =
-            refusal
+        if let Refusal::TooSlow { subscription, .. }
+        | Refusal::KeptTooLong { subscription, .. }
+        | Refusal::DestinationDeleted { subscription, .. } = refusal
         {
             // Programs that hear of an error may give up their whole connection.
             return self.cut_off(*subscription, write);

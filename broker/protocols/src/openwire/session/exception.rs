@@ -114,6 +114,7 @@ fn class(refusal: &Refusal) -> Class {
         | Refusal::SharedInUse { .. }
         | Refusal::QueueInUse
         | Refusal::DestinationInUse { .. }
+        | Refusal::DestinationDeleted { .. }
         | Refusal::ProducerExists
         | Refusal::SubscriptionExists
         | Refusal::SubscriptionUnknown

@@ -1,5 +1,7 @@
 //! What ends: consumers, producers, sessions, connections, destinations.
 
+use std::collections::BTreeSet;
+
 use bytes::BytesMut;
 use replicamq_core::{Command, Seen, SubscriptionId};
 
@@ -82,6 +84,14 @@ impl Session {
     fn leave(&mut self, seen: Option<Seen>, base: BaseCommand, commands: &mut Vec<Command>) {
         for subscription in self.consumers.all() {
             self.end_consumer(subscription, seen, commands);
+        }
+        // A synchronous send that is still blocked has timed out, or fails with this close. Asynchronous
+        // ones returned to their caller long ago, and are waited for.
+        let owed = self.owed.iter();
+        let synchronous = owed.filter(|(_, answer)| matches!(answer, Answer::Done(Some(_))));
+        let receipts: BTreeSet<_> = synchronous.map(|(receipt, _)| receipt).collect();
+        if !receipts.is_empty() {
+            commands.push(Command::Withdraw { receipts });
         }
         let receipt = self.owed.push(Answer::Left(wanted(base)));
         commands.push(Command::Flush { receipt });
