@@ -2,7 +2,7 @@
 //!
 //! Files travel as numbered, checksummed chunks. A name is only ever a bare
 //! name, and nothing is believed before its checksum, its place and its size agree.
-//! A transfer that breaks off goes on with the first file that is not complete, for as
+//! A transfer that breaks off goes on with the first chunk that is missing, for as
 //! long as the master keeps the very same checkpoint.
 
 #[cfg(any(test, fuzzing))]

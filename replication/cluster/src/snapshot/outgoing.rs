@@ -47,6 +47,13 @@ impl Drop for Made {
     }
 }
 
+/// Where in a checkpoint a transfer begins.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Start {
+    pub(super) file: usize,
+    pub(super) offset: u64,
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct Outgoing {
     transfers: BTreeMap<NodeId, Transfer>,
@@ -66,21 +73,23 @@ struct Transfer {
 }
 
 impl Outgoing {
-    /// The checkpoint that this replica asks to go on with, and the file to begin with.
+    /// The checkpoint that this replica asks to go on with, and where to begin.
     /// `None` if it is not there any more, or was never there.
     pub(super) fn resume(
         &self,
         replica: &NodeId,
         epoch: Epoch,
         resume: wire::Resume,
-    ) -> Option<(Arc<Made>, usize)> {
+    ) -> Option<(Arc<Made>, Start)> {
         let made = &self.transfers.get(replica)?.made;
         let file = usize::try_from(resume.file).ok()?;
         let manifest = &made.manifest;
+        let offset = resume.offset;
         let fits = manifest.checkpoint == resume.checkpoint
             && manifest.epoch == epoch
-            && file <= manifest.files.len();
-        fits.then(|| (Arc::clone(made), file))
+            && file <= manifest.files.len()
+            && offset <= manifest.files.get(file).map_or(0, |file| file.bytes);
+        fits.then(|| (Arc::clone(made), Start { file, offset }))
     }
 
     /// Notes a transfer in place of any other to this replica. `false` if the node stops.

@@ -1,6 +1,7 @@
 //! The master's side: reads the files of a checkpoint, ahead of the network by
 //! a few chunks and never more.
 
+use std::io::SeekFrom;
 use std::num::NonZeroU64;
 use std::path::Path;
 use std::sync::Arc;
@@ -10,13 +11,13 @@ use bytes::{Bytes, BytesMut};
 use replicamq_proto::replication::v1 as wire;
 use replicamq_quorum::{Epoch, NodeId};
 use tokio::fs::File;
-use tokio::io::AsyncReadExt;
+use tokio::io::{AsyncReadExt, AsyncSeekExt};
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
-use super::outgoing::Made;
+use super::outgoing::{Made, Start};
 use super::{CheckpointSource, SnapshotFile, SnapshotManifest, is_plain};
 use crate::limits::{
     CHECKPOINT_KEPT, CHECKPOINT_REMOVED, CHUNK_BYTES, CHUNKS_AHEAD_MAX, PROGRESS_EVERY,
@@ -53,8 +54,7 @@ struct Sending {
     /// Among the transfers of this node.
     number: u64,
     made: Arc<Made>,
-    /// The first file that goes.
-    first: usize,
+    start: Start,
 }
 
 impl SnapshotSender {
@@ -72,9 +72,9 @@ impl SnapshotSender {
         resume: Option<wire::Resume>,
     ) -> Result<ReceiverStream<Result<wire::SnapshotChunk, Status>>, Status> {
         let known = resume.and_then(|resume| shared.state().outgoing.resume(&to, epoch, resume));
-        let (made, first) = match known {
+        let (made, start) = match known {
             Some(known) => known,
-            None => (self.make(shared, &to, epoch).await?, 0),
+            None => (self.make(shared, &to, epoch).await?, Start::default()),
         };
         let (chunks, stream) = mpsc::channel(CHUNKS_AHEAD_MAX);
         let rate = self.rate;
@@ -83,7 +83,7 @@ impl SnapshotSender {
                 to: to.clone(),
                 number,
                 made,
-                first,
+                start,
             };
             shared.spawn(run(Arc::clone(shared), sending, chunks, rate))
         };
@@ -213,11 +213,11 @@ async fn list(directory: &Path) -> Result<Vec<SnapshotFile>, String> {
 
 async fn send(sending: &Sending, chunks: &Chunks, rate: Option<NonZeroU64>) -> Result<(), Stopped> {
     let Sending {
-        to, made, first, ..
+        to, made, start, ..
     } = sending;
     let manifest = &made.manifest;
     let total = manifest.bytes();
-    tracing::info!(%to, files = manifest.files.len(), bytes = total, first, "sending a snapshot");
+    tracing::info!(%to, files = manifest.files.len(), bytes = total, first = start.file, offset = start.offset, "sending a snapshot");
     let announcement = wire::SnapshotChunk {
         manifest: Some(manifest.to_wire()),
         ..wire::SnapshotChunk::default()
@@ -225,12 +225,14 @@ async fn send(sending: &Sending, chunks: &Chunks, rate: Option<NonZeroU64>) -> R
     give(chunks, announcement).await?;
     let began = Instant::now();
     let (mut sent, mut said) = (0, began);
-    for (number, file) in (0..).zip(&manifest.files).skip(*first) {
+    let mut skipped_bytes = start.offset;
+    for (number, file) in (0..).zip(&manifest.files).skip(start.file) {
         let failed = |error: std::io::Error| Stopped::Files(format!("{}: {error}", file.name));
         let mut reader = File::open(made.directory.join(&file.name))
             .await
             .map_err(failed)?;
-        let mut offset = 0;
+        let mut offset = std::mem::take(&mut skipped_bytes);
+        reader.seek(SeekFrom::Start(offset)).await.map_err(failed)?;
         while offset < file.bytes {
             let data = read(&mut reader, file.bytes - offset)
                 .await

@@ -2,14 +2,14 @@
 //! after file, and what comes next. Known to this process alone: with the process goes
 //! the knowledge, and the directory is emptied.
 
-use std::io;
+use std::io::{self, SeekFrom};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use replicamq_proto::replication::v1 as wire;
 use replicamq_quorum::{Epoch, NodeId, Position};
 use tokio::fs::{File, OpenOptions};
-use tokio::io::AsyncWriteExt;
+use tokio::io::{AsyncSeekExt, AsyncWriteExt};
 
 use super::{SnapshotError, SnapshotManifest};
 use crate::limits::CHUNK_BYTES;
@@ -23,6 +23,8 @@ pub(crate) struct Staged {
     directory: PathBuf,
     manifest: Arc<SnapshotManifest>,
     complete: usize,
+    /// Bytes of the next file that are checked and written; always fewer than its size.
+    partial_bytes: u64,
 }
 
 /// A file being written.
@@ -30,6 +32,8 @@ struct Writer {
     file: File,
     path: PathBuf,
     written: u64,
+    /// An earlier transfer began the file, and this one has not added to it yet.
+    is_resumed: bool,
 }
 
 /// A transfer: which file is next, and how much came.
@@ -71,6 +75,7 @@ impl Staged {
             directory: directory.to_owned(),
             manifest: Arc::new(manifest),
             complete: 0,
+            partial_bytes: 0,
         }
     }
 
@@ -94,10 +99,11 @@ impl Staged {
             && held.is_none_or(|held| held <= self.manifest.applied)
     }
 
-    pub(super) fn to_wire(&self) -> wire::Resume {
+    pub(crate) fn to_wire(&self) -> wire::Resume {
         wire::Resume {
             checkpoint: self.manifest.checkpoint,
             file: u32::try_from(self.complete).expect("a manifest has fewer files"),
+            offset: self.partial_bytes,
         }
     }
 }
@@ -108,13 +114,17 @@ impl<'a> Transfer<'a> {
         tokio::fs::create_dir_all(directory)
             .await
             .map_err(disk(directory))?;
-        if let Some(file) = staged.manifest.files.get(staged.complete) {
+        if let Some(file) = staged.manifest.files.get(staged.complete)
+            && staged.partial_bytes == 0
+        {
             let partial = directory.join(&file.name);
             let removed = tokio::fs::remove_file(&partial).await;
             removed.or_else(unless_absent).map_err(disk(&partial))?;
         }
         let complete = staged.manifest.files.iter().take(staged.complete);
-        let received = complete.fold(0_u64, |sum, file| sum.saturating_add(file.bytes));
+        let received = complete.fold(staged.partial_bytes, |sum, file| {
+            sum.saturating_add(file.bytes)
+        });
         let mut transfer = Self {
             shared,
             staged,
@@ -161,21 +171,34 @@ impl<'a> Transfer<'a> {
         self.shared.state().staged = Some(self.staged.clone());
     }
 
-    /// Opens the current file, if there is one. It must be new.
+    /// Opens the current file, if there is one. It must be new, or hold what an earlier transfer wrote.
     async fn open(&mut self) -> Result<(), SnapshotError> {
         let Some(file) = self.staged.manifest.files.get(self.staged.complete) else {
             return Ok(());
         };
         let path = self.staged.directory.join(&file.name);
-        let new = OpenOptions::new()
-            .write(true)
-            .create_new(true)
-            .open(&path)
-            .await;
+        let written = self.staged.partial_bytes;
+        let is_resumed = written > 0;
+        let mut options = OpenOptions::new();
+        let opened = options.write(true).create_new(!is_resumed).open(&path);
+        let mut opened = opened.await.map_err(disk(&path))?;
+        if is_resumed {
+            // It is longer if a write outlived its transfer. The same bytes are then written again.
+            let found = opened.metadata().await.map_err(disk(&path))?.len();
+            if found < written {
+                return Err(SnapshotError::Staging {
+                    directory: self.staged.directory.clone(),
+                    why: format!("{} has {found} bytes, not {written}", file.name),
+                });
+            }
+            let position = SeekFrom::Start(written);
+            opened.seek(position).await.map_err(disk(&path))?;
+        }
         self.writer = Some(Writer {
-            file: new.map_err(disk(&path))?,
+            file: opened,
             path,
-            written: 0,
+            written,
+            is_resumed,
         });
         Ok(())
     }
@@ -191,6 +214,7 @@ impl<'a> Transfer<'a> {
             writer.file.sync_all().await.map_err(disk(&writer.path))?;
             self.writer = None;
             self.staged.complete += 1;
+            self.staged.partial_bytes = 0;
             self.note();
             self.open().await?;
         }
@@ -211,6 +235,12 @@ impl<'a> Transfer<'a> {
             offset: chunk.offset,
             why,
         };
+        // A master of release 0.1.0 resumes at the start of a file.
+        if std::mem::take(&mut writer.is_resumed) && chunk.offset == 0 {
+            writer.file.rewind().await.map_err(disk(&writer.path))?;
+            self.received = self.received.saturating_sub(writer.written);
+            writer.written = 0;
+        }
         if usize::try_from(chunk.file) != Ok(self.staged.complete) || chunk.offset != writer.written
         {
             return Err(damaged("it is out of order"));
@@ -232,6 +262,12 @@ impl<'a> Transfer<'a> {
             .map_err(disk(&writer.path))?;
         writer.written += bytes;
         self.received = self.received.saturating_add(bytes);
+        if writer.written < file.bytes {
+            // Waits for the write and reports its failure; the file is synced when it is complete.
+            writer.file.flush().await.map_err(disk(&writer.path))?;
+            self.staged.partial_bytes = writer.written;
+            self.note();
+        }
         self.skip_complete().await
     }
 

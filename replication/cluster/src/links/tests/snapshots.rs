@@ -1,6 +1,7 @@
 //! Checkpoints on their way from one node to another.
 
 mod resumed;
+mod slow_link;
 
 use std::path::{Path, PathBuf};
 

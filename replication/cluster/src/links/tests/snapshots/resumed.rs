@@ -101,7 +101,11 @@ impl Master {
         let request = wire::SnapshotRequest {
             sender: Some(shared.config.sender()),
             epoch,
-            resume: resume.map(|(checkpoint, file)| wire::Resume { checkpoint, file }),
+            resume: resume.map(|(checkpoint, file)| wire::Resume {
+                checkpoint,
+                file,
+                offset: 0,
+            }),
         };
         let answer = client.snapshot(sign(&shared.token, Request::new(request)));
         let mut chunks = answer.await?.into_inner();
