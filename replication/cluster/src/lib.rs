@@ -5,6 +5,7 @@
 mod convert;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
+mod host;
 mod incoming;
 mod limits;
 mod links;

@@ -52,6 +52,10 @@ pub(crate) const PIECE_BYTES: usize = 256 << 10;
 /// within the lease: at 100 Mbit/s it takes 0.2 s. Linux holds little more in a socket by default.
 pub(crate) const FOLLOW_WINDOW_BYTES: u32 = 2 << 20;
 
+/// Snapshot bytes in flight. The master's ping waits behind them and must be answered within
+/// `KEEPALIVE_TIMEOUT`; on a shared link, so do its heartbeats. At 10 Mbit/s this takes 0.4 s.
+pub(crate) const SNAPSHOT_WINDOW_BYTES: u32 = 512 << 10;
+
 /// A snapshot travels in pieces of this size, far below any message limit.
 pub(crate) const CHUNK_BYTES: usize = 256 << 10;
 

@@ -21,6 +21,7 @@ use tonic::service::Routes;
 use tonic::transport::Server;
 
 use crate::convert;
+use crate::host::Host;
 use crate::incoming;
 use crate::limits::{
     ASKS_MAX, EVENTS_MAX, FRAME_BYTES_MAX, KEEPALIVE_EVERY, KEEPALIVE_TIMEOUT, PEERS_MAX,
@@ -202,6 +203,7 @@ impl Links {
             if *node != self.shared.config.node {
                 state.peers.entry(node.clone()).or_insert_with(|| Peer {
                     address: address.clone(),
+                    host: Host::new(address, &self.shared.runtime),
                     channel: None,
                     asks: Arc::new(Semaphore::new(ASKS_MAX)),
                     promises: Arc::new(Semaphore::new(PROMISES_MAX)),

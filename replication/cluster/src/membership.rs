@@ -8,10 +8,10 @@ mod founding;
 #[cfg(any(test, fuzzing))]
 mod fuzz;
 mod join;
-mod names;
 mod operate;
 mod past;
 mod run;
+mod servers;
 mod view;
 mod znodes;
 
@@ -318,6 +318,7 @@ pub struct Membership {
     claims: mpsc::Sender<(Epoch, i32)>,
     advert: watch::Sender<Advert>,
     filled: watch::Sender<bool>,
+    needs_election: watch::Sender<bool>,
     /// Dropped to stop the task.
     stop: oneshot::Sender<()>,
     tasks: JoinSet<()>,
@@ -334,11 +335,13 @@ impl Membership {
             disk: DiskUsage::default(),
         });
         let (filled, is_filled) = watch::channel(false);
+        let needs_election = watch::Sender::new(false);
         let (stop, stopped) = oneshot::channel();
         let commands = Commands {
             claims: claimed,
             adverts,
             filled: is_filled,
+            needs_election: needs_election.subscribe(),
         };
         let mut tasks = JoinSet::new();
         tasks.spawn(Runner::new(config, events, commands).run(stopped));
@@ -346,6 +349,7 @@ impl Membership {
             claims,
             advert,
             filled,
+            needs_election,
             stop,
             tasks,
         }
@@ -388,6 +392,13 @@ impl Membership {
     pub fn advertise_disk(&self, disk: DiskUsage) {
         self.advert
             .send_if_modified(|advert| std::mem::replace(&mut advert.disk, disk) != disk);
+    }
+
+    /// While the node has no master, a disconnected session is replaced as soon as a new one can be had.
+    #[doc(hidden)]
+    pub fn set_needs_election(&self, needs: bool) {
+        self.needs_election
+            .send_if_modified(|current| std::mem::replace(current, needs) != needs);
     }
 
     /// The directory has it noted, durably, that it joined so often, this time included.

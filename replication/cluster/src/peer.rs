@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt;
+use hyper_util::client::legacy::connect::HttpConnector;
 use replicamq_proto::replication::v1 as wire;
 use replicamq_proto::replication::v1::replication_client::ReplicationClient;
 use replicamq_quorum::{Message, NodeId};
@@ -13,9 +14,10 @@ use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Status};
 
 use crate::convert;
+use crate::host::Host;
 use crate::limits::{
     ASK_TIMEOUT, CHUNK_MESSAGE_BYTES_MAX, CONNECT_TIMEOUT, FOLLOW_WINDOW_BYTES, FRAME_BYTES_MAX,
-    KEEPALIVE_EVERY, KEEPALIVE_TIMEOUT, PROMISE_TIMEOUT, WINDOW_BYTES,
+    KEEPALIVE_EVERY, KEEPALIVE_TIMEOUT, PROMISE_TIMEOUT, SNAPSHOT_WINDOW_BYTES, WINDOW_BYTES,
 };
 use crate::pieces::Joined;
 use crate::state::{Item, Said, Shared};
@@ -25,13 +27,32 @@ use crate::token::sign;
 pub(crate) fn endpoint(address: &str) -> Result<Endpoint, tonic::transport::Error> {
     Ok(Endpoint::from_shared(format!("http://{address}"))?
         .connect_timeout(CONNECT_TIMEOUT)
-        .tcp_nodelay(true)
         .initial_stream_window_size(WINDOW_BYTES)
         .initial_connection_window_size(WINDOW_BYTES)
         .max_frame_size(FRAME_BYTES_MAX)
         .http2_keep_alive_interval(KEEPALIVE_EVERY)
         .keep_alive_timeout(KEEPALIVE_TIMEOUT)
         .keep_alive_while_idle(true))
+}
+
+/// Opens the sockets to a node, at its last known addresses.
+pub(crate) fn connector(host: Host) -> HttpConnector<Host> {
+    let mut connector = HttpConnector::new_with_resolver(host);
+    connector.set_nodelay(true);
+    connector.set_connect_timeout(Some(CONNECT_TIMEOUT));
+    connector
+}
+
+/// A separate connection, on which the node may have `window_bytes` in flight.
+async fn connect(shared: &Shared, node: &NodeId, window_bytes: u32) -> Result<Channel, Status> {
+    let (address, host) = shared.address(node)?;
+    let unavailable = |error| Status::unavailable(format!("{address}: {error:?}"));
+    endpoint(&address)
+        .map_err(unavailable)?
+        .initial_stream_window_size(window_bytes)
+        .connect_with_connector(connector(host))
+        .await
+        .map_err(unavailable)
 }
 
 /// Asks a node something and hands its answer to the loop. A question without
@@ -43,7 +64,13 @@ pub(crate) async fn call(shared: Arc<Shared>, to: NodeId, message: Message) {
             // Closed only when the node stops.
             drop(shared.items.send(item).await);
         }
-        Err(status) => report(&shared, &to, &status),
+        Err(status) => {
+            // After an address change, the connection may lead to another process that stays up.
+            if !matches!(status.code(), Code::DeadlineExceeded | Code::Unavailable) {
+                shared.forget_channel(&to);
+            }
+            report(&shared, &to, &status);
+        }
     }
 }
 
@@ -107,7 +134,7 @@ fn report(shared: &Shared, node: &NodeId, status: &Status) {
     );
     let text = status.message();
     if is_other_port(status) && shared.quiet.allows(&format!("{node} other port")) {
-        let address = shared.address(node).unwrap_or_default();
+        let address = shared.address(node).map(|it| it.0).unwrap_or_default();
         tracing::warn!(
             %node,
             address,
@@ -154,15 +181,8 @@ async fn listen(
     generation: u64,
     outbound: mpsc::Receiver<wire::FromReplica>,
 ) -> Result<(), Status> {
-    let address = shared.address(master)?;
-    let unavailable = |error| Status::unavailable(format!("{address}: {error:?}"));
     // A connection of its own: entries do not queue behind anything else.
-    let channel: Channel = endpoint(&address)
-        .map_err(unavailable)?
-        .initial_stream_window_size(FOLLOW_WINDOW_BYTES)
-        .connect()
-        .await
-        .map_err(unavailable)?;
+    let channel = connect(shared, master, FOLLOW_WINDOW_BYTES).await?;
     let mut client =
         ReplicationClient::new(channel).max_decoding_message_size(shared.config.message_bytes_max);
     let request = sign(&shared.token, Request::new(ReceiverStream::new(outbound)));
@@ -186,10 +206,7 @@ pub(crate) async fn snapshot_client(
     shared: &Shared,
     master: &NodeId,
 ) -> Result<ReplicationClient<Channel>, Status> {
-    let address = shared.address(master)?;
-    let unavailable = |error| Status::unavailable(format!("{address}: {error:?}"));
-    let endpoint = endpoint(&address).map_err(unavailable)?;
-    let channel = endpoint.connect().await.map_err(unavailable)?;
+    let channel = connect(shared, master, SNAPSHOT_WINDOW_BYTES).await?;
     let client = ReplicationClient::new(channel);
     Ok(client.max_decoding_message_size(CHUNK_MESSAGE_BYTES_MAX))
 }

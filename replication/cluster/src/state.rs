@@ -15,6 +15,7 @@ use tokio::task::{AbortHandle, JoinSet};
 use tonic::Status;
 use tonic::transport::Channel;
 
+use crate::host::Host;
 use crate::limits::PROCESS_NEWS_MAX;
 use crate::links::{LinkConfig, LinkEvent};
 use crate::peer;
@@ -99,6 +100,7 @@ pub(crate) struct State {
 #[derive(Debug)]
 pub(crate) struct Peer {
     pub(crate) address: String,
+    pub(crate) host: Host,
     /// For questions; made with the first.
     pub(crate) channel: Option<Channel>,
     /// Places for questions that wait for its answer.
@@ -139,13 +141,14 @@ impl Shared {
         tasks.spawn_on(task, &self.runtime)
     }
 
-    pub(crate) fn address(&self, node: &NodeId) -> Result<String, Status> {
+    /// The node's `host:port`, and what that resolves to.
+    pub(crate) fn address(&self, node: &NodeId) -> Result<(String, Host), Status> {
         let unknown = || Status::unavailable(format!("no address of {node} is known"));
         let state = self.state();
         state
             .peers
             .get(node)
-            .map(|peer| peer.address.clone())
+            .map(|peer| (peer.address.clone(), peer.host.clone()))
             .ok_or_else(unknown)
     }
 
@@ -158,7 +161,15 @@ impl Shared {
         }
         let endpoint = peer::endpoint(&peer.address)
             .map_err(|error| Status::unavailable(format!("{}: {error:?}", peer.address)))?;
-        Ok(peer.channel.insert(endpoint.connect_lazy()).clone())
+        let channel = endpoint.connect_with_connector_lazy(peer::connector(peer.host.clone()));
+        Ok(peer.channel.insert(channel).clone())
+    }
+
+    /// Makes the next call to this node open a new connection.
+    pub(crate) fn forget_channel(&self, node: &NodeId) {
+        if let Some(peer) = self.state().peers.get_mut(node) {
+            peer.channel = None;
+        }
     }
 
     /// The answer must come from whom we asked: addresses may be confused.

@@ -139,6 +139,7 @@ impl Network {
             let (_, durable, ..) = quorum.positions();
             let membership = &cluster.membership;
             membership.advertise(role, durable, quorum.held(), quorum.promised());
+            membership.set_needs_election(quorum.serving_master().is_none());
         }
     }
 

@@ -5,8 +5,9 @@ use std::time::Duration;
 use replicamq_quorum::{Epoch, NodeId, majority};
 use zookeeper_client as zk;
 
-use super::advice::{explain, explain_connect};
+use super::advice::explain;
 use super::run::credentials;
+use super::servers::Servers;
 use super::view::get;
 use super::znodes::{
     ClusterNode, EpochNode, MemberNode, PastRecord, Paths, Places, VoterNode, to_json,
@@ -233,9 +234,7 @@ impl Operator {
     /// Finds the cluster.
     pub async fn connect(access: KeeperAccess) -> Result<Self, OperateError> {
         let paths = Paths::new(&access.address, &access.path)?;
-        let mut connector = zk::Client::connector()
-            .with_session_timeout(access.timeout)
-            .with_fail_eagerly();
+        let mut connector = zk::Client::connector().with_session_timeout(access.timeout);
         if let Some(password) = &access.password {
             connector = connector.with_auth("digest", &credentials(password));
         }
@@ -243,10 +242,10 @@ impl Operator {
             address: access.address.clone(),
             reason,
         };
-        let connected = tokio::time::timeout(access.timeout, connector.connect(&paths.hosts)).await;
-        let client = connected
-            .map_err(|_| unreachable("timed out".to_owned()))?
-            .map_err(|error| unreachable(explain_connect(&error)))?;
+        let servers = Servers::new(&paths.hosts);
+        servers.resolved(access.timeout).await;
+        let connected = servers.connect_once(connector, access.timeout).await;
+        let client = connected.map_err(unreachable)?;
         Ok(Self {
             access,
             client,

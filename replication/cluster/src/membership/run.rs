@@ -7,16 +7,19 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 use zookeeper_client as zk;
 
-use super::advice::{explain, explain_connect};
-use super::names::unresolved;
+use super::advice::explain;
+use super::servers::Servers;
 use super::view::Watches;
 use super::znodes::{EpochNode, MemberNode, Paths, VoterNode, to_json};
 use super::{Advert, MembershipConfig, MembershipEvent, Past, RefusedMembership, Standing};
 use crate::limits::STOP_TIMEOUT;
 use crate::quiet::Quiet;
 
-/// Between attempts to reach ZooKeeper, doubling up to the second.
+/// Between attempts at a failed operation, doubling up to the second.
 const BACKOFF: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(2));
+
+/// A node without a master gives its session this long to reconnect before it also tries a new one.
+const RECONNECT_GRACE: Duration = Duration::from_millis(250);
 
 /// Our position is written at most this often.
 const ADVERTISE_EVERY: Duration = Duration::from_secs(1);
@@ -34,6 +37,7 @@ pub(super) struct Commands {
     pub(super) claims: mpsc::Receiver<(Epoch, i32)>,
     pub(super) adverts: watch::Receiver<Advert>,
     pub(super) filled: watch::Receiver<bool>,
+    pub(super) needs_election: watch::Receiver<bool>,
 }
 
 /// Why what we were doing cannot go on.
@@ -73,6 +77,8 @@ pub(super) struct Runner {
     /// Our znode, while there is one, and the session that holds it.
     pub(super) member: Option<String>,
     client: Option<zk::Client>,
+    /// A new session that was open before the current one had reconnected.
+    replacement: Option<zk::Client>,
 }
 
 /// One session, as its parts need it.
@@ -143,6 +149,7 @@ impl Runner {
             connected: false,
             member: None,
             client: None,
+            replacement: None,
         }
     }
 
@@ -163,8 +170,12 @@ impl Runner {
             Ok(paths) => paths,
             Err(refused) => return self.tell(MembershipEvent::Refused(refused)).await,
         };
+        let servers = Servers::new(&paths.hosts);
         loop {
-            let client = self.connect(&paths).await;
+            let client = match self.replacement.take() {
+                Some(client) => client,
+                None => self.connect(&servers).await,
+            };
             tracing::info!(
                 session = %client.session_id(),
                 timeout_ms = client.session_timeout().as_millis(),
@@ -178,7 +189,7 @@ impl Runner {
                 state,
                 paths: paths.clone(),
             };
-            let refused = self.session(session).await;
+            let refused = self.session(session, &servers).await;
             self.member = None;
             self.lost().await;
             if let Some(refused) = refused {
@@ -189,7 +200,11 @@ impl Runner {
     }
 
     /// One session, until it ends or this node is refused.
-    async fn session(&mut self, mut session: Session) -> Option<RefusedMembership> {
+    async fn session(
+        &mut self,
+        mut session: Session,
+        servers: &Servers,
+    ) -> Option<RefusedMembership> {
         let mut backoff = BACKOFF.0;
         loop {
             let broken = match self.join(&mut session).await {
@@ -205,13 +220,7 @@ impl Runner {
                         "lost the connection to ZooKeeper; a master that has a quorum keeps serving, but no election is possible"
                     );
                     self.lost().await;
-                    let state = loop {
-                        let state = session.state.changed().await;
-                        if state != zk::SessionState::Disconnected {
-                            break state;
-                        }
-                    };
-                    if state != zk::SessionState::SyncConnected {
+                    if !self.reconnects(&mut session, servers).await {
                         return None;
                     }
                     tracing::info!("connected to ZooKeeper again, in the same session");
@@ -260,35 +269,52 @@ impl Runner {
         }
     }
 
-    /// Tries until ZooKeeper is there.
-    async fn connect(&mut self, paths: &Paths) -> zk::Client {
-        let mut backoff = BACKOFF.0;
-        let timeout = self.config.session_timeout.max(Duration::from_secs(1));
-        loop {
-            let mut connector = zk::Client::connector()
-                .with_session_timeout(self.config.session_timeout)
-                .with_fail_eagerly();
-            if let Some(password) = &self.config.password {
-                connector = connector.with_auth("digest", &credentials(password));
+    /// Waits until a disconnected session is back, and returns false if it has ended or is replaced.
+    ///
+    /// The library's reconnection pauses grow to seconds. While an election is waiting, a new
+    /// session therefore races it.
+    async fn reconnects(&mut self, session: &mut Session, servers: &Servers) -> bool {
+        let mut needs_election = self.commands.needs_election.clone();
+        let settled = async {
+            loop {
+                let state = session.state.changed().await;
+                if state != zk::SessionState::Disconnected {
+                    return state;
+                }
             }
-            let failed = match tokio::time::timeout(timeout, connector.connect(&paths.hosts)).await
-            {
-                Ok(Ok(client)) => return client,
-                Ok(Err(error)) => explain_connect(&error),
-                Err(_) => "timed out".to_owned(),
-            };
+        };
+        let replacement = async {
+            tokio::time::sleep(RECONNECT_GRACE).await;
+            // Fails only when the node stops.
+            drop(needs_election.wait_for(|needs| *needs).await);
+            self.connect(servers).await
+        };
+        // The loser is not needed any more.
+        let client = tokio::select! {
+            biased;
+            state = settled => return state == zk::SessionState::SyncConnected,
+            client = replacement => client,
+        };
+        self.replacement = Some(client);
+        false
+    }
+
+    /// Tries until ZooKeeper is there.
+    async fn connect(&self, servers: &Servers) -> zk::Client {
+        let mut connector = zk::Client::connector();
+        if let Some(password) = &self.config.password {
+            connector = connector.with_auth("digest", &credentials(password));
+        }
+        let report = |failed: &str| {
             if self.quiet.allows("connect") {
-                let mut unresolved = unresolved(&paths.hosts).await;
-                unresolved.push(failed);
-                let failed = unresolved.join("; ");
                 tracing::warn!(
                     "waiting for ZooKeeper at {}: {failed}; no election is possible without it: start it, or correct zk_address",
                     self.config.address
                 );
             }
-            tokio::time::sleep(backoff).await;
-            backoff = (backoff * 2).min(BACKOFF.1);
-        }
+        };
+        let timeout = self.config.session_timeout;
+        servers.connect(&connector, timeout, report).await
     }
 
     /// Registered: tells what changes, and does what is wanted.

@@ -1,0 +1,152 @@
+//! Opening a session with whichever ZooKeeper server can serve first.
+//!
+//! The client library resolves names within its connection timeout, tries one server at a time and
+//! doubles its pauses. Here it gets resolved addresses, and attempts overlap, so that neither a
+//! name server nor a silent ZooKeeper server delays an election.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use futures::StreamExt;
+use futures::future::join_all;
+use futures::stream::FuturesUnordered;
+use tokio::runtime::Handle;
+use tokio::time::{Instant, sleep_until, timeout};
+use zookeeper_client as zk;
+
+use super::advice::explain_connect;
+use crate::host::Host;
+
+/// The interval between attempts while ZooKeeper may be electing its own leader.
+const ATTEMPT_EVERY: Duration = Duration::from_millis(250);
+
+/// After this time ZooKeeper counts as down, and attempts slow down to [`ATTEMPT_EVERY_WHEN_DOWN`].
+const DOWN_AFTER: Duration = Duration::from_secs(30);
+const ATTEMPT_EVERY_WHEN_DOWN: Duration = Duration::from_secs(1);
+
+/// Attempts at one time, far below ZooKeeper's default of 60 connections per client address.
+const ATTEMPTS_MAX: usize = 8;
+
+/// How long a new session waits for first lookups. A session uses only the servers resolved by then.
+const LOOKUP_WAIT: Duration = Duration::from_secs(2);
+
+/// A server that is silent for a quarter of the session timeout is left, but not sooner than this.
+const CONNECTION_TIMEOUT_MIN: Duration = Duration::from_millis(1_500);
+
+/// The port of a server that is given without one.
+const DEFAULT_PORT: u16 = 2181;
+
+/// The servers of an ensemble.
+#[derive(Debug)]
+pub(super) struct Servers(Vec<Host>);
+
+impl Servers {
+    /// Starts to resolve `host:port,host:port`.
+    pub(super) fn new(hosts: &str) -> Self {
+        let runtime = Handle::current();
+        let host = |server: &str| {
+            let server = server.strip_prefix("tcp://").unwrap_or(server);
+            if server.contains(':') && !server.ends_with(']') {
+                Host::new(server, &runtime)
+            } else {
+                Host::new(&format!("{server}:{DEFAULT_PORT}"), &runtime)
+            }
+        };
+        Self(hosts.split(',').map(host).collect())
+    }
+
+    /// One attempt that tries each server once. The error names the servers without an address.
+    pub(super) async fn connect_once(
+        &self,
+        connector: zk::Connector,
+        time_max: Duration,
+    ) -> Result<zk::Client, String> {
+        let (mut addresses, mut problems) = (Vec::new(), Vec::new());
+        for host in &self.0 {
+            match host.known() {
+                Ok(known) => addresses.extend(known.iter().map(SocketAddr::to_string)),
+                Err(problem) => problems.push(problem),
+            }
+        }
+        if !addresses.is_empty() {
+            let addresses = addresses.join(",");
+            match timeout(time_max, connector.with_fail_eagerly().connect(&addresses)).await {
+                Ok(Ok(client)) => return Ok(client),
+                Ok(Err(error)) => problems.push(explain_connect(&error)),
+                Err(_) => problems.push("timed out".to_owned()),
+            }
+        }
+        Err(problems.join("; "))
+    }
+
+    /// Waits until every name has been looked up once, or for `time_max`.
+    pub(super) async fn resolved(&self, time_max: Duration) {
+        // An attempt reports what is still missing.
+        drop(timeout(time_max, join_all(self.0.iter().map(Host::addresses))).await);
+    }
+
+    /// Tries until there is a session, and reports each failed attempt. May be cancelled.
+    pub(super) async fn connect(
+        &self,
+        connector: &zk::Connector,
+        session_timeout: Duration,
+        report: impl Fn(&str),
+    ) -> zk::Client {
+        let connector = connector
+            .clone()
+            .with_session_timeout(session_timeout)
+            .with_connection_timeout(CONNECTION_TIMEOUT_MIN.max(session_timeout / 4));
+        let attempt = || async {
+            self.resolved(LOOKUP_WAIT).await;
+            let time_max = session_timeout.max(Duration::from_secs(1));
+            self.connect_once(connector.clone(), time_max).await
+        };
+        let began = Instant::now();
+        let mut next = began;
+        let mut attempts = FuturesUnordered::new();
+        loop {
+            // The attempts live in their set, and the other arm is only a timer.
+            tokio::select! {
+                biased;
+                Some(result) = attempts.next() => match result {
+                    Ok(client) => return client,
+                    Err(problem) => report(String::as_str(&problem)),
+                },
+                () = sleep_until(next), if attempts.len() < ATTEMPTS_MAX => {
+                    attempts.push(attempt());
+                    let is_down = began.elapsed() >= DOWN_AFTER;
+                    let pause = if is_down { ATTEMPT_EVERY_WHEN_DOWN } else { ATTEMPT_EVERY };
+                    next = Instant::now() + pause;
+                }
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_silent_server_does_not_hold_up_the_next_attempt() {
+        let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let servers = Servers::new(&silent.local_addr().unwrap().to_string());
+        let connector = zk::Client::connector();
+        let never_fails = |problem: &str| panic!("an attempt ended: {problem}");
+        let overlapping = async {
+            let mut open = Vec::new();
+            while open.len() < 3 {
+                open.push(silent.accept().await.unwrap());
+            }
+            open
+        };
+        tokio::select! {
+            _ = servers.connect(&connector, Duration::from_mins(2), never_fails) => {
+                panic!("nobody answered");
+            }
+            open = overlapping => assert_eq!(open.len(), 3),
+        }
+    }
+}
