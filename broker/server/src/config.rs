@@ -182,6 +182,8 @@ pub(crate) struct Cluster {
     pub(crate) replicas: u32,
     pub(crate) weight: u32,
     pub(crate) replication: Listen,
+    /// `bind` was not set, so its address family may follow the advertised address.
+    pub(crate) bind_is_default: bool,
     /// Never empty.
     pub(crate) zk_servers: Vec<Address>,
     pub(crate) zk_path: String,

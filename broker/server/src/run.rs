@@ -5,6 +5,7 @@
 
 pub(crate) mod addresses;
 mod attempts;
+mod bind;
 mod clients;
 mod damage;
 mod disk;

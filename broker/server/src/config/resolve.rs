@@ -281,6 +281,7 @@ impl Resolver {
                 )
                 .cure("use 3 to tolerate the loss of one node, or 5 to tolerate the loss of two"));
         }
+        let bind_is_default = self.keys.bind.is_none();
         let bind = self
             .keys
             .bind
@@ -307,6 +308,7 @@ impl Resolver {
             replicas,
             weight: *self.keys.weight.get_or_insert(1),
             replication,
+            bind_is_default,
             zk_servers: servers.0,
             zk_path: self.keys.zk_path.get_or_insert_with(path).0.clone(),
             zk_password: self.secret("zk_password", "zk_password_file")?,

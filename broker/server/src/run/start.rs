@@ -38,7 +38,7 @@ use super::network::{ClusterNetwork, Network};
 use super::rejoin::superseded;
 use super::repeats::Repeats;
 use super::without_master::Reminder;
-use super::{Process, resolve};
+use super::{Process, bind};
 use crate::admin::{Board, Decisions};
 use crate::config::{self, Address, Cluster, Durability};
 use crate::listener::Reserved;
@@ -293,7 +293,7 @@ impl Process {
         if !(recovered.unfilled || recovered.filling) {
             membership.confirm_filled();
         }
-        let bind = resolve(&cluster.replication.bind).await?;
+        let bind = bind::replication(&cluster.replication, cluster.bind_is_default).await?;
         let config = LinkConfig {
             cluster: id.clone(),
             node: NodeId::new(&self.config.node),
