@@ -11,6 +11,7 @@ use std::time::Duration;
 use serde_json::Value;
 use tempfile::TempDir;
 
+use crate::dns::NameServer;
 use crate::network::{Host, Network};
 use crate::process::{self, Node};
 use crate::wait;
@@ -76,15 +77,42 @@ impl Cluster {
         let zookeeper = ZooKeeper::start_in(network).expect("ZooKeeper starts");
         let mut cluster = Self::without_nodes(3, &Arc::new(Mutex::new(zookeeper)));
         for index in 0..cluster.size {
-            let host = Host::Broker(index);
-            let at = |port| SocketAddr::from((host.address(), port));
-            let addresses = HOST_PORTS.map(at);
-            let name = format!("broker-{}", index + 1);
-            let mut node = cluster.node_at(&name, lines, addresses);
-            node.namespace = Some(network.namespace(host));
+            let node = cluster.node_in(network, index, lines);
             cluster.nodes.push(node);
         }
         cluster
+    }
+
+    /// The same with a running ensemble. The nodes find it and each other through the [`NameServer`].
+    pub fn prepare_named_in(
+        network: &Network,
+        ensemble: &[Arc<Mutex<ZooKeeper>>],
+        lines: &str,
+    ) -> Self {
+        let mut cluster = Self::without_nodes(3, &ensemble[0]);
+        let name = Host::ZooKeeper.dns_name();
+        let ports = ensemble.iter().map(|server| locked(server).port());
+        let servers: Vec<String> = ports.map(|port| format!("{name}:{port}")).collect();
+        cluster.zk_address = servers.join(",");
+        let resolv_conf = cluster.directory().join("resolv.conf");
+        fs::write(&resolv_conf, NameServer::resolv_conf()).expect("the file can be written");
+        for index in 0..cluster.size {
+            let (name, [.., port]) = (Host::Broker(index).dns_name(), HOST_PORTS);
+            let lines = format!("advertise_replication = \"tcp://{name}:{port}\"\n{lines}");
+            let mut node = cluster.node_in(network, index, &lines);
+            node.resolv_conf = Some(resolv_conf.clone());
+            cluster.nodes.push(node);
+        }
+        cluster
+    }
+
+    fn node_in(&self, network: &Network, index: usize, lines: &str) -> Node {
+        let host = Host::Broker(index);
+        let at = |port| SocketAddr::from((host.address(), port));
+        let name = format!("broker-{}", index + 1);
+        let mut node = self.node_at(&name, lines, HOST_PORTS.map(at));
+        node.namespace = Some(network.namespace(host));
+        node
     }
 
     /// Configured, and nothing runs yet but ZooKeeper.
@@ -158,6 +186,7 @@ impl Cluster {
             binary: process::binary(),
             directory,
             namespace: None,
+            resolv_conf: None,
             configuration,
             log: root.join(format!("{name}.log")),
             began: 0,
@@ -332,7 +361,8 @@ pub fn free_address() -> SocketAddr {
     })
 }
 
-fn locked(zookeeper: &Mutex<ZooKeeper>) -> MutexGuard<'_, ZooKeeper> {
+/// Locks a server, also after another test has failed with it.
+pub fn locked(zookeeper: &Mutex<ZooKeeper>) -> MutexGuard<'_, ZooKeeper> {
     zookeeper.lock().unwrap_or_else(PoisonError::into_inner)
 }
 

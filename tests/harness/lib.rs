@@ -3,6 +3,7 @@
 pub mod cluster;
 pub mod damage;
 mod delay;
+pub mod dns;
 pub mod failing_disk;
 pub mod load;
 pub mod network;

@@ -57,6 +57,11 @@ impl Host {
         }
     }
 
+    /// Its name at the [name server](crate::dns).
+    pub fn dns_name(self) -> String {
+        format!("{}.test", self.name())
+    }
+
     /// Two networks never meet, so that all may use the same addresses.
     pub fn address(self) -> Ipv4Addr {
         let last = match self {
@@ -168,6 +173,25 @@ impl Network {
     pub fn delay(&self, time: Duration) -> io::Result<Delays> {
         let delays = HOSTS.map(|host| Delay::begin(&self.namespace(host), time));
         delays.into_iter().collect::<io::Result<_>>().map(Delays)
+    }
+
+    /// Limits the traffic to a host to 10 Mbit/s, behind a deep queue like that of a tunnel.
+    ///
+    /// # Errors
+    /// If the kernel has no token bucket filter.
+    pub fn throttle(&self, host: Host) -> io::Result<()> {
+        self.qdisc("add", host, "tbf rate 10mbit burst 32k limit 16m")
+    }
+
+    /// Ends [`Network::throttle`].
+    pub fn unthrottle(&self, host: Host) {
+        self.qdisc("del", host, "").expect("it was throttled");
+    }
+
+    fn qdisc(&self, change: &str, host: Host, kind: &str) -> io::Result<()> {
+        let (hub, port) = (self.full_name(HUB), host.name());
+        let words = format!("-n {hub} qdisc {change} dev {port} root {kind}");
+        run(Command::new("tc").args(words.split_whitespace()), "")
     }
 
     fn nft(&self, host: Host, script: &str) -> io::Result<()> {

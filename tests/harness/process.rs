@@ -43,11 +43,24 @@ pub(crate) fn program_in(namespace: Option<&Path>, program: impl AsRef<OsStr>) -
 /// The binary with nothing of our own environment that it would listen to. Many run at a time, and the
 /// usual port for JMS clients is one.
 pub fn command() -> Command {
-    command_of(&binary(), None)
+    command_of(&binary(), None, None)
 }
 
-fn command_of(binary: &Path, namespace: Option<&Path>) -> Command {
-    let mut command = program_in(namespace, binary);
+/// A program that sees this file as `/etc/resolv.conf`, in a private mount namespace.
+fn program_with_resolver(namespace: Option<&Path>, program: &Path, resolv_conf: &Path) -> Command {
+    let script = r#"mount --bind "$0" /etc/resolv.conf && exec "$@""#;
+    let mut command = program_in(namespace, "unshare");
+    command
+        .args(["--mount", "--propagation", "private", "sh", "-c", script])
+        .args([resolv_conf, program]);
+    command
+}
+
+fn command_of(binary: &Path, namespace: Option<&Path>, resolv_conf: Option<&Path>) -> Command {
+    let mut command = match resolv_conf {
+        Some(resolv_conf) => program_with_resolver(namespace, binary, resolv_conf),
+        None => program_in(namespace, binary),
+    };
     for (name, _) in std::env::vars_os() {
         if name.to_string_lossy().starts_with("REPLICAMQ_") {
             command.env_remove(name);
@@ -76,6 +89,8 @@ pub struct Node {
     pub directory: PathBuf,
     /// Where it runs, if not where the tests do.
     pub(crate) namespace: Option<PathBuf>,
+    /// Its own `resolv.conf`, if it has one.
+    pub(crate) resolv_conf: Option<PathBuf>,
     pub(crate) configuration: PathBuf,
     pub(crate) log: PathBuf,
     /// Where the log of the running process begins in the file.
@@ -109,16 +124,20 @@ impl Node {
             let mut options = File::options();
             options.create(true).append(true).open(&self.log)
         };
-        let process = command_of(&self.binary, self.namespace.as_deref())
-            .arg("serve")
-            .arg("--config")
-            .arg(&self.configuration)
-            .args(flags)
-            .envs(variables.iter().copied())
-            .stdout(open().expect("the log can be written"))
-            .stderr(open().expect("the log can be written"))
-            .spawn()
-            .expect("the broker can be started");
+        let process = command_of(
+            &self.binary,
+            self.namespace.as_deref(),
+            self.resolv_conf.as_deref(),
+        )
+        .arg("serve")
+        .arg("--config")
+        .arg(&self.configuration)
+        .args(flags)
+        .envs(variables.iter().copied())
+        .stdout(open().expect("the log can be written"))
+        .stderr(open().expect("the log can be written"))
+        .spawn()
+        .expect("the broker can be started");
         self.process = Some(process);
     }
 

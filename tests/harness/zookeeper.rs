@@ -34,6 +34,12 @@ const USUAL_PORT: u16 = 2181;
 /// How long a tick is; sessions last two ticks or more.
 const TICK_MS: u32 = 200;
 
+/// The servers of an ensemble.
+const ENSEMBLE: std::ops::RangeInclusive<u16> = 1..=3;
+
+/// Ticks for which the followers in an ensemble wait for a silent leader.
+const SYNC_LIMIT: u32 = 15;
+
 /// A ZooKeeper server.
 #[derive(Debug)]
 pub struct ZooKeeper {
@@ -44,6 +50,8 @@ pub struct ZooKeeper {
     /// Where it runs, if not where the tests do.
     namespace: Option<PathBuf>,
     directory: PathBuf,
+    /// Its number in an ensemble, from 1.
+    id: Option<u16>,
     process: Option<Child>,
 }
 
@@ -78,6 +86,35 @@ impl ZooKeeper {
         Ok(zookeeper)
     }
 
+    /// Three servers on ZooKeeper's host in a network, once they have elected a leader.
+    ///
+    /// # Errors
+    /// If there is no Java or no ZooKeeper, or if a server does not answer.
+    pub fn start_ensemble_in(network: &Network) -> io::Result<Vec<Self>> {
+        let mut servers = Vec::new();
+        for id in ENSEMBLE {
+            let mut server = Self::prepare()?;
+            server.id = Some(id);
+            server.namespace = Some(network.namespace(Host::ZooKeeper));
+            server.listen_at(Host::ZooKeeper.address(), USUAL_PORT + id);
+            server.spawn()?;
+            servers.push(server);
+        }
+        servers.iter_mut().try_for_each(Self::wait_until_ready)?;
+        Ok(servers)
+    }
+
+    /// Its port for clients.
+    pub fn port(&self) -> u16 {
+        self.port
+    }
+
+    /// Whether it serves in this mode: `leader`, `follower` or `standalone`.
+    pub fn is_in_mode(&self, mode: &str) -> bool {
+        let answer = self.ask("srvr");
+        answer.is_ok_and(|answer| answer.contains(&format!("Mode: {mode}")))
+    }
+
     fn listen_at(&mut self, host: Ipv4Addr, port: u16) {
         (self.host, self.port) = (host, port);
         self.address = format!("{host}:{port}");
@@ -99,6 +136,7 @@ impl ZooKeeper {
             port: 0,
             namespace: None,
             directory,
+            id: None,
             process: None,
         })
     }
@@ -108,11 +146,21 @@ impl ZooKeeper {
     /// # Errors
     /// If it does not answer.
     pub fn start_again(&mut self) -> io::Result<()> {
+        self.spawn()?;
+        self.wait_until_ready()
+    }
+
+    fn spawn(&mut self) -> io::Result<()> {
         assert!(self.process.is_none(), "it runs already");
         let jar = jar()?;
         fs::create_dir_all(self.directory.join("data"))?;
         let configuration = self.directory.join("zoo.cfg");
-        fs::write(&configuration, self.configuration())?;
+        let mut text = self.configuration();
+        if let Some(id) = self.id {
+            fs::write(self.directory.join("data/myid"), id.to_string())?;
+            text += &self.ensemble_configuration();
+        }
+        fs::write(&configuration, text)?;
         let log = File::options()
             .create(true)
             .append(true)
@@ -135,7 +183,7 @@ impl ZooKeeper {
             .stderr(log)
             .spawn()?;
         self.process = Some(child);
-        self.wait_until_ready()
+        Ok(())
     }
 
     /// Kills it as a crash would; the port refuses from then on.
@@ -209,6 +257,12 @@ impl ZooKeeper {
             self.host,
             self.port,
         )
+    }
+
+    fn ensemble_configuration(&self) -> String {
+        let server = |id| format!("server.{id}={}:{}:{}\n", self.host, 2887 + id, 3887 + id);
+        let servers: Vec<String> = ENSEMBLE.map(server).collect();
+        format!("initLimit=50\nsyncLimit={SYNC_LIMIT}\n{}", servers.concat())
     }
 
     /// `srvr` is answered only by a server that serves.

@@ -42,6 +42,20 @@ pub(crate) enum Kind {
     HangSyncsOfMaster,
     HangSyncsOfReplica,
     PowerCut,
+    SlowDnsAndKillMaster,
+    DeadDnsAndKillMaster,
+    SlowSnapshot,
+    KillZooKeeperLeaderAndMaster,
+    PauseZooKeeperLeaderAndMaster,
+}
+
+/// What a cluster under test is built on.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Setup {
+    /// IP addresses, one ZooKeeper server, and disks that can fail.
+    Basic,
+    /// Host names from a name server, and three ZooKeeper servers.
+    Services,
 }
 
 /// When clients are served.
@@ -76,7 +90,7 @@ const fn facts(kind: Kind, name: &'static str, served: Served, elections_max: u6
 }
 
 /// Every kind once.
-pub(crate) const ALL: [Facts; 39] = [
+pub(crate) const ALL: [Facts; 44] = [
     facts(Kind::KillMaster, "kill-master", Served::During, 2),
     facts(Kind::KillReplica, "kill-replica", Served::During, 0),
     facts(Kind::KillAll, "kill-all", Served::After, 3),
@@ -176,6 +190,31 @@ pub(crate) const ALL: [Facts; 39] = [
         0,
     ),
     facts(Kind::PowerCut, "power-cut", Served::After, 3),
+    facts(
+        Kind::SlowDnsAndKillMaster,
+        "slow-dns-and-kill-master",
+        Served::During,
+        2,
+    ),
+    facts(
+        Kind::DeadDnsAndKillMaster,
+        "dead-dns-and-kill-master",
+        Served::During,
+        2,
+    ),
+    facts(Kind::SlowSnapshot, "slow-snapshot", Served::During, 0),
+    facts(
+        Kind::KillZooKeeperLeaderAndMaster,
+        "kill-zookeeper-leader-and-master",
+        Served::During,
+        3,
+    ),
+    facts(
+        Kind::PauseZooKeeperLeaderAndMaster,
+        "pause-zookeeper-leader-and-master",
+        Served::During,
+        3,
+    ),
 ];
 
 impl Kind {
@@ -188,6 +227,18 @@ impl Kind {
     /// As an operator would type it.
     pub(crate) fn name(self) -> &'static str {
         self.facts().name
+    }
+
+    /// The cluster that it needs.
+    pub(crate) fn setup(self) -> Setup {
+        match self {
+            Self::SlowDnsAndKillMaster
+            | Self::DeadDnsAndKillMaster
+            | Self::SlowSnapshot
+            | Self::KillZooKeeperLeaderAndMaster
+            | Self::PauseZooKeeperLeaderAndMaster => Setup::Services,
+            _ => Setup::Basic,
+        }
     }
 
     /// Whether it may follow before the cluster is level again, and another one may follow it:
@@ -213,6 +264,7 @@ impl Kind {
                 | Self::HangSyncsOfMaster
                 | Self::HangSyncsOfReplica
                 | Self::PowerCut
+                | Self::SlowSnapshot
         )
     }
 

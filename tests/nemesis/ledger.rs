@@ -71,6 +71,19 @@ pub(crate) struct Counts {
     pub(crate) errors: u64,
 }
 
+impl Counts {
+    /// Adds the traffic of an earlier ledger, which settled without violations.
+    pub(crate) fn after(self, settled: Self) -> Self {
+        Self {
+            sent: self.sent + settled.sent,
+            acknowledged: self.acknowledged + settled.acknowledged,
+            consumed: self.consumed + settled.consumed,
+            redelivered: self.redelivered + settled.redelivered,
+            ..self
+        }
+    }
+}
+
 #[derive(Debug)]
 pub(crate) struct Ledger {
     lanes: Vec<Lane>,

@@ -13,10 +13,11 @@ mod producer;
 mod report;
 mod rounds;
 mod run;
+mod services;
 mod watch;
 mod world;
 
-use crate::kinds::Kind;
+use crate::kinds::{Kind, Setup};
 use crate::rounds::{Rounds, possible};
 use crate::run::{Run, Wish};
 use crate::world::World;
@@ -42,18 +43,33 @@ fn every_fault_in_an_order_of_chance_costs_nothing_that_was_acknowledged() {
         fault: given("FAULT").map(named),
         minutes: number("MINUTES"),
     };
-    let Some(mut world) = World::start() else {
-        let lasting = wish.minutes.is_some();
-        assert!(!lasting, "what was asked for cannot be had here");
-        return;
+    let setups = match wish.fault {
+        Some(kind) => vec![kind.setup()],
+        None => vec![Setup::Services, Setup::Basic],
     };
-    let kinds = possible(&world, wish.fault);
-    assert!(!kinds.is_empty(), "what was asked for cannot be had here");
-    let rounds = match wish.minutes {
-        Some(_) => Rounds::endless(wish.seed, &kinds),
-        None => Rounds::each_once(wish.seed, &kinds),
-    };
-    let mut run = Run::begin(wish, world.cluster.directory().to_owned());
+    let mut run = Run::begin(wish);
+    for (index, setup) in setups.iter().enumerate() {
+        let Some(mut world) = World::start_with(*setup) else {
+            let lasting = wish.minutes.is_some();
+            assert!(!lasting, "what was asked for cannot be had here");
+            return;
+        };
+        let kinds = possible(&world, wish.fault);
+        assert!(!kinds.is_empty(), "what was asked for cannot be had here");
+        // The last cluster gets all the time that is left.
+        let rounds = match wish.minutes {
+            Some(_) if index + 1 == setups.len() => Rounds::endless(wish.seed, &kinds),
+            Some(_) | None => Rounds::each_once(wish.seed, &kinds),
+        };
+        run.begin_cluster(world.cluster.directory().to_owned());
+        play(&mut world, rounds, &mut run);
+        let settled = world.level().and_then(|()| world.finish());
+        run.end_cluster(settled.unwrap_or_else(|why| panic!("{why}")));
+    }
+    run.end();
+}
+
+fn play(world: &mut World, rounds: Rounds, run: &mut Run) {
     for (index, round) in rounds.enumerate() {
         if run.is_over() {
             break;
@@ -64,6 +80,4 @@ fn every_fault_in_an_order_of_chance_costs_nothing_that_was_acknowledged() {
             Err(why) => panic!("{why}\n{}", world.load.broken()),
         }
     }
-    let settled = world.level().and_then(|()| world.finish());
-    run.end(settled.unwrap_or_else(|why| panic!("{why}")));
 }

@@ -145,6 +145,7 @@ impl Iterator for Rounds {
 /// The kinds that can be had here, of all or of the one that is asked for; says what is left out.
 pub(crate) fn possible(world: &World, wanted: Option<Kind>) -> Vec<Kind> {
     let kinds = ALL.iter().map(|facts| facts.kind);
+    let kinds = kinds.filter(|kind| kind.setup() == world.setup());
     let kinds = kinds.filter(|kind| wanted.is_none_or(|wanted| wanted == *kind));
     let possible = kinds.filter(|kind| match world.lacks(*kind) {
         Some(why) => {
@@ -169,7 +170,7 @@ impl World {
         look: impl FnOnce(&Self, Roles) -> Result<(), String>,
     ) -> Result<Outcome, String> {
         let facts = round.kind.facts();
-        if !round.kind.spares_disks() {
+        if !round.kind.spares_disks() || self.services.is_some() {
             self.level()?;
         }
         let in_haste = std::mem::take(&mut self.in_haste);
@@ -180,7 +181,9 @@ impl World {
         // Who was not told that a client is gone goes on delivering to it.
         self.load.overlap(round.kind == Kind::ResetClients);
         self.hurt(round.kind, roles, round.choice);
-        let served = facts.served == Served::During && round.waits && !in_haste;
+        // A fault of the services tests nothing if it is healed before the failover.
+        let waits = round.waits || self.services.is_some();
+        let served = facts.served == Served::During && waits && !in_haste;
         if served && !self.load.goes_on(SERVED, SERVED_WITHIN) {
             return Err(format!(
                 "nobody is served for {SERVED_WITHIN:?} of the fault"

@@ -48,12 +48,14 @@ pub(crate) struct Run {
     told: Since,
     report: Report,
     counts: Counts,
+    /// The sums of the clusters that are finished.
+    settled: Counts,
     /// The one that is played.
     round: Option<(usize, Kind)>,
 }
 
 impl Run {
-    pub(crate) fn begin(wish: Wish, directory: PathBuf) -> Self {
+    pub(crate) fn begin(wish: Wish) -> Self {
         if let Some(path) = given("REPORT") {
             // Rather told now than after an hour.
             let opened = File::options().create(true).append(true).open(&path);
@@ -66,11 +68,12 @@ impl Run {
         ));
         Self {
             wish,
-            directory,
+            directory: PathBuf::new(),
             since: Since::now(),
             told: Since::now(),
             report: Report::default(),
             counts: Counts::default(),
+            settled: Counts::default(),
             round: None,
         }
     }
@@ -97,6 +100,7 @@ impl Run {
     pub(crate) fn end_round(&mut self, outcome: Outcome, counts: Counts) {
         say(&format!("         {outcome}"));
         self.report.add(outcome);
+        let counts = counts.after(self.settled);
         self.counts = counts;
         self.round = None;
         if self.told.elapsed() >= TOLD_EVERY {
@@ -105,9 +109,18 @@ impl Run {
         }
     }
 
+    pub(crate) fn begin_cluster(&mut self, directory: PathBuf) {
+        self.directory = directory;
+    }
+
+    /// Adds the settled ledger of a cluster.
+    pub(crate) fn end_cluster(&mut self, counts: Counts) {
+        self.settled = counts.after(self.settled);
+    }
+
     /// All is well, and the account is settled.
-    pub(crate) fn end(self, counts: Counts) {
-        Self::tell(&self.report.text(Account::Settled(counts)));
+    pub(crate) fn end(self) {
+        Self::tell(&self.report.text(Account::Settled(self.settled)));
     }
 
     /// To whoever looks on, and to the file that was asked for.

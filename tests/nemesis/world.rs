@@ -14,9 +14,10 @@ use replicamq_harness::process::Node;
 use replicamq_harness::wait;
 
 use crate::disk::{Disk, wipe};
-use crate::kinds::Kind;
+use crate::kinds::{Kind, Setup};
 use crate::ledger::Counts;
 use crate::load::Load;
+use crate::services::Services;
 use crate::watch::Watch;
 
 /// Small files, so that much happens to them in little time.
@@ -26,7 +27,7 @@ const LINES: &str = "log_segment_bytes = \"1MiB\"\nlog_retention_bytes = \"32MiB
 const FAST_SCRUB: [&str; 2] = ["--scrub-rate", "1GiB"];
 
 /// What makes segments and tables, and fills disks.
-const BALLAST: &str = "/queue/ballast";
+pub(crate) const BALLAST: &str = "/queue/ballast";
 
 /// Enough for a few segments and tables.
 const BALLAST_COUNT: u64 = 8;
@@ -38,7 +39,7 @@ const FAKETIME: &str = "/usr/lib/x86_64-linux-gnu/faketime/libfaketimeMT.so.1";
 /// Seconds by which a clock jumps, one after another.
 const JUMPS: [&str; 4] = ["+3600", "-7200", "+86400000", "-86400"];
 
-const BROKERS: [Host; 3] = [Host::Broker(0), Host::Broker(1), Host::Broker(2)];
+pub(crate) const BROKERS: [Host; 3] = [Host::Broker(0), Host::Broker(1), Host::Broker(2)];
 
 /// Who was who when a fault began.
 #[derive(Debug, Clone, Copy)]
@@ -74,13 +75,15 @@ pub(crate) struct World {
     /// Above those disks.
     syncs: Vec<FailingDisk>,
     pub(crate) cluster: Cluster,
+    /// Only in [`Setup::Services`].
+    pub(crate) services: Option<Services>,
     /// What every host sends is late.
     delays: Option<Delays>,
     pub(crate) network: Network,
     pub(crate) watch: Watch,
     /// What a file must be called to hurt it, while a damaged node is away.
     damaged: Option<Hurt>,
-    ballast: u64,
+    pub(crate) ballast: u64,
     /// The last fault was healed, and nobody waited for what comes after that.
     pub(crate) in_haste: bool,
 }
@@ -88,6 +91,10 @@ pub(crate) struct World {
 impl World {
     /// `None`, and a reason, where networks may not be made.
     pub(crate) fn start() -> Option<Self> {
+        Self::start_with(Setup::Basic)
+    }
+
+    pub(crate) fn start_with(setup: Setup) -> Option<Self> {
         let network = match Network::make() {
             Ok(network) => network,
             Err(why) => {
@@ -97,16 +104,15 @@ impl World {
                 return None;
             }
         };
-        let mut cluster = Cluster::prepare_in(&network, LINES);
-        let disks = cluster
-            .nodes
-            .iter()
-            .map_while(|node| Disk::make(&platter(&node.directory)));
+        let services = (setup == Setup::Services).then(|| Services::start(&network));
+        let mut cluster = match &services {
+            Some(services) => Cluster::prepare_named_in(&network, &services.ensemble, LINES),
+            None => Cluster::prepare_in(&network, LINES),
+        };
+        let with_disks = || cluster.nodes.iter().filter(|_| setup == Setup::Basic);
+        let disks = with_disks().map_while(|node| Disk::make(&platter(&node.directory)));
         let disks = disks.collect();
-        let syncs = cluster
-            .nodes
-            .iter()
-            .map_while(|node| FailingDisk::mount(&node.directory));
+        let syncs = with_disks().map_while(|node| FailingDisk::mount(&node.directory));
         let syncs = syncs.collect();
         cluster.start_all();
         let load = Load::start(&cluster.addresses());
@@ -115,6 +121,7 @@ impl World {
             disks,
             syncs,
             cluster,
+            services,
             network,
             watch: Watch::begin(),
             damaged: None,
@@ -122,6 +129,13 @@ impl World {
             delays: None,
             in_haste: false,
         })
+    }
+
+    pub(crate) fn setup(&self) -> Setup {
+        match self.services {
+            Some(_) => Setup::Services,
+            None => Setup::Basic,
+        }
     }
 
     /// Why a kind of fault cannot be had here.
@@ -144,6 +158,13 @@ impl World {
             {
                 Some("file systems of ours (FUSE) may not be mounted".to_owned())
             }
+            Kind::SlowSnapshot => match self.network.throttle(Host::ZooKeeper) {
+                Ok(()) => {
+                    self.network.unthrottle(Host::ZooKeeper);
+                    None
+                }
+                Err(why) => Some(format!("the kernel cannot limit a link's rate: {why}")),
+            },
             Kind::JumpClocks if !Path::new(FAKETIME).exists() => {
                 Some(format!("there is no {FAKETIME} (package libfaketime)"))
             }
@@ -219,6 +240,7 @@ impl World {
                 let lost: usize = self.syncs.iter().map(lose).sum();
                 say(&format!("  {lost} pages had never been on a disk"));
             }
+            _ if kind.setup() == Setup::Services => self.hurt_services(kind, roles),
             _ => self.hurt_network(kind, roles, choice),
         }
     }
@@ -295,6 +317,7 @@ impl World {
             Kind::HangSyncsOfReplica => self.syncs[roles.victim].heal(),
             // It goes on with the time of day that it should have.
             Kind::JumpClocks => self.stop(roles.victim),
+            _ if kind.setup() == Setup::Services => self.heal_services(kind, roles),
             _ => self.network.heal(),
         }
         for node in &mut self.cluster.nodes {
@@ -399,7 +422,7 @@ impl World {
         node.says("snapshot installed");
     }
 
-    fn wipe(&mut self, index: usize) {
+    pub(crate) fn wipe(&mut self, index: usize) {
         self.cluster.nodes[index].kill();
         wipe(&self.cluster.nodes[index].directory);
     }
