@@ -6,9 +6,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from cluster_handle import binary, free_ports, wait_for_port
-
 from client import Client
+from cluster_handle import binary, free_ports, wait_for_port
 
 HOUR_MS = 3_600_000
 SCHEDULER = "/topic/ActiveMQ.Scheduler.Management"
@@ -32,7 +31,8 @@ def connected(directory: Path, mode: str) -> Iterator[Client]:
 
 def test_the_mode_selects_the_dialect_and_the_identity_stays(tmp_path: Path) -> None:
     ids = set()
-    for mode, due_ms, selected in (("replicamq", 9 * HOUR_MS, "last"), ("activemq", 9 * HOUR_MS // 2, "first")):
+    modes = (("replicamq", 9 * HOUR_MS, [b"last"]), ("activemq", 9 * HOUR_MS // 2, [b"first", b"last"]))
+    for mode, due_ms, selected in modes:
         with connected(tmp_path, mode) as client:
             client.subscribe("/topic/ActiveMQ.Advisory.MasterBroker", id="master")
             (master,) = client.take(1)
@@ -42,14 +42,13 @@ def test_the_mode_selects_the_dialect_and_the_identity_stays(tmp_path: Path) -> 
             client.subscribe("/topic/t", id="selective", selector="a < b OR a = 'last'")
             client.send("/topic/t", "first", a="x", b="y")
             client.send("/topic/t", "last", a="last")
-            assert client.bodies(1) == [selected]
-            if selected == "first":
-                assert client.bodies(1) == ["last"]
+            assert client.bodies(len(selected)) == selected
 
             # 09:00 UTC, or 10:00 local time.
             client.connection.send("/queue/q", "x", headers={"AMQ_SCHEDULED_CRON": "0 9-10/2 * * ?"})
             client.subscribe("/queue/shown", id="shown")
-            client.connection.send(SCHEDULER, "", headers={"AMQ_SCHEDULER_ACTION": "BROWSE", "reply-to": "/queue/shown"})
+            browse = {"AMQ_SCHEDULER_ACTION": "BROWSE", "reply-to": "/queue/shown"}
+            client.connection.send(SCHEDULER, "", headers=browse)
             (job,) = client.take(1)
             assert int(job.headers["scheduledTime"]) % (24 * HOUR_MS) == due_ms
             client.connection.send(SCHEDULER, "", headers={"AMQ_SCHEDULER_ACTION": "REMOVEALL", "receipt": "removed"})

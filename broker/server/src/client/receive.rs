@@ -150,24 +150,35 @@ struct Receiver<'a, P> {
     has_failed: bool,
 }
 
+impl ReceiveArgs {
+    /// Whether the broker keeps no message for this subscriber.
+    fn is_plain_topic(&self) -> bool {
+        let is_topic = |part: &str| part.trim().starts_with("/topic/");
+        self.durable.is_none() && self.destination.split(',').all(is_topic)
+    }
+
+    /// Refuses or replaces `--ack auto` where it could lose messages.
+    fn resolve_ack(&mut self) -> anyhow::Result<()> {
+        let topic = self.is_plain_topic();
+        if self.ack == Ack::Auto && self.count.is_some() && !topic {
+            bail!(
+                "--ack auto with --count would lose the messages that the broker sends beyond the count: omit --ack"
+            );
+        }
+        if self.ack == Ack::Auto && self.transaction.is_some() {
+            bail!("--ack auto leaves nothing to acknowledge in a --transaction: omit --ack");
+        }
+        if self.ack == Ack::Auto && !topic {
+            // The broker would delete messages that turn out not to be printable.
+            self.ack = Ack::Individual;
+        }
+        Ok(())
+    }
+}
+
 pub(crate) async fn receive(mut args: ReceiveArgs) -> anyhow::Result<()> {
-    let topic = args.durable.is_none()
-        && args
-            .destination
-            .split(',')
-            .all(|part| part.trim().starts_with("/topic/"));
-    if args.ack == Ack::Auto && args.count.is_some() && !topic {
-        bail!(
-            "--ack auto with --count would lose the messages that the broker sends beyond the count: omit --ack"
-        );
-    }
-    if args.ack == Ack::Auto && args.transaction.is_some() {
-        bail!("--ack auto leaves nothing to acknowledge in a --transaction: omit --ack");
-    }
-    if args.ack == Ack::Auto && !topic {
-        // The broker would delete messages that turn out not to be printable.
-        args.ack = Ack::Individual;
-    }
+    args.resolve_ack()?;
+    let topic = args.is_plain_topic();
     let limit = args.timeout.map(|Interval(limit)| limit);
     let (broker, opening) = (args.client.broker.clone(), args.client.opening()?);
     let mut session = Session::open_within(broker, opening, limit).await?;

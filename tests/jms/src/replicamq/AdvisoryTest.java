@@ -51,7 +51,7 @@ class AdvisoryTest extends BrokerTest {
         MessageConsumer advisories = listen(AdvisorySupport.getConnectionAdvisoryTopic());
         ActiveMQConnection connection = open();
         connection.setClientID(name);
-        ConnectionInfo came = next(advisories, ConnectionInfo.class, info -> info.getClientId().equals(name));
+        ConnectionInfo came = next(advisories, ConnectionInfo.class, info -> name.equals(info.getClientId()));
         assertTrue(came.getClientIp().startsWith("tcp://127.0.0."), came.getClientIp());
         connection.close();
         next(advisories, RemoveInfo.class, info -> info.getObjectId().equals(came.getConnectionId()));

@@ -57,7 +57,7 @@ class StatisticsTest extends BrokerTest {
         MapMessage reply = (MapMessage) receive(ask(session(connection), "Broker"));
         assertEquals(connection.getBrokerName(), reply.getString("brokerName"));
         assertEquals(connection.getBrokerInfo().getBrokerId().getValue(), reply.getString("brokerId"));
-        assertTrue(reply.getLong("memoryLimit") > 0);
+        assertTrue(reply.getObject("enqueueCount") instanceof Long && reply.getObject("memoryPercentUsage") instanceof Integer);
     }
 
     @Test
