@@ -4,6 +4,7 @@
 
 mod commands;
 mod damage;
+mod discards;
 mod disk;
 mod formats;
 mod founding;

@@ -267,3 +267,17 @@ fn producers_wait_while_no_quorum_has_space() {
     volumes[cluster.replicas()[0]].free();
     assert_eq!(producer.read().unwrap().command, "RECEIPT");
 }
+
+#[test]
+fn a_message_larger_than_the_free_space_is_refused_and_the_broker_continues() {
+    let Some(mut broker) = Standalone::prepare() else {
+        return;
+    };
+    let mut producer = broker.start(&[]);
+    let body = incompressible(1 << 20).repeat(2 * (VOLUME_BYTES >> 20));
+    producer.socket().set_write_timeout(None).unwrap();
+    let refused = producer.send(QUEUE, &body).unwrap_err().to_string();
+    assert!(refused.contains("the disk is full"), "{refused}");
+    send_numbered(&mut connect(broker.stomp), 10);
+    consume_numbered(broker.stomp, 10);
+}

@@ -11,6 +11,7 @@ use crate::broker::slow::Keepers;
 use crate::client::{Clients, Connection, Subscription};
 use crate::collection::{Collection, DurableKey};
 use crate::command::{BodyStep, Command, ConnectionId, Disposition, Peer, Receipt, TransactionId};
+use crate::discard::{DiscardReason, Discards};
 use crate::duplicate::Duplicates;
 use crate::effect::{Effect, Refusal};
 use crate::entry::Memory;
@@ -43,6 +44,7 @@ mod commit;
 mod dead_letter;
 mod delete;
 mod destination;
+mod discard;
 mod disk;
 mod dispatch;
 mod drain;
@@ -138,6 +140,7 @@ pub struct Broker {
     drains: BTreeSet<Key<Subscription>>,
     producers: Producers,
     duplicates: Duplicates,
+    discards: Discards,
     agenda: Agenda,
     /// What the reads under way are for.
     loads: BTreeMap<u64, LoadFor>,
@@ -235,8 +238,16 @@ impl Broker {
         let receipt = owed(&command);
         let patient = is_patient(&command);
         let is_subscribed = matches!(command, Command::Subscribe(_));
+        let is_send = matches!(
+            command,
+            Command::Send(_) | Command::Body(BodyStep::Refuse { .. })
+        );
         let begin = effects.len();
         let ran = self.run(connection, command, effects);
+        if is_send && let Err(refusal) = &ran {
+            self.discards
+                .add(DiscardReason::Refused, 1, &refusal.to_string());
+        }
         self.await_release(connection, receipt);
         if !patient {
             self.outbox.urge();
@@ -283,6 +294,7 @@ impl Broker {
         let is_last = matches!(command, Command::Disconnect | Command::Written { .. });
         let connection = match self.clients.by_id.get(&id).copied() {
             Some(connection) if self.clients.connections[connection].is_over && !is_last => {
+                self.count_unprocessed(&command);
                 return Ok(Safe::Later);
             }
             Some(connection) => connection,
@@ -415,6 +427,9 @@ impl Broker {
     fn disconnect(&mut self, key: Key<Connection>, effects: &mut Vec<Effect>) -> Safe {
         for waiting in std::mem::take(&mut self.clients.connections[key].waiting) {
             self.flow.leave(&waiting);
+            for delayed in &waiting.commands {
+                self.count_unprocessed(&delayed.command);
+            }
         }
         let connection = &self.clients.connections[key];
         let transactions = connection.transactions.values().chain(&connection.left);

@@ -24,10 +24,21 @@ pub(crate) enum Place {
     Memory,
     /// The volume that holds the store.
     Disk,
+    /// The same, for a large message or transaction whose data has already been written.
+    DiskAfterWrite,
     /// What goes to the log at once. The next one has room.
     Batch,
     /// The staged transaction with this number, whose messages come first.
     Release(u64),
+}
+
+/// The disk has too little free space to store more messages.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct DiskShortage {
+    /// The free space that it must have; more than 0.
+    pub free_bytes_min: u64,
+    /// So little is left that large messages and transactions in progress are refused.
+    pub is_exhausted: bool,
 }
 
 /// A place in a line: the first to come has the lowest number.
@@ -72,8 +83,7 @@ pub(crate) struct Flow {
     pub(crate) stored_bytes: u64,
     /// Bytes of all commands that wait.
     pub(crate) waiting_bytes: usize,
-    /// The free space that the disk must have, while it has less.
-    pub(crate) disk_shortage: Option<u64>,
+    pub(crate) disk_shortage: Option<DiskShortage>,
     lines: BTreeMap<Turn, Key<Connection>>,
     last_turn: u64,
     /// Where room may have been made since somebody looked.
@@ -187,7 +197,8 @@ impl Flow {
     pub(crate) fn free_stored(&mut self, bytes: u64) {
         self.stored_bytes -= bytes;
         if bytes > 0 && !self.is_idle() {
-            self.freed.extend([Place::Store, Place::Temp]);
+            self.freed
+                .extend([Place::Store, Place::Temp, Place::DiskAfterWrite]);
         }
     }
 
@@ -195,13 +206,6 @@ impl Flow {
     pub(crate) fn free(&mut self, place: Place) {
         if !self.is_idle() {
             self.freed.insert(place);
-        }
-    }
-
-    pub(crate) fn set_disk_shortage(&mut self, free_bytes_min: Option<u64>) {
-        self.disk_shortage = free_bytes_min;
-        if free_bytes_min.is_none() {
-            self.free(Place::Disk);
         }
     }
 

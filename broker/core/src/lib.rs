@@ -23,6 +23,7 @@ mod command;
 mod compatibility;
 mod cron;
 mod crowd;
+mod discard;
 mod duplicate;
 mod durables;
 mod effect;
@@ -79,7 +80,11 @@ pub use command::{
 };
 pub use compatibility::Compatibility;
 pub use cron::{Cron, CronError};
+#[doc(hidden)]
+pub use discard::{DiscardReason, Discarded};
 pub use effect::{Delivery, DeliveryId, Effect, LoadRequest, Note, Refusal};
+#[doc(hidden)]
+pub use flow::DiskShortage;
 pub use identity::Identity;
 #[doc(hidden)]
 pub use keyspace::body::CHUNK_BYTES;

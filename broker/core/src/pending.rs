@@ -65,6 +65,10 @@ impl Pending {
         self.entries.insert(index, entry);
     }
 
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &Entry> {
+        self.entries.iter()
+    }
+
     pub(crate) fn first(&self) -> Option<&Entry> {
         self.entries.front()
     }

@@ -97,7 +97,7 @@ pub struct Node {
     /// The newest keyspace format that every member reads, once the caller has set it.
     cluster_format: Option<u32>,
     /// See [`Node::set_disk_shortage`].
-    disk_shortage: Option<u64>,
+    disk_shortage: Option<replicamq_core::DiskShortage>,
     quorum_effects: Vec<replicamq_quorum::Effect>,
     broker_effects: Vec<replicamq_core::Effect>,
 }
@@ -335,6 +335,16 @@ impl Node {
         match &self.service {
             Service::Open(open) => open.broker.waiting(),
             Service::Closed | Service::Booting { .. } => Vec::new(),
+        }
+    }
+
+    /// The messages that an open broker has discarded, for every reason.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn discarded(&self) -> &[replicamq_core::Discarded] {
+        match &self.service {
+            Service::Open(open) => open.broker.discarded(),
+            Service::Closed | Service::Booting { .. } => &[],
         }
     }
 

@@ -228,6 +228,7 @@ impl Board {
             claimed_by: claimed_by.map_or_else(String::new, name),
             no_master: without_master::reason(quorum),
             writable_format: node.writable_format(),
+            discarded: convert::discarded(node),
         };
         let master = self.master();
         Answer { status, master }
@@ -572,6 +573,7 @@ fn complete(status: &mut wire::StatusResponse, told: wire::StatusResponse) {
     status.destinations = told.destinations;
     status.durables = told.durables;
     status.waiting = told.waiting;
+    status.discarded = told.discarded;
     status.writable_format = told.writable_format;
     // The node that we hear knows best whether it serves clients.
     status.master = told.master;

@@ -8,6 +8,7 @@ mod attempts;
 mod bind;
 mod clients;
 mod damage;
+mod discards;
 mod disk;
 pub(crate) mod engine;
 pub(crate) mod formats;

@@ -30,6 +30,8 @@ pub enum Pressure {
     Low,
     /// In addition, producers must wait.
     Short,
+    /// In addition, large messages and transactions in progress must be refused.
+    Exhausted,
 }
 
 /// The latest measurements of a store's disk usage.
@@ -75,7 +77,8 @@ impl Space {
         match self.pressure.load(Ordering::Acquire) {
             0 => Pressure::None,
             1 => Pressure::Low,
-            _ => Pressure::Short,
+            2 => Pressure::Short,
+            _ => Pressure::Exhausted,
         }
     }
 
@@ -113,10 +116,12 @@ impl Space {
 
 fn next_pressure(budget: DiskBudget, before: Pressure, free: u64) -> Pressure {
     let short_below = match before {
-        Pressure::Short => budget.resume_at_bytes(),
+        Pressure::Short | Pressure::Exhausted => budget.resume_at_bytes(),
         Pressure::None | Pressure::Low => budget.block_below_bytes(),
     };
-    if free < short_below {
+    if free < budget.block_below_bytes() / 2 {
+        Pressure::Exhausted
+    } else if free < short_below {
         Pressure::Short
     } else if free < budget.reclaim_below_bytes() {
         Pressure::Low
@@ -171,11 +176,14 @@ mod tests {
     fn producers_resume_at_more_free_space_than_blocked_them() {
         let budget = DiskBudget::of_volume(64 << 20).unwrap();
         let mut pressure = Pressure::None;
-        let seen = [12, 11, 8, 7, 9, 10, 12].map(|free_mib: u64| {
+        let seen = [12, 11, 8, 7, 3, 9, 10, 12].map(|free_mib: u64| {
             pressure = next_pressure(budget, pressure, free_mib << 20);
             pressure
         });
         let (none, low, short) = (Pressure::None, Pressure::Low, Pressure::Short);
-        assert_eq!(seen, [none, low, low, short, short, low, none]);
+        assert_eq!(
+            seen,
+            [none, low, low, short, Pressure::Exhausted, short, low, none]
+        );
     }
 }

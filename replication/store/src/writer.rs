@@ -136,7 +136,7 @@ impl Writer {
         loop {
             self.progress.space.measure(needed);
             let pressure = self.progress.space.pressure();
-            self.log.set_short_of_space(pressure == Pressure::Short)?;
+            self.log.set_short_of_space(pressure >= Pressure::Short)?;
             if pressure == Pressure::None {
                 self.log.set_retention_bytes(self.retention_bytes);
                 return Ok(());
@@ -194,7 +194,7 @@ impl Writer {
     fn held(&self) -> Option<Held> {
         let held = self.progress.holds.first(pace::now())?;
         let wanted = HELD_FREE_SEGMENTS * self.log.segment_bytes();
-        let is_short = self.progress.space.pressure() == Pressure::Short;
+        let is_short = self.progress.space.pressure() >= Pressure::Short;
         (!is_short && self.directory.free_bytes() > wanted).then_some(held)
     }
 }

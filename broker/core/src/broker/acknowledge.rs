@@ -9,6 +9,7 @@ use crate::broker::advisory::Fate;
 use crate::broker::retention::Retained;
 use crate::client::{Connection, Source, Subscription};
 use crate::command::{Absent, Acknowledge, AcknowledgeMode, Disposition, SubscriptionId};
+use crate::discard::DiscardReason;
 use crate::effect::{DeliveryId, Effect, Refusal};
 use crate::entry::{Entry, Held};
 use crate::feed::{Feed, Owner};
@@ -255,6 +256,7 @@ impl Broker {
             (Source::Topic(topic), Disposition::Accepted | Disposition::Expired) => {
                 if acknowledged.disposition == Disposition::Expired {
                     self.tell_message(Fate::Expired, acknowledged.source, &entry.message);
+                    self.count_discard(DiscardReason::Expired, &entry.message);
                 }
                 // It may be forgotten, and its copy not.
                 if let Some(topic) = self.topics.get_mut(topic) {
@@ -274,7 +276,10 @@ impl Broker {
             }
             (Source::Browse(_) | Source::Several, _) => Safe::Now,
             // Clients of JMS give up a copy that only one application missed. Its message is no dead letter.
-            (Source::Topic(_), Disposition::Poisoned) if acknowledged.is_kept => Safe::Now,
+            (Source::Topic(_), Disposition::Poisoned) if acknowledged.is_kept => {
+                self.count_discard(DiscardReason::Rejected, &entry.message);
+                Safe::Now
+            }
             (Source::Feed(_) | Source::Topic(_), Disposition::Rejected | Disposition::Poisoned) => {
                 self.fail(acknowledged)
             }
@@ -354,6 +359,8 @@ impl Broker {
             Source::Topic(_) => {
                 if let Some(subscription) = self.clients.subscriptions.get_mut(key) {
                     subscription.pending.insert(entry);
+                } else {
+                    self.count_discard(DiscardReason::SubscriberGone, &entry.message);
                 }
             }
             Source::Browse(_) | Source::Several => {}

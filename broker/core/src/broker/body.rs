@@ -177,6 +177,7 @@ impl Broker {
     /// Uploads and staged transactions are written before flow control sees their messages. They may exceed the
     /// store's limit by as much as blocked sends may hold in memory; beyond that they are refused.
     pub(super) fn check_overdraft(&self) -> Result<(), Refusal> {
+        self.check_disk()?;
         let limit = self.limits.store_bytes_max;
         let unplaced = self.outbox.encoder.bodies.orphan_bytes + self.staging.bytes;
         let most = limit.saturating_add(self.limits.overdraft_bytes_max);

@@ -28,6 +28,7 @@ use crate::broker::{Broker, Numbers, Places};
 use crate::client::Clients;
 use crate::collection::{Collection, DurableKey};
 use crate::compatibility::Compatibility;
+use crate::discard::Discards;
 use crate::duplicate::Duplicates;
 use crate::entry::Memory;
 use crate::feed::{Cursors, Durable, Feed, Owner, Queue};
@@ -247,6 +248,7 @@ impl Broker {
             drains: BTreeSet::new(),
             producers: Producers::default(),
             duplicates,
+            discards: Discards::default(),
             agenda: Agenda::new(records.scheduled),
             loads: BTreeMap::new(),
             last_load: 0,

@@ -12,6 +12,7 @@ use crate::broker::advisory::Fate;
 use crate::broker::temporary::is_temporary;
 use crate::client::Source;
 use crate::command::Disposition;
+use crate::discard::DiscardReason;
 use crate::duplicate::digest;
 use crate::feed::Owner;
 use crate::header::header;
@@ -119,6 +120,11 @@ impl Broker {
             .of(self.origin(source, message).name);
         let Some(letters) = letters.filter(|_| is_wanted && !self.is_at_rest(source, message))
         else {
+            let reason = match cause {
+                Cause::Expired => DiscardReason::Expired,
+                Cause::Failed { .. } | Cause::Poisoned(_) => DiscardReason::Rejected,
+            };
+            self.count_discard(reason, message);
             return Safe::Now;
         };
         if *cause == Cause::Expired && self.was_buried(source, sequence, message) {

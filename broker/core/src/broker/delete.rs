@@ -5,11 +5,13 @@ use crate::address::DestinationKind;
 use crate::broker::Broker;
 use crate::broker::temporary::Written;
 use crate::client::Connection;
+use crate::discard::DiscardReason;
 use crate::effect::{Effect, Refusal};
 use crate::feed::{Feed, Owner};
 use crate::outbox::Safe;
 use crate::slab::Key;
 use crate::topic::Topic;
+use crate::transaction::Target;
 
 impl Broker {
     pub(super) fn create(
@@ -79,6 +81,7 @@ impl Broker {
         if dry_run {
             return Ok(depth);
         }
+        self.count_discards(DiscardReason::QueueDeleted, depth, Target::Queue(key));
         // What waits for them is in the queue again, and goes with it.
         self.dismiss_members(key);
         let feed = &self.feeds[key];

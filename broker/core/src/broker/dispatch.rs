@@ -3,6 +3,7 @@
 use crate::broker::commit::BATCH_BYTES_ENOUGH;
 use crate::broker::{Broker, LoadFor};
 use crate::client::{Connection, Room, Source, Subscription};
+use crate::discard::DiscardReason;
 use crate::effect::{Delivery, Effect, LoadRequest};
 use crate::entry::{Entry, Held};
 use crate::feed::{Feed, Lane, Owner};
@@ -92,6 +93,7 @@ impl Broker {
                 if entry.is_expired(self.now_ms) {
                     self.expire(key, &entry);
                 } else {
+                    self.count_discard(DiscardReason::Failover, &entry.message);
                     self.consume(key, &entry);
                 }
             }
@@ -386,7 +388,9 @@ impl Broker {
             let subscription = &mut self.clients.subscriptions[key];
             let entry = subscription.pending.take();
             let entry = entry.expect("one was in front");
-            if !is_expired {
+            if is_expired {
+                self.count_discard(DiscardReason::Expired, &entry.message);
+            } else {
                 let delivery = self.clients.deliver(key, entry, false, &mut self.memory);
                 effects.push(Effect::Deliver(delivery));
             }

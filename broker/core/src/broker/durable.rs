@@ -7,6 +7,7 @@ use crate::broker::Broker;
 use crate::broker::boot::Beside;
 use crate::client::{Connection, Source};
 use crate::collection::{Collection, DurableKey};
+use crate::discard::DiscardReason;
 use crate::effect::{Effect, Note, Refusal};
 use crate::feed::{Durable, Feed, Owner};
 use crate::keyspace::{durable, failure, format, mark};
@@ -334,6 +335,9 @@ impl Broker {
     }
 
     pub(super) fn remove_durable(&mut self, key: Key<Feed>) {
+        if let Some(topic) = self.target_of(Source::Feed(key)) {
+            self.count_discards(DiscardReason::DurableDeleted, self.depth_of(key), topic);
+        }
         let feed = self.feeds.remove(key).expect("a named feed exists");
         let Owner::Durable(durable) = feed.owner else {
             unreachable!("durable subscriptions have a map of their own")

@@ -20,6 +20,7 @@ use crate::broker::route::Route;
 use crate::broker::{Broker, owed};
 use crate::client::{Connection, Source};
 use crate::command::{Command, ConnectionId, Disposition, Send};
+use crate::discard::DiscardReason;
 use crate::effect::{Effect, Refusal};
 use crate::entry::{Held, cost};
 use crate::feed::{Feed, Owner};
@@ -268,8 +269,8 @@ impl Broker {
                 });
                 return [bound, NONE, NONE];
             }
-            Place::Disk => {
-                let min = self.flow.disk_shortage.unwrap_or(0);
+            Place::Disk | Place::DiskAfterWrite => {
+                let min = self.disk_bound(place);
                 return [Bound(min, min, "bytes", "minimum free space"), NONE, NONE];
             }
             Place::Batch => return [NONE, NONE, NONE],
@@ -373,7 +374,7 @@ impl Broker {
             Place::Release(_) => {
                 "producers continue when its messages have reached their destinations"
             }
-            Place::Disk => DISK_CURE,
+            Place::Disk | Place::DiskAfterWrite => DISK_CURE,
             Place::Queue(_) | Place::Store | Place::Temp | Place::Memory | Place::Batch => CURE,
         };
         let place = match place {
@@ -383,7 +384,7 @@ impl Broker {
             Place::Temp => "the store for non-persistent messages".to_owned(),
             Place::Memory => "the memory for temporary queues".to_owned(),
             Place::Release(_) => "the commit in progress".to_owned(),
-            Place::Disk => "the disk".to_owned(),
+            Place::Disk | Place::DiskAfterWrite => "the disk".to_owned(),
             Place::Batch => "the pending log batch".to_owned(),
         };
         Refusal::Full {
@@ -494,6 +495,10 @@ impl Broker {
         let (mut commands, mut left) = (waiting.commands, waiting.bytes);
         if is_late && let Some(Delayed { command, .. }) = commands.pop_front() {
             left -= bytes(&command);
+            if matches!(command, Command::Send(_)) {
+                let error = waiting.refusal.to_string();
+                self.discards.add(DiscardReason::Refused, 1, &error);
+            }
             let refused = (owed(&command), waiting.refusal.clone());
             self.refuse(connection, refused, effects);
         }

@@ -14,6 +14,7 @@ use crate::backlog::Loaded;
 use crate::broker::commit::read;
 use crate::broker::dead_letter::revived;
 use crate::broker::{Broker, LoadFor};
+use crate::discard::DiscardReason;
 use crate::effect::{Effect, LoadRequest, Refusal};
 use crate::entry::{Entry, Held};
 use crate::feed::{Feed, Owner};
@@ -120,6 +121,7 @@ impl Broker {
             }
             Action::Delete if self.may_purge(feed, &operation) => {
                 let progress = self.purge(feed);
+                self.count_discards(DiscardReason::Purged, progress.done, Target::Queue(feed));
                 self.done(progress)
             }
             Action::EndDurable { .. } => unreachable!("it is about no queue"),
@@ -305,6 +307,9 @@ impl Broker {
             progress.done += 1;
             if operation.dry_run {
                 continue;
+            }
+            if operation.action == Action::Delete {
+                self.count_discard(DiscardReason::Purged, &entry.message);
             }
             if !stays {
                 self.take_out(key, &entry);

@@ -9,6 +9,7 @@ use crate::broker::Broker;
 use crate::broker::advisory::Fate;
 use crate::broker::retention::Retained;
 use crate::client::{Connection, Source};
+use crate::discard::DiscardReason;
 use crate::effect::Effect;
 use crate::entry::{Entry, Held, cost, stored_cost};
 use crate::feed::{Feed, Owner};
@@ -36,6 +37,7 @@ impl Broker {
     pub(super) fn place(&mut self, prepared: Prepared, effects: &mut Vec<Effect>) -> Safe {
         let (from, digest) = (prepared.from, prepared.digest);
         if digest.is_some_and(|digest| self.duplicates.contains(digest)) {
+            self.count_discard(DiscardReason::Duplicate, &prepared.message);
             // Never before the first one's commit.
             return self.outbox.everything();
         }
@@ -46,8 +48,10 @@ impl Broker {
         }
         if !self.is_known(prepared.target) {
             // It was temporary, and went while a transaction was open.
+            self.count_discard(DiscardReason::TemporaryGone, &prepared.message);
             return Safe::Now;
         }
+        self.count_if_unheard(&prepared);
         let mut safe = Safe::Now;
         for part in prepared.into_parts() {
             safe = safe.max(self.publish_to(from, part, effects));

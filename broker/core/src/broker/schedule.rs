@@ -12,6 +12,7 @@ use crate::body::external_bytes;
 use crate::broker::{Broker, LoadFor};
 use crate::compatibility::Compatibility;
 use crate::cron::{Cron, CronError};
+use crate::discard::DiscardReason;
 use crate::effect::{Effect, LoadRequest, Refusal};
 use crate::keyspace::schedule::{self, Job, Place, Record, TOTALS_KIND};
 use crate::keyspace::{format, kind_range};
@@ -160,6 +161,8 @@ impl Broker {
             // What was temporary may have gone with its owner.
             if self.is_known(left.target) {
                 self.publish_to(None, left, effects);
+            } else {
+                self.count_discard(DiscardReason::TemporaryGone, &left.message);
             }
         }
         self.hand_out_fresh(effects);
@@ -277,15 +280,21 @@ impl Broker {
 
     /// To its destination, by the batch that takes it out or after it. False if it has no room there.
     fn hand_over(&mut self, message: Message, effects: &mut Vec<Effect>) -> bool {
+        let destination = message.destination.clone();
         let prepared = match self.direct(message) {
             Ok(Some(prepared)) => prepared,
-            Ok(None) => return true,
+            Ok(None) => {
+                self.discards
+                    .add(DiscardReason::TemporaryGone, 1, &destination);
+                return true;
+            }
             Err(_) => return false,
         };
         let full = |(target, _)| self.full(target, &prepared.message).is_some();
         if prepared.targets().any(full) {
             return false;
         }
+        self.count_if_unheard(&prepared);
         for part in prepared.into_parts() {
             let is_stored = match part.target {
                 Target::Queue(_) => !self.is_temporary(part.target),

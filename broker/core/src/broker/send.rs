@@ -10,6 +10,7 @@ use crate::broker::route::Route;
 use crate::broker::schedule::is_errand;
 use crate::client::Connection;
 use crate::command::{Command, Send, TransactionId};
+use crate::discard::DiscardReason;
 use crate::duplicate::digest;
 use crate::effect::{Effect, Refusal};
 use crate::header::header;
@@ -34,7 +35,9 @@ impl Broker {
         }
         let transaction = send.transaction;
         let Some(route) = self.route(connection, &send.message.destination)? else {
-            return gone(&send.message);
+            let safe = gone(&send.message)?;
+            self.count_discard(DiscardReason::TemporaryGone, &send.message);
+            return Ok(safe);
         };
         if transaction.is_none()
             && let Some(full) = self.full_for_send(&route, &send)

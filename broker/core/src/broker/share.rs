@@ -6,6 +6,7 @@ use std::sync::Arc;
 use crate::address::Address;
 use crate::broker::Broker;
 use crate::client::{Connection, Source};
+use crate::discard::DiscardReason;
 use crate::effect::{Effect, Refusal};
 use crate::entry::{Entry, Held};
 use crate::feed::{Cursors, Feed, Owner, Shared, SharedName};
@@ -117,6 +118,9 @@ impl Broker {
             feed.views
                 .taken(shed.sequence, &shed.message, &mut self.memory);
             self.topics[shared.topic].dropped += 1;
+            let destination = &shed.message.destination;
+            self.discards
+                .add(DiscardReason::SlowSubscriber, 1, destination);
             is_new |= !std::mem::replace(&mut shared.is_slow, true);
         }
         if is_new {
@@ -136,7 +140,13 @@ impl Broker {
         let topic = &mut self.topics[shared.topic];
         topic.shared.remove(key);
         topic.dequeued += feed.dequeued;
-        while feed.backlog.shed_copy(PendingMax::default()).is_some() {}
+        self.discard_copies(key);
+    }
+
+    fn discard_copies(&mut self, key: Key<Feed>) {
+        while let Some(copy) = self.feeds[key].backlog.shed_copy(PendingMax::default()) {
+            self.count_discard(DiscardReason::SubscriberGone, &copy.message);
+        }
     }
 
     /// Removes what is left of a closed one, unless an open transaction has something of it.
@@ -144,6 +154,7 @@ impl Broker {
         let feed = &self.feeds[key];
         let is_over = matches!(feed.owner, Owner::Shared(_)) && feed.in_flight == 0;
         if is_over {
+            self.discard_copies(key);
             self.idle.remove(&key);
             self.feeds.remove(key);
         }

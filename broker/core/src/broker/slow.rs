@@ -8,6 +8,7 @@ use crate::broker::Broker;
 use crate::broker::advisory::Fate;
 use crate::broker::expiry::LOOKS_MAX;
 use crate::client::{Source, Subscription};
+use crate::discard::DiscardReason;
 use crate::effect::{DeliveryId, Effect, Note, Refusal};
 use crate::entry::Entry;
 use crate::feed::{Feed, Owner};
@@ -52,6 +53,7 @@ impl Broker {
         let lost: Vec<Entry> = lost.collect();
         subscription.dropped += lost.len() as u64;
         for entry in lost {
+            self.count_discard(DiscardReason::SlowSubscriber, &entry.message);
             let Some(source @ Source::Topic(key_of_topic)) = entry.source else {
                 unreachable!("every copy knows its topic")
             };

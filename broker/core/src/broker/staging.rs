@@ -11,6 +11,7 @@ use prost::Message as _;
 use crate::broker::branch::sent;
 use crate::broker::{Broker, LoadFor};
 use crate::command::{ConnectionId, Receipt};
+use crate::discard::DiscardReason;
 use crate::effect::{Effect, LoadRequest, Refusal};
 use crate::flow::Place;
 use crate::keyspace::branch::Part;
@@ -148,6 +149,16 @@ impl Broker {
     /// Deletes the staged sends of a transaction that was rolled back.
     pub(super) fn discard_staged(&mut self, staged: Option<Staged>) {
         if let Some(staged) = staged {
+            let last = staged
+                .targets
+                .keys()
+                .next()
+                .map(|target| self.address(*target).to_string());
+            self.discards.add(
+                DiscardReason::RolledBack,
+                staged.sends,
+                &last.unwrap_or_default(),
+            );
             let [from, to] = [0, u64::MAX].map(|index| staged::send_key(staged.number, index));
             self.outbox.encoder.delete_range(&from, &to);
             self.end_staging(staged);
@@ -232,6 +243,8 @@ impl Broker {
             self.outbox.encoder.delete(&key);
             if send.message.persistent || send.plan.is_some() || !release.is_resumed {
                 self.place(send, effects);
+            } else {
+                self.count_discard(DiscardReason::Failover, &send.message);
             }
         }
         self.hand_out_fresh(effects);

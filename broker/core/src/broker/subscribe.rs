@@ -276,6 +276,7 @@ impl Broker {
         let Some(mut subscription) = self.clients.unsubscribe(key, &mut self.memory) else {
             return BTreeSet::new();
         };
+        self.count_copies_of(&subscription);
         self.slow.remove(&key);
         self.keepers.forget(key);
         for target in self.named_by(&subscription) {

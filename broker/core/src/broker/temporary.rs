@@ -17,6 +17,7 @@ use crate::broker::advisory::Change;
 use crate::broker::route::Route;
 use crate::client::{Connection, Source};
 use crate::command::Subscribe;
+use crate::discard::DiscardReason;
 use crate::effect::{Effect, Refusal};
 use crate::feed::{Cursors, Feed, Owner, Queue};
 use crate::keyspace::message::Log;
@@ -335,6 +336,8 @@ impl Broker {
             self.tell_destination(target, Change::Gone);
             match target {
                 Target::Queue(key) => {
+                    let depth = self.feeds[key].depth();
+                    self.count_discards(DiscardReason::TemporaryGone, depth, target);
                     let feed = self
                         .feeds
                         .remove(key)

@@ -13,6 +13,8 @@ mod credit;
 mod dead_letter;
 mod delete;
 mod dialect;
+mod discard;
+mod disk;
 mod duplicate;
 mod durable;
 mod durables;

@@ -256,6 +256,7 @@ impl Broker {
 
     /// What was acknowledged goes back.
     pub(super) fn undo(&mut self, transaction: Transaction, effects: &mut Vec<Effect>) -> Safe {
+        self.count_rolled_back(&transaction.sends);
         self.discard_staged(transaction.staged);
         let subscriptions = subscriptions(&transaction.acknowledged);
         let feeds = feeds(&transaction.acknowledged);
@@ -306,6 +307,7 @@ impl Broker {
         let Some(transaction) = key.and_then(|key| self.end_transaction(key)) else {
             return Default::default();
         };
+        self.count_rolled_back(&transaction.sends);
         if let Some(xid) = &transaction.xid {
             self.branches.by_xid.remove(xid);
         }

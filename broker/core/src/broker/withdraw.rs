@@ -6,6 +6,7 @@ use crate::broker::flow::bytes;
 use crate::broker::{Broker, owed};
 use crate::client::Connection;
 use crate::command::{Command, Receipt};
+use crate::discard::DiscardReason;
 use crate::effect::Effect;
 use crate::outbox::Safe;
 use crate::slab::Key;
@@ -31,6 +32,8 @@ impl Broker {
                 }
                 line.bytes -= bytes(command);
                 self.flow.waiting_bytes -= bytes(command);
+                let error = line.refusal.to_string();
+                self.discards.add(DiscardReason::Refused, 1, &error);
                 effects.push(Effect::Refused {
                     connection: connection.id,
                     receipt,

@@ -1,12 +1,14 @@
 //! Passes a shortage of disk space to each broker that this node builds.
 
+use replicamq_core::DiskShortage;
+
 use super::Node;
 
 impl Node {
-    /// Blocks producers while `free_bytes_min` is set: the free space that the disk must have.
+    /// Blocks producers while a shortage is set.
     #[doc(hidden)]
-    pub fn set_disk_shortage(&mut self, free_bytes_min: Option<u64>) {
-        self.disk_shortage = free_bytes_min;
-        self.with_broker(|broker, _| broker.set_disk_shortage(free_bytes_min));
+    pub fn set_disk_shortage(&mut self, shortage: Option<DiskShortage>) {
+        self.disk_shortage = shortage;
+        self.with_broker(|broker, _| broker.set_disk_shortage(shortage));
     }
 }

@@ -125,3 +125,11 @@ pub(super) fn waiting(node: &Node) -> Vec<wire::WaitingProducer> {
     });
     waiting.collect()
 }
+
+pub(super) fn discarded(node: &Node) -> Vec<wire::DiscardCount> {
+    let counts = node.discarded().iter().map(|counter| wire::DiscardCount {
+        reason: counter.reason.name().to_owned(),
+        count: counter.count,
+    });
+    counts.collect()
+}

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use replicamq_cluster::{DiskUsage, MemberInfo};
+use replicamq_core::DiskShortage;
 use replicamq_quorum::{NodeId, Role, majority};
 use replicamq_store::{DiskBudget, Pressure};
 
@@ -18,6 +19,7 @@ const HAND_OVER_AFTER_MS: u64 = 5_000;
 #[derive(Debug, Default)]
 pub(super) struct DiskWatch {
     budget: Option<DiskBudget>,
+    pressure: Pressure,
     /// While this node is short of space: when it next tries to hand over.
     hand_over_ms: Option<u64>,
     others: Others,
@@ -68,14 +70,18 @@ impl Engine {
 
     /// Follows this node's own free space. Cheap enough for every turn of the loop.
     pub(super) fn check_disk(&mut self) {
-        let is_short = self.store.pressure() == Pressure::Short;
+        let pressure = self.store.pressure();
+        if std::mem::replace(&mut self.disk.pressure, pressure) == pressure {
+            return;
+        }
+        self.pass_on_shortage();
+        let is_short = pressure >= Pressure::Short;
         if is_short == self.disk.hand_over_ms.is_some() {
             return;
         }
         let now_ms = clock::monotonic_ms();
         self.disk.hand_over_ms = is_short.then_some(now_ms + HAND_OVER_AFTER_MS);
         self.board.short_of_space(is_short);
-        self.pass_on_shortage();
         if is_short && self.repeats.allow("short of disk space", now_ms) {
             tracing::warn!(
                 "this node is short of disk space: less than {} is free. Consume or purge messages, or free space on its file system; never delete files in the data directory",
@@ -99,7 +105,7 @@ impl Engine {
             store_bytes: space.store_bytes,
             spare_bytes: space.spare_bytes,
             is_low: space.pressure >= Pressure::Low,
-            is_short: space.pressure == Pressure::Short,
+            is_short: space.pressure >= Pressure::Short,
         });
         let now = now();
         if let Some(due_ms) = &mut self.disk.hand_over_ms
@@ -115,8 +121,12 @@ impl Engine {
     }
 
     fn pass_on_shortage(&mut self) {
-        let is_blocked = self.disk.hand_over_ms.is_some() || self.disk.others.block;
-        let shortage = is_blocked.then(|| self.free_bytes_min());
+        // The free space of replicas is known too late to let anything large continue.
+        let (pressure, for_replicas) = (self.disk.pressure, self.disk.others.block);
+        let shortage = (pressure >= Pressure::Short || for_replicas).then(|| DiskShortage {
+            free_bytes_min: self.free_bytes_min(),
+            is_exhausted: pressure == Pressure::Exhausted || for_replicas,
+        });
         self.node.set_disk_shortage(shortage);
     }
 

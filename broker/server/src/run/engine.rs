@@ -27,6 +27,7 @@ use crate::clock;
 use crate::run::addresses::Addresses;
 use crate::run::attempts::Attempts;
 use crate::run::clients::Clients;
+use crate::run::discards::DiscardLog;
 use crate::run::disk::DiskWatch;
 use crate::run::group_commit::GroupCommit;
 use crate::run::inbox::Input;
@@ -88,6 +89,7 @@ pub(crate) struct Engine {
     pub(super) clearing: JoinSet<()>,
     pub(super) attempts: Attempts,
     pub(super) disk: DiskWatch,
+    pub(super) discards: DiscardLog,
     pub(super) reminder: Reminder,
     pub(super) repeats: Repeats,
     /// What a scrub found, while the others cannot do without this copy.
@@ -176,6 +178,7 @@ impl Engine {
         }
         // The store gets all that is committed: it needs the log no more for that.
         self.on_quorum(QuorumEvent::Tick);
+        self.discards.update(self.node.discarded(), u64::MAX);
         self.carry_out().await
     }
 
@@ -242,6 +245,8 @@ impl Engine {
         self.on_quorum(QuorumEvent::Tick);
         self.advertise();
         self.tend_disk();
+        self.discards
+            .update(self.node.discarded(), clock::monotonic_ms());
         let quorum = self.node.quorum();
         let now_ms = clock::monotonic_ms();
         let without = quorum.serving_master().is_none();

@@ -29,6 +29,7 @@ use tonic::service::Routes;
 
 use super::attempts::Attempts;
 use super::clients::Clients;
+use super::discards::DiscardLog;
 use super::disk::DiskWatch;
 use super::engine::{Ended, Engine, now, stopped};
 use super::group_commit::GroupCommit;
@@ -131,6 +132,7 @@ impl Process {
             clearing: JoinSet::new(),
             attempts: Attempts::default(),
             disk: DiskWatch::new(disk_budget(&self.config.directory)),
+            discards: DiscardLog::default(),
             reminder: Reminder::default(),
             repeats: Repeats::default(),
             rotten: None,

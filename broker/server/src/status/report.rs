@@ -1,5 +1,7 @@
 //! The answer, for people and for programs.
 
+use std::collections::BTreeMap;
+
 use replicamq_proto::admin::v1::{
     DestinationStatus, MemberStatus, StatusResponse, WaitingProducer,
 };
@@ -36,6 +38,9 @@ pub(crate) struct Report {
     pub(crate) destinations: Vec<Destination>,
     /// Producers that wait for room; of many, some.
     pub(crate) waiting: Vec<Waiting>,
+    /// Messages that the master has discarded, by reason.
+    #[serde(default)]
+    pub(crate) discarded: BTreeMap<String, u64>,
 }
 
 /// One node.
@@ -115,6 +120,7 @@ impl From<StatusResponse> for Report {
         let destinations = answer.destinations.into_iter();
         let mut destinations: Vec<Destination> = destinations.map(Destination::from).collect();
         destinations.sort_by(|a, b| (&a.kind, &a.name).cmp(&(&b.kind, &b.name)));
+        let discarded = answer.discarded.into_iter();
         Self {
             node: answer.node,
             cluster: answer.cluster,
@@ -134,6 +140,7 @@ impl From<StatusResponse> for Report {
             members,
             destinations,
             waiting: answer.waiting.into_iter().map(Waiting::from).collect(),
+            discarded: discarded.map(|one| (one.reason, one.count)).collect(),
         }
     }
 }
@@ -266,8 +273,17 @@ impl Report {
             let rows: Vec<Vec<String>> = self.destinations.iter().map(Destination::cells).collect();
             lines.extend(table(&Destination::HEADINGS, &rows));
         }
+        lines.extend(self.discarded_line());
         lines.extend(self.waiting.iter().map(Waiting::line));
         lines
+    }
+
+    fn discarded_line(&self) -> Option<String> {
+        let counts = self.discarded.iter().filter(|(_, count)| **count > 0);
+        let counts: Vec<_> = counts
+            .map(|(reason, count)| format!("{reason} {count}"))
+            .collect();
+        (!counts.is_empty()).then(|| format!("discarded messages: {}", counts.join(", ")))
     }
 }
 

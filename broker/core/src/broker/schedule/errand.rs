@@ -11,6 +11,7 @@ use crate::broker::Broker;
 use crate::broker::dead_letter::ORIGIN;
 use crate::client::Connection;
 use crate::command::Send;
+use crate::discard::DiscardReason;
 use crate::effect::{Effect, Refusal};
 use crate::header::header;
 use crate::keyspace::schedule::{FOREVER, Job, Place, Record};
@@ -116,6 +117,8 @@ impl Broker {
                 for (_, value) in pairs {
                     let found = Job::parse(&value).expect("a job is stored whole");
                     let (due_ms, job) = (found.due_ms, *job);
+                    self.discards
+                        .add(DiscardReason::ScheduleRemoved, 1, &job_id(job));
                     self.take_job(Place { due_ms, job }, found.bytes);
                 }
             }
@@ -126,6 +129,8 @@ impl Broker {
                         ..place
                     };
                     if place.job < errand.jobs_end {
+                        self.discards
+                            .add(DiscardReason::ScheduleRemoved, 1, &job_id(place.job));
                         self.take_job(place, bytes);
                     }
                 }

@@ -82,7 +82,7 @@ impl Broker {
         }
     }
 
-    fn depth_of(&self, key: Key<Feed>) -> u64 {
+    pub(in crate::broker) fn depth_of(&self, key: Key<Feed>) -> u64 {
         let feed = &self.feeds[key];
         let Owner::Durable(durable) = &feed.owner else {
             return 0;
