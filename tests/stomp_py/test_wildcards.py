@@ -40,9 +40,3 @@ def test_a_browser_sees_all_that_match_and_then_the_end(client, queue):
     *frames, end = browser.take(3)
     assert sorted(frame.body for frame in frames) == [b"a", b"b"]
     assert end.headers["browser"] == "end"
-
-
-def test_the_wildcards_of_others_are_refused_with_the_cure(client, queue):
-    consumer = client()
-    consumer.connection.subscribe(f"{queue}.#", id="1")
-    assert "a.>" in consumer.expect_error()

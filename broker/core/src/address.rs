@@ -130,22 +130,11 @@ impl<'a> Address<'a> {
         if name.chars().any(char::is_control) {
             return Err(invalid(text, "the name contains a control character"));
         }
-        if name.split('.').any(is_foreign) {
-            return Err(invalid(
-                text,
-                "a wildcard must be a whole dot-separated segment: a.* matches one segment and a.> all remaining segments",
-            ));
-        }
         if is_wild(name) && Pattern::parse(name).is_err() {
             return Err(invalid(text, "the wildcard > must be the last segment"));
         }
         Ok(Self { kind, name })
     }
-}
-
-/// Whether a part of a name is a wildcard in RabbitMQ or MQTT, and none here.
-fn is_foreign(part: &str) -> bool {
-    part == "#" || part.contains('/') && part.split('/').any(|part| ["*", ">", "#"].contains(&part))
 }
 
 impl fmt::Display for Address<'_> {
@@ -242,10 +231,9 @@ mod tests {
     }
 
     #[test]
-    fn wildcards_of_other_brokers_are_refused_in_words() {
-        for text in ["/topic/a/*", "/topic/a.#", "#", "a/#", "a.b/>", "a,b.#"] {
-            let refusal = all(text).unwrap_err();
-            assert!(refusal.contains("a.>"), "{refusal}");
+    fn wildcards_of_other_brokers_are_plain_text() {
+        for text in ["/topic/a/*", "/topic/a.#", "#", "a/#", "a.b/>"] {
+            assert!(!Address::parse(text, 100).unwrap().is_wild(), "{text}");
         }
         assert!(all("a.>.b").unwrap_err().contains("last segment"));
         assert!(all("a/b.*").is_ok());

@@ -20,6 +20,7 @@ use crate::flow::Flow;
 use crate::keyspace;
 use crate::limits::Limits;
 use crate::names::Names;
+use crate::origin::Origin;
 use crate::outbox::{Outbox, Safe};
 use crate::slab::{Key, Slab};
 use crate::topic::Topic;
@@ -39,6 +40,8 @@ mod body;
 mod boot;
 mod branch;
 mod browse;
+mod burst;
+mod chosen_id;
 mod collection;
 mod commit;
 mod dead_letter;
@@ -56,6 +59,7 @@ mod flow;
 mod forget;
 mod gather;
 mod identity;
+mod name_syntax;
 mod operate;
 mod produce;
 mod publish;
@@ -268,6 +272,7 @@ impl Broker {
 
     /// Says why something is not done. Clients of JMS go on. Those of STOMP get an ERROR, after which they
     /// connect again: they would repeat what they had sent meanwhile, and it must not have been done.
+    /// With ActiveMQ compatibility, STOMP clients go on too.
     fn refuse(
         &mut self,
         id: ConnectionId,
@@ -281,7 +286,8 @@ impl Broker {
         });
         if let Some(connection) = self.clients.by_id.get(&id) {
             let connection = &mut self.clients.connections[*connection];
-            connection.is_over = connection.name.is_none();
+            connection.is_over =
+                connection.name.is_none() && !self.limits.compatibility.is_activemq();
         }
     }
 
@@ -333,6 +339,7 @@ impl Broker {
         command: Command,
         effects: &mut Vec<Effect>,
     ) -> Result<Safe, Refusal> {
+        self.check_name_syntax(&command)?;
         Ok(match command {
             Command::Connect { .. } => return Err(Refusal::AlreadyConnected),
             Command::Disconnect => self.disconnect(connection, effects),
@@ -418,7 +425,8 @@ impl Broker {
             self.disconnect(before, effects);
             effects.push(Effect::Replaced { connection });
         }
-        let key = self.clients.connect(id, (client_id, name, peer));
+        let origin = Origin::new(self.epoch, id, self.limits.compatibility);
+        let key = self.clients.connect(id, (client_id, name, peer), origin);
         self.tell_connection(key, Change::Made);
         Ok(Safe::Now)
     }

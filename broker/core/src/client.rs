@@ -14,6 +14,7 @@ use crate::effect::DeliveryId;
 use crate::entry::{Entry, Memory};
 use crate::feed::{Feed, Lane};
 use crate::flow::{self, Waiting};
+use crate::origin::Origin;
 use crate::pending::{Pending, PendingMax};
 use crate::ring::Standing;
 use crate::selector::{Selector, wants};
@@ -43,6 +44,7 @@ pub(crate) struct Connection {
     /// Its own name, if it has one.
     pub(crate) name: Option<String>,
     pub(crate) peer: Peer,
+    pub(crate) origin: Origin,
     pub(crate) subscriptions: BTreeMap<SubscriptionId, Key<Subscription>>,
     pub(crate) transactions: BTreeMap<TransactionId, Key<Transaction>>,
     /// Branches that it began and does no more in, until they are prepared or over.
@@ -164,6 +166,8 @@ pub(crate) struct Subscription {
     pub(crate) pending: Pending,
     /// So many may wait; then the oldest are dropped.
     pub(crate) pending_max: PendingMax,
+    /// When `pending` first overflowed after the last completed write to the socket.
+    pub(crate) overflow_since_ms: Option<u64>,
     /// Copies that were dropped because it was too slow.
     pub(crate) dropped: u64,
     /// Copies that came.
@@ -203,6 +207,7 @@ impl Subscription {
             blocked: None,
             pending: Pending::default(),
             pending_max: new.pending_max,
+            overflow_since_ms: None,
             dropped: 0,
             arrived: 0,
             browse: new.browse,
@@ -323,6 +328,7 @@ impl Clients {
         &mut self,
         id: ConnectionId,
         (client_id, name, peer): (Option<String>, Option<String>, Peer),
+        origin: Origin,
     ) -> Key<Connection> {
         if let Some(client_id) = &client_id {
             self.by_client_id.insert(client_id.clone(), id);
@@ -332,6 +338,7 @@ impl Clients {
             client_id,
             name: name.clone(),
             peer,
+            origin,
             subscriptions: BTreeMap::new(),
             transactions: BTreeMap::new(),
             left: BTreeSet::new(),

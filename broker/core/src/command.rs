@@ -251,6 +251,8 @@ pub struct Send {
     /// A key chosen by the client: a second send to the same destination with
     /// the same key, within the window, is answered like the first and stored once.
     pub duplicate_key: Option<String>,
+    /// Whether other messages can have the same `message.id`.
+    pub id_kind: IdKind,
     /// When it is delivered, if not at once.
     pub schedule: Option<Schedule>,
     /// The transaction that this send belongs to.
@@ -258,6 +260,20 @@ pub struct Send {
     /// Owed once the message is safe: committed on a quorum if persistent,
     /// in memory otherwise.
     pub receipt: Option<Receipt>,
+}
+
+/// How far the broker can rely on the id of a message being unique.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum IdKind {
+    /// The id is kept as it is: a client library or the broker assigned it.
+    #[default]
+    Assigned,
+    /// The application chose the id, which is also the duplicate key. A send is a duplicate only if
+    /// its content is the same too; otherwise a message with a recently used id gets a new one.
+    Key,
+    /// The application chose the id, which is not the duplicate key. A message with a recently used
+    /// id gets a new one.
+    Label,
 }
 
 /// One step of two-phase commit. Any connection may take the steps after [`XaStep::End`]. Who did not hear

@@ -1,11 +1,12 @@
 //! The keys of the last sends, so that one that is repeated after a failover
 //! is stored once, and of the last branches that were committed, for the same reason.
 //!
-//! In memory a key costs 16 bytes for its digest and 12 to 23 for finding it.
+//! In memory a key costs 16 bytes for its digest and 24 to 46 for finding it.
 
 use std::collections::VecDeque;
 
 use hashbrown::HashTable;
+use replicamq_proto::store::v1::{Header, Message};
 use sha2::{Digest as _, Sha256};
 
 use crate::address::Address;
@@ -13,6 +14,7 @@ use crate::batch::BatchEncoder;
 use crate::keyspace::Damage;
 use crate::keyspace::duplicate::{Page, SLOTS, Slot};
 use crate::limits::Limits;
+use crate::origin::own_temporary;
 use crate::xid::Xid;
 
 /// A send's key within its destination: 128 bits of SHA-256.
@@ -23,6 +25,73 @@ pub(crate) fn digest(address: Address<'_>, key: &str) -> u128 {
     hash.update(address.name.as_bytes());
     hash.update(key.as_bytes());
     half(hash)
+}
+
+/// The digests of a message whose id the application chose.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct ChosenId {
+    /// The [`digest`] of the id alone, which is what release 0.1.0 stores.
+    pub(crate) id: u128,
+    /// The [`digest_with_content`], if the id is the duplicate key.
+    pub(crate) with_content: Option<u128>,
+}
+
+impl ChosenId {
+    /// One or two digests, big-endian.
+    pub(crate) fn encode(self) -> bytes::Bytes {
+        let digests = std::iter::once(self.id).chain(self.with_content);
+        digests.flat_map(u128::to_be_bytes).collect()
+    }
+
+    pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
+        let (id, rest) = bytes.split_first_chunk()?;
+        Some(Self {
+            id: u128::from_be_bytes(*id),
+            with_content: rest.try_into().ok().map(u128::from_be_bytes),
+        })
+    }
+}
+
+/// The upper half of a digest identifies the destination and the key, whatever the content.
+const KEY_BITS: u128 = u128::MAX << 64;
+
+/// Replaces the lower half of a key's digest with a hash of the key and the content.
+pub(crate) fn digest_with_content(key: u128, content: u128) -> u128 {
+    let mut hash = Sha256::new();
+    hash.update(key.to_be_bytes());
+    hash.update(content.to_be_bytes());
+    key & KEY_BITS | half(hash) & !KEY_BITS
+}
+
+/// Hashes what a resend repeats: headers in any order, and the body. The expiry time is left out,
+/// because clients compute it again for each attempt.
+pub(crate) fn content_hash(message: &Message) -> u128 {
+    let mut hash = Sha256::new();
+    hash.update(message.priority.to_be_bytes());
+    hash.update(message.body_type.to_be_bytes());
+    hash.update([u8::from(message.persistent)]);
+    let mut headers: Vec<&Header> = message.headers.iter().collect();
+    headers.sort_by_key(|header| &header.name);
+    hash.update((headers.len() as u64).to_be_bytes());
+    for header in headers {
+        for text in [&header.name, sent_value(header)] {
+            hash.update((text.len() as u64).to_be_bytes());
+            hash.update(text);
+        }
+    }
+    hash.update(&message.body);
+    if let Some(external) = &message.external_body {
+        hash.update(external.length.to_be_bytes());
+        hash.update(external.checksum.to_be_bytes());
+    }
+    half(hash)
+}
+
+/// A header's value without the connection name that the broker puts into a temporary `reply-to`.
+/// A resend comes over another connection.
+fn sent_value(header: &Header) -> &str {
+    let own = own_temporary(&header.value).filter(|_| header.name == "reply-to");
+    own.map_or(&header.value, |(_, name)| name)
 }
 
 /// The same for a branch that was committed. It is like that of no send: there is no such kind of address.
@@ -96,6 +165,17 @@ impl Duplicates {
         self.stored.contains(digest) || self.volatile.contains(digest)
     }
 
+    /// Whether the key with this [`digest`] is known, with any content.
+    pub(crate) fn contains_key(&self, key: u128) -> bool {
+        self.stored.contains_key(key) || self.volatile.contains_key(key)
+    }
+
+    /// Remembers in memory that an id is in use, without making any send a duplicate.
+    pub(crate) fn remember_id(&mut self, id: u128) {
+        let unique = digest_with_content(id, self.volatile.next.into());
+        self.volatile.push(unique);
+    }
+
     /// Remembers a send that is not stored, as long as this mastership lasts.
     pub(crate) fn remember_volatile(&mut self, digest: u128) {
         self.volatile.push(digest);
@@ -141,6 +221,8 @@ struct Ring {
     slots: Vec<u128>,
     /// The slots that hold a digest, found by it.
     table: HashTable<u32>,
+    /// The newest slot of each key, found by the upper half of its digest.
+    keys: HashTable<u32>,
 }
 
 impl Ring {
@@ -155,6 +237,7 @@ impl Ring {
             slots: Vec::with_capacity(capacity),
             // At most half full, it clears away what removals leave without growing.
             table: HashTable::with_capacity(2 * capacity),
+            keys: HashTable::with_capacity(2 * capacity),
         }
     }
 
@@ -177,6 +260,11 @@ impl Ring {
     fn contains(&self, digest: u128) -> bool {
         let is_it = |slot: &u32| self.slots[position(*slot)] == digest;
         self.table.find(hash(digest), is_it).is_some()
+    }
+
+    fn contains_key(&self, key: u128) -> bool {
+        let is_it = |slot: &u32| key_hash(self.slots[position(*slot)]) == key_hash(key);
+        self.keys.find(key_hash(key), is_it).is_some()
     }
 
     /// Puts a key into its place, which is after that of all others.
@@ -219,11 +307,19 @@ impl Ring {
         if old != NONE {
             let known = self.table.find_entry(hash(old), |other| *other == slot);
             known.expect("each digest of the ring is found").remove();
+            if let Ok(newest) = self.keys.find_entry(key_hash(old), |other| *other == slot) {
+                newest.remove();
+            }
         }
         if digest != NONE {
             let slots = &self.slots;
             self.table
                 .insert_unique(hash(digest), slot, |other| hash(slots[position(*other)]));
+            let key_of = |other: &u32| key_hash(slots[position(*other)]);
+            let key = key_hash(digest);
+            self.keys
+                .entry(key, |other| key_of(other) == key, key_of)
+                .insert(slot);
         }
     }
 }
@@ -236,6 +332,10 @@ fn position(slot: u32) -> usize {
 #[expect(clippy::cast_possible_truncation, reason = "half of it is enough")]
 fn hash(digest: u128) -> u64 {
     digest as u64
+}
+
+fn key_hash(digest: u128) -> u64 {
+    hash(digest >> 64)
 }
 
 #[cfg(test)]

@@ -42,6 +42,7 @@ mod limits;
 mod marks;
 mod names;
 mod operation;
+mod origin;
 mod outbox;
 mod pattern;
 mod pending;
@@ -76,7 +77,7 @@ pub use broker::{
 pub use command::BodyStep;
 pub use command::{
     Absent, Acknowledge, AcknowledgeMode, Command, ConnectionId, Credit, Decision, Disposition,
-    Peer, Receipt, Seen, Send, Subscribe, SubscriptionId, TransactionId, Xa, XaStep,
+    IdKind, Peer, Receipt, Seen, Send, Subscribe, SubscriptionId, TransactionId, Xa, XaStep,
 };
 pub use compatibility::Compatibility;
 pub use cron::{Cron, CronError};

@@ -29,7 +29,7 @@ impl Pattern {
     pub fn parse(text: &str) -> Result<Self, RestInside> {
         let mut parts: Vec<Box<str>> = text.split('.').map(Into::into).collect();
         let is_open = parts.last().is_some_and(|part| **part == *REST);
-        if is_open {
+        while parts.last().is_some_and(|part| **part == *REST) {
             parts.pop();
         }
         if parts.iter().any(|part| **part == *REST) {
@@ -87,6 +87,7 @@ mod tests {
             ("*.b", vec!["a.b", ".b"], vec!["b", "a.b.c"]),
             ("a.>", vec!["a", "a.b", "a.b.c"], vec!["ab", "b.a", ""]),
             ("*.b.>", vec!["a.b", "x.b.c.d"], vec!["a", "a.c.b"]),
+            ("a.*.>.>", vec!["a.b", "a.b.c"], vec!["a", "b.a"]),
             (">", vec!["a", "a.b", ""], vec![]),
             ("a>", vec!["a>"], vec!["a", "ab"]),
         ] {

@@ -81,11 +81,15 @@ impl Pending {
 
     /// Takes the oldest one, if more wait than may. One waits however large it is, unless none may.
     pub(crate) fn shed(&mut self, most: PendingMax) -> Option<Entry> {
-        let is_over = self.len() > most.messages || self.len() > 1 && self.bytes > most.bytes;
-        let oldest = is_over.then(|| self.oldest()).flatten()?;
+        let oldest = self.exceeds(most).then(|| self.oldest()).flatten()?;
         let entry = self.entries.remove(oldest)?;
         self.bytes -= entry.bytes;
         Some(entry)
+    }
+
+    /// Whether [`Self::shed`] would take a copy.
+    pub(crate) fn exceeds(&self, most: PendingMax) -> bool {
+        self.len() > most.messages || self.len() > 1 && self.bytes > most.bytes
     }
 
     /// It is the first of its priority.

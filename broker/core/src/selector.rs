@@ -89,6 +89,8 @@ pub struct Selector {
     strings: StringNumbers,
     dialect: Compatibility,
     condition: Expression,
+    /// Messages with one of these marks in `client_id` never match.
+    excluded_origins: Vec<String>,
 }
 
 impl Selector {
@@ -120,6 +122,7 @@ impl Selector {
             strings,
             dialect,
             condition,
+            excluded_origins: Vec::new(),
         }))
     }
 
@@ -135,6 +138,9 @@ impl Selector {
 
     /// Whether the condition is true of a stored message, redelivered as is said beside it.
     pub fn matches_message(&self, message: &Message, redelivery: Redelivery) -> bool {
+        if self.excluded_origins.contains(&message.client_id) {
+            return false;
+        }
         let has_other = Cell::new(false);
         let is_true = self.matches(&|identifier| {
             let value = message_value(message, redelivery, identifier);
@@ -155,6 +161,18 @@ impl Selector {
     /// there is no such one. Many selectors are quickly told apart by it.
     pub(crate) fn asked_text(&self) -> Option<(&Identifier, &str)> {
         self.condition.asked_text()
+    }
+
+    /// The same condition, for messages that are from none of these origins. The first one must be
+    /// unique. Views are shared by selector text, so it is appended behind a character that the
+    /// text of no other selector can end with.
+    pub(crate) fn excluding(&self, origins: Vec<String>) -> Self {
+        let unique = origins.first().map_or("", |origin| origin);
+        Self {
+            text: format!("{}\n{unique}\n\0", self.text),
+            excluded_origins: origins,
+            ..self.clone()
+        }
     }
 
     /// What it counts for the limit on all of them; nothing, if there is none.
@@ -193,6 +211,12 @@ impl PartialEq for Selector {
 }
 
 impl Eq for Selector {}
+
+/// A stored selector without the prefix that the STOMP session adds.
+pub(crate) fn as_written(text: &str) -> &str {
+    let [(added, _), _] = PREFIXES;
+    text.strip_prefix(added).unwrap_or(text)
+}
 
 /// Where the condition begins, and how it reads texts.
 fn after_prefixes(text: &str, mut strings: StringNumbers) -> (usize, StringNumbers) {

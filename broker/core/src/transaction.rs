@@ -8,6 +8,7 @@ use replicamq_proto::store::v1::Message;
 
 use crate::client::{Connection, Source, Subscription};
 use crate::command::Disposition;
+use crate::duplicate::ChosenId;
 use crate::effect::{DeliveryId, Refusal};
 use crate::entry::{Entry, cost};
 use crate::feed::Feed;
@@ -41,6 +42,8 @@ pub(crate) struct Prepared {
     /// For other destinations, in the same batch.
     pub(crate) copies: Vec<Copied>,
     pub(crate) digest: Option<u128>,
+    /// Set if the application chose the id of the message.
+    pub(crate) chosen_id: Option<ChosenId>,
     pub(crate) plan: Option<Box<Plan>>,
 }
 
@@ -53,6 +56,7 @@ impl Prepared {
             message,
             copies: Vec::new(),
             digest: None,
+            chosen_id: None,
             plan: None,
         }
     }

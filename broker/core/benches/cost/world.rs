@@ -182,6 +182,7 @@ pub(crate) fn send(destination: String, number: usize) -> Command {
     Command::Send(Box::new(Send {
         message,
         duplicate_key: None,
+        id_kind: replicamq_core::IdKind::Assigned,
         transaction: None,
         schedule: None,
         receipt: Some(Receipt(1)),

@@ -11,7 +11,7 @@ use crate::client::{Connection, Source};
 use crate::command::{
     Command, ConnectionId, Decision, Disposition, Receipt, TransactionId, Xa, XaStep,
 };
-use crate::duplicate::digest_of_branch;
+use crate::duplicate::{ChosenId, digest_of_branch};
 use crate::effect::{Effect, Refusal};
 use crate::entry::Held;
 use crate::feed::Owner;
@@ -447,6 +447,7 @@ pub(super) fn sent(prepared: &Prepared) -> Part {
             .map(|copy| copy.message.clone())
             .collect(),
         digest: digest.unwrap_or_default().into(),
+        chosen_id: prepared.chosen_id.map(ChosenId::encode).unwrap_or_default(),
         due_ms: plan.map_or(0, |plan| plan.due.at_ms),
         schedule: plan.map(|plan| plan.schedule.record(None, plan.due.left)),
         acknowledged: None,

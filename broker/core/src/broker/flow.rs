@@ -354,8 +354,9 @@ impl Broker {
     /// Whether nothing new would be stored: the first one was. Asked where there is no room only.
     pub(super) fn is_repetition(&self, send: &Send) -> bool {
         let digest = |key| self.digest(&send.message.destination, key);
-        let key = send.duplicate_key.as_ref();
-        key.is_some_and(|key| self.duplicates.contains(digest(key)))
+        let plain = send.duplicate_key.as_deref().map(digest);
+        let digest = self.effective_digest(plain, self.chosen_id(send));
+        digest.is_some_and(|digest| self.duplicates.contains(digest))
     }
 
     pub(super) fn policy_of(&self, target: Target) -> &Policy {

@@ -34,7 +34,8 @@ impl Broker {
 
     /// The same, but queues keep it until [`hand_out_fresh`](Self::hand_out_fresh): of several
     /// messages, the first to be delivered may be the last to be placed.
-    pub(super) fn place(&mut self, prepared: Prepared, effects: &mut Vec<Effect>) -> Safe {
+    pub(super) fn place(&mut self, mut prepared: Prepared, effects: &mut Vec<Effect>) -> Safe {
+        self.resolve_id(&mut prepared);
         let (from, digest) = (prepared.from, prepared.digest);
         if digest.is_some_and(|digest| self.duplicates.contains(digest)) {
             self.count_discard(DiscardReason::Duplicate, &prepared.message);

@@ -59,15 +59,16 @@ impl Broker {
         route: Route,
         send: Box<Send>,
     ) -> Result<Prepared, Refusal> {
+        let chosen_id = self.chosen_id(&send);
         let mut message = send.message;
         let key = send.duplicate_key.as_ref();
         let digest = key.map(|key| self.digest(&message.destination, key));
         self.complete(&mut message);
         let mut targets = std::iter::once(&route.target).chain(&route.others);
         let is_for_topics = targets.any(|target| matches!(target, Target::Topic(_)));
-        let client_id = self.clients.connections[connection].client_id.as_ref();
-        if let Some(client_id) = client_id.filter(|_| is_for_topics) {
-            message.client_id.clone_from(client_id);
+        let origin = self.clients.connections[connection].origin_of(&message, is_for_topics);
+        if let Some(origin) = origin {
+            origin.clone_into(&mut message.client_id);
         }
         self.share_body(&mut message, 1 + route.others.len());
         let plan = match send.schedule {
@@ -85,6 +86,7 @@ impl Broker {
         };
         prepared.from = Some(connection);
         prepared.digest = digest;
+        prepared.chosen_id = chosen_id;
         prepared.plan = plan;
         self.check_size(&prepared)?;
         Ok(prepared)
@@ -101,8 +103,7 @@ impl Broker {
 
     pub(super) fn complete(&mut self, message: &mut Message) {
         if message.id.is_empty() {
-            self.ids_made += 1;
-            message.id = format!("ID:replicamq-{}-{}", self.epoch, self.ids_made);
+            message.id = self.next_message_id();
         }
         // Programs for JMS may do without.
         if message.timestamp_ms == 0 && !is_from_jms(message) {

@@ -43,11 +43,12 @@ impl Broker {
     /// Drops the oldest copies for a subscriber, if more wait than may. One waits however large it
     /// is, unless none may.
     pub(super) fn shed(&mut self, key: Key<Subscription>, effects: &mut Vec<Effect>) {
-        let subscription = &mut self.clients.subscriptions[key];
-        match subscription.source {
+        match self.clients.subscriptions[key].source {
             Source::Topic(_) | Source::Several => {}
             Source::Feed(_) | Source::Browse(_) => return,
         }
+        self.absorb_burst(key, effects);
+        let subscription = &mut self.clients.subscriptions[key];
         let (pending, most) = (&mut subscription.pending, subscription.pending_max);
         let lost = std::iter::from_fn(|| pending.shed(most));
         let lost: Vec<Entry> = lost.collect();

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::address::DestinationKind;
+use crate::address::{Address, DestinationKind};
 use crate::broker::Broker;
 use crate::broker::advisory::Change;
 use crate::broker::durable::Terms;
@@ -50,6 +50,7 @@ impl Broker {
             self.check_name("the length of a consumer's name", name)?;
         }
         let selector = self.selector(subscribe)?;
+        let selector = self.apply_no_local(connection, subscribe, selector);
         if let Some(addresses) = self.several(&subscribe.destination)? {
             let wants = (subscribe, selector);
             return self.subscribe_to_several(connection, wants, &addresses, effects);
@@ -134,6 +135,32 @@ impl Broker {
             return durable.selector.clone();
         }
         None
+    }
+
+    /// A no-local consumer of a queue gets a selector that rejects its connection's messages, which
+    /// stay in the queue for other consumers.
+    fn apply_no_local(
+        &mut self,
+        key: Key<Connection>,
+        subscribe: &Subscribe,
+        selector: Option<Arc<Selector>>,
+    ) -> Option<Arc<Selector>> {
+        if !subscribe.no_local {
+            return selector;
+        }
+        let connection = &mut self.clients.connections[key];
+        if subscribe.durable.is_some() {
+            connection.origin.has_no_local_durable = true;
+            return selector;
+        }
+        let is_queue = |address: &Address<'_>| address.kind == DestinationKind::Queue;
+        let addresses = Address::parse_all(&subscribe.destination, usize::MAX);
+        let is_temporary = temporary::is_temporary(&subscribe.destination);
+        if !is_temporary && !addresses.is_ok_and(|all| all.iter().any(is_queue)) {
+            return selector;
+        }
+        let selector = selector.or_else(everything)?;
+        Some(Arc::new(selector.excluding(connection.origins())))
     }
 
     pub(super) fn enter_feed(&mut self, key: Key<Feed>, consumer: Key<Subscription>) {
@@ -350,8 +377,8 @@ impl Broker {
 pub(super) fn mismatch(kind: DestinationKind, subscribe: &Subscribe) -> Option<&'static str> {
     let is_durable = subscribe.durable.is_some();
     let is_shared = subscribe.shared.is_some();
-    let reasons = match kind {
-        DestinationKind::Queue => [
+    let reasons: &[(bool, &'static str)] = match kind {
+        DestinationKind::Queue => &[
             (
                 is_durable,
                 "only topic subscriptions can be durable; a queue always keeps its messages",
@@ -360,12 +387,8 @@ pub(super) fn mismatch(kind: DestinationKind, subscribe: &Subscribe) -> Option<&
                 is_shared,
                 "only topic subscriptions can be shared; the consumers of a queue always share it",
             ),
-            (
-                subscribe.no_local,
-                "noLocal applies only to topic subscriptions",
-            ),
         ],
-        DestinationKind::Topic => [
+        DestinationKind::Topic => &[
             (subscribe.browse, "only queues can be browsed"),
             (
                 is_shared && subscribe.no_local,
@@ -377,6 +400,6 @@ pub(super) fn mismatch(kind: DestinationKind, subscribe: &Subscribe) -> Option<&
             ),
         ],
     };
-    let found = reasons.into_iter().find(|(is_so, _)| *is_so);
-    found.map(|(_, reason)| reason)
+    let found = reasons.iter().find(|(is_so, _)| *is_so);
+    found.map(|(_, reason)| *reason)
 }

@@ -148,9 +148,6 @@ impl Broker {
             _ if subscribe.durable.is_some() || subscribe.shared.is_some() => {
                 wrong("a subscription to a temporary destination cannot be durable or shared")
             }
-            (Target::Queue(_), _) if subscribe.no_local => {
-                wrong("noLocal applies only to topic subscriptions")
-            }
             (Target::Queue(queue), false) => Ok(Source::Feed(queue)),
             (Target::Queue(queue), true) => Ok(Source::Browse(queue)),
             (Target::Topic(topic), false) => Ok(Source::Topic(topic)),

@@ -47,7 +47,7 @@ impl Clients {
             connection: subscription.connection_id,
             subscription: subscription.id,
             delivery,
-            message: Arc::clone(&entry.message),
+            message: self.connections[subscription.connection].view_of(&entry.message),
             redelivered: redeliveries > 0,
             redeliveries,
             is_doubtful: (is_recovered || entry.is_doubtful) && redeliveries == 1,
@@ -280,6 +280,7 @@ mod tests {
                 ..Message::default()
             },
             duplicate_key: None,
+            id_kind: crate::IdKind::Assigned,
             schedule: None,
             transaction: None,
             receipt: None,
@@ -333,7 +334,11 @@ mod tests {
     fn only_the_priority_is_left_of_what_comes_no_more() {
         for keeps_aborted in [true, false] {
             let (mut clients, mut memory) = (Clients::new(1), Memory::default());
-            let connection = clients.connect(ConnectionId(1), (None, None, crate::Peer::default()));
+            let connection = clients.connect(
+                ConnectionId(1),
+                (None, None, crate::Peer::default()),
+                crate::origin::Origin::new(1, ConnectionId(1), crate::Compatibility::Native),
+            );
             let subscribe = Subscribe {
                 keeps_aborted,
                 ..late("/topic/t")

@@ -221,6 +221,7 @@ fn part(input: &mut Input<'_>) -> branch::Part {
         ..branch::Acknowledged::default()
     };
     branch::Part {
+        chosen_id: Bytes::new(),
         message: Message {
             destination: name(input),
             ..Message::default()
@@ -376,6 +377,7 @@ impl World {
         self.step(Command::Send(Box::new(Send {
             message,
             duplicate_key: (key > 0).then(|| key.to_string()),
+            id_kind: crate::IdKind::Assigned,
             schedule: None,
             transaction: input.bool().then_some(TRANSACTION),
             receipt: None,

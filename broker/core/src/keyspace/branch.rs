@@ -57,6 +57,9 @@ pub(crate) struct Part {
     /// The digest of a send's key, if it has one.
     #[prost(bytes = "bytes", tag = "2")]
     pub(crate) digest: Bytes,
+    /// The digests of an id that a STOMP application chose; only in staged transactions.
+    #[prost(bytes = "bytes", tag = "7")]
+    pub(crate) chosen_id: Bytes,
     /// Of a send that waits for its time: when that is…
     #[prost(uint64, tag = "3")]
     pub(crate) due_ms: u64,

@@ -274,6 +274,7 @@ fn send(receipt: u64, bytes: usize) -> Event {
         command: Command::Send(Box::new(Send {
             message,
             duplicate_key: None,
+            id_kind: replicamq_core::IdKind::Assigned,
             schedule: None,
             transaction: None,
             receipt: Some(Receipt(receipt)),

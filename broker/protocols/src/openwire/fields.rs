@@ -8,7 +8,8 @@ use super::{Destination, Message, MessageType};
 const CORRELATION_ID: &str = "correlation-id";
 pub(super) const REPLY_TO: &str = "reply-to";
 const TYPE: &str = "type";
-const USER_ID: &str = "JMSXUserID";
+/// Only a broker may say who sent a message: a client's value is not stored.
+pub(super) const USER_ID: &str = "JMSXUserID";
 const GROUP_ID: &str = "JMSXGroupID";
 const GROUP_SEQUENCE: &str = "JMSXGroupSeq";
 const ORIGINAL_DESTINATION: &str = "original-destination";
@@ -98,7 +99,6 @@ pub(super) fn headers(message: &mut Message) -> Vec<Header> {
             message.reply_to.as_ref().map(Destination::address),
         ),
         (TYPE, message.jms_type.take()),
-        (USER_ID, message.user_id.take()),
         (GROUP_ID, message.group_id.take()),
         (
             GROUP_SEQUENCE,

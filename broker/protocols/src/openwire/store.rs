@@ -8,7 +8,7 @@ use replicamq_core::{Malformed, PrimitiveMap, Schedule};
 use replicamq_proto::store::v1::{self as store, BodyType, Format};
 use thiserror::Error;
 
-use super::fields::headers;
+use super::fields::{USER_ID, headers};
 use super::write::put_back;
 use super::{Message, MessageId, MessageType};
 use crate::plain;
@@ -141,7 +141,7 @@ impl From<MessageType> for BodyType {
 /// does not put it off again. All of them must be readable, for the sake of who gets the message.
 fn schedule(properties: Bytes) -> Result<(Option<Schedule>, Bytes), Unfit> {
     let mut words: Words<String> = Words::default();
-    let mut is_scheduled = false;
+    let (mut is_scheduled, mut has_user_id) = (false, false);
     let all = PrimitiveMap::new(&properties);
     if all.has_more_than(PROPERTIES_MAX) {
         return Err(Unfit::TooManyProperties);
@@ -151,6 +151,7 @@ fn schedule(properties: Bytes) -> Result<(Option<Schedule>, Bytes), Unfit> {
         let Some(name) = name.as_str() else {
             continue;
         };
+        has_user_id |= name == USER_ID;
         if let Some(place) = words.place(name) {
             *place = plain::text(&value).map(String::from);
             is_scheduled = true;
@@ -159,7 +160,7 @@ fn schedule(properties: Bytes) -> Result<(Option<Schedule>, Bytes), Unfit> {
             return Err(Unfit::Unknown { name });
         }
     }
-    if !is_scheduled {
+    if !is_scheduled && !has_user_id {
         return Ok((None, properties));
     }
     let mut schedule = words.schedule()?;
@@ -168,7 +169,9 @@ fn schedule(properties: Bytes) -> Result<(Option<Schedule>, Bytes), Unfit> {
     }
     Ok((
         schedule,
-        without(&properties, |name| words.place(name).is_some()),
+        without(&properties, |name| {
+            name == USER_ID || words.place(name).is_some()
+        }),
     ))
 }
 

@@ -240,7 +240,7 @@ impl Decoder {
     fn command(&mut self, input: &[u8], scanned: usize) -> Result<Step, Violation> {
         if scanned == 0 {
             // Some clients end a frame twice.
-            let is_blank = |byte: &&u8| matches!(**byte, b'\n' | b'\r' | 0);
+            let is_blank = |byte: &&u8| matches!(**byte, b'\n' | b'\r' | b' ' | b'\t' | 0);
             let blank = input.iter().take_while(is_blank).count();
             if blank > 0 {
                 let state = State::Command { scanned: 0 };
@@ -267,7 +267,7 @@ impl Decoder {
             Some(line) => (line, true),
             None => (line, false),
         };
-        let Some(verb) = Verb::parse(line) else {
+        let Some(verb) = Verb::parse(line.trim_ascii_end()) else {
             return Err(Violation::UnknownCommand { line: quote(line) });
         };
         if input.get(end) == Some(&0) {
@@ -357,13 +357,14 @@ impl Decoder {
         if self.frame.headers_len() >= limit {
             return Err(Violation::TooManyHeaders { verb, limit });
         }
-        let Ok(text) = std::str::from_utf8(line) else {
-            return Err(Violation::HeaderNotUtf8 { verb });
-        };
-        let Some((name, value)) = text.split_once(':') else {
-            let line = quote(line);
-            return Err(Violation::HeaderWithoutColon { verb, line });
-        };
+        // As in ActiveMQ, invalid UTF-8 is replaced and a line without a colon has an empty value.
+        let text = String::from_utf8_lossy(line);
+        self.head_bytes += text.len() - line.len();
+        let limit = self.limits.head_bytes_max;
+        if text.len() > line.len() && self.head_bytes + line.len() > limit {
+            return Err(Violation::HeadTooLong { verb, limit });
+        }
+        let (name, value) = text.split_once(':').unwrap_or((&text, ""));
         let raw = verb.opens();
         // The version is not known before. STOMP 1.0 shows `login: <username>`.
         let (name, value) = if self.version == Version::V1_0 || raw {
@@ -372,19 +373,22 @@ impl Decoder {
             (name, value)
         };
         if name.is_empty() {
-            return Err(Violation::HeaderWithoutName { verb });
+            return Ok(());
         }
         let version = if raw { Version::V1_0 } else { self.version };
         self.frame.push_with(
-            |text| unescape(name, version, verb, text),
-            |text| unescape(value, version, verb, text),
-        )
+            |text| unescape(name, version, text),
+            |text| unescape(value, version, text),
+        );
+        Ok(())
     }
 
     /// How the body is read that follows the headers.
     fn body_state(&self) -> Result<State, Violation> {
         let verb = self.frame.verb;
-        let Some(value) = self.frame.header("content-length") else {
+        // Some clients copy every header of a MESSAGE into its ACK.
+        let announced = self.frame.header("content-length");
+        let Some(value) = announced.filter(|_| verb.has_body()) else {
             return Ok(State::Terminated { scanned: 0 });
         };
         let digits = value.trim();
@@ -406,10 +410,7 @@ impl Decoder {
         match input.get(length) {
             _ if self.is_chunked && length > CHUNK_BYTES => Ok(Step::Wait { state: self.state }),
             None => Ok(Step::Wait { state: self.state }),
-            Some(0) => {
-                self.check_body(input.get(..length).unwrap_or_default())?;
-                Ok(Step::Complete { length })
-            }
+            Some(0) => Ok(Step::Complete { length }),
             Some(_) => Err(Violation::BodyNotTerminated { verb, length }),
         }
     }
@@ -423,25 +424,12 @@ impl Decoder {
             Some(scanned) if self.is_chunked && scanned > CHUNK_BYTES => Ok(Step::Wait {
                 state: State::Terminated { scanned },
             }),
-            Some(length) => {
-                self.check_body(input.get(..length).unwrap_or_default())?;
-                Ok(Step::Complete { length })
-            }
+            Some(length) => Ok(Step::Complete { length }),
             None => Ok(Step::Wait {
                 state: State::Terminated {
                     scanned: input.len(),
                 },
             }),
-        }
-    }
-
-    /// Old clients put ends of lines in front of every NUL; that is no body.
-    fn check_body(&self, body: &[u8]) -> Result<(), Violation> {
-        let verb = self.frame.verb;
-        if verb.has_body() || blank_bytes(body) == body.len() {
-            Ok(())
-        } else {
-            Err(Violation::BodyNotAllowed { verb })
         }
     }
 }
@@ -475,37 +463,25 @@ fn quote(bytes: &[u8]) -> String {
     String::from_utf8_lossy(start).into_owned()
 }
 
-/// Adds a name or a value without its escapes.
-fn unescape(
-    mut raw: &str,
-    version: Version,
-    verb: Verb,
-    text: &mut String,
-) -> Result<(), Violation> {
-    if version == Version::V1_0 {
-        text.push_str(raw);
-        return Ok(());
-    }
-    while let Some((plain, escaped)) = raw.split_once('\\') {
+/// Adds a name or a value without its escapes. As in ActiveMQ, a backslash that starts no defined
+/// escape is kept.
+fn unescape(mut raw: &str, version: Version, text: &mut String) {
+    while version != Version::V1_0
+        && let Some((plain, escaped)) = raw.split_once('\\')
+    {
         text.push_str(plain);
         let mut rest = escaped.chars();
-        text.push(match (rest.next(), version) {
-            (Some('\\'), _) => '\\',
-            (Some('c'), _) => ':',
-            (Some('n'), _) => '\n',
-            (Some('r'), Version::V1_2) => '\r',
-            (other, _) => {
-                return Err(Violation::UndefinedEscape {
-                    verb,
-                    escape: std::iter::once('\\').chain(other).collect(),
-                    version,
-                });
-            }
-        });
-        raw = rest.as_str();
+        let decoded = match (rest.next(), version) {
+            (Some('\\'), _) => Some('\\'),
+            (Some('c'), _) => Some(':'),
+            (Some('n'), _) => Some('\n'),
+            (Some('r'), Version::V1_2) => Some('\r'),
+            _ => None,
+        };
+        text.push(decoded.unwrap_or('\\'));
+        raw = decoded.map_or(escaped, |_| rest.as_str());
     }
     text.push_str(raw);
-    Ok(())
 }
 
 #[cfg(test)]

@@ -76,8 +76,8 @@ impl Verb {
             b"CONNECT" => Self::Connect,
             b"STOMP" => Self::Stomp,
             b"SEND" => Self::Send,
-            b"SUBSCRIBE" => Self::Subscribe,
-            b"UNSUBSCRIBE" => Self::Unsubscribe,
+            b"SUBSCRIBE" | b"SUB" => Self::Subscribe,
+            b"UNSUBSCRIBE" | b"UNSUB" => Self::Unsubscribe,
             b"ACK" => Self::Ack,
             b"NACK" => Self::Nack,
             b"BEGIN" => Self::Begin,
@@ -196,16 +196,15 @@ impl Frame {
     }
 
     /// Lets `write` add text of a header in two steps: the name, then the value.
-    pub(super) fn push_with<E>(
+    pub(super) fn push_with(
         &mut self,
-        name: impl FnOnce(&mut String) -> Result<(), E>,
-        value: impl FnOnce(&mut String) -> Result<(), E>,
-    ) -> Result<(), E> {
-        name(&mut self.text)?;
+        name: impl FnOnce(&mut String),
+        value: impl FnOnce(&mut String),
+    ) {
+        name(&mut self.text);
         let name_end = self.text.len();
-        value(&mut self.text)?;
+        value(&mut self.text);
         self.ends.push((name_end, self.text.len()));
-        Ok(())
     }
 }
 

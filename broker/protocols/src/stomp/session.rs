@@ -2,14 +2,15 @@
 
 mod acknowledge;
 mod connect;
+mod destination;
 mod fault;
 mod outstanding;
 mod owed;
+mod recover;
 mod send;
 mod subscribe;
 mod subscriptions;
 
-use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -17,7 +18,8 @@ use bytes::{BufMut, BytesMut};
 use replicamq_core::{Command, Effect, Receipt, TransactionId};
 use replicamq_proto::store::v1::Message;
 
-use self::owed::{Answer, Owed};
+use self::owed::{Answer, Owed, Request};
+use self::recover::Recovery;
 use self::subscriptions::Subscriptions;
 use super::write::Writer;
 use super::{Decoder, Frame, HeartBeat, Limits, Verb, Version};
@@ -67,9 +69,8 @@ pub struct Session {
     prepared: Option<Body>,
     transactions: BTreeMap<String, TransactionId>,
     last_transaction: u64,
-    /// What a transaction acknowledged that came to nothing is delivered again. Some clients acknowledge
-    /// what they had before, too.
-    has_aborted: bool,
+    has_client_id: bool,
+    recovery: Recovery,
     /// The receipt for DISCONNECT, once all before it is done.
     farewell: Option<String>,
     /// Who wants to connect, until somebody asks.
@@ -100,7 +101,8 @@ impl Session {
             prepared: None,
             transactions: BTreeMap::new(),
             last_transaction: 0,
-            has_aborted: false,
+            has_client_id: false,
+            recovery: Recovery::default(),
             farewell: None,
             login: None,
             fault: None,
@@ -113,6 +115,7 @@ impl Session {
             self.pulse.received(now_ms);
         }
         let written = out.write.len();
+        self.abort_refused_commits(&mut out.commands);
         self.part(out);
         let mut frame = std::mem::replace(&mut self.frame, Frame::new(Verb::Send));
         let flow = loop {
@@ -136,7 +139,7 @@ impl Session {
                 }
             }
             if let Err(fault) = self.handle(&mut frame, now_ms, out) {
-                self.fail(fault, frame.header("receipt"), &mut out.write);
+                self.reject(&frame, fault, out);
             }
         };
         self.frame = frame;
@@ -199,7 +202,7 @@ impl Session {
     /// BEGIN, COMMIT and ABORT.
     fn transaction(&mut self, frame: &Frame, commands: &mut Vec<Command>) -> Result<(), Fault> {
         let verb = frame.verb;
-        let name = required(frame, "transaction", "name the transaction")?;
+        let name = present(frame, "transaction", "name the transaction")?;
         check_name(verb, "transaction", name)?;
         let receipt = frame.header("receipt");
         if verb == Verb::Begin {
@@ -229,17 +232,16 @@ impl Session {
             let name = name.to_owned();
             return Err(Fault::TransactionUnknown { name });
         };
-        let receipt = self.owed.receipt(receipt);
         commands.push(if verb == Verb::Commit {
             Command::Commit {
                 transaction,
-                receipt,
+                receipt: self.owe(Request::Commit(transaction), receipt),
             }
         } else {
-            self.has_aborted = true;
+            self.restore_acknowledged(transaction);
             Command::Abort {
                 transaction,
-                receipt,
+                receipt: self.owed.receipt(receipt),
             }
         });
         Ok(())
@@ -326,14 +328,7 @@ impl Session {
             Effect::Receipt { receipt, .. } => self.answer(*receipt, now_ms, write),
             Effect::Refused {
                 receipt, refusal, ..
-            } => {
-                let answer = receipt.and_then(|receipt| self.owed.take(receipt));
-                let id = match &answer {
-                    Some(Answer::Receipt(id) | Answer::Disconnected(id)) => Some(id.as_str()),
-                    Some(Answer::Connected) | None => None,
-                };
-                self.fail(refusal.clone().into(), id, write);
-            }
+            } => self.refused(*receipt, refusal, write),
             // After DISCONNECT nobody reads it: it goes to another consumer.
             Effect::Deliver(delivery) if self.phase == Phase::Connected => {
                 let (escapes, body) = (self.version.into(), self.prepared.take());
@@ -356,12 +351,18 @@ impl Session {
 
     fn answer(&mut self, receipt: Receipt, now_ms: u64, write: &mut BytesMut) {
         match self.owed.take(receipt) {
-            Some(Answer::Connected) => self.connected(now_ms, write),
+            Some(Answer::Connected(id)) => self.connected(id.as_deref(), now_ms, write),
             Some(Answer::Receipt(id)) => {
                 self.write_receipt(&id, write);
                 self.owed.recycle(id);
             }
             Some(Answer::Disconnected(id)) => self.farewell = Some(id),
+            Some(Answer::Tracked(request, id)) => {
+                self.recovery.succeeded(request);
+                if let Some(id) = id {
+                    self.write_receipt(&id, write);
+                }
+            }
             None => {}
         }
     }
@@ -374,6 +375,13 @@ impl Session {
 
     /// Says why with an ERROR, after which the connection closes.
     fn fail(&mut self, fault: Fault, receipt: Option<&str>, write: &mut BytesMut) {
+        self.write_error(&fault, receipt, write);
+        self.fault = Some(fault);
+        self.phase = Phase::Closing;
+        self.intake.whole();
+    }
+
+    fn write_error(&self, fault: &Fault, receipt: Option<&str>, write: &mut BytesMut) {
         let mut writer = Writer::begin(Verb::Error, self.version, write);
         writer.header("message", fault.title());
         if matches!(fault, Fault::NoCommonVersion { .. }) {
@@ -383,9 +391,6 @@ impl Session {
             .optional("receipt-id", receipt)
             .header("content-type", "text/plain")
             .end_with_body(fault.to_string().as_bytes());
-        self.fault = Some(fault);
-        self.phase = Phase::Closing;
-        self.intake.whole();
     }
 
     /// When [`Session::tick`] has something to do. It changes with every other
@@ -538,14 +543,11 @@ impl Session {
     }
 }
 
-/// Options behind a `?` are for the client libraries of `ActiveMQ`, and no part of a name.
-fn without_options(destination: &str) -> Cow<'_, str> {
-    if !destination.contains('?') {
-        return destination.into();
-    }
-    let parts = destination.split(',');
-    let names = parts.map(|part| part.split_once('?').map_or(part, |(name, _)| name));
-    names.collect::<Vec<&str>>().join(",").into()
+/// A header that a frame must have, though its value may be empty.
+fn present<'a>(frame: &'a Frame, name: &'static str, cure: &'static str) -> Result<&'a str, Fault> {
+    frame
+        .header(name)
+        .map_or_else(|| required(frame, name, cure), Ok)
 }
 
 /// A header that a frame must have.

@@ -341,13 +341,14 @@ impl Sender<'_> {
         if self.args.persistent {
             frame.push("persistent", "true");
         }
-        if !self
-            .args
-            .headers
-            .iter()
-            .any(|(name, _)| name == "message-id")
-        {
-            frame.push("message-id", &self.ids.next());
+        let has_header = |wanted| self.args.headers.iter().any(|(name, _)| name == wanted);
+        if !has_header("message-id") {
+            let id = self.ids.next();
+            frame.push("message-id", &id);
+            // A broker with ActiveMQ compatibility detects a resend only by this header.
+            if !has_header("_AMQ_DUPL_ID") {
+                frame.push("_AMQ_DUPL_ID", &id);
+            }
         }
         for (name, value) in &self.args.headers {
             frame.push(name, value);

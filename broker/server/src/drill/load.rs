@@ -50,13 +50,12 @@ impl LoadPlan {
     fn message(&self, lane: usize, sequence: u64) -> Frame {
         let mut body = format!("{} {lane} {sequence} ", self.run).into_bytes();
         body.resize(body.len().max(self.size), b'.');
+        let id = format!("ID:drill-{}-{lane}-{sequence}", self.run);
         Frame::new(Verb::Send)
             .with("destination", &self.queue(lane))
             .with("persistent", "true")
-            .with(
-                "message-id",
-                &format!("ID:drill-{}-{lane}-{sequence}", self.run),
-            )
+            .with("message-id", &id)
+            .with("_AMQ_DUPL_ID", &id)
             .with_body(body)
     }
 

@@ -310,6 +310,7 @@ fn send(
 ) -> Command {
     Command::Send(Box::new(Send {
         duplicate_key: Some(message.id.clone()),
+        id_kind: replicamq_core::IdKind::Assigned,
         message: message.clone(),
         schedule: None,
         transaction,

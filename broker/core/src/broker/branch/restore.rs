@@ -14,6 +14,7 @@ use crate::broker::schedule::schedule_of;
 use crate::broker::{BootError, Broker};
 use crate::client::Source;
 use crate::command::Disposition;
+use crate::duplicate::ChosenId;
 use crate::effect::DeliveryId;
 use crate::entry::{Entry, Held, cost};
 use crate::feed::{Feed, Owner};
@@ -162,6 +163,7 @@ impl Broker {
         Ok(Prepared {
             copies,
             digest: digest.map(u128::from_be_bytes),
+            chosen_id: ChosenId::decode(&part.chosen_id),
             plan,
             ..Prepared::new(target, message)
         })

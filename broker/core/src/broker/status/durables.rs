@@ -7,6 +7,7 @@ use crate::broker::Broker;
 use crate::collection::DurableKey;
 use crate::effect::Refusal;
 use crate::feed::{Feed, Owner};
+use crate::selector::as_written;
 use crate::slab::Key;
 
 /// One durable subscription.
@@ -56,7 +57,7 @@ impl Broker {
                     client_id: durable.record.client_id.clone(),
                     name: durable.record.name.clone(),
                     topics: topic.to_string(),
-                    selector: durable.record.selector.clone(),
+                    selector: as_written(&durable.record.selector).to_owned(),
                     depth: self.depth_of(key),
                     consumers: super::count(feed.consumers.len()),
                     left_ms: durable.record.left_ms,
@@ -69,7 +70,7 @@ impl Broker {
                     client_id: record.client_id.clone(),
                     name: record.name.clone(),
                     topics: record.topics.clone(),
-                    selector: record.selector.clone(),
+                    selector: as_written(&record.selector).to_owned(),
                     depth: collection
                         .parts
                         .values()

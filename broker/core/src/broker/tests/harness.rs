@@ -167,6 +167,7 @@ impl Harness {
         let mut send = Send {
             message,
             duplicate_key: None,
+            id_kind: crate::IdKind::Assigned,
             schedule: None,
             transaction: None,
             receipt: Some(receipt),

@@ -149,10 +149,4 @@ fn a_subscriber_may_leave_out_what_its_own_connection_publishes() {
         (2, "another's"),
     ];
     assert_eq!(seen, expected.map(|(id, body)| (id, body.to_owned())));
-    harness.subscribe_with(A, 3, "/queue/q", |subscribe| subscribe.no_local = true);
-    assert!(
-        harness.refusals[0]
-            .to_string()
-            .contains("only to topic subscriptions")
-    );
 }

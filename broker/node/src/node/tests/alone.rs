@@ -76,6 +76,7 @@ impl Alone {
                 ..Message::default()
             },
             duplicate_key: None,
+            id_kind: replicamq_core::IdKind::Assigned,
             schedule: None,
             transaction: None,
             receipt: None,

@@ -1,6 +1,6 @@
 //! Producers, and what they send.
 
-use replicamq_core::{Command, Schedule, Send};
+use replicamq_core::{Command, IdKind, Schedule, Send};
 use replicamq_proto::store::v1 as store;
 
 use super::consumers::Local;
@@ -91,6 +91,7 @@ impl Session {
         let has_id = !message.id.is_empty();
         commands.push(Command::Send(Box::new(Send {
             duplicate_key: (may_come_again && has_id).then(|| message.id.clone()),
+            id_kind: IdKind::Assigned,
             message,
             schedule,
             transaction,

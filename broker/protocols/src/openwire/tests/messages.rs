@@ -151,6 +151,8 @@ fn a_message_reaches_its_consumer_as_it_was_sent() {
             got.redelivery_counter = 0;
             let begins_group = std::mem::take(&mut got.jmsx_group_first_for_consumer);
             assert_eq!(begins_group, version >= 10);
+            assert_eq!(got.user_id, None);
+            got.user_id.clone_from(&sent.user_id);
             assert_eq!(got, sent, "{version}");
         }
     }

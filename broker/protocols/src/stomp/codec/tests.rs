@@ -87,24 +87,36 @@ fn each_version_unescapes_in_its_way() {
     let bytes = b"ACK\na:b\\rc\n\n\0";
     let unescaped = Frame::new(Verb::Ack).with("a", "b\rc");
     check(Version::V1_2, bytes, &[unescaped], None);
-    let undefined = Violation::UndefinedEscape {
-        verb: Verb::Ack,
-        escape: r"\r".to_owned(),
-        version: Version::V1_1,
-    };
-    check_violation(Version::V1_1, bytes, &undefined);
+    let literal = Frame::new(Verb::Ack).with("a", r"b\rc");
+    check(Version::V1_1, bytes, &[literal], None);
 }
 
 #[test]
-fn undefined_escapes_are_refused() {
-    for (value, escape) in [(r"x\t", r"\t"), (r"x\", r"\"), (r"\é", r"\é")] {
-        let bytes = format!("SEND\ndestination:{value}\n\n\0");
-        let violation = Violation::UndefinedEscape {
-            verb: Verb::Send,
-            escape: escape.to_owned(),
-            version: Version::V1_2,
-        };
-        check_violation(Version::V1_2, bytes.as_bytes(), &violation);
+fn undefined_escapes_are_kept() {
+    for value in [r"C:\data", r"x\", r"\é"] {
+        let bytes = format!("SEND\npath:{value}\n\n\0");
+        let frame = Frame::new(Verb::Send).with("path", value);
+        check(Version::V1_2, bytes.as_bytes(), &[frame], None);
+    }
+}
+
+#[test]
+fn irregular_frames_are_read_as_activemq_reads_them() {
+    let send = || Frame::new(Verb::Send);
+    let ack = || Frame::new(Verb::Ack);
+    for (bytes, frame) in [
+        (&b"SEND\nabc\n\n\0"[..], send().with("abc", "")),
+        (b"SEND\n:a\n\n\0", send()),
+        (b"SEND\na:\xff\n\n\0", send().with("a", "\u{fffd}")),
+        (b" \n SEND \n\n\0", send()),
+        (b"SUB\n\n\0", Frame::new(Verb::Subscribe)),
+        (b"ACK\n\nbody\0", ack()),
+        (
+            b"ACK\ncontent-length:500\n\n\0",
+            ack().with("content-length", "500"),
+        ),
+    ] {
+        check(Version::V1_2, bytes, &[frame], None);
     }
 }
 
@@ -157,7 +169,7 @@ fn header_values_may_hold_colons_and_nothing() {
 #[test]
 fn malformed_frames_are_named() {
     let verb = Verb::Send;
-    let cases: [(&[u8], Violation); 10] = [
+    let cases: [(&[u8], Violation); 6] = [
         (
             b"HELLO\n\n\0",
             Violation::UnknownCommand {
@@ -173,15 +185,6 @@ fn malformed_frames_are_named() {
         (b"SEND\0", Violation::EndedInHeaders { verb }),
         (b"SEND\na:b\0", Violation::EndedInHeaders { verb }),
         (
-            b"SEND\nabc\n\n\0",
-            Violation::HeaderWithoutColon {
-                verb,
-                line: "abc".to_owned(),
-            },
-        ),
-        (b"SEND\n:a\n\n\0", Violation::HeaderWithoutName { verb }),
-        (b"SEND\na:\xff\n\n\0", Violation::HeaderNotUtf8 { verb }),
-        (
             b"SEND\ncontent-length:-1\n\n\0",
             Violation::InvalidContentLength {
                 verb,
@@ -191,10 +194,6 @@ fn malformed_frames_are_named() {
         (
             b"SEND\ncontent-length:2\n\nabc\0",
             Violation::BodyNotTerminated { verb, length: 2 },
-        ),
-        (
-            b"ACK\nid:1\n\nbody\0",
-            Violation::BodyNotAllowed { verb: Verb::Ack },
         ),
     ];
     for (bytes, violation) in cases {

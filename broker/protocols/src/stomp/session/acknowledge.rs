@@ -1,14 +1,19 @@
-//! ACK and NACK: each version names the message in its own way.
+//! ACK and NACK: each version names the message in its own way. One that is repeated, late or
+//! needless is ignored.
 
 use replicamq_core::{
     Absent, Acknowledge, AcknowledgeMode, Command, DeliveryId, Disposition, SubscriptionId,
+    TransactionId,
 };
 
 use super::subscriptions::Name;
-use super::{Fault, Session, boolean, required};
+use super::{Fault, Session, boolean, present, required};
 use crate::stomp::{Frame, Verb, Version};
 
 const REQUEUE: &str = "requeue";
+
+/// The delivery that a frame names; `None` if it needs no acknowledgement (any more).
+type Found = Option<(SubscriptionId, DeliveryId)>;
 
 impl Session {
     pub(super) fn acknowledge(
@@ -22,112 +27,92 @@ impl Session {
             return Err(Fault::NotInVersion { verb, version });
         }
         let transaction = self.transaction_of(frame.header("transaction"))?;
-        let disposition = disposition(frame)?;
-        let found = self.acknowledged(frame);
-        let receipt = self.owed.receipt(frame.header("receipt"));
-        let (subscription, delivery) = match found {
-            Err(Fault::DeliveryUnknown { .. }) if self.has_aborted => {
-                commands.extend(receipt.map(|receipt| Command::Flush { receipt }));
-                return Ok(());
-            }
-            found => found?,
+        let found = match self.version {
+            Version::V1_2 => self.by_ack(frame)?,
+            Version::V1_0 | Version::V1_1 => self.by_message_id(frame, transaction)?,
+        };
+        let Some((subscription, delivery)) = found else {
+            self.ignore(frame, commands);
+            return Ok(());
         };
         commands.push(Command::Acknowledge(Acknowledge {
-            absent: if self.has_aborted {
-                Absent::Settled
-            } else {
-                Absent::Refused
-            },
+            first: self.is_single(frame).then_some(delivery),
+            absent: Absent::Settled,
             transaction,
-            receipt,
-            ..Acknowledge::plain(subscription, delivery, disposition)
+            receipt: self.owed.receipt(frame.header("receipt")),
+            ..Acknowledge::plain(subscription, delivery, self.disposition(frame))
         }));
         Ok(())
     }
 
-    /// Which delivery a frame means.
-    fn acknowledged(&mut self, frame: &Frame) -> Result<(SubscriptionId, DeliveryId), Fault> {
-        match (self.version, frame.header("subscription")) {
-            (Version::V1_2, _) => self.by_ack(frame),
-            (Version::V1_1, _) => {
-                let cure = "copy it from the MESSAGE";
-                let name = required(frame, "subscription", cure)?;
-                self.by_subscription(frame, name)
-            }
-            // ActiveMQ takes the header in 1.0, too.
-            (Version::V1_0, Some(name)) => self.by_subscription(frame, name),
-            (Version::V1_0, None) => self.by_message(frame),
-        }
+    /// A frame has nothing left to do. Its receipt follows what the connection did before.
+    pub(super) fn ignore(&mut self, frame: &Frame, commands: &mut Vec<Command>) {
+        let receipt = self.owed.receipt(frame.header("receipt"));
+        commands.extend(receipt.map(|receipt| Command::Flush { receipt }));
+    }
+
+    /// ActiveMQ's NACK covers one message, even with `ack:client`.
+    fn is_single(&self, frame: &Frame) -> bool {
+        frame.verb == Verb::Nack && self.is_activemq()
     }
 
     /// 1.2: the `ack` header of the MESSAGE comes back; it names the delivery
     /// outright, and the core knows whether it is outstanding.
-    fn by_ack(&self, frame: &Frame) -> Result<(SubscriptionId, DeliveryId), Fault> {
-        let id = required(frame, "id", "copy the ack header of the MESSAGE")?;
-        let parsed = parse_ack(id)
-            .and_then(|(id, delivery)| Some((id, self.subscriptions.get(id)?, delivery)));
-        match parsed {
-            Some((_, subscription, _)) if subscription.mode == AcknowledgeMode::Auto => {
-                Err(Fault::NothingToAcknowledge {
-                    verb: frame.verb,
-                    name: subscription.name.as_str().to_owned(),
-                })
-            }
-            Some((id, _, delivery)) => Ok((id, delivery)),
-            None => Err(Fault::DeliveryUnknown {
-                verb: frame.verb,
-                id: id.to_owned(),
-            }),
+    fn by_ack(&self, frame: &Frame) -> Result<Found, Fault> {
+        if let Some((id, delivery)) = frame.header("id").and_then(parse_ack) {
+            let subscription = self.subscriptions.get(id).filter(|one| {
+                one.mode != AcknowledgeMode::Auto && Some(delivery) <= one.last_delivery
+            });
+            return Ok(subscription.map(|_| (id, delivery)));
         }
+        // Auto-acknowledged messages have no `ack` header, so a client has to make up the id.
+        if self.subscriptions.has_automatic() {
+            return Ok(None);
+        }
+        Err(Fault::DeliveryUnknown {
+            verb: frame.verb,
+            id: required(frame, "id", "copy the ack header of the MESSAGE")?.to_owned(),
+        })
     }
 
-    /// 1.1: by subscription and message id.
-    fn by_subscription(
+    /// 1.0 and 1.1: by message id, and by subscription, which 1.0 may leave out.
+    fn by_message_id(
         &mut self,
         frame: &Frame,
-        name: &str,
-    ) -> Result<(SubscriptionId, DeliveryId), Fault> {
-        let message_id = required(frame, "message-id", "copy it from the MESSAGE")?;
-        let verb = frame.verb;
-        let found = self.subscriptions.find(&Name::Id(name.to_owned()));
-        let found = found.and_then(|id| Some((id, self.subscriptions.get_mut(id)?)));
-        let Some((id, subscription)) = found else {
-            let name = name.to_owned();
-            return Err(Fault::SubscriptionUnknown { name });
+        transaction: Option<TransactionId>,
+    ) -> Result<Found, Fault> {
+        let cure = "copy it from the MESSAGE";
+        let name = match (self.version, frame.header("subscription")) {
+            (Version::V1_0, None) => None,
+            _ => Some(Name::Id(present(frame, "subscription", cure)?.to_owned())),
         };
-        if subscription.mode == AcknowledgeMode::Auto {
-            let name = name.to_owned();
-            return Err(Fault::NothingToAcknowledge { verb, name });
+        let message_id = required(frame, "message-id", cure)?;
+        let is_single = self.is_single(frame);
+        let undoable = transaction.filter(|_| self.is_activemq());
+        let mut taken = Vec::new();
+        let found = self.subscriptions.find_map(name.as_ref(), |subscription| {
+            let keep = |one| taken.extend(undoable.map(|_| one));
+            subscription.outstanding.take(message_id, is_single, keep)
+        });
+        if let (Some(transaction), Some((subscription, _))) = (undoable, found) {
+            self.recovery.hold(transaction, subscription, taken);
         }
-        match subscription.outstanding.settle(message_id) {
-            Some(delivery) => Ok((id, delivery)),
-            None => Err(Fault::DeliveryUnknown {
-                verb,
-                id: message_id.to_owned(),
-            }),
-        }
+        Ok(found)
     }
 
-    /// 1.0: by message id alone, on whichever subscription it came.
-    fn by_message(&mut self, frame: &Frame) -> Result<(SubscriptionId, DeliveryId), Fault> {
-        let message_id = required(frame, "message-id", "copy it from the MESSAGE")?;
-        self.subscriptions
-            .iter_mut()
-            .find_map(|(id, each)| Some((id, each.outstanding.settle(message_id)?)))
-            .ok_or_else(|| Fault::DeliveryUnknown {
-                verb: frame.verb,
-                id: message_id.to_owned(),
-            })
+    /// What becomes of the message. RabbitMQ's header says whether it shall come again.
+    fn disposition(&self, frame: &Frame) -> Disposition {
+        if frame.verb == Verb::Ack {
+            return Disposition::Accepted;
+        }
+        let requeue = frame.header(REQUEUE);
+        let requeue = requeue.and_then(|value| boolean(Verb::Nack, REQUEUE, value).ok());
+        if requeue.unwrap_or(!self.is_activemq()) {
+            Disposition::Rejected
+        } else {
+            Disposition::Poisoned
+        }
     }
-}
-
-/// What becomes of the message. RabbitMQ's header says that it shall not come again.
-fn disposition(frame: &Frame) -> Result<Disposition, Fault> {
-    Ok(match (frame.verb, frame.header(REQUEUE)) {
-        (Verb::Nack, Some(value)) if !boolean(Verb::Nack, REQUEUE, value)? => Disposition::Poisoned,
-        (Verb::Nack, _) => Disposition::Rejected,
-        _ => Disposition::Accepted,
-    })
 }
 
 /// Reads what a MESSAGE says in its `ack` header.

@@ -9,6 +9,12 @@ use crate::session::{Denied, Login, Outputs, Pulse};
 use crate::stomp::write::Writer;
 use crate::stomp::{Frame, HeartBeat, Verb, Version};
 
+/// ActiveMQ accepts the client's intervals. This floor only bounds the cost of the timers.
+const ANY_HEART_BEAT: HeartBeat = HeartBeat {
+    send_ms: 100,
+    receive_ms: 100,
+};
+
 impl Session {
     /// Any host will do: there are no virtual hosts to choose from.
     pub(super) fn connect(
@@ -34,11 +40,15 @@ impl Session {
         };
         self.pulse = Pulse::new(HeartBeat::default(), now_ms);
         let client_id = frame.header("client-id").filter(|id| !id.is_empty());
+        self.has_client_id = client_id.is_some();
+        let request_id = frame.header("request-id").or(frame.header("receipt"));
         commands.push(Command::Connect {
             client_id: client_id.map(str::to_owned),
             name: None,
             peer: Peer::of(frame.header("login")),
-            receipt: self.owed.push(Answer::Connected),
+            receipt: self
+                .owed
+                .push(Answer::Connected(request_id.map(str::to_owned))),
         });
         self.login = Some(Login::new(frame.header("login"), frame.header("passcode")));
         self.phase = Phase::Connecting;
@@ -57,13 +67,25 @@ impl Session {
     }
 
     /// The core has accepted the connection.
-    pub(super) fn connected(&mut self, now_ms: u64, write: &mut BytesMut) {
-        let agreed = self.config.stomp.heart_beat.agree(self.client_beats);
+    pub(super) fn connected(
+        &mut self,
+        request_id: Option<&str>,
+        now_ms: u64,
+        write: &mut BytesMut,
+    ) {
+        let offer = if self.is_activemq() {
+            ANY_HEART_BEAT
+        } else {
+            self.config.stomp.heart_beat
+        };
+        let agreed = offer.agree(self.client_beats);
         let mut writer = Writer::begin(Verb::Connected, self.version, write);
         writer
             .header("version", self.version.as_str())
             .header("server", &self.config.server)
-            .header("session", &self.id);
+            .header("session", &self.id)
+            .optional("response-id", request_id)
+            .optional("receipt-id", request_id);
         if self.version > Version::V1_0 {
             // Some clients take this for what was agreed, and do not compare it with their own offer.
             let beats = format!("{},{}", agreed.send_ms, agreed.receive_ms);

@@ -112,7 +112,7 @@ pub enum Fault {
     },
     /// The message is not outstanding.
     #[error(
-        "{verb} for {id:?}, which is not an unacknowledged message of this session: it was already acknowledged, or was requeued when its subscription closed"
+        "{verb} for {id:?}, which is not an unacknowledged message of this session: copy the ack header of the MESSAGE"
     )]
     DeliveryUnknown {
         /// ACK or NACK.

@@ -13,6 +13,8 @@ use std::sync::Arc;
 use replicamq_core::DeliveryId;
 use replicamq_proto::store::v1::Message;
 
+pub(super) type Deliveries = Vec<(DeliveryId, Arc<Message>)>;
+
 /// What is unacknowledged on one subscription. Bounded by its credit.
 #[derive(Debug)]
 pub(super) enum Outstanding {
@@ -35,15 +37,21 @@ impl Outstanding {
         }
     }
 
-    /// The delivery that an ACK or NACK means, which is then no longer outstanding.
-    pub(super) fn settle(&mut self, message_id: &str) -> Option<DeliveryId> {
+    /// Removes and returns the delivery that an ACK or NACK names. Unless `is_single`, a cumulative
+    /// subscription also passes the earlier ones. `removed` gets every delivery that is removed.
+    pub(super) fn take(
+        &mut self,
+        message_id: &str,
+        is_single: bool,
+        mut removed: impl FnMut((DeliveryId, Arc<Message>)),
+    ) -> Option<DeliveryId> {
         match self {
             Self::Untracked => None,
             Self::InOrder(deliveries) => {
-                let at = deliveries
-                    .iter()
-                    .position(|(_, message)| message.id == message_id)?;
-                let (delivery, _) = deliveries.drain(..=at).next_back()?;
+                let mut all = deliveries.iter().enumerate();
+                let (at, &(delivery, _)) = all.find(|(_, (_, one))| one.id == message_id)?;
+                let first = if is_single { at } else { 0 };
+                deliveries.drain(first..=at).for_each(removed);
                 Some(delivery)
             }
             Self::Any(deliveries) => {
@@ -52,9 +60,19 @@ impl Outstanding {
                 let (&key, _) = deliveries
                     .range(range)
                     .find(|(_, message)| message.id == message_id)?;
-                deliveries.remove(&key);
+                removed((key.1, deliveries.remove(&key)?));
                 Some(key.1)
             }
+        }
+    }
+
+    /// Puts back what [`Self::take`] removed.
+    pub(super) fn restore(&mut self, deliveries: Deliveries) {
+        for (delivery, message) in deliveries {
+            self.delivered(delivery, &message);
+        }
+        if let Self::InOrder(all) = self {
+            all.make_contiguous().sort_by_key(|(delivery, _)| *delivery);
         }
     }
 }
@@ -68,6 +86,12 @@ fn hash(message_id: &str) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    impl Outstanding {
+        fn settle(&mut self, message_id: &str) -> Option<DeliveryId> {
+            self.take(message_id, false, drop)
+        }
+    }
 
     fn filled(mut outstanding: Outstanding) -> Outstanding {
         for (delivery, id) in [(1, "x"), (2, "a"), (3, "x"), (4, "b")] {

@@ -1,6 +1,6 @@
 //! What STOMP answers, and memory for its texts.
 
-use replicamq_core::Receipt;
+use replicamq_core::{Receipt, SubscriptionId, TransactionId};
 
 use crate::session;
 
@@ -10,12 +10,23 @@ const SPARE_MAX: usize = 64;
 /// What is due once the core has answered.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Answer {
-    /// CONNECTED.
-    Connected,
+    /// CONNECTED, with the `request-id` of CONNECT.
+    Connected(Option<String>),
     /// RECEIPT with this `receipt-id`.
     Receipt(String),
     /// RECEIPT with this `receipt-id`, and the end of the session.
     Disconnected(String),
+    /// RECEIPT, if the frame asked for one. The session needs the outcome in any case.
+    Tracked(Request, Option<String>),
+}
+
+/// A request whose refusal the session has to act on if it stays open.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Request {
+    Subscribe(SubscriptionId),
+    Commit(TransactionId),
+    /// The session's own request after an ERROR. The client is not told of its outcome.
+    Cleanup,
 }
 
 /// The answers that a session owes.

@@ -1,9 +1,10 @@
 //! SEND: a frame becomes a message.
 
-use replicamq_core::{Command, DEAD_LETTER_HEADERS, Send};
+use replicamq_core::{Command, DEAD_LETTER_HEADERS, IdKind, Send};
 use replicamq_proto::store::v1::{BodyType, Format, Header, Message};
 
-use super::{Fault, Session, boolean, invalid, without_options};
+use super::destination::address;
+use super::{Fault, Session, boolean, invalid};
 use crate::schedule::{self, Unclear, Words};
 use crate::session::marker;
 use crate::stomp::{Frame, Verb};
@@ -35,8 +36,8 @@ struct Known<'a> {
     expires: Option<&'a str>,
     schedule: Words<&'a str>,
     body_type: Option<&'a str>,
-    /// 0: now.
-    timestamp_ms: u64,
+    /// A MESSAGE has one, but a producer may also say when it made the message.
+    timestamp: Option<&'a str>,
     /// There is a `content-length`.
     has_length: bool,
     /// It has a header that only brokers write: it came from a queue or topic and
@@ -44,7 +45,18 @@ struct Known<'a> {
     is_forwarded: bool,
 }
 
-impl Known<'_> {
+impl<'a> Known<'a> {
+    /// The id of the message, its duplicate key, and whether other messages can have that id.
+    fn identity(&self) -> (&'a str, Option<&'a str>, IdKind) {
+        let key = self.duplicate_key;
+        match self.message_id {
+            None => (key.unwrap_or_default(), key, IdKind::Assigned),
+            Some(id) if self.is_forwarded || key == Some(id) => (id, key, IdKind::Assigned),
+            Some(id) if key.is_some() || self.timestamp.is_some() => (id, key, IdKind::Label),
+            Some(id) => (id, Some(id), IdKind::Key),
+        }
+    }
+
     /// As in ActiveMQ: whoever says how long a body is means octets.
     fn body_type(&self) -> Result<BodyType, Fault> {
         let Some(named) = self.body_type else {
@@ -79,19 +91,19 @@ impl Session {
                 cure: "write destination:/queue/NAME or destination:/topic/NAME",
             });
         };
-        let producers_id = known.message_id.filter(|_| !known.is_forwarded);
-        let duplicate_key = known.duplicate_key.or(producers_id);
-        let id = known.message_id.or(known.duplicate_key).unwrap_or_default();
+        let (id, duplicate_key, id_kind) = if self.is_activemq() {
+            ("", known.duplicate_key, IdKind::Assigned)
+        } else {
+            known.identity()
+        };
+        let timestamp_ms = known.timestamp.and_then(|value| value.trim().parse().ok());
         let mut message = Message {
             id: id.to_owned(),
-            destination: without_options(destination).into_owned(),
-            timestamp_ms: known.timestamp_ms,
+            destination: address(destination).into_owned(),
+            timestamp_ms: timestamp_ms.unwrap_or_default(),
             expires_ms: expires_ms(known.expires)?,
             priority: priority(known.priority)?,
-            persistent: match known.persistent {
-                Some(value) => boolean(Verb::Send, "persistent", value)?,
-                None => false,
-            },
+            persistent: self.strict_flag(Verb::Send, "persistent", known.persistent)?,
             format: Format::Stomp.into(),
             body_type: known.body_type()?.into(),
             headers,
@@ -106,11 +118,25 @@ impl Session {
         commands.push(Command::Send(Box::new(Send {
             message,
             duplicate_key: duplicate_key.map(str::to_owned),
+            id_kind,
             schedule: known.schedule.schedule()?,
             transaction,
             receipt: self.owed.receipt(known.receipt),
         })));
         Ok(())
+    }
+
+    /// A flag that loses messages if a typing error is read as `false`, which is what ActiveMQ does.
+    pub(super) fn strict_flag(
+        &self,
+        verb: Verb,
+        name: &'static str,
+        value: Option<&str>,
+    ) -> Result<bool, Fault> {
+        match boolean(verb, name, value.unwrap_or_default()) {
+            Err(_) if self.is_activemq() => Ok(false),
+            parsed => parsed,
+        }
     }
 }
 
@@ -137,12 +163,9 @@ fn sort(frame: &Frame) -> Result<(Known<'_>, Vec<Header>), Fault> {
                 known.is_forwarded = true;
                 continue;
             }
-            // A producer may say when it made the message.
-            "timestamp" => {
-                known.is_forwarded = true;
-                known.timestamp_ms = value.trim().parse().unwrap_or_default();
-                continue;
-            }
+            "timestamp" => &mut known.timestamp,
+            // Only a broker may say who sent a message.
+            "JMSXUserID" => continue,
             DUPLICATE_KEY => &mut known.duplicate_key,
             _ => {
                 if let Some(place) = known.schedule.place(name) {
@@ -200,6 +223,10 @@ fn expires_ms(value: Option<&str>) -> Result<u64, Fault> {
     let Some(value) = value else {
         return Ok(0);
     };
+    // As in ActiveMQ, a negative time means never.
+    if value.trim().parse::<i64>().is_ok_and(i64::is_negative) {
+        return Ok(0);
+    }
     value.trim().parse().map_err(|_| {
         let expected = "a time in milliseconds since 1970, or 0 for never";
         invalid(Verb::Send, "expires", value, expected)

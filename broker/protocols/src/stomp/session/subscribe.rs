@@ -1,9 +1,13 @@
 //! SUBSCRIBE and UNSUBSCRIBE, with the headers of ActiveMQ, Artemis and RabbitMQ.
 
+use std::str::FromStr;
+
 use replicamq_core::{AcknowledgeMode, Address, Command, DestinationKind, Subscribe};
 
+use super::destination::address;
+use super::owed::Request;
 use super::subscriptions::{Name, Opening};
-use super::{Fault, Session, boolean, check_name, invalid, required, without_options};
+use super::{Fault, Session, boolean, check_name, invalid, present, required};
 use crate::stomp::{Frame, Verb, Version};
 use crate::transform::{self, Transformation, Wanted};
 
@@ -35,30 +39,17 @@ impl Session {
         commands: &mut Vec<Command>,
     ) -> Result<(), Fault> {
         let cure = "write destination:/queue/NAME or destination:/topic/NAME";
-        let destination = &*without_options(required(frame, "destination", cure)?);
+        let destination = &*address(required(frame, "destination", cure)?);
         let name = self.name(frame)?;
-        let browse = flag(frame, "browser")?;
+        let browse = self.strict_flag(frame.verb, "browser", frame.header("browser"))?;
         let addresses = Address::parse_all(destination, usize::MAX).unwrap_or_default();
         let is_to = |kind| !addresses.is_empty() && addresses.iter().all(|one| one.kind == kind);
-        // RabbitMQ's clients say so of queues, too, which are durable anyway.
-        let is_to_queue = is_to(DestinationKind::Queue);
-        let durable = match durable_name(frame)? {
-            Some(Durable::ById(_)) if is_to_queue => None,
-            named => named.map(Durable::name),
-        };
+        let durable = self.durable(frame, is_to(DestinationKind::Queue));
         let shared = shared_name(frame).map(|name| durable.unwrap_or(name));
-        let mode = match (frame.header("ack"), browse) {
-            // A browser takes nothing, so there is nothing to acknowledge.
-            (None | Some("auto" | "client" | "client-individual"), true)
-            | (None | Some("auto"), false) => AcknowledgeMode::Auto,
-            (Some("client"), false) => AcknowledgeMode::Cumulative,
-            (Some("client-individual"), false) => AcknowledgeMode::Individual,
-            (Some(other), _) => {
-                let expected = "auto, client or client-individual";
-                return Err(invalid(frame.verb, "ack", other, expected));
-            }
-        };
-        let credit = self.credit(frame)?;
+        let asked = self.mode(frame)?;
+        // A browser takes nothing, so there is nothing to acknowledge.
+        let mode = if browse { AcknowledgeMode::Auto } else { asked };
+        let credit = self.credit(frame);
         let loses = is_to(DestinationKind::Topic) && durable.is_none() && shared.is_none();
         let usual = if loses {
             self.config.stomp.topic_prefetch
@@ -76,11 +67,12 @@ impl Session {
         let opening = Opening {
             name,
             mode,
-            wanted: wanted(frame)?,
+            wanted: wanted(frame),
             destination: destination.to_owned(),
             durable: durable.map(str::to_owned),
+            acknowledges: asked != AcknowledgeMode::Auto,
         };
-        let subscription = self.subscriptions.open(opening, self.version)?;
+        let subscription = self.subscriptions.open(opening, self.version);
         commands.push(Command::Subscribe(Box::new(Subscribe {
             mode,
             credit: credit.unwrap_or(usual),
@@ -89,26 +81,54 @@ impl Session {
             must_exist: browse && frame.header("must-exist") == Some("true"),
             durable: durable.map(str::to_owned),
             shared: shared.map(str::to_owned),
-            no_local: no_local(frame)?,
-            retroactive: flag(frame, "activemq.retroactive")?,
-            pending_max: pending_max(frame)?,
+            no_local: NO_LOCAL_NAMES.into_iter().any(|name| flag(frame, name)),
+            retroactive: flag(frame, "activemq.retroactive") && durable.is_none(),
+            pending_max: pending_max(frame),
             selector: selector(frame),
-            priority: priority(frame)?,
-            exclusive: flag(frame, "activemq.exclusive")?,
-            receipt: self.owed.receipt(frame.header("receipt")),
+            priority: number(frame, "activemq.priority").unwrap_or(0),
+            exclusive: flag(frame, "activemq.exclusive"),
+            keeps_aborted: self.is_activemq(),
+            receipt: self.owe(Request::Subscribe(subscription), frame.header("receipt")),
             ..Subscribe::plain(subscription, destination)
         })));
         Ok(())
     }
 
+    /// The name of the durable subscription that a SUBSCRIBE asks for.
+    fn durable<'a>(&self, frame: &'a Frame, is_to_queue: bool) -> Option<&'a str> {
+        let has_owner = self.has_client_id || shared_name(frame).is_some();
+        match durable_name(frame)? {
+            // Clients carry these flags along, and ActiveMQ ignores them. Queues are durable anyway.
+            Durable::ById(_) if is_to_queue || !has_owner => None,
+            // ActiveMQ makes up a client id, so nobody can resume the subscription there either.
+            Durable::Named(_) if !is_to_queue && !has_owner && self.is_activemq() => None,
+            durable => Some(durable.name()),
+        }
+    }
+
+    /// ActiveMQ reads an unknown mode as `auto`, which loses messages if the client meant another.
+    fn mode(&self, frame: &Frame) -> Result<AcknowledgeMode, Fault> {
+        match frame.header("ack") {
+            Some("client") => Ok(AcknowledgeMode::Cumulative),
+            Some("client-individual") => Ok(AcknowledgeMode::Individual),
+            None | Some("auto" | "") => Ok(AcknowledgeMode::Auto),
+            Some(_) if self.is_activemq() => Ok(AcknowledgeMode::Auto),
+            Some(other) => {
+                let expected = "auto, client or client-individual";
+                Err(invalid(frame.verb, "ack", other, expected))
+            }
+        }
+    }
+
     /// With the name of a durable subscription this deletes it, after its
-    /// consumer on this connection, if it has one.
+    /// consumer on this connection, if it has one. With ActiveMQ compatibility
+    /// that consumer stays, and the core refuses the deletion.
     pub(super) fn unsubscribe(
         &mut self,
         frame: &Frame,
         commands: &mut Vec<Command>,
     ) -> Result<(), Fault> {
-        let durable = durable_name(frame)?;
+        let durable = durable_name(frame);
         let named = frame.header("id").is_some() || frame.header("destination").is_some();
         let found = if durable.is_some() && !named {
             None
@@ -117,9 +137,8 @@ impl Session {
             let found = self.subscriptions.find(&name);
             let found = found.or_else(|| self.subscriptions.find_by_destination(&name));
             if found.is_none() && durable.is_none() {
-                return Err(Fault::SubscriptionUnknown {
-                    name: name.as_str().to_owned(),
-                });
+                self.ignore(frame, commands);
+                return Ok(());
             }
             found
         };
@@ -127,9 +146,12 @@ impl Session {
             let subscription = self.subscriptions.get(id);
             subscription.is_some_and(|each| each.durable.is_some())
         };
+        let is_refused = self.is_activemq() && matches!(durable, Some(Durable::Named(_)));
+        let is_plain = found.is_some_and(|id| !is_durable(id));
         let durable = match durable {
-            // One to a queue, which was not made durable either.
-            Some(Durable::ById(_)) if found.is_some_and(|id| !is_durable(id)) => None,
+            // SUBSCRIBE ignored the same headers.
+            Some(Durable::ById(_)) if is_plain => None,
+            Some(Durable::Named(_)) if is_plain && is_refused && !self.has_client_id => None,
             named => named.map(Durable::name),
         };
         let receipt = self.owed.receipt(frame.header("receipt"));
@@ -148,7 +170,7 @@ impl Session {
             let subscription = self.subscriptions.get(*id);
             subscription.is_some_and(|each| each.durable.as_deref() == Some(name))
         });
-        if let Some(subscription) = active {
+        if let Some(subscription) = active.filter(|_| !is_refused) {
             self.subscriptions.close(subscription, commands);
             commands.push(Command::Unsubscribe {
                 subscription,
@@ -167,63 +189,41 @@ impl Session {
     fn name(&self, frame: &Frame) -> Result<Name, Fault> {
         if let (None, Version::V1_0) = (frame.header("id"), self.version) {
             let cure = "name the subscription by its id or its destination";
-            let destination = without_options(required(frame, "destination", cure)?);
+            let destination = address(required(frame, "destination", cure)?);
             return Ok(Name::Destination(destination.into_owned()));
         }
         let cure = "choose an id for the subscription that is unique on this connection";
-        let name = required(frame, "id", cure)?;
+        let name = present(frame, "id", cure)?;
         check_name(frame.verb, "id", name)?;
         Ok(Name::Id(name.to_owned()))
     }
 
-    fn credit(&self, frame: &Frame) -> Result<Option<u32>, Fault> {
-        let found = PREFETCH_NAMES
-            .into_iter()
-            .find_map(|name| Some((name, frame.header(name)?)));
-        let Some((name, value)) = found else {
-            return Ok(None);
-        };
-        match value.trim().parse::<u32>() {
-            Ok(credit) if credit > 0 => Ok(Some(credit.min(self.config.prefetch_max))),
-            _ => {
-                let expected = "a number of messages, at least 1";
-                Err(invalid(frame.verb, name, value, expected))
-            }
-        }
+    /// A STOMP client cannot pull messages, so a prefetch of 0 means 1. RabbitMQ's 0 means no wish.
+    fn credit(&self, frame: &Frame) -> Option<u32> {
+        let [activemq, rabbitmq] = PREFETCH_NAMES.map(|name| number::<u32>(frame, name));
+        let credit = activemq.or(rabbitmq.filter(|count| *count > 0))?;
+        Some(credit.clamp(1, self.config.prefetch_max))
     }
 }
 
-/// Before whom it comes, as ActiveMQ names it.
-fn priority(frame: &Frame) -> Result<i8, Fault> {
-    let name = "activemq.priority";
-    let Some(value) = frame.header(name) else {
-        return Ok(0);
-    };
-    let priority = value.trim().parse();
-    priority.map_err(|_| invalid(frame.verb, name, value, "a number from -128 to 127"))
+/// A numeric option. As in ActiveMQ, an unreadable value is ignored.
+fn number<T: FromStr>(frame: &Frame, name: &str) -> Option<T> {
+    frame.header(name)?.trim().parse().ok()
 }
 
 /// `ActiveMQ` reads what is not above 0 as no limit of the consumer's own.
-fn pending_max(frame: &Frame) -> Result<Option<u32>, Fault> {
-    let name = "activemq.maximumPendingMessageLimit";
-    let Some(value) = frame.header(name) else {
-        return Ok(None);
-    };
-    let limit = value.trim().parse::<i32>().map_err(|_| {
-        let expected = "a number of messages, or 0 for the topic's own limit";
-        invalid(frame.verb, name, value, expected)
-    })?;
-    Ok(u32::try_from(limit).ok().filter(|limit| *limit > 0))
+fn pending_max(frame: &Frame) -> Option<u32> {
+    number(frame, "activemq.maximumPendingMessageLimit").filter(|limit| *limit > 0)
 }
 
-fn wanted(frame: &Frame) -> Result<Wanted, Fault> {
-    if flag(frame, transform::DESCRIBE_HEADER)? {
-        return Ok(Wanted::Described);
+fn wanted(frame: &Frame) -> Wanted {
+    if flag(frame, transform::DESCRIBE_HEADER) {
+        return Wanted::Described;
     }
     let transformation = frame
         .header(transform::HEADER)
         .and_then(Transformation::named);
-    Ok(transformation.map_or(Wanted::Unspecified, Wanted::Transformed))
+    transformation.map_or(Wanted::Unspecified, Wanted::Transformed)
 }
 
 fn selector(frame: &Frame) -> Option<String> {
@@ -231,19 +231,10 @@ fn selector(frame: &Frame) -> Option<String> {
     (!text.trim().is_empty()).then(|| format!("{READING}{text}"))
 }
 
-fn no_local(frame: &Frame) -> Result<bool, Fault> {
-    let mut is_set = false;
-    for name in NO_LOCAL_NAMES {
-        is_set |= flag(frame, name)?;
-    }
-    Ok(is_set)
-}
-
-fn flag(frame: &Frame, name: &'static str) -> Result<bool, Fault> {
-    match frame.header(name) {
-        Some(value) => boolean(frame.verb, name, value),
-        None => Ok(false),
-    }
+/// A boolean option. As in ActiveMQ, an unreadable value is `false`.
+fn flag(frame: &Frame, name: &'static str) -> bool {
+    let value = frame.header(name);
+    value.is_some_and(|value| boolean(frame.verb, name, value).unwrap_or(false))
 }
 
 fn shared_name(frame: &Frame) -> Option<&str> {
@@ -265,21 +256,17 @@ impl<'a> Durable<'a> {
     }
 }
 
-fn durable_name(frame: &Frame) -> Result<Option<Durable<'_>>, Fault> {
+fn durable_name(frame: &Frame) -> Option<Durable<'_>> {
     debug_assert!(matches!(frame.verb, Verb::Subscribe | Verb::Unsubscribe));
     let mut names = DURABLE_NAMES.into_iter();
     if let Some(name) = names.find_map(|name| frame.header(name)) {
-        return Ok(Some(name)
-            .filter(|name| !name.is_empty())
-            .map(Durable::Named));
+        return (!name.is_empty()).then_some(Durable::Named(name));
     }
-    if flag(frame, "durable")? || flag(frame, "persistent")? {
-        if let Some(name) = shared_name(frame) {
-            return Ok(Some(Durable::Named(name)));
-        }
-        let cure = "durable:true uses the id as the name of the durable subscription";
-        let name = required(frame, "id", cure)?;
-        return Ok(Some(Durable::ById(name)));
+    if !flag(frame, "durable") && !flag(frame, "persistent") {
+        return None;
     }
-    Ok(None)
+    let id = frame.header("id").filter(|id| !id.is_empty());
+    shared_name(frame)
+        .map(Durable::Named)
+        .or(id.map(Durable::ById))
 }

@@ -1,14 +1,13 @@
 //! The subscriptions of a session, and the MESSAGE frames that go to them.
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use bytes::{BufMut, BytesMut};
 use replicamq_core::{AcknowledgeMode, Command, Delivery, DeliveryId, SubscriptionId};
 use replicamq_proto::store::v1::{BodyType, Message};
 
-use super::fault::Fault;
 use super::outstanding::Outstanding;
 use crate::plain::{self, Body};
 use crate::session::{Gap, for_stomp};
@@ -45,14 +44,6 @@ pub(super) enum Name {
     Destination(String),
 }
 
-impl Name {
-    pub(super) fn as_str(&self) -> &str {
-        match self {
-            Self::Id(name) | Self::Destination(name) => name,
-        }
-    }
-}
-
 #[derive(Debug)]
 pub(super) struct Subscription {
     pub(super) name: Name,
@@ -60,6 +51,8 @@ pub(super) struct Subscription {
     pub(super) durable: Option<String>,
     pub(super) outstanding: Outstanding,
     pub(super) wanted: Wanted,
+    /// The newest delivery that the client has to acknowledge.
+    pub(super) last_delivery: Option<DeliveryId>,
     destination: String,
     /// The beginning of every MESSAGE, as bytes.
     head: Vec<u8>,
@@ -77,13 +70,16 @@ pub(super) struct Opening {
     pub(super) wanted: Wanted,
     pub(super) destination: String,
     pub(super) durable: Option<String>,
+    /// The client means to send ACKs, even if a browser needs none.
+    pub(super) acknowledges: bool,
 }
 
 /// All subscriptions of a session.
 #[derive(Debug, Default)]
 pub(super) struct Subscriptions {
     last: u64,
-    by_name: BTreeMap<Name, SubscriptionId>,
+    /// As in ActiveMQ, several subscriptions can have one name.
+    by_name: BTreeMap<Name, BTreeSet<SubscriptionId>>,
     by_id: BTreeMap<SubscriptionId, Subscription>,
     /// Those with something unreported, each once; some may have ended since.
     unreported: Vec<SubscriptionId>,
@@ -96,8 +92,14 @@ impl Subscriptions {
         self.by_id.len()
     }
 
+    /// The newest subscription with this name.
     pub(super) fn find(&self, name: &Name) -> Option<SubscriptionId> {
-        self.by_name.get(name).copied()
+        self.by_name.get(name)?.last().copied()
+    }
+
+    pub(super) fn has_automatic(&self) -> bool {
+        let mut all = self.by_id.values();
+        all.any(|subscription| subscription.mode == AcknowledgeMode::Auto)
     }
 
     /// A client of 1.0 may give a subscription an id and then speak of its destination.
@@ -118,27 +120,28 @@ impl Subscriptions {
         self.by_id.get_mut(&id)
     }
 
-    /// Those that wait for acknowledgements by the client.
-    pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = (SubscriptionId, &mut Subscription)> {
-        self.by_id.iter_mut().map(|(id, each)| (*id, each))
+    /// The first subscription for which `found` returns something, among those with this name or all.
+    pub(super) fn find_map<T>(
+        &mut self,
+        name: Option<&Name>,
+        mut found: impl FnMut(&mut Subscription) -> Option<T>,
+    ) -> Option<(SubscriptionId, T)> {
+        let Some(name) = name else {
+            let mut all = self.by_id.iter_mut();
+            return all.find_map(|(id, each)| Some((*id, found(each)?)));
+        };
+        let mut named = self.by_name.get(name)?.iter();
+        named.find_map(|id| Some((*id, found(self.by_id.get_mut(id)?)?)))
     }
 
-    pub(super) fn open(
-        &mut self,
-        opening: Opening,
-        version: Version,
-    ) -> Result<SubscriptionId, Fault> {
-        if self.by_name.contains_key(&opening.name) {
-            return Err(Fault::SubscriptionExists {
-                name: opening.name.as_str().to_owned(),
-            });
-        }
+    pub(super) fn open(&mut self, opening: Opening, version: Version) -> SubscriptionId {
         self.last += 1;
         let id = SubscriptionId(self.last);
-        self.by_name.insert(opening.name.clone(), id);
+        let named = self.by_name.entry(opening.name.clone()).or_default();
+        named.insert(id);
         self.by_id
             .insert(id, Subscription::new(opening, id, version));
-        Ok(id)
+        id
     }
 
     /// Forgets a subscription. What is in the write buffer goes out before
@@ -147,7 +150,12 @@ impl Subscriptions {
         let Some(subscription) = self.by_id.remove(&id) else {
             return;
         };
-        self.by_name.remove(&subscription.name);
+        if let Some(named) = self.by_name.get_mut(&subscription.name) {
+            named.remove(&id);
+            if named.is_empty() {
+                self.by_name.remove(&subscription.name);
+            }
+        }
         if let Some(last) = subscription.unreported {
             commands.push(Command::Written {
                 subscription: id,
@@ -189,6 +197,7 @@ impl Subscriptions {
                 }
             }
             AcknowledgeMode::Cumulative | AcknowledgeMode::Individual => {
+                subscription.last_delivery = Some(delivery.delivery);
                 let outstanding = &mut subscription.outstanding;
                 outstanding.delivered(delivery.delivery, &delivery.message);
             }
@@ -198,7 +207,7 @@ impl Subscriptions {
 
 impl Subscription {
     fn new(opening: Opening, id: SubscriptionId, version: Version) -> Self {
-        let head_wants_delivery = version == Version::V1_2 && opening.mode != AcknowledgeMode::Auto;
+        let head_wants_delivery = version == Version::V1_2 && opening.acknowledges;
         let mut head = BytesMut::new();
         head.put_slice(b"MESSAGE\n");
         if let Name::Id(name) = &opening.name {
@@ -220,6 +229,7 @@ impl Subscription {
             durable: opening.durable,
             outstanding,
             wanted: opening.wanted,
+            last_delivery: None,
             destination: opening.destination,
             head: head.to_vec(),
             head_wants_delivery,
@@ -321,6 +331,9 @@ impl Subscription {
     /// Tells a browser that it has seen everything, the way ActiveMQ does.
     pub(super) fn write_browse_end(&self, escapes: Escapes, out: &mut BytesMut) {
         out.put_slice(&self.head);
+        if self.head_wants_delivery {
+            out.put_slice(b"0\n");
+        }
         put_header(out, "destination", &self.destination, escapes);
         out.put_slice(b"message-id:0\nbrowser:end\n");
         put_body(out, b"");

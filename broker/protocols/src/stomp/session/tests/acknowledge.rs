@@ -68,7 +68,7 @@ fn a_nack_may_say_that_the_message_shall_not_come_again() {
     }
     assert_eq!(talk.hears(), ["poison 1-11", "reject 1-12"]);
     talk.says("NACK\nid:1-13\nrequeue:perhaps\n\n\0");
-    assert!(talk.error().contains("true or false"));
+    assert_eq!(talk.hears(), ["reject 1-13"]);
 }
 
 #[test]
@@ -87,10 +87,8 @@ fn in_1_1_subscription_and_message_id_do() {
         "of equal message ids the oldest goes first"
     );
     talk.says("ACK\nsubscription:s\nmessage-id:m\\c1\n\n\0");
-    assert!(
-        talk.error()
-            .contains(r#"ACK for "m:1", which is not an unacknowledged"#)
-    );
+    assert_eq!(talk.hears(), [""; 0]);
+    assert_eq!(talk.gets(), "");
 }
 
 #[test]
@@ -119,7 +117,7 @@ fn in_1_0_the_message_id_is_enough() {
 }
 
 /// What is said, and what the answer must name.
-const IN_VAIN: [(Version, &str, &str, &str); 14] = [
+const IN_VAIN: [(Version, &str, &str, &str); 8] = [
     (
         Version::V1_0,
         "client",
@@ -133,18 +131,6 @@ const IN_VAIN: [(Version, &str, &str, &str); 14] = [
         "ACK is missing the header message-id",
     ),
     (
-        Version::V1_0,
-        "client",
-        "ACK\nmessage-id:x\n\n\0",
-        r#"ACK for "x", which is not"#,
-    ),
-    (
-        Version::V1_0,
-        "auto",
-        "ACK\nmessage-id:m:1\n\n\0",
-        r#"ACK for "m:1", which is not"#,
-    ),
-    (
         Version::V1_1,
         "client",
         "ACK\nmessage-id:x\n\n\0",
@@ -155,18 +141,6 @@ const IN_VAIN: [(Version, &str, &str, &str); 14] = [
         "client",
         "NACK\nsubscription:s\n\n\0",
         "NACK is missing the header message-id",
-    ),
-    (
-        Version::V1_1,
-        "client",
-        "ACK\nsubscription:t\nmessage-id:x\n\n\0",
-        r#"no subscription "t""#,
-    ),
-    (
-        Version::V1_1,
-        "auto",
-        "ACK\nsubscription:s\nmessage-id:m:1\n\n\0",
-        r#"ACK for a message of subscription "s", which acknowledges automatically"#,
     ),
     (
         Version::V1_2,
@@ -183,20 +157,8 @@ const IN_VAIN: [(Version, &str, &str, &str); 14] = [
     (
         Version::V1_2,
         "client",
-        "ACK\nid:2-11\n\n\0",
-        r#"ACK for "2-11", which is not"#,
-    ),
-    (
-        Version::V1_2,
-        "client",
         "ACK\nid:1-99999999999999999999\n\n\0",
         r#"ACK for "1-99999999999999999999""#,
-    ),
-    (
-        Version::V1_2,
-        "auto",
-        "NACK\nid:1-11\n\n\0",
-        r#"NACK for a message of subscription "s", which acknowledges"#,
     ),
     (
         Version::V1_2,
@@ -218,7 +180,27 @@ fn what_cannot_be_acknowledged_is_named() {
 }
 
 #[test]
-fn an_acknowledgement_after_unsubscribe_comes_too_late() {
+fn a_needless_acknowledgement_only_gets_its_receipt() {
+    for (version, mode, headers) in [
+        (Version::V1_0, "client", "message-id:x"),
+        (Version::V1_0, "auto", "message-id:m:1"),
+        (Version::V1_1, "client", "subscription:t\nmessage-id:x"),
+        (Version::V1_1, "auto", "subscription:s\nmessage-id:m:1"),
+        (Version::V1_2, "client", "id:2-11"),
+        (Version::V1_2, "client", "id:1-14"),
+        (Version::V1_2, "auto", "id:1-11"),
+        (Version::V1_2, "auto", "id:m"),
+    ] {
+        let mut talk = with_deliveries(version, mode);
+        talk.says(&format!("ACK\n{headers}\nreceipt:r\n\n\0"));
+        assert_eq!(talk.hears(), ["flush owed=1"], "{headers}");
+        talk.receipt(1);
+        assert_eq!(talk.gets(), "RECEIPT\nreceipt-id:r\n\n^@");
+    }
+}
+
+#[test]
+fn an_acknowledgement_after_unsubscribe_is_ignored() {
     for (version, text) in [
         (Version::V1_1, "ACK\nsubscription:s\nmessage-id:m\\c1\n\n\0"),
         (Version::V1_2, "ACK\nid:1-11\n\n\0"),
@@ -226,8 +208,8 @@ fn an_acknowledgement_after_unsubscribe_comes_too_late() {
         let mut talk = with_deliveries(version, "client");
         talk.says("UNSUBSCRIBE\nid:s\n\n\0");
         assert_eq!(talk.hears(), ["unsubscribe 1"]);
-        talk.says(text);
-        talk.error();
+        assert_eq!(talk.says(text), Flow::Read);
+        assert_eq!((talk.hears(), talk.gets()), (Vec::new(), String::new()));
     }
 }
 

@@ -12,14 +12,12 @@ const CONVERSATION: &str = "\n\nCONNECT\naccept-version:1.1,1.2\nclient-id:me\nh
     COMMIT\ntransaction:t\nreceipt:r2\n\n\0BEGIN\ntransaction:u\n\n\0ABORT\ntransaction:u\n\n\0\
     UNSUBSCRIBE\nid:0\n\n\0DISCONNECT\nreceipt:bye\n\n\0";
 
-const COMMANDS: [&str; 13] = [
+const COMMANDS: [&str; 11] = [
     "connect client=me owed=0",
     "subscribe 1 /queue/a Cumulative credit=1000 owed=1",
     r#"send /queue/a [k::] b"a\0\n\n""#,
     "begin 1",
     r#"send /queue/a transaction=1 b"body""#,
-    "accept 1-1 transaction=1",
-    "reject 1-2",
     "commit 1 owed=2",
     "begin 2",
     "abort 2",

@@ -62,6 +62,10 @@ fn every_mode_and_every_spelling_is_understood() {
             "selector:price > 5\n",
             "Auto credit=1000 selector=convert_string_expressions:price > 5",
         ),
+        ("activemq.prefetchSize:0\n", "Auto credit=1"),
+        ("prefetch-count:0\nack:\n", "Auto credit=1000"),
+        ("prefetch-count:-1\npersistent:yes\n", "Auto credit=1000"),
+        ("activemq.priority:128\n", "Auto credit=1000"),
         ("receipt:r\n", "Auto credit=1000 owed=1"),
     ] {
         for version in VERSIONS {
@@ -103,10 +107,16 @@ fn options_are_no_part_of_a_name() {
 #[test]
 fn a_durable_subscription_may_have_its_id_for_a_name() {
     for header in ["durable:true", "persistent:true"] {
+        let subscribe = format!("SUBSCRIBE\nid:s\ndestination:/topic/a\n{header}\n\n\0");
         let mut talk = Talk::connected(Version::V1_2);
-        talk.says(&format!(
-            "SUBSCRIBE\nid:s\ndestination:/topic/a\n{header}\n\n\0"
-        ));
+        talk.says(&subscribe);
+        assert_eq!(talk.hears(), ["subscribe 1 /topic/a Auto credit=32767"]);
+
+        let mut talk = Talk::fresh();
+        talk.says("CONNECT\nclient-id:c\n\n\0");
+        talk.hears();
+        talk.receipt(0);
+        talk.says(&subscribe);
         assert_eq!(
             talk.hears(),
             ["subscribe 1 /topic/a Auto credit=1000 durable=s"]
@@ -140,24 +150,8 @@ fn wrong_subscriptions_are_named() {
             "header ack:always of SUBSCRIBE is not auto, client or client-individual",
         ),
         (
-            "activemq.prefetchSize:0\n",
-            "header activemq.prefetchSize:0 of SUBSCRIBE is not a number",
-        ),
-        (
-            "prefetch-count:-1\n",
-            "header prefetch-count:-1 of SUBSCRIBE is not a number",
-        ),
-        (
             "browser:maybe\n",
             "header browser:maybe of SUBSCRIBE is not true or false",
-        ),
-        (
-            "activemq.maximumPendingMessageLimit:all\n",
-            "header activemq.maximumPendingMessageLimit:all of SUBSCRIBE is not a number of messages",
-        ),
-        (
-            "activemq.priority:128\n",
-            "header activemq.priority:128 of SUBSCRIBE is not a number from -128 to 127",
         ),
     ] {
         let mut talk = Talk::connected(Version::V1_2);
@@ -176,12 +170,14 @@ fn wrong_subscriptions_are_named() {
 }
 
 #[test]
-fn ids_are_unique_and_their_number_is_bounded() {
+fn ids_may_repeat_and_their_number_is_bounded() {
     let mut talk = Talk::connected(Version::V1_2);
     for _ in 0..2 {
         talk.says("SUBSCRIBE\nid:s\ndestination:/queue/a\n\n\0");
     }
-    assert!(talk.error().contains(r#"already has a subscription "s""#));
+    assert_eq!(talk.hears().len(), 2);
+    talk.says(&"UNSUBSCRIBE\nid:s\n\n\0".repeat(3));
+    assert_eq!(talk.hears(), ["unsubscribe 2", "unsubscribe 1"]);
 
     let config = SessionConfig {
         subscriptions_max: 2,
@@ -307,7 +303,7 @@ fn in_1_0_a_subscription_may_go_by_its_destination() {
     talk.says("UNSUBSCRIBE\ndestination:/queue/a\n\n\0");
     assert_eq!(talk.hears(), ["unsubscribe 1"]);
     talk.says("UNSUBSCRIBE\ndestination:/queue/a\n\n\0");
-    assert!(talk.error().contains(r#"no subscription "/queue/a""#));
+    assert_eq!((talk.hears(), talk.gets()), (Vec::new(), String::new()));
 }
 
 #[test]

@@ -1,0 +1,58 @@
+//! Turns the `destination` header into an address for the core, reading it as ActiveMQ does.
+
+use std::borrow::Cow;
+
+/// Every prefix that names the type of a destination.
+const PREFIXES: [&str; 10] = [
+    "/queue/",
+    "/topic/",
+    "/temp-queue/",
+    "/temp-topic/",
+    "/remote-temp-queue/",
+    "/remote-temp-topic/",
+    "queue://",
+    "topic://",
+    "temp-queue://",
+    "temp-topic://",
+];
+
+/// Removes options behind a `?`, which are for client libraries, and blanks before a prefix. A name
+/// with an unknown prefix, such as `/test`, is a queue.
+pub(super) fn address(destination: &str) -> Cow<'_, str> {
+    if !destination.contains(',') {
+        return entry(destination);
+    }
+    let entries: Vec<Cow<'_, str>> = destination.split(',').map(entry).collect();
+    entries.join(",").into()
+}
+
+fn entry(text: &str) -> Cow<'_, str> {
+    let name = text.split_once('?').map_or(text, |(name, _)| name);
+    let trimmed = name.trim_start();
+    if PREFIXES.iter().any(|prefix| trimmed.starts_with(prefix)) {
+        trimmed.into()
+    } else if trimmed.starts_with('/') || trimmed.contains("://") {
+        format!("/queue/{trimmed}").into()
+    } else {
+        name.into()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_unknown_prefix_is_part_of_a_queue_name() {
+        for (written, expected) in [
+            ("/test", "/queue//test"),
+            ("jms://a", "/queue/jms://a"),
+            (" /topic/a?x=1", "/topic/a"),
+            ("/topic/a,b,/c", "/topic/a,b,/queue//c"),
+            ("/temp-queue/a", "/temp-queue/a"),
+            ("a", "a"),
+        ] {
+            assert_eq!(address(written), expected);
+        }
+    }
+}
