@@ -4,10 +4,12 @@
 mod batch;
 mod boot;
 mod selector;
+mod text_body;
 
 pub use batch::batch;
 pub use boot::boot;
 pub use selector::selector;
+pub use text_body::text_body;
 
 #[cfg(test)]
 mod tests {
@@ -26,5 +28,10 @@ mod tests {
     #[test]
     fn the_corpus_of_selectors_passes() {
         replay("selector", super::selector);
+    }
+
+    #[test]
+    fn the_corpus_of_text_bodies_passes() {
+        replay("text_body", super::text_body);
     }
 }
