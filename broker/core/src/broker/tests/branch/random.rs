@@ -155,6 +155,11 @@ impl World {
         if let Some(work) = work.filter(|work| work.told == Told::Nothing) {
             work.told = Told::Prepare(self.harness.xa(B, number, XaStep::Prepare));
         }
+        if self.harness.waiting.contains_key(&B) {
+            // It waits for the release of a staged commit, which a new master resumes on a tick.
+            self.harness.tick(self.harness.now_ms);
+            self.harness.run();
+        }
     }
 
     /// Only what is known to be prepared is committed.
