@@ -1,4 +1,5 @@
 //! Brokers on a small volume: they fit into it, block producers when it is full, and recover.
+#![expect(clippy::unwrap_used, reason = "the helpers of tests fail the test")]
 
 use std::fs::{self, File};
 use std::io::Write as _;

@@ -50,7 +50,7 @@ pub(crate) enum Orphan {
 
 #[derive(Debug, Default)]
 pub(crate) struct Bodies {
-    bodies: BTreeMap<u64, Body>,
+    by_id: BTreeMap<u64, Body>,
     /// The body of each stored record that has one, by the record's key.
     holders: BTreeMap<Box<[u8]>, u64>,
     pub(crate) orphans: BTreeMap<u64, Orphan>,
@@ -70,23 +70,23 @@ impl Bodies {
         let Reference { body: id, length } = Reference::parse(value)?;
         // A salvaged store may have lost the body's own record.
         self.create(id);
-        if self.bodies[&id].references == 0 {
+        if self.by_id[&id].references == 0 {
             self.grow(id, length, 0);
         }
         self.refer(holder, id).map(drop).ok_or(Damage::Key)
     }
 
     pub(crate) fn last_id(&self) -> u64 {
-        self.bodies.last_key_value().map_or(0, |(id, _)| *id)
+        self.by_id.last_key_value().map_or(0, |(id, _)| *id)
     }
 
     pub(crate) fn get(&self, id: u64) -> Option<&Body> {
-        self.bodies.get(&id)
+        self.by_id.get(&id)
     }
 
     /// Adds an empty body, unless it exists, and returns its handle.
     pub(crate) fn create(&mut self, id: u64) -> Bytes {
-        let body = self.bodies.entry(id).or_insert_with(|| {
+        let body = self.by_id.entry(id).or_insert_with(|| {
             self.orphans.insert(id, Orphan::New);
             Body {
                 handle: Bytes::copy_from_slice(&id.to_be_bytes()),
@@ -101,7 +101,7 @@ impl Bodies {
 
     /// Records more bytes of a body that has no references yet.
     pub(crate) fn grow(&mut self, id: u64, bytes: u64, batch: u64) {
-        let body = self.bodies.get_mut(&id).expect("its handle is held");
+        let body = self.by_id.get_mut(&id).expect("its handle is held");
         body.length += bytes;
         body.batch = batch;
         self.orphan_bytes += bytes;
@@ -110,19 +110,19 @@ impl Bodies {
     /// Makes a message that was read from the store keep its body alive.
     pub(crate) fn pin(&self, message: &mut Message) {
         if let Some(external) = &mut message.external_body
-            && let Some(body) = self.bodies.get(&id(external))
+            && let Some(body) = self.by_id.get(&id(external))
         {
             external.id = body.handle.clone();
         }
     }
 
     pub(crate) fn is_pinned(&self, id: u64) -> bool {
-        !self.bodies[&id].handle.is_unique()
+        !self.by_id[&id].handle.is_unique()
     }
 
     /// Counts a reference from the record `holder`. `None` if the body is unknown or the record has one.
     pub(crate) fn refer(&mut self, holder: &[u8], id: u64) -> Option<Reference> {
-        let body = self.bodies.get_mut(&id)?;
+        let body = self.by_id.get_mut(&id)?;
         if self.holders.contains_key(holder) {
             return None;
         }
@@ -146,7 +146,7 @@ impl Bodies {
         let Some(id) = self.holders.remove(holder) else {
             return false;
         };
-        let body = self.bodies.get_mut(&id).expect("it has a reference");
+        let body = self.by_id.get_mut(&id).expect("it has a reference");
         if message::is_key(holder) {
             body.counted -= 1;
             self.shared_bytes -= if body.counted > 0 { body.length } else { 0 };
@@ -178,7 +178,7 @@ impl Bodies {
 
     pub(crate) fn remove_orphan(&mut self, id: u64) -> Body {
         self.orphans.remove(&id);
-        let body = self.bodies.remove(&id).expect("an orphan exists");
+        let body = self.by_id.remove(&id).expect("an orphan exists");
         self.orphan_bytes -= body.length;
         body
     }
@@ -187,6 +187,15 @@ impl Bodies {
 /// The number in an external body's id. An id of another length matches no body.
 pub fn id(body: &ExternalBody) -> u64 {
     body.id.as_ref().try_into().map_or(0, u64::from_be_bytes)
+}
+
+/// The length and checksum of a message's body, which are the same whether or not it is external.
+pub(crate) fn fingerprint(message: &Message) -> (u64, u64) {
+    if let Some(external) = &message.external_body {
+        return (external.length, external.checksum);
+    }
+    let checksum = message.body.chunks(CHUNK_BYTES).fold(0, survey::checksum);
+    (message.body.len() as u64, checksum)
 }
 
 /// The length of a message's external body, or 0.

@@ -11,6 +11,7 @@ use sha2::{Digest as _, Sha256};
 
 use crate::address::Address;
 use crate::batch::BatchEncoder;
+use crate::body::fingerprint;
 use crate::keyspace::Damage;
 use crate::keyspace::duplicate::{Page, SLOTS, Slot};
 use crate::limits::Limits;
@@ -79,11 +80,9 @@ pub(crate) fn content_hash(message: &Message) -> u128 {
             hash.update(text);
         }
     }
-    hash.update(&message.body);
-    if let Some(external) = &message.external_body {
-        hash.update(external.length.to_be_bytes());
-        hash.update(external.checksum.to_be_bytes());
-    }
+    let (length, checksum) = fingerprint(message);
+    hash.update(length.to_be_bytes());
+    hash.update(checksum.to_be_bytes());
     half(hash)
 }
 

@@ -264,23 +264,7 @@ pub(crate) async fn run(accepted: Accepted, settings: &Settings, inbox: &InboxSe
         flow: Flow::Read,
     };
     let end = conversation.run().await;
-    match (conversation.session.fault(), &end) {
-        (Some(fault), _) => {
-            tracing::warn!(connection = connection.0, %peer, "closed a connection: {fault}");
-        }
-        (None, Err(End::Broken(violation))) => {
-            tracing::warn!(connection = connection.0, %peer, "closed a connection: {violation}");
-        }
-        (None, Err(end @ End::BodyMissing)) => {
-            tracing::warn!(connection = connection.0, %peer, "closed a connection: {end}");
-        }
-        (None, Err(end @ (End::Stalled | End::Socket(_)))) => {
-            tracing::info!(connection = connection.0, %peer, "lost a connection: {end}");
-        }
-        (None, Ok(()) | Err(End::Closed | End::HungUp | End::Retired)) => {
-            tracing::debug!(connection = connection.0, %peer, "client disconnected");
-        }
-    }
+    conversation.log_end(&end, &peer);
     // Nobody is left to be told once the node is no longer master.
     drop(inbox.closed(connection).await);
     let farewell = match end {
@@ -296,6 +280,24 @@ pub(crate) async fn run(accepted: Accepted, settings: &Settings, inbox: &InboxSe
 }
 
 impl Conversation<'_> {
+    fn log_end(&self, end: &Result<(), End>, peer: &Peer) {
+        let connection = self.connection;
+        match (self.session.fault(), end) {
+            (Some(fault), _) => {
+                tracing::warn!(connection = connection.0, %peer, "closed a connection: {fault}");
+            }
+            (None, Err(end @ (End::Broken(_) | End::BodyMissing))) => {
+                tracing::warn!(connection = connection.0, %peer, "closed a connection: {end}");
+            }
+            (None, Err(end @ (End::Stalled | End::Socket(_)))) => {
+                tracing::info!(connection = connection.0, %peer, "lost a connection: {end}");
+            }
+            (None, Ok(()) | Err(End::Closed | End::HungUp | End::Retired)) => {
+                tracing::debug!(connection = connection.0, %peer, "client disconnected");
+            }
+        }
+    }
+
     /// Gives up everything but the stream, after the last word of a WebSocket.
     async fn part(mut self, farewell: Farewell) -> Stream {
         if let Some(websocket) = &mut self.websocket {

@@ -245,7 +245,7 @@ impl Links {
             Message::AskAnswer(answer) => self.answer_ask(to, answer),
             Message::PromiseAnswer(answer) => self.answer_promise(to, answer),
             Message::Hello(_) => {
-                tracing::debug!(%to, "ignored a hello outside a replication stream")
+                tracing::debug!(%to, "ignored a hello outside a replication stream");
             }
             Message::Appended(appended) => {
                 let mut state = self.shared.state();

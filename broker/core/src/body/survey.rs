@@ -25,6 +25,11 @@ impl Encoding {
     }
 }
 
+/// Continues a body's checksum with its next chunk.
+pub(super) fn checksum(so_far: u64, chunk: &[u8]) -> u64 {
+    XxHash3_64::oneshot_with_seed(so_far, chunk)
+}
+
 #[derive(Debug)]
 pub(crate) struct Survey {
     encoding: Encoding,
@@ -53,7 +58,7 @@ impl Survey {
 
     pub(crate) fn add(&mut self, chunk: &[u8], is_last: bool) {
         self.body.length += chunk.len() as u64;
-        self.body.checksum = XxHash3_64::oneshot_with_seed(self.body.checksum, chunk);
+        self.body.checksum = checksum(self.body.checksum, chunk);
         match self.encoding {
             Encoding::Plain => {
                 self.inspect(chunk, is_last);

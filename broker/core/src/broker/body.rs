@@ -54,23 +54,22 @@ impl Broker {
         mut command: Command,
         effects: &mut Vec<Effect>,
     ) -> Option<Command> {
-        match &mut command {
-            Command::Body(step) => {
-                self.body_step(connection, step, effects);
-                return None;
-            }
-            Command::Disconnect => drop(self.transfers.uploads.remove(&connection)),
-            Command::Send(send) if send.message.external_body.is_some() => {
-                if let Err(refusal) = self.finish_upload(connection, &mut send.message) {
-                    send.message.external_body = None;
-                    return Some(Command::Body(BodyStep::Refuse {
-                        refusal: Box::new(refusal),
-                        transaction: send.transaction,
-                        receipt: send.receipt,
-                    }));
-                }
-            }
-            _ => {}
+        if let Command::Body(step) = &command {
+            self.body_step(connection, step, effects);
+            return None;
+        }
+        if matches!(command, Command::Disconnect) {
+            self.transfers.uploads.remove(&connection);
+        }
+        if let Command::Send(send) = &mut command
+            && send.message.external_body.is_some()
+            && let Err(refusal) = self.finish_upload(connection, &mut send.message)
+        {
+            return Some(Command::Body(BodyStep::Refuse {
+                refusal: Box::new(refusal),
+                transaction: send.transaction,
+                receipt: send.receipt,
+            }));
         }
         Some(command)
     }

@@ -249,7 +249,7 @@ impl Broker {
             producers: Producers::default(),
             duplicates,
             discards: Discards::default(),
-            agenda: Agenda::new(records.scheduled),
+            agenda: Agenda::new(std::mem::take(&mut records.scheduled)),
             loads: BTreeMap::new(),
             last_load: 0,
             idle: BTreeSet::new(),
@@ -271,20 +271,25 @@ impl Broker {
             swept_next: 0,
             limits,
         };
-        broker.outbox.encoder.bodies = records.bodies;
-        broker.restore_queues(records.queues)?;
-        let topics = broker.restore_topics(records.topics)?;
-        let collections = broker.restore_collections(records.collections)?;
+        broker.restore(records)?;
+        Ok(broker)
+    }
+
+    fn restore(&mut self, mut records: Records) -> Result<(), BootError> {
+        self.outbox.encoder.bodies = records.bodies;
+        self.restore_queues(records.queues)?;
+        let topics = self.restore_topics(records.topics)?;
+        let collections = self.restore_collections(records.collections)?;
         for (number, record) in records.durables {
             let marks = records.marks.remove(&number).unwrap_or_default();
             let topic = topics.get(&record.topic).copied();
-            broker.restore_durable((number, record), (topic, &collections), marks)?;
+            self.restore_durable((number, record), (topic, &collections), marks)?;
         }
-        broker.restore_branches(records.branches, records.staged)?;
-        broker.restore_failures(records.failures);
-        broker.note_listened();
-        broker.assign_id();
-        Ok(broker)
+        self.restore_branches(records.branches, records.staged)?;
+        self.restore_failures(records.failures);
+        self.note_listened();
+        self.assign_id();
+        Ok(())
     }
 
     fn restore_queues(&mut self, records: BTreeMap<u32, queue::Record>) -> Result<(), BootError> {

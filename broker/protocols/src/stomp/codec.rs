@@ -324,12 +324,7 @@ impl Decoder {
             }
             let line = self.without_cr(input.get(start..end).unwrap_or_default());
             if line.is_empty() {
-                // A transformation needs the whole body.
-                self.is_chunked = self.may_chunk == Some(true)
-                    && verb == Verb::Send
-                    && self.frame.header("transformation").is_none_or(|name| {
-                        !name.starts_with("jms-map") && !name.starts_with("jms-object")
-                    });
+                self.is_chunked = self.may_chunk == Some(true) && verb == Verb::Send;
                 self.chunked_bytes = 0;
                 return Ok(Step::Next {
                     consumed: end + 1,

@@ -25,7 +25,7 @@ pub(super) fn value(value: &Primitive<'_>, style: Style) -> Result<String, Unrea
     match style {
         Style::Described => out.json(value)?,
         Style::ActiveMq(transformation) if transformation.syntax == Syntax::Xml => {
-            out.xml(value, 0)?
+            out.xml(value, 0)?;
         }
         Style::ActiveMq(_) => {
             out.put("{")?;

@@ -67,11 +67,11 @@ impl<'de, V: Visitor<'de>> Visitor<'de> for Unquote<V> {
 
     fn visit_str<E: de::Error>(self, text: &str) -> Result<V::Value, E> {
         let word = text.trim().to_ascii_lowercase();
-        if let Ok(flag) = word.parse() {
+        if let Ok(flag) = word.parse::<bool>() {
             self.0.visit_bool(flag)
-        } else if let Ok(number) = word.parse() {
+        } else if let Ok(number) = word.parse::<i64>() {
             self.0.visit_i64(number)
-        } else if let Ok(number) = word.parse() {
+        } else if let Ok(number) = word.parse::<f64>() {
             self.0.visit_f64(number)
         } else {
             self.0.visit_str(text)

@@ -85,7 +85,7 @@ mod tests {
         for second in 0..150 {
             current[0].count += 1;
             log.take_due(&current, second * 1_000, &mut |_, count, _| {
-                lines.push(count)
+                lines.push(count);
             });
         }
         log.take_due(&[], 150_000, &mut |_, count, _| lines.push(count));

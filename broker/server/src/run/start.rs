@@ -151,14 +151,7 @@ impl Process {
         drop(lent.write().await.take());
         let store = Arc::into_inner(engine.store).context("the store is still in use")?;
         tokio::task::spawn_blocking(move || store.close()).await?;
-        let ended = match ended {
-            // Once: what is damaged again before it was filled is not for a master to repair.
-            Err(error) if repairable && is_damage(&error) => {
-                tracing::error!("{error:#}; closing the store to resynchronize from the master");
-                Ended::Damaged
-            }
-            ended => ended.or_else(superseded)?,
-        };
+        let ended = outcome(ended, repairable)?;
         *ports = retired?;
         Ok(ended)
     }
@@ -410,6 +403,18 @@ impl Process {
             ..CoreLimits::default()
         };
         Ok(NodeConfig { quorum, limits })
+    }
+}
+
+/// How a life of the node ended. Damage is repaired once: a store that is damaged again before it is in
+/// sync is not `repairable`.
+fn outcome(ended: anyhow::Result<Ended>, repairable: bool) -> anyhow::Result<Ended> {
+    match ended {
+        Err(error) if repairable && is_damage(&error) => {
+            tracing::error!("{error:#}; closing the store to resynchronize from the master");
+            Ok(Ended::Damaged)
+        }
+        ended => ended.or_else(superseded),
     }
 }
 

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use replicamq_proto::store::v1::{BodyType, ExternalBody, Message};
 
 use super::harness::*;
+use crate::body::fingerprint;
 use crate::keyspace::body::{CHUNK_KIND, KIND, REFERENCE_KIND};
 use crate::{
     Action, BodyStep, CHUNK_BYTES, Command, ConnectionId, Delivery, DestinationKind, Encoding,
@@ -221,6 +222,31 @@ fn a_blocked_send_keeps_its_body_and_stops_its_connection() {
     harness.run();
     assert!(harness.has_receipt(blocked));
     harness.consume_large("q");
+}
+
+#[test]
+fn blocked_sends_move_their_bodies_to_the_store_and_keep_their_fingerprints() {
+    let mut harness = Harness::connected(Limits {
+        waiting_memory_bytes: 0,
+        ..limited(&Settings {
+            queue_messages_max: Some(1),
+            ..Settings::default()
+        })
+    });
+    let mut sent = message("q", &"x".repeat(100_000));
+    sent.set_body_type(BodyType::Text);
+    harness.send(A, "q", "first");
+    harness.send_with(A, sent.clone(), |_| {});
+    assert_eq!(harness.chunks_left(), 1);
+    assert!(harness.broker.flow.waiting_bytes < 1_000);
+    harness.subscribe(B, 1, "q");
+    harness.run();
+    let first = harness.delivered().remove(0);
+    harness.accept(&first);
+    harness.run();
+    let second = harness.delivered().remove(0);
+    assert!(harness.download(&second) == sent.body);
+    assert_eq!(fingerprint(&second.message), fingerprint(&sent));
 }
 
 #[test]

@@ -94,7 +94,7 @@ fn the_server_list_does_not_lead_back_to_this_node_first() {
             others.to_owned()
         };
         let expected = format!(r#"ConnectionControl {{ connected_brokers: "{list}" }}"#);
-        assert_eq!(talk.gets()[0], expected, "{name} {version}");
+        assert_eq!(talk.gets().first(), Some(&expected), "{name} {version}");
     }
 }
 
