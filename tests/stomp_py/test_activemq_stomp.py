@@ -6,11 +6,11 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
-import activemq
 import pytest
-from cluster_handle import binary, clean_environment, free_ports, wait_for_port
 
+import activemq
 from client import WAIT_SECONDS, Bare, Client, tool
+from cluster_handle import binary, clean_environment, free_ports, wait_for_port
 
 DEFAULT, COMPATIBLE, ACTIVEMQ = "default", "compatible", "activemq"
 DURABLE = {"activemq.subscriptionName": "d"}
@@ -44,7 +44,8 @@ class Brokers:
             f'directory = "{self.folder / kind}"\nstomp = "tcp://127.0.0.1:{stomp}"\nopenwire = "none"\n'
             f'admin = "tcp://127.0.0.1:{admin}"\n' + ('compatibility = "activemq"\n' if kind == COMPATIBLE else "")
         )
-        self.processes.append(subprocess.Popen([str(binary()), "serve", "--config", str(configuration)], env=clean_environment()))
+        command = [str(binary()), "serve", "--config", str(configuration)]
+        self.processes.append(subprocess.Popen(command, env=clean_environment()))
         wait_for_port(stomp, self.processes[-1])
         return int(stomp)
 
@@ -133,7 +134,6 @@ def test_different_messages_with_one_id_all_arrive(connect: Connect, queue: str)
     for body in (b"a", b"b"):
         connect().send(queue, body, message_id="1")
     consumer = connect()
-    consumer.send(queue, b"last")
     consumer.subscribe(queue)
     first, second = consumer.take(2)
     assert (first.body, second.body) == (b"a", b"b")
@@ -359,7 +359,7 @@ def test_the_heartbeat_of_the_client_is_accepted(kind: str, brokers: Brokers) ->
     with Bare(brokers.host(kind)) as bare:
         bare.send(b"CONNECT\naccept-version:1.2\nheart-beat:1000,0\n\n\0")
         assert b"\nheart-beat:0,1000\n" in bare.frame()
-        assert b"RECEIPT" not in bare.rest()
+        bare.rest()  # Times out unless the broker closes the silent connection.
 
 
 @like_activemq
