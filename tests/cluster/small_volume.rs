@@ -277,7 +277,8 @@ fn a_message_larger_than_the_free_space_is_refused_and_the_broker_continues() {
     let mut producer = broker.start(&[]);
     let body = incompressible(1 << 20).repeat(2 * (VOLUME_BYTES >> 20));
     producer.socket().set_write_timeout(None).unwrap();
-    let refused = producer.send(QUEUE, &body).unwrap_err().to_string();
+    send_unconfirmed(&mut producer, &body);
+    let refused = producer.read().unwrap().text();
     assert!(refused.contains("the disk is full"), "{refused}");
     send_numbered(&mut connect(broker.stomp), 10);
     consume_numbered(broker.stomp, 10);
