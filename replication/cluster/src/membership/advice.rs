@@ -2,15 +2,24 @@
 
 use zookeeper_client as zk;
 
+const SASL: &str = "the server probably requires SASL, which ReplicaMQ does not support; use an ensemble that accepts clients without SASL";
+
+/// The end of the warning about a failed connection attempt. A server that rejects the login is running.
+pub(super) fn remedy(failure: &str) -> &'static str {
+    if failure.contains(SASL) {
+        ""
+    } else {
+        ": start it, or correct zk_address"
+    }
+}
+
 /// The error's text, followed by its cause and remedy if the ensemble itself is unsuitable.
 pub(super) fn explain(error: &zk::Error) -> String {
     match error {
         zk::Error::Unimplemented => format!(
             "{error}: the server is probably ZooKeeper 3.4 or older, and ReplicaMQ needs ZooKeeper 3.5 or later"
         ),
-        zk::Error::AuthFailed => format!(
-            "{error}: the server probably requires SASL, which ReplicaMQ does not support; use an ensemble that accepts clients without SASL"
-        ),
+        zk::Error::AuthFailed => format!("{error}: {SASL}"),
         error => error.to_string(),
     }
 }
@@ -34,6 +43,7 @@ mod tests {
         assert!(explain(&zk::Error::Unimplemented).contains("ZooKeeper 3.5 or later"));
         assert!(explain_connect(&zk::Error::AuthFailed).contains("requires SASL"));
         assert!(explain_connect(&zk::Error::NoHosts).contains("TLS is not supported"));
+        assert_eq!(remedy(&explain_connect(&zk::Error::AuthFailed)), "");
         assert_eq!(explain(&zk::Error::NoNode), zk::Error::NoNode.to_string());
     }
 }

@@ -7,7 +7,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 use zookeeper_client as zk;
 
-use super::advice::explain;
+use super::advice::{explain, remedy};
 use super::servers::Servers;
 use super::view::Watches;
 use super::znodes::{EpochNode, MemberNode, Paths, VoterNode, to_json};
@@ -308,8 +308,9 @@ impl Runner {
         let report = |failed: &str| {
             if self.quiet.allows("connect") {
                 tracing::warn!(
-                    "waiting for ZooKeeper at {}: {failed}; no election is possible without it: start it, or correct zk_address",
-                    self.config.address
+                    "waiting for ZooKeeper at {}: {failed}; no election is possible without it{}",
+                    self.config.address,
+                    remedy(failed)
                 );
             }
         };
