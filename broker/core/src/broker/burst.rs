@@ -7,6 +7,7 @@
 use crate::broker::Broker;
 use crate::client::Subscription;
 use crate::command::AcknowledgeMode;
+use crate::discard::DiscardReason;
 use crate::effect::Effect;
 use crate::slab::Key;
 
@@ -25,7 +26,9 @@ impl Broker {
         while self.may_exceed_credit(key)
             && let Some(entry) = self.clients.subscriptions[key].pending.take()
         {
-            if !entry.is_expired(self.now_ms) {
+            if entry.is_expired(self.now_ms) {
+                self.count_discard(DiscardReason::Expired, &entry.message);
+            } else {
                 let delivery = self.clients.deliver(key, entry, false, &mut self.memory);
                 effects.push(Effect::Deliver(delivery));
             }
