@@ -233,14 +233,14 @@ fn weak_sync_modes_are_warned_of() {
 
 #[test]
 fn limits_that_cannot_work_are_refused() {
-    for bytes in ["10", "\"1023\"", "\"32MiB\"", "\"31745k\""] {
+    for bytes in ["10", "\"1023\"", "\"1GiB\"", "\"524289k\""] {
         let said = refused(&format!("frame_bytes_max = {bytes}"));
         assert!(
-            said.contains("use 1KiB to 31MiB; clients must split larger"),
+            said.contains("use 1KiB to 512MiB; clients must split larger"),
             "{said}"
         );
     }
-    assert!(resolved("frame_bytes_max = \"31MiB\"").is_ok());
+    assert!(resolved("frame_bytes_max = \"512MiB\"").is_ok());
     assert!(refused("connections_max = 0").contains("would refuse every client"));
     for (time, why) in [
         ("0", "is too short"),
@@ -552,18 +552,18 @@ fn clients_of_openwire_have_connectors_of_their_own() {
 
 #[test]
 fn a_connector_may_let_in_less_than_all_together_and_never_more() {
-    let options = "?maximumConnections=7&wireFormat.maxFrameSize=104857600";
+    let options = "?maximumConnections=7&wireFormat.maxFrameSize=209715200";
     let loaded = resolved(&format!(
         "openwire = \"none\"\nstomp = \"a:1{options},a:2\""
     ))
     .unwrap();
     let bounds = |port: &ClientPort| (port.connections_max, port.frame_bytes_max);
     let bounds: Vec<_> = loaded.config.clients.iter().map(bounds).collect();
-    assert_eq!(bounds, [(7, 16 << 20), (10_000, 16 << 20)]);
+    assert_eq!(bounds, [(7, 128 << 20), (10_000, 128 << 20)]);
     assert_eq!(
         loaded.warnings,
         [
-            "the options of tcp://a:1 allow 104857600, but frame_bytes_max = 16777216 limits all connectors"
+            "the options of tcp://a:1 allow 209715200, but frame_bytes_max = 134217728 limits all connectors"
         ]
     );
     let shown = loaded.to_toml();
