@@ -33,14 +33,15 @@ impl Broker {
     /// The digest under which a send is looked up and remembered. `plain` is that of its key alone.
     ///
     /// Both forms are always looked up. An id that is stored alone, as release 0.1.0 does it, matches
-    /// any content. An id that is stored with content keeps that form even while a node is absent.
+    /// any content until it is retired. An id that is stored with content keeps that form even while a
+    /// node is absent.
     pub(super) fn effective_digest(
         &self,
         plain: Option<u128>,
         chosen: Option<ChosenId>,
     ) -> Option<u128> {
         let with_content = chosen.filter(|ChosenId { id, .. }| {
-            !self.duplicates.contains(*id)
+            (!self.duplicates.contains(*id) || self.duplicates.contains(retirement(*id)))
                 && (self.may_write(format::RELEASE_0_2) || self.duplicates.contains_key(*id))
         });
         with_content.and_then(|one| one.with_content).or(plain)
@@ -54,6 +55,9 @@ impl Broker {
         };
         prepared.digest = self.effective_digest(prepared.digest, Some(chosen));
         if (prepared.digest).is_some_and(|digest| self.duplicates.contains(digest)) {
+            if prepared.digest == Some(chosen.id) {
+                self.retire(chosen);
+            }
             return;
         }
         let is_taken = self.duplicates.contains_key(chosen.id);
@@ -69,10 +73,28 @@ impl Broker {
         }
     }
 
+    /// An id that is stored alone has matched a send, which counts as its resend. From now on the id is
+    /// compared with its content, or a producer that always uses this id would never get a message through.
+    fn retire(&mut self, chosen: ChosenId) {
+        if let Some(with_content) = chosen.with_content
+            && self.may_write(format::RELEASE_0_2)
+        {
+            for digest in [with_content, retirement(chosen.id)] {
+                self.duplicates
+                    .remember_stored(digest, &mut self.outbox.encoder);
+            }
+        }
+    }
+
     pub(super) fn next_message_id(&mut self) -> String {
         self.ids_made += 1;
         format!("ID:replicamq-{}-{}", self.epoch, self.ids_made)
     }
+}
+
+/// The digest that marks a stored id as retired. No content hashes to zero.
+fn retirement(id: u128) -> u128 {
+    digest_with_content(id, 0)
 }
 
 /// Returns the new encoded length.

@@ -135,7 +135,10 @@ impl Broker {
                 message: &publication.message,
                 bytes: stored_cost(&publication.message, publication.encoded_bytes) as u64,
             };
-            self.count_if_needed(key, retained, &mut tally);
+            if !self.count_if_needed(key, retained, &mut tally) {
+                let message_key = Log::Topic(topic.number).key(publication.sequence);
+                self.outbox.encoder.delete(&message_key);
+            }
         }
         self.recounts.current = Some(Recount {
             topic: key,

@@ -125,3 +125,18 @@ fn a_label_is_replaced_but_never_discarded() {
     }
     assert_eq!(ids(&mut harness).len(), 3);
 }
+
+#[test]
+fn an_id_from_before_an_upgrade_matches_any_content_only_once() {
+    let mut harness = Harness::connected(Limits::default());
+    harness.broker.set_cluster_format(5);
+    send(&mut harness, "first");
+    fail_over(&mut harness, 6);
+    send(&mut harness, "first");
+    fail_over(&mut harness, 6);
+    for body in ["first", "second", "second", "third"] {
+        send(&mut harness, body);
+    }
+    assert_eq!(ids(&mut harness).len(), 3);
+    assert_eq!(harness.bodies(), ["first", "second", "third"]);
+}

@@ -182,6 +182,16 @@ fn records_of_the_first_release_are_recounted() {
     assert_eq!(depths(&harness), [2]);
 }
 
+#[test]
+fn a_message_whose_only_subscription_is_deleted_before_its_commit_is_not_kept() {
+    let mut harness = offline(Limits::default(), 2);
+    publish(&mut harness, "noise", "for the second subscription");
+    delete(&mut harness, B);
+    harness.tick(harness.now_ms + 10);
+    settle(&mut harness);
+    assert_stored(&harness, 0);
+}
+
 /// The bodies that each subscription has yet to acknowledge, and whether it is connected.
 type Model = [(Vec<String>, bool); 3];
 

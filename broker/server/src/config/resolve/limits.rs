@@ -29,6 +29,7 @@ const _: () = assert!(MESSAGE_BYTES_MAX <= TRANSACTION_BYTES_MAX);
 const _: () = assert!(TRANSACTION_BYTES_MAX + BATCH_REST_BYTES <= BATCH_BYTES_MAX);
 const CONNECT_TIMEOUT_MIN: Interval = Interval::from_ms(1_000);
 const CONNECT_TIMEOUT_MAX: Interval = Interval::from_ms(600_000);
+const LOG_RETENTION_BYTES: Bytes = Bytes(1 << 30);
 const LOG_RETENTION_AGE: Interval = Interval::from_ms(7 * 86_400_000);
 const LOG_RETENTION_AGE_MIN: Interval = Interval::from_ms(60_000);
 /// Reading them holds up a new master: with the most of them by about a second.
@@ -50,7 +51,6 @@ fn length(bytes: u64) -> usize {
 impl Resolver {
     pub(super) fn limits(&mut self) -> Result<Limits, Refusal> {
         let usual = replicamq_core::Limits::default();
-        let is_log_retention_default = self.keys.log_retention_bytes.is_none();
         let (log_segment_bytes, log_retention_bytes) = self.log_bytes()?;
         Ok(Limits {
             frame_bytes_max: self.frame_bytes_max()?,
@@ -107,7 +107,7 @@ impl Resolver {
             temp_bytes_max: *self.keys.temp_bytes_max.get_or_insert(NO_LIMIT),
             log_segment_bytes,
             log_retention_bytes,
-            is_log_retention_default,
+            is_log_retention_default: log_retention_bytes == LOG_RETENTION_BYTES.0,
             log_retention_age: self.log_retention_age()?,
             snapshot_rate: self.snapshot_rate()?,
             scrub_rate: self.keys.scrub_rate.get_or_insert(Bytes(4 << 20)).0,
@@ -157,7 +157,10 @@ impl Resolver {
     /// Of one file of the log, and of all that are kept.
     fn log_bytes(&mut self) -> Result<(u64, u64), Refusal> {
         let segment = *self.keys.log_segment_bytes.get_or_insert(Bytes(64 << 20));
-        let retention = *self.keys.log_retention_bytes.get_or_insert(Bytes(1 << 30));
+        let retention = *self
+            .keys
+            .log_retention_bytes
+            .get_or_insert(LOG_RETENTION_BYTES);
         if segment.0 < LOG_SEGMENT_BYTES_MIN {
             let problem = format!("log_segment_bytes = {segment} is too small");
             let refusal = self.refuse("log_segment_bytes", problem);
