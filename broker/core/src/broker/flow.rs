@@ -9,6 +9,8 @@
 //! A connection of a JMS client is that of many sessions, which know nothing of each other: behind a
 //! send only those wait that go to the same destination.
 
+mod commands;
+
 use std::cell::LazyCell;
 use std::collections::BTreeSet;
 
@@ -30,6 +32,8 @@ use crate::policy::Policy;
 use crate::slab::Key;
 use crate::topic::Topic;
 use crate::transaction::{Target, Transaction};
+pub(super) use commands::bytes;
+use commands::{line, passes};
 
 /// Connections that go on at a time, when a lot of room was made at once; the others follow with
 /// whatever happens next.
@@ -544,89 +548,5 @@ impl Feed {
             Owner::Queue(queue) => queue.record.bytes + self.volatile_bytes as u64,
             Owner::Durable(_) | Owner::Shared(_) => 0,
         }
-    }
-}
-
-/// Behind which of a connection's lines a command waits.
-fn line(connection: &Connection, command: &Command) -> Option<usize> {
-    if connection.name.is_some() {
-        // That of a JMS client.
-        let destination = sends_to(command)?;
-        let mut lines = connection.waiting.iter();
-        return lines.position(|line| {
-            let first = line.first().and_then(sends_to);
-            first == Some(destination)
-        });
-    }
-    // A consumer may be what makes room, too.
-    let is_consumer = matches!(
-        command,
-        Command::Credit { subscription, .. } if connection.subscriptions.contains_key(subscription)
-    );
-    (!connection.waiting.is_empty() && !is_consumer).then_some(0)
-}
-
-/// Where a send goes that is in no transaction: those wait as a whole, when they are committed.
-fn sends_to(command: &Command) -> Option<&str> {
-    let Command::Send(send) = command else {
-        return None;
-    };
-    let is_alone = send.transaction.is_none();
-    is_alone.then_some(&*send.message.destination)
-}
-
-/// Whether a command need not wait behind those that do.
-fn passes(command: &Command) -> bool {
-    match command {
-        Command::Connect { .. }
-        | Command::Disconnect
-        | Command::Written { .. }
-        | Command::Withdraw { .. }
-        | Command::Recover { .. } => true,
-        Command::Acknowledge(acknowledge) => acknowledge.transaction.is_none(),
-        Command::Send(_)
-        | Command::Subscribe(_)
-        | Command::Unsubscribe { .. }
-        | Command::Credit { .. }
-        | Command::DeleteDurable { .. }
-        | Command::Create { .. }
-        | Command::Delete { .. }
-        | Command::Produce { .. }
-        | Command::Finish { .. }
-        | Command::Begin { .. }
-        | Command::Commit { .. }
-        | Command::Abort { .. }
-        | Command::Spoil { .. }
-        | Command::Xa(_)
-        | Command::Body(_)
-        | Command::Flush { .. } => false,
-    }
-}
-
-/// The memory that a command costs while it waits.
-pub(super) fn bytes(command: &Command) -> usize {
-    match command {
-        Command::Send(send) => cost(send.message.encoded_len()),
-        Command::Spoil { reason, .. } => cost(reason.len()),
-        Command::Connect { .. }
-        | Command::Disconnect
-        | Command::Subscribe(_)
-        | Command::Unsubscribe { .. }
-        | Command::Credit { .. }
-        | Command::DeleteDurable { .. }
-        | Command::Create { .. }
-        | Command::Delete { .. }
-        | Command::Produce { .. }
-        | Command::Finish { .. }
-        | Command::Acknowledge(_)
-        | Command::Written { .. }
-        | Command::Begin { .. }
-        | Command::Commit { .. }
-        | Command::Abort { .. }
-        | Command::Xa(_)
-        | Command::Recover { .. }
-        | Command::Body(_)
-        | Command::Withdraw { .. }
-        | Command::Flush { .. } => cost(0),
     }
 }

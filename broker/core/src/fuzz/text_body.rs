@@ -20,7 +20,7 @@ pub fn text_body(data: &[u8]) {
             let is_last = index + 1 == chunks.len();
             survey.add(chunk, is_last);
             transcoder.convert(chunk, is_last, &mut |piece| {
-                converted.extend_from_slice(piece)
+                converted.extend_from_slice(piece);
             });
         }
         let mut whole = Vec::new();

@@ -3,6 +3,8 @@
 //! One turn takes everything that has happened meanwhile, so that what arrived
 //! together is stored together: one entry, one sync. Nothing is decided here.
 
+mod client_io;
+
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -10,9 +12,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use replicamq_cluster::SnapshotError;
-use replicamq_core::{
-    BodyStep, CHUNKS_FORMAT, Command, ConnectionId, DestinationKind, Effect as ClientEffect,
-};
+use replicamq_core::{CHUNKS_FORMAT, DestinationKind};
 use replicamq_node::{Effect, Event, Node, Now};
 use replicamq_quorum::{
     Effect as QuorumEffect, Epoch, Event as QuorumEvent, NodeId, Position, Role, TransferError,
@@ -30,7 +30,6 @@ use crate::run::clients::Clients;
 use crate::run::discards::DiscardLog;
 use crate::run::disk::DiskWatch;
 use crate::run::group_commit::GroupCommit;
-use crate::run::inbox::Input;
 use crate::run::network::{Happened, Network};
 use crate::run::repeats::Repeats;
 use crate::run::without_master::{self, Reminder};
@@ -338,48 +337,6 @@ impl Engine {
         Ok(())
     }
 
-    fn on_input(&mut self, input: Input) {
-        let (connection, commands) = match input {
-            Input::Opened { connection, outbox } => {
-                self.clients.register(connection, outbox);
-                return;
-            }
-            Input::Closed { connection } => {
-                self.clients.forget(connection);
-                (connection, vec![Command::Disconnect])
-            }
-            Input::Read {
-                connection,
-                body,
-                index,
-                reply,
-            } => {
-                self.clients.await_chunk(connection, reply);
-                (
-                    connection,
-                    vec![Command::Body(BodyStep::Read { body, index })],
-                )
-            }
-            Input::Commands {
-                connection,
-                commands,
-                permit,
-            } => {
-                drop(permit);
-                self.clients.count(commands.len());
-                (connection, commands)
-            }
-        };
-        let now = now();
-        for command in commands {
-            let event = Event::Command {
-                connection,
-                command,
-            };
-            self.node.step(event, now, &mut self.effects);
-        }
-    }
-
     fn on_fetched(&mut self, fetched: Fetched) -> Option<Ended> {
         match fetched {
             Ok((staging, info)) => {
@@ -451,53 +408,6 @@ impl Engine {
         self.effects = effects;
         self.clients.flush();
         Ok(())
-    }
-
-    fn for_client(&mut self, effect: ClientEffect) {
-        let connection = match &effect {
-            ClientEffect::Receipt { connection, .. }
-            | ClientEffect::Refused { connection, .. }
-            | ClientEffect::BrowseEnd { connection, .. }
-            | ClientEffect::ReadOnly { connection, .. }
-            | ClientEffect::Branches { connection, .. }
-            | ClientEffect::Replaced { connection }
-            | ClientEffect::Waits { connection, .. }
-            | ClientEffect::Chunk { connection, .. }
-            | ClientEffect::Hold { connection }
-            | ClientEffect::Resume { connection } => *connection,
-            ClientEffect::Deliver(delivery) => delivery.connection,
-            ClientEffect::Note(note) => {
-                tracing::warn!("{note}");
-                return;
-            }
-            ClientEffect::Load(_) => return,
-            ClientEffect::Operated { token, outcome } => {
-                if let Some(answer) = self.operators.remove(token) {
-                    drop(answer.send(Outcome::Operated(outcome.clone())));
-                }
-                return;
-            }
-        };
-        if let ClientEffect::Waits { peer, reason, .. } = &effect {
-            let reason = reason.to_string();
-            if self.repeats.allow(&reason, clock::monotonic_ms()) {
-                let (user, address) = (
-                    peer.user.as_deref(),
-                    peer.address.map(tracing::field::display),
-                );
-                tracing::warn!(
-                    connection = connection.0,
-                    address,
-                    user,
-                    "producer blocked: {reason}"
-                );
-            }
-        }
-        if connection == ConnectionId::OPERATOR {
-            self.decisions.hear(&self.node, &effect);
-            return;
-        }
-        self.clients.push(connection, effect);
     }
 
     fn for_quorum(&mut self, effect: QuorumEffect) -> anyhow::Result<()> {

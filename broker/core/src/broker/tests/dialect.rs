@@ -84,7 +84,7 @@ fn schedule(harness: &mut Harness, line: &str) {
         ..Schedule::default()
     };
     harness.send_with(A, message("/queue/q", "x"), |send| {
-        send.schedule = Some(schedule)
+        send.schedule = Some(schedule);
     });
     harness.run();
 }

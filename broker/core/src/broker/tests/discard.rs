@@ -1,4 +1,8 @@
 //! Each way to lose a message is counted under its reason, and under no other.
+#![expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "each helper provokes some reasons, and the test visits all of them"
+)]
 
 use replicamq_proto::store::v1::Message;
 
