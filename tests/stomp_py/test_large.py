@@ -6,6 +6,7 @@ from hashlib import sha256
 
 import pytest
 
+from client import Bare
 from cluster_handle import binary, clean_environment
 
 MIB = 1 << 20
@@ -40,6 +41,29 @@ def test_100_mib_reach_many_virtual_topic_queues_through_a_failover(cluster, cli
     finally:
         cluster.restart(before["master"])
     cluster.complete()
+
+
+def test_a_consumer_that_pauses_inside_a_large_body_gets_it_intact_and_its_receipts_after_it(cluster, client, queue):
+    body = random.randbytes(20 * MIB)
+    client().send(queue, body)
+    with Bare(cluster.clients()[cluster.master()["master"]]) as consumer:
+        consumer.send(b"CONNECT\naccept-version:1.2\nheart-beat:0,100\n\n\0")
+        consumer.frame()
+        consumer.send(f"SUBSCRIBE\nid:1\ndestination:{queue}\n\n\0".encode())
+        stream = consumer.socket.makefile("rb")
+        while stream.readline() != f"content-length:{len(body)}\n".encode():
+            pass
+        received = stream.read(1 + MIB)[1:]
+        consumer.send(b"BEGIN\ntransaction:t\nreceipt:meanwhile\n\n\0")
+        # Heartbeats on another connection mark the time in which the broker gives up the unread chunk.
+        with Bare(consumer.socket.getpeername()) as clock:
+            clock.send(b"CONNECT\naccept-version:1.2\nheart-beat:0,200\n\n\0")
+            clock.frame()
+            assert clock.socket.makefile("rb").read(8) == b"\n" * 8
+        received += stream.read(len(body) - MIB)
+        assert sha256(received).digest() == sha256(body).digest()
+        assert stream.read(1) == b"\0"
+        assert next(line for line in stream if line != b"\n") == b"RECEIPT\n"
 
 
 def test_a_resend_is_stored_once_and_another_body_with_the_same_id_is_kept(client, queue):

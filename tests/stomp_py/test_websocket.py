@@ -53,6 +53,17 @@ def test_messages_go_through_stomp_py_over_websocket(cluster, queue, scheme):
     one.close()
 
 
+@pytest.mark.parametrize("scheme", ["ws", "wss"])
+def test_a_large_text_is_one_text_message(page, queue, scheme):
+    text = "大😀 " * 250_000
+    one = connected(page(scheme, skip_utf8_validation=True))
+    one.send(f"SEND\ndestination:{queue}\npersistent:true\n\n{text}\0")
+    one.send(f"SUBSCRIBE\nid:1\ndestination:{queue}\n\n\0")
+    opcode, frame = one.recv_data()
+    assert opcode == ABNF.OPCODE_TEXT
+    assert hash(frame.decode().split("\n\n", 1)[1]) == hash(text + "\0\n")
+
+
 def test_the_best_subprotocol_is_agreed_upon(page):
     assert page(protocols=["v10.stomp", "v11.stomp", "v12.stomp"]).getsubprotocol() == "v12.stomp"
     assert page(protocols=["v10.stomp"]).getsubprotocol() == "v10.stomp"

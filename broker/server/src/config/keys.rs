@@ -138,7 +138,7 @@ keys! {
         heart_beat_grace: Factor, "REPLICAMQ_HEART_BEAT_GRACE", "FACTOR";
         /// Number of recent persistent sends remembered for duplicate detection, 1024 to 16777216; each uses about 30 bytes of memory [default: 400000]
         duplicate_window: u32, "REPLICAMQ_DUPLICATE_WINDOW", "COUNT";
-        /// Maximum number of queues and topics, 1 to 1000000; by default, empty and unused ones are deleted after ten minutes [default: 10000]
+        /// Maximum number of queues and topics, 1 to 1000000; by default, empty and unused ones are deleted after ten minutes, or when a new one needs their place [default: 10000]
         destinations_max: u32, "REPLICAMQ_DESTINATIONS_MAX", "COUNT";
         /// Maximum number of durable subscriptions, active or inactive, 1 to 1000000 [default: 10000]
         durables_max: u32, "REPLICAMQ_DURABLES_MAX", "COUNT";

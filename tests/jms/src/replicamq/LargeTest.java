@@ -5,6 +5,7 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.io.IOException;
+import java.util.Base64;
 import java.util.List;
 import java.util.Random;
 import java.util.StringJoiner;
@@ -18,6 +19,7 @@ import javax.jms.Session;
 import javax.jms.TextMessage;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.api.condition.EnabledIfSystemProperty;
 import org.junit.jupiter.api.parallel.Isolated;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
@@ -28,8 +30,8 @@ import org.junit.jupiter.params.provider.ValueSource;
 class LargeTest extends BrokerTest {
     private static final int MIB = 1 << 20;
 
-    /** Two MiB of characters of every UTF-8 length. ActiveMQ's STOMP connector mangles those beyond U+FFFF. */
-    private static final String TEXT = "abcü中한".repeat(200_000);
+    /** Two MiB, with characters that UTF-8 and Java's modified UTF-8 encode differently. */
+    private static final String TEXT = "abcü中한😀".repeat(140_000);
 
     private static byte[] random(int length) {
         byte[] bytes = new byte[length];
@@ -66,7 +68,9 @@ class LargeTest extends BrokerTest {
         assertArrayEquals(random(3 * MIB), received.getBytes("data"));
     }
 
+    /** ActiveMQ corrupts characters beyond U+FFFF between the protocols. */
     @Test
+    @EnabledIfSystemProperty(named = "operator", matches = ".+")
     void a_large_text_crosses_protocols() throws JMSException, IOException {
         Session session = session();
         try (Stomp stomp = new Stomp()) {
@@ -79,13 +83,25 @@ class LargeTest extends BrokerTest {
     }
 
     @Test
+    void a_large_compressed_text_reaches_a_stomp_consumer() throws JMSException, IOException {
+        String text = Base64.getEncoder().encodeToString(random(MIB));
+        send(session(connect("jms.useCompression=true")), queue, text);
+        try (Stomp stomp = new Stomp()) {
+            stomp.write("SUBSCRIBE", "", "id:1", "destination:/queue/" + name);
+            assertTrue(text.equals(stomp.read().body()));
+        }
+    }
+
+    @Test
     void a_producer_window_reopens_after_large_messages() throws JMSException {
         Session session = session(connect("jms.useAsyncSend=true", "jms.producerWindowSize=100000"));
         send(session, queue, TEXT, TEXT, "last");
         assertEquals("last", texts(session.createConsumer(queue), 3).get(2));
     }
 
+    /** ActiveMQ, as configured here, stalls the consumer. */
     @Test
+    @EnabledIfSystemProperty(named = "operator", matches = ".+")
     void a_transaction_of_100000_messages() throws JMSException {
         Session session = transacted(connect());
         MessageProducer producer = session.createProducer(queue);
@@ -102,7 +118,9 @@ class LargeTest extends BrokerTest {
         assertEquals(List.of(), waiting(queue));
     }
 
+    /** ActiveMQ, as configured here, runs out of heap. */
     @Test
+    @EnabledIfSystemProperty(named = "operator", matches = ".+")
     void a_transaction_of_256_mib() throws JMSException {
         Session session = transacted(connect());
         MessageProducer producer = session.createProducer(queue);
