@@ -9,6 +9,9 @@ a fixture for each release that changes a storage format, and never replace the 
 The broker runs twice. The first run ends with a clean shutdown, so its records are in RocksDB tables. The second run
 ends with SIGKILL, so its records are only in the log. No record expires, so the fixture is valid on any date.
 
+A binary of 0.2.0 or later also writes the records of format_6.py. Some of them need ActiveMQ's dialect, so a short run
+in that mode precedes each of the two runs.
+
 Recording needs unshare(1), a JDK and ActiveMQ's client (`make test-jms` installs the last two).
 """
 
@@ -23,10 +26,10 @@ import tarfile
 import tempfile
 from pathlib import Path
 
-from support import HERE, PARTS, Broker, xid
+sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 
-JARS = ("activemq-client", "geronimo-jms_1.1_spec", "geronimo-j2ee-management-1.1-spec", "hawtbuf", "slf4j-api")
-CLASS_PATH = ":".join(f"/usr/share/java/{jar}.jar" for jar in (*JARS, "slf4j-nop"))
+from released import format_6
+from released.support import PARTS, Broker, run_java, version, xid
 
 # More than the 1,024 slots for recent duplicate keys: older keys then exist only in a page.
 FILLER_KEYS = 1_030
@@ -125,22 +128,30 @@ def record_jms(broker: Broker, part: str) -> None:
     with broker.connect() as client:
         for branch in branches:
             client.send(f"/queue/{part}.xa.{branch}.in", "input")
-    command = ["java", "-cp", CLASS_PATH, str(HERE / "RecordJms.java"), f"tcp://127.0.0.1:{broker.port}", part]
-    subprocess.run([*command, *branches], check=True, timeout=120)
+    run_java("RecordJms.java", broker, part, *branches)
     broker.cli("transactions", "--commit", xid(part, "committed"))
     broker.cli("transactions", "--rollback", xid(part, "rolled-back"))
 
 
 def record(binary: Path, directory: Path, part: str) -> None:
+    has_format_6 = version(subprocess.check_output([binary, "--version"], text=True)) >= format_6.FIRST_RELEASE
+    tables = set(directory.rglob("*.sst"))
+    if has_format_6:
+        broker = Broker(binary, directory, {"REPLICAMQ_COMPATIBILITY": "activemq", "TZ": format_6.TIME_ZONE})
+        try:
+            format_6.record_activemq_dialect(broker, part)
+        finally:
+            broker.kill()
     broker = Broker(binary, directory)
     try:
-        tables = set(directory.rglob("*.sst"))
         record_queues(broker, part)
         record_failures(broker, part)
         record_topics(broker, part)
         record_schedules(broker, part)
         record_duplicate_keys(broker, part)
         record_jms(broker, part)
+        if has_format_6:
+            format_6.record(broker, part)
         if part == "table":
             broker.stop()
     finally:

@@ -18,6 +18,9 @@ TIMEOUT_SECONDS = 20
 # flushed to RocksDB tables by a clean shutdown. The "log" records exist only in the broker's log.
 PARTS = ("table", "log")
 
+JARS = ("activemq-client", "geronimo-jms_1.1_spec", "geronimo-j2ee-management-1.1-spec", "hawtbuf", "slf4j-api")
+CLASS_PATH = ":".join(f"/usr/share/java/{jar}.jar" for jar in (*JARS, "slf4j-nop"))
+
 ESCAPES = {"\\": "\\\\", ":": "\\c", "\n": "\\n", "\r": "\\r"}
 UNESCAPES = {escaped: plain for plain, escaped in ESCAPES.items()}
 
@@ -101,7 +104,7 @@ class Stomp:
 class Broker:
     """A standalone broker on free loopback ports. It accepts STOMP and OpenWire clients on `port` once constructed."""
 
-    def __init__(self, binary: Path, directory: Path) -> None:
+    def __init__(self, binary: Path, directory: Path, environment: Mapping[str, str] | None = None) -> None:
         self._binary = binary
         self._environment = {name: value for name, value in os.environ.items() if not name.startswith("REPLICAMQ_")}
         with socket.create_server(("127.0.0.1", 0)) as clients, socket.create_server(("127.0.0.1", 0)) as admin:
@@ -110,7 +113,7 @@ class Broker:
         command = [str(binary), "serve", "--config", str(HERE / "policies.toml"), "--directory", str(directory)]
         command += ["--node", "released", "--log-segment-bytes", "1MiB", "--log", "warn"]
         command += ["--stomp", f"127.0.0.1:{self.port}", "--openwire", "none", "--admin", self._admin]
-        self._process = subprocess.Popen(command, env=self._environment)
+        self._process = subprocess.Popen(command, env=self._environment | dict(environment or {}))
         deadline = time.monotonic() + TIMEOUT_SECONDS
         while self._process.poll() is None and time.monotonic() < deadline:
             with socket.socket() as probe:
@@ -145,6 +148,17 @@ class Broker:
         self._process.wait()
 
 
+def run_java(source: str, broker: Broker, *arguments: str) -> None:
+    """Runs a program in this folder with the broker's address as its first argument."""
+    command = ["java", "-cp", CLASS_PATH, str(HERE / source), f"tcp://127.0.0.1:{broker.port}", *arguments]
+    subprocess.run(command, check=True, timeout=120)
+
+
+def version(text: str) -> tuple[int, ...]:
+    """The numbers of the first version in a fixture's name or in the output of `--version`."""
+    return tuple(map(int, re.findall(r"\d+", text)[:3]))
+
+
 def xid(part: str, name: str) -> str:
-    """The CLI's notation for a transaction branch that RecordJms.java prepared."""
+    """The CLI's notation for a transaction branch that RecordJms.java or RecordStaged.java prepared."""
     return f"XID:[7,globalId={part.encode().hex()},branchId={name.encode().hex()}]"
