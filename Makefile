@@ -157,7 +157,7 @@ docs: ## the crates' documentation, warnings denied
 deny: ## licences, sources, bans and, where the advisory database can be fetched, advisories
 	@if ! cargo deny --version >/dev/null 2>&1; then
 	    echo "Installing cargo-deny $(CARGO_DENY) into $(CACHE)/tools, once"
-	    CARGO_TARGET_DIR=$(CACHE)/tools-target cargo install --locked --root $(CACHE)/tools cargo-deny@$(CARGO_DENY)
+	    CARGO_TARGET_DIR=$(CACHE)/tools-target cargo install --debug --locked --root $(CACHE)/tools cargo-deny@$(CARGO_DENY)
 	fi
 	if cargo deny fetch db; then
 	    cargo deny --locked check

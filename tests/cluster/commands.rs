@@ -46,11 +46,11 @@ fn a_message_over_the_limit_ends_send_with_the_reason() {
     let uri = format!("failover:({})", list.join(","));
     for more in [&[][..], &["--receipt", "false"]] {
         let mut arguments = vec!["send", "/queue/large", "--broker", &uri];
-        arguments.extend(["--size", "20971520"]);
+        arguments.extend(["--size", "135266304"]);
         arguments.extend(more);
         let output = run(&arguments);
         let said = String::from_utf8_lossy(&output.stderr);
         assert!(!output.status.success(), "{said}");
-        assert!(said.contains("is longer than 16777216 bytes"), "{said}");
+        assert!(said.contains("is longer than 134217728 bytes"), "{said}");
     }
 }

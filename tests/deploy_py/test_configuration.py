@@ -41,7 +41,7 @@ def test_every_key_is_explained_and_no_other(replicamq, sample):
 def test_the_defaults_are_those_of_the_binary(replicamq, sample, tmp_path):
     effective = check(replicamq, tmp_path, sample)
     shown = {key: tomllib.loads(f"value = {value}")["value"] for key, value in defaults(sample).items()}
-    examples = {"zk_password", "zk_password_file", "security_token", "web_origins"}
+    examples = {"broker_name", "zk_password", "zk_password_file", "security_token", "web_origins"}
     examples |= {"tls_certificate", "tls_key", "tls_client_ca", "tls_client_auth", "users_file", "anonymous_access"}
     wrong = {
         key: (value, effective.get(key))
