@@ -108,7 +108,7 @@ keys! {
         zk_session_timeout: Interval, "REPLICAMQ_ZK_SESSION_TIMEOUT", "TIME";
         /// Number of nodes in the cluster, 1 to 9, the same on every node; a majority of them is a quorum [default: 3]
         replicas: u32, "REPLICAMQ_REPLICAS", "COUNT";
-        /// Listen address for replication between nodes; port 0 selects a free port, which the other nodes learn from ZooKeeper [default: tcp://0.0.0.0:61619, or tcp://[::]:61619 if the advertised address is IPv6 only]
+        /// Listen address for replication between nodes; port 0 selects a free port, which the other nodes learn from ZooKeeper [default: tcp://0.0.0.0:61619, or `tcp://[::]:61619` if the advertised address is IPv6 only]
         bind: Address, "REPLICAMQ_BIND", "URI";
         /// Address at which other nodes reach this node for replication [default: bind, with hostname in place of 0.0.0.0]
         advertise_replication: Address, "REPLICAMQ_ADVERTISE_REPLICATION", "URI";
