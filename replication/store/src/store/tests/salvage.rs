@@ -23,7 +23,9 @@ fn filled(options: &Options) -> Vec<PathBuf> {
 }
 
 fn tables(rig: &Rig) -> Vec<PathBuf> {
-    let files = tree(&rig.store.directory.table_path()).into_keys();
+    // Names only: a background compaction can remove a file before it is read.
+    let entries = fs::read_dir(rig.store.directory.table_path()).unwrap();
+    let files = entries.map(|entry| entry.unwrap().path());
     let is_table = |path: &PathBuf| path.extension().is_some_and(|end| end == "sst");
     files.filter(is_table).collect()
 }
