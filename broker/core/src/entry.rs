@@ -65,7 +65,7 @@ impl Entry {
         }
     }
 
-    /// What it counts against the limits on unacknowledged deliveries.
+    /// Its size, as counted against the limits on unacknowledged deliveries.
     pub(crate) fn outstanding_bytes(&self) -> usize {
         match self.held {
             Held::Stored => self.bytes + external_weight(&self.message),
@@ -73,7 +73,7 @@ impl Entry {
         }
     }
 
-    /// What a stored entry counts in the size of its queue or topic.
+    /// The bytes that a stored entry adds to the size of its queue or topic.
     pub(crate) fn stored_bytes(&self) -> usize {
         self.bytes + external_bytes(&self.message)
     }
@@ -101,7 +101,7 @@ pub(crate) fn cost(encoded_bytes: usize) -> usize {
     encoded_bytes + OVERHEAD_BYTES
 }
 
-/// What a message counts in the size of its queue or topic.
+/// The bytes that a message adds to the size of its queue or topic.
 pub(crate) fn stored_cost(message: &Message, encoded_bytes: usize) -> usize {
     cost(encoded_bytes) + external_bytes(message)
 }

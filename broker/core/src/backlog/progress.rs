@@ -1,4 +1,4 @@
-//! What a backlog knows about the messages that consumers have taken.
+//! The state of a backlog's messages that have been delivered to consumers.
 
 use std::ops::Range;
 

@@ -6,7 +6,7 @@ use twox_hash::XxHash3_64;
 
 use super::text::{Conversion, Transcoder};
 
-/// What the bytes of a body are.
+/// The encoding of a body.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Encoding {
     /// Any bytes, which may be UTF-8 text.

@@ -7,7 +7,7 @@
 const LENGTH_BYTES: usize = 4;
 const REPLACEMENT: &[u8] = "\u{fffd}".as_bytes();
 
-/// What a consumer needs done to a stored body.
+/// The conversion that a stored body needs for a consumer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Conversion {
     /// Nothing.
@@ -28,7 +28,7 @@ pub struct Transcoder {
     remaining: Option<usize>,
 }
 
-/// What the bytes at one position convert to.
+/// The result of converting the bytes at one position.
 enum Step {
     /// The chunk ends inside a character.
     Incomplete,

@@ -24,7 +24,7 @@ impl Broker {
         }
     }
 
-    /// What a send outside a transaction has to wait for, if anything.
+    /// The target and limit that block a send outside a transaction, if any.
     pub(super) fn full_for_send(&self, route: &Route, send: &Send) -> Option<(Target, Place)> {
         let place = self.disk_place(send.message.external_body.is_some());
         let schedule = send.schedule.as_ref();

@@ -324,7 +324,7 @@ impl Broker {
     }
 }
 
-/// What a job counts against the limit on all scheduled messages.
+/// The size of a job, as counted against the limit on all scheduled messages.
 fn job_bytes(record: &Record, encoded_bytes: usize) -> u64 {
     (encoded_bytes + record.message.as_ref().map_or(0, external_bytes)) as u64
 }

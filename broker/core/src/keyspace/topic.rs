@@ -18,7 +18,7 @@ pub(crate) struct Record {
     /// Messages below were deleted: every durable subscription passed them.
     #[prost(uint64, tag = "3")]
     pub(crate) trimmed: u64,
-    /// What the stored messages cost. Without `messages` it is an estimate: when some are deleted
+    /// The size of the stored messages. Without `messages` it is an estimate: when some are deleted
     /// together, each counts for the mean of all.
     #[prost(uint64, tag = "4")]
     pub(crate) bytes: u64,

@@ -82,7 +82,7 @@ impl Pulse {
         (every_ms > 0).then_some(every_ms - early_ms)
     }
 
-    /// When this end owes a sign of life.
+    /// When the next outgoing heartbeat is due.
     pub(crate) fn beat_due_ms(&self) -> Option<u64> {
         Some(self.sent_ms.saturating_add(self.beat_interval_ms()?))
     }

@@ -1,4 +1,4 @@
-//! What lets a `failover:` client reach the next master quickly and carry on there: the announced
+//! Settings that let a `failover:` client reach the next master quickly and continue there: the announced
 //! inactivity duration, the order of the server list, and the window of a restored producer.
 
 use bytes::BytesMut;
@@ -8,7 +8,7 @@ use super::consumers::Local;
 use crate::openwire::format::text_property;
 use crate::openwire::{Terms, WireFormatInfo};
 
-/// What the Java, C++ and .NET clients ask for unless their address sets another duration.
+/// The inactivity duration of the Java, C++ and .NET clients, unless their URL sets another.
 const CLIENT_DEFAULT_INACTIVITY_MS: u64 = 30_000;
 
 /// From this version on, the Java client adds the broker's server list to its own. Older versions

@@ -1,4 +1,4 @@
-//! What a `failover:` client is told before and after it loses its master.
+//! The commands that a `failover:` client receives before and after it loses its master.
 
 use bytes::BufMut;
 
