@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-use crate::effect::Refusal;
 use crate::pattern::{Pattern, is_wild};
+use crate::refusal::Refusal;
 
 /// Whether consumers compete for messages or each get their own copy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -6,7 +6,7 @@
 
 use std::collections::VecDeque;
 
-use crate::command::{ConnectionId, Receipt};
+use crate::ids::{ConnectionId, Receipt};
 use crate::keyspace::schedule::{Place, Totals};
 use crate::transaction::Copied;
 

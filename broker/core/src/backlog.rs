@@ -20,7 +20,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::entry::{Entry, Held, Memory};
 use crate::limits::Limits;
-use crate::pending::PendingMax;
+use crate::pending_max::PendingMax;
 use crate::redelivery::{Counts, Failed};
 
 mod page;

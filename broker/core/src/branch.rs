@@ -2,8 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use thiserror::Error;
-
 use crate::client::Connection;
 use crate::slab::Key;
 use crate::transaction::Transaction;
@@ -39,42 +37,6 @@ pub(crate) struct Branches {
     pub(crate) stored_bytes: usize,
     /// The next one in the store gets this number.
     pub(crate) next: u64,
-}
-
-/// Why something cannot be done with a branch.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-pub enum BranchFault {
-    /// `XAER_NOTA`.
-    #[error("unknown transaction branch: it was not started, or has ended")]
-    Unknown,
-    /// `XAER_DUPID`.
-    #[error("the branch is already prepared: nothing can be added to it")]
-    Exists,
-    /// `XAER_PROTO`.
-    #[error("the branch is already prepared: commit it or roll it back")]
-    Prepared,
-    /// `XAER_PROTO`.
-    #[error("the branch is not prepared: prepare it, or commit it in one phase")]
-    NotPrepared,
-    /// `XA_HEURCOM`.
-    #[error("an operator has committed the branch: forget it")]
-    Committed,
-    /// `XA_HEURRB`.
-    #[error("an operator has rolled the branch back: forget it")]
-    RolledBack,
-}
-
-impl BranchFault {
-    /// The code that the XA specification has for it.
-    pub fn code(self) -> i32 {
-        match self {
-            Self::Unknown => -4,
-            Self::Exists => -8,
-            Self::Prepared | Self::NotPrepared => -6,
-            Self::Committed => 7,
-            Self::RolledBack => 6,
-        }
-    }
 }
 
 /// A branch that waits for its transaction manager.

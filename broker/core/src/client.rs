@@ -7,15 +7,14 @@ use replicamq_proto::store::v1::Message;
 
 use crate::address::{ADVISORIES, Address};
 use crate::bundle::Bundle;
-use crate::command::{
-    AcknowledgeMode, ConnectionId, Credit, Peer, Receipt, Subscribe, SubscriptionId, TransactionId,
-};
-use crate::effect::DeliveryId;
+use crate::command::{AcknowledgeMode, Credit, Peer, Subscribe};
 use crate::entry::{Entry, Memory};
 use crate::feed::{Feed, Lane};
 use crate::flow::{self, Waiting};
+use crate::ids::{ConnectionId, DeliveryId, Receipt, SubscriptionId, TransactionId};
 use crate::origin::Origin;
-use crate::pending::{Pending, PendingMax};
+use crate::pending::Pending;
+use crate::pending_max::PendingMax;
 use crate::ring::Standing;
 use crate::selector::{Selector, wants};
 use crate::slab::{Key, Slab};

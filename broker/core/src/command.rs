@@ -9,32 +9,10 @@ use bytes::Bytes;
 use replicamq_proto::store::v1::Message;
 
 use crate::body::Encoding;
-use crate::effect::{DeliveryId, Refusal};
+use crate::ids::{DeliveryId, Receipt, SubscriptionId, TransactionId};
+use crate::refusal::Refusal;
 use crate::schedule::Schedule;
 use crate::xid::Xid;
-
-/// A client's socket, numbered by the server; never used twice in a process.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct ConnectionId(pub u64);
-
-impl ConnectionId {
-    /// No connection: answers to operators go there.
-    pub const OPERATOR: Self = Self(u64::MAX);
-}
-
-/// A subscription, numbered by its session; unique within a connection.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct SubscriptionId(pub u64);
-
-/// A transaction, numbered by its session; unique within a connection.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct TransactionId(pub u64);
-
-/// The session's own number for an answer that it owes; echoed in
-/// [`Effect::Receipt`](crate::Effect::Receipt) and
-/// [`Effect::Refused`](crate::Effect::Refused).
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Receipt(pub u64);
 
 /// What a client asks.
 #[derive(Debug, Clone, PartialEq)]

@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::client::Connection;
 use crate::command::Command;
-use crate::effect::Refusal;
 use crate::feed::Feed;
+use crate::refusal::Refusal;
 use crate::slab::Key;
 use crate::topic::Topic;
 use crate::transaction::Target;

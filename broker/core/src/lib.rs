@@ -36,6 +36,7 @@ mod gone;
 mod groups;
 mod header;
 mod identity;
+mod ids;
 mod keyspace;
 mod letters;
 mod limits;
@@ -46,11 +47,13 @@ mod origin;
 mod outbox;
 mod pattern;
 mod pending;
+mod pending_max;
 mod policy;
 mod primitive;
 mod priority;
 mod recovery;
 mod redelivery;
+mod refusal;
 mod rest;
 mod ring;
 mod schedule;
@@ -68,7 +71,7 @@ mod xid;
 pub use address::{Address, DestinationKind};
 #[doc(hidden)]
 pub use body::{Conversion, Encoding, Transcoder, id as body_id};
-pub use branch::{BranchFault, BranchStatus};
+pub use branch::BranchStatus;
 pub use broker::{
     Boot, BootError, Broker, DEAD_LETTER_COPY, DEAD_LETTER_HEADERS, DestinationStatus,
     DurableStatus, WaitingStatus,
@@ -76,17 +79,19 @@ pub use broker::{
 #[doc(hidden)]
 pub use command::BodyStep;
 pub use command::{
-    Absent, Acknowledge, AcknowledgeMode, Command, ConnectionId, Credit, Decision, Disposition,
-    IdKind, Peer, Receipt, Seen, Send, Subscribe, SubscriptionId, TransactionId, Xa, XaStep,
+    Absent, Acknowledge, AcknowledgeMode, Command, Credit, Decision, Disposition, IdKind, Peer,
+    Seen, Send, Subscribe, Xa, XaStep,
 };
 pub use compatibility::Compatibility;
 pub use cron::{Cron, CronError};
 #[doc(hidden)]
 pub use discard::{DiscardReason, Discarded};
-pub use effect::{Delivery, DeliveryId, Effect, LoadRequest, Note, Refusal};
+pub use effect::{Delivery, Effect, LoadRequest, Note};
 #[doc(hidden)]
 pub use flow::DiskShortage;
 pub use identity::Identity;
+pub use ids::DeliveryId;
+pub use ids::{ConnectionId, Receipt, SubscriptionId, TransactionId};
 #[doc(hidden)]
 pub use keyspace::body::CHUNK_BYTES;
 #[doc(hidden)]
@@ -94,15 +99,15 @@ pub use keyspace::format::FORMAT as KEYSPACE_FORMAT;
 #[doc(hidden)]
 pub use keyspace::format::RELEASE_0_2 as CHUNKS_FORMAT;
 pub use letters::DeadLetterQueue;
-pub use limits::{
-    Limits, MESSAGE_BYTES_MAX, SELECTOR_BYTES_MAX, SELECTOR_DEPTH_MAX, SELECTOR_RUN_CHARACTERS_MAX,
-    TRANSACTION_BYTES_MAX,
-};
+pub use limits::{Limits, MESSAGE_BYTES_MAX, TRANSACTION_BYTES_MAX};
 pub use operation::{Action, Operated, Operation, Progress};
 pub use pattern::{Pattern, RestInside};
 pub use policy::{Policies, Policy, Rule, Settings};
 pub use primitive::{Malformed, Primitive, PrimitiveList, PrimitiveMap, PrimitiveWriter, Text};
+pub use refusal::BranchFault;
+pub use refusal::Refusal;
 pub use schedule::{Repeat, Schedule};
+pub use selector::limits::{SELECTOR_BYTES_MAX, SELECTOR_DEPTH_MAX, SELECTOR_RUN_CHARACTERS_MAX};
 pub use selector::{
     Identifier, JmsHeader, Redelivery, Selector, SelectorError, SelectorFault, StringNumbers,
     Value, message_value,

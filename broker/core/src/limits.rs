@@ -11,21 +11,6 @@ pub const MESSAGE_BYTES_MAX: usize = 32 << 20;
 /// The part of a transaction that is not staged, which is one batch. The largest message alone fits.
 pub const TRANSACTION_BYTES_MAX: usize = 48 << 20;
 
-/// A selector, as it is written. What one costs to keep and to evaluate grows with it: at the worst
-/// some 40 bytes of memory for each, and a look at all headers of a message for every two.
-pub const SELECTOR_BYTES_MAX: usize = 256 << 10;
-
-/// The longest selector that keyspace format 5 can store.
-pub(crate) const SELECTOR_BYTES_FORMAT_5: usize = 8 << 10;
-
-/// Parentheses, signs and NOT around each other in a selector: what reads or evaluates it needs
-/// stack for each.
-pub const SELECTOR_DEPTH_MAX: usize = 64;
-
-/// Characters between two `%` of a LIKE, if `_` is among them: each costs so much time for each
-/// character of a text.
-pub const SELECTOR_RUN_CHARACTERS_MAX: usize = 256;
-
 /// The broker's bounds. A client that would pass one is refused, waits, or
 /// loses only what it may lose; the process never grows without end.
 #[derive(Debug, Clone, PartialEq)]
@@ -68,7 +53,7 @@ pub struct Limits {
     pub name_bytes_max: usize,
     /// Bytes of one message, encoded.
     pub message_bytes_max: usize,
-    /// Bytes of one selector, up to [`SELECTOR_BYTES_MAX`].
+    /// Bytes of one selector, up to [`SELECTOR_BYTES_MAX`](crate::SELECTOR_BYTES_MAX).
     pub selector_bytes_max: usize,
     /// Messages sent in one transaction.
     pub transaction_sends_max: u64,
@@ -122,7 +107,7 @@ pub struct Limits {
     /// The same over all queues: one that has none may have one. Each costs about 80 bytes of memory.
     pub groups_in_all_max: usize,
     /// Bytes of the selectors of all subscriptions, connected or not, as they are written. What they cost is a
-    /// multiple of that: see [`SELECTOR_BYTES_MAX`].
+    /// multiple of that: see [`SELECTOR_BYTES_MAX`](crate::SELECTOR_BYTES_MAX).
     pub selectors_bytes_max: usize,
     /// Bytes of the messages that one topic keeps for retroactive consumers.
     pub topic_recovery_bytes_max: usize,

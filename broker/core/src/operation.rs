@@ -3,7 +3,7 @@
 //! Long work goes a page at a time: each answer tells where it ended, and whoever asked goes on from
 //! there, or stops. So nothing of it is lost with a master, and clients find their turn in between.
 
-use crate::effect::Refusal;
+use crate::refusal::Refusal;
 
 /// What is to be done, with messages from `from` to below `to`.
 #[derive(Debug, Clone, PartialEq, Eq)]

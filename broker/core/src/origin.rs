@@ -8,8 +8,8 @@ use std::sync::Arc;
 use replicamq_proto::store::v1::{Format, Header, Message};
 
 use crate::client::Connection;
-use crate::command::ConnectionId;
 use crate::compatibility::Compatibility;
+use crate::ids::ConnectionId;
 
 /// How the messages of one connection are marked.
 #[derive(Debug)]

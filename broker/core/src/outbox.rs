@@ -8,8 +8,8 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 
 use crate::batch::BatchEncoder;
-use crate::command::{ConnectionId, Receipt};
 use crate::feed::Feed;
+use crate::ids::{ConnectionId, Receipt};
 use crate::slab::{Key, Slab};
 use crate::topic::Topic;
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::address::{ADVISORIES, Address, DestinationKind};
 use crate::letters::DeadLetterQueue;
 use crate::pattern::{Pattern, is_wild};
-use crate::pending::PendingMax;
+use crate::pending_max::PendingMax;
 use crate::virtual_topic;
 
 /// As in ActiveMQ.

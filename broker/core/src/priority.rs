@@ -4,11 +4,7 @@
 //! durable and shared subscriptions. What differs is what consumers see of it: each has a view (see `view.rs`), which has a
 //! level for each priority.
 
-use std::sync::Arc;
-
 use replicamq_proto::store::v1::Message;
-
-use crate::selector::{Selector, StringNumbers};
 
 /// One for each priority.
 pub(crate) const LEVELS: usize = 10;
@@ -16,17 +12,8 @@ pub(crate) const LEVELS: usize = 10;
 /// The place of what has none: JMS's default is 4.
 pub(crate) const USUAL: usize = LEVELS - 1 - 4;
 
-/// What a consumer selects that wants everything.
-pub(crate) const EVERYTHING: &str = "TRUE";
-
 /// The place of a message's priority among all: 0 is the highest.
 pub(crate) fn level(message: &Message) -> usize {
     let highest = LEVELS - 1;
     highest - usize::try_from(message.priority).map_or(highest, |priority| priority.min(highest))
-}
-
-/// See [`EVERYTHING`].
-pub(crate) fn everything() -> Option<Arc<Selector>> {
-    let selector = Selector::parse(EVERYTHING, StringNumbers::Keep);
-    selector.expect("it is a condition").map(Arc::new)
 }

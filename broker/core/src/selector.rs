@@ -41,6 +41,7 @@ mod expression;
 mod identifier;
 mod lexer;
 mod like;
+pub(crate) mod limits;
 mod message;
 mod number;
 mod parser;
@@ -56,7 +57,7 @@ use std::sync::Arc;
 use replicamq_proto::store::v1::Message;
 
 use crate::compatibility::Compatibility;
-use crate::limits::SELECTOR_BYTES_MAX;
+use crate::selector::limits::SELECTOR_BYTES_MAX;
 use evaluate::Evaluation;
 use expression::Expression;
 use parser::Parser;

@@ -11,10 +11,18 @@ use replicamq_proto::store::v1::Message;
 use crate::crowd::Crowd;
 use crate::entry::{Entry, Held, Memory};
 use crate::limits::Limits;
-use crate::priority::EVERYTHING;
-use crate::selector::{Identifier, Redelivery, Selector, Value, message_value};
+use crate::selector::{Identifier, Redelivery, Selector, StringNumbers, Value, message_value};
 use crate::slab::{Key, Slab};
 use crate::view::{Stored, View};
+
+/// What a consumer selects that wants everything.
+pub(crate) const EVERYTHING: &str = "TRUE";
+
+/// See [`EVERYTHING`].
+pub(crate) fn everything() -> Option<Arc<Selector>> {
+    let selector = Selector::parse(EVERYTHING, StringNumbers::Keep);
+    selector.expect("it is a condition").map(Arc::new)
+}
 
 /// See [`View`].
 #[derive(Debug)]

@@ -8,14 +8,16 @@ use crate::broker::Broker;
 use crate::broker::advisory::Fate;
 use crate::broker::retention::Retained;
 use crate::client::{Connection, Source, Subscription};
-use crate::command::{Absent, Acknowledge, AcknowledgeMode, Disposition, SubscriptionId};
+use crate::command::{Absent, Acknowledge, AcknowledgeMode, Disposition};
 use crate::discard::DiscardReason;
-use crate::effect::{DeliveryId, Effect, Refusal};
+use crate::effect::Effect;
 use crate::entry::{Entry, Held};
 use crate::feed::{Feed, Owner};
 use crate::groups;
+use crate::ids::{DeliveryId, SubscriptionId};
 use crate::outbox::Safe;
 use crate::priority::level;
+use crate::refusal::Refusal;
 use crate::slab::Key;
 use crate::transaction::Acknowledged;
 

@@ -7,11 +7,13 @@ use replicamq_proto::store::v1::{BodyType, Message};
 
 use crate::body::{self, Encoding, Orphan, Survey};
 use crate::broker::{Broker, LoadFor};
-use crate::command::{BodyStep, Command, ConnectionId};
-use crate::effect::{Effect, LoadRequest, Refusal};
+use crate::command::{BodyStep, Command};
+use crate::effect::{Effect, LoadRequest};
+use crate::ids::ConnectionId;
 use crate::keyspace::body::{CHUNK_BYTES, chunk_key, key};
 use crate::keyspace::format;
 use crate::outbox::Safe;
+use crate::refusal::Refusal;
 
 /// The copies of one send share its body if they would otherwise take more than this.
 const COPIES_BYTES_MAX: usize = 4 << 20;

@@ -5,20 +5,20 @@
 
 use prost::Message as _;
 
-use crate::branch::{Branch, BranchFault, BranchStatus, Stage};
+use crate::branch::{Branch, BranchStatus, Stage};
 use crate::broker::Broker;
 use crate::client::{Connection, Source};
-use crate::command::{
-    Command, ConnectionId, Decision, Disposition, Receipt, TransactionId, Xa, XaStep,
-};
+use crate::command::{Command, Decision, Disposition, Xa, XaStep};
 use crate::duplicate::{ChosenId, digest_of_branch};
-use crate::effect::{Effect, Refusal};
+use crate::effect::Effect;
 use crate::entry::Held;
 use crate::feed::Owner;
 use crate::flow::Place;
+use crate::ids::{ConnectionId, Receipt, TransactionId};
 use crate::keyspace::branch::{self, Part, Record};
 use crate::keyspace::format;
 use crate::outbox::Safe;
+use crate::refusal::{BranchFault, Refusal};
 use crate::slab::Key;
 use crate::transaction::{Acknowledged, Prepared, Target, Transaction};
 use crate::xid::Xid;

@@ -3,11 +3,11 @@
 use crate::address::{Address, DestinationKind};
 use crate::broker::Broker;
 use crate::broker::advisory::Change;
-use crate::effect::Refusal;
 use crate::feed::Feed;
 use crate::keyspace::{queue, topic};
 use crate::outbox::Safe;
 use crate::pattern::is_wild;
+use crate::refusal::Refusal;
 use crate::slab::Key;
 use crate::topic::Topic;
 use crate::transaction::Target;

@@ -8,8 +8,8 @@ use replicamq_proto::store::v1::Message;
 use crate::broker::Broker;
 use crate::broker::route::Route;
 use crate::command::Send;
-use crate::effect::Refusal;
 use crate::flow::{DiskShortage, Place};
+use crate::refusal::Refusal;
 use crate::transaction::{Target, Transaction};
 
 impl Broker {

@@ -8,10 +8,12 @@ use std::ops::Bound::{Excluded, Unbounded};
 
 use crate::broker::Broker;
 use crate::client::{Connection, Room, Source, Subscription};
-use crate::command::{Credit, Receipt, SubscriptionId};
-use crate::effect::{Effect, Refusal};
+use crate::command::Credit;
+use crate::effect::Effect;
 use crate::feed::Feed;
+use crate::ids::{Receipt, SubscriptionId};
 use crate::outbox::Safe;
+use crate::refusal::Refusal;
 use crate::slab::Key;
 
 impl Broker {

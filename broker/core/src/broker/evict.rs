@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use crate::broker::Broker;
-use crate::effect::Refusal;
+use crate::refusal::Refusal;
 use crate::transaction::Target;
 
 /// The selection for the current command, and where the search for victims continues.

@@ -3,8 +3,8 @@
 use crate::address::Address;
 use crate::broker::Broker;
 use crate::command::Command;
-use crate::effect::Refusal;
 use crate::keyspace::format;
+use crate::refusal::Refusal;
 
 impl Broker {
     /// Raises the format for a command that can store such a name, or refuses the command.

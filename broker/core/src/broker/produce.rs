@@ -10,8 +10,8 @@ use crate::broker::route::is_list;
 use crate::broker::statistics::is_statistics;
 use crate::client::Connection;
 use crate::command::Command;
-use crate::effect::Refusal;
 use crate::outbox::Safe;
+use crate::refusal::Refusal;
 use crate::slab::Key;
 use crate::transaction::Target;
 

@@ -5,12 +5,11 @@
 use replicamq_proto::store::v1::{Header, Message};
 
 use crate::address::{Address, DestinationKind};
-use crate::broker::Broker;
 use crate::broker::dead_letter::ORIGIN;
-use crate::broker::temporary;
+use crate::broker::{Broker, temporary};
 use crate::client::{Connection, Source};
-use crate::effect::Refusal;
 use crate::feed::Owner;
+use crate::refusal::Refusal;
 use crate::slab::Key;
 use crate::topic::Topic;
 use crate::transaction::{Copied, Prepared, Target};

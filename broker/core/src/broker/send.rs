@@ -9,13 +9,15 @@ use crate::broker::Broker;
 use crate::broker::route::Route;
 use crate::broker::schedule::is_errand;
 use crate::client::Connection;
-use crate::command::{Command, Send, TransactionId};
+use crate::command::{Command, Send};
 use crate::discard::DiscardReason;
 use crate::duplicate::digest;
-use crate::effect::{Effect, Refusal};
+use crate::effect::Effect;
 use crate::header::header;
+use crate::ids::TransactionId;
 use crate::keyspace::format;
 use crate::outbox::Safe;
+use crate::refusal::Refusal;
 use crate::slab::Key;
 use crate::transaction::{Prepared, Target, Transaction, Weight};
 

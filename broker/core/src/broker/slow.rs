@@ -9,9 +9,11 @@ use crate::broker::advisory::Fate;
 use crate::broker::expiry::LOOKS_MAX;
 use crate::client::{Source, Subscription};
 use crate::discard::DiscardReason;
-use crate::effect::{DeliveryId, Effect, Note, Refusal};
+use crate::effect::{Effect, Note};
 use crate::entry::Entry;
 use crate::feed::{Feed, Owner};
+use crate::ids::DeliveryId;
+use crate::refusal::Refusal;
 use crate::slab::Key;
 use crate::transaction::Target;
 

@@ -10,14 +10,15 @@ use prost::Message as _;
 
 use crate::broker::branch::sent;
 use crate::broker::{Broker, LoadFor};
-use crate::command::{ConnectionId, Receipt};
 use crate::discard::DiscardReason;
-use crate::effect::{Effect, LoadRequest, Refusal};
+use crate::effect::{Effect, LoadRequest};
 use crate::flow::Place;
+use crate::ids::{ConnectionId, Receipt};
 use crate::keyspace::branch::Part;
 use crate::keyspace::staged::{self, Record};
 use crate::keyspace::{format, parse_wide_pair};
 use crate::outbox::Safe;
+use crate::refusal::Refusal;
 use crate::slab::Key;
 use crate::transaction::{Prepared, Staged, Target, Transaction};
 

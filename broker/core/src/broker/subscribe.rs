@@ -4,22 +4,24 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::address::{Address, DestinationKind};
-use crate::broker::Broker;
 use crate::broker::advisory::Change;
 use crate::broker::durable::Terms;
-use crate::broker::temporary;
+use crate::broker::{Broker, temporary};
 use crate::client::{Connection, NewSubscription, Source, Subscription};
-use crate::command::{Seen, Subscribe, SubscriptionId};
-use crate::effect::{Effect, Refusal};
+use crate::command::{Seen, Subscribe};
+use crate::effect::Effect;
 use crate::feed::{Feed, Lane, Owner};
+use crate::ids::SubscriptionId;
 use crate::keyspace::format;
-use crate::limits::SELECTOR_BYTES_FORMAT_5;
 use crate::outbox::Safe;
-use crate::pending::PendingMax;
-use crate::priority::{LEVELS, everything};
+use crate::pending_max::PendingMax;
+use crate::priority::LEVELS;
+use crate::refusal::Refusal;
+use crate::selector::limits::SELECTOR_BYTES_FORMAT_5;
 use crate::selector::{Selector, StringNumbers};
 use crate::slab::Key;
 use crate::view::Stored;
+use crate::views::everything;
 
 impl Broker {
     pub(super) fn subscribe(

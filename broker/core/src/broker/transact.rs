@@ -7,11 +7,13 @@ use crate::branch::{Branch, Stage};
 use crate::broker::Broker;
 use crate::broker::temporary::is_temporary;
 use crate::client::{Connection, Source, Subscription};
-use crate::command::{Command, Disposition, Receipt, TransactionId};
-use crate::effect::{DeliveryId, Effect, Refusal};
+use crate::command::{Command, Disposition};
+use crate::effect::Effect;
 use crate::entry::cost;
 use crate::feed::Feed;
+use crate::ids::{DeliveryId, Receipt, TransactionId};
 use crate::outbox::Safe;
+use crate::refusal::Refusal;
 use crate::slab::Key;
 use crate::transaction::{Acknowledged, Prepared, Transaction, Weight};
 

@@ -6,9 +6,9 @@
 
 use crate::address::{Address, DestinationKind};
 use crate::broker::Broker;
-use crate::effect::Refusal;
 use crate::feed::Feed;
 use crate::pattern::{Pattern, is_wild};
+use crate::refusal::Refusal;
 use crate::slab::Key;
 use crate::transaction::Target;
 use crate::virtual_topic::{consumer_queue, topics_of};

@@ -5,9 +5,10 @@ use std::collections::BTreeSet;
 use crate::broker::flow::bytes;
 use crate::broker::{Broker, owed};
 use crate::client::Connection;
-use crate::command::{Command, Receipt};
+use crate::command::Command;
 use crate::discard::DiscardReason;
 use crate::effect::Effect;
+use crate::ids::Receipt;
 use crate::outbox::Safe;
 use crate::slab::Key;
 

@@ -8,8 +8,9 @@ use replicamq_proto::store::v1::Message;
 
 use super::{Clients, Share, Source, Subscription};
 use crate::command::{Credit, Seen};
-use crate::effect::{Delivery, DeliveryId};
+use crate::effect::Delivery;
 use crate::entry::{Entry, Held, Memory};
+use crate::ids::DeliveryId;
 use crate::priority::{LEVELS, level};
 use crate::slab::Key;
 

@@ -2,7 +2,9 @@
 
 use thiserror::Error;
 
-use crate::limits::{SELECTOR_BYTES_MAX, SELECTOR_DEPTH_MAX, SELECTOR_RUN_CHARACTERS_MAX};
+use crate::selector::limits::{
+    SELECTOR_BYTES_MAX, SELECTOR_DEPTH_MAX, SELECTOR_RUN_CHARACTERS_MAX,
+};
 
 /// A message shows no more characters of a selector, or of a part of it.
 const SHOWN_CHARACTERS_MAX: usize = 200;

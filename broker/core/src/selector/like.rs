@@ -5,7 +5,7 @@
 //! is as good as any, so that nothing is tried twice. A run without `_` is sought by the standard
 //! library in linear time; one with it costs its length at each place, which is why it is bounded.
 
-use crate::limits::SELECTOR_RUN_CHARACTERS_MAX;
+use crate::selector::limits::SELECTOR_RUN_CHARACTERS_MAX;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Pattern {

@@ -23,7 +23,7 @@ use super::identifier::Identifier;
 use super::lexer::{EXACT_MAX, Keyword, Kind, Lexer, Symbol, Token};
 use super::number::{Number, Operator};
 use crate::compatibility::Compatibility;
-use crate::limits::SELECTOR_DEPTH_MAX;
+use crate::selector::limits::SELECTOR_DEPTH_MAX;
 
 mod predicate;
 

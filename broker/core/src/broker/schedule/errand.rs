@@ -12,11 +12,12 @@ use crate::broker::dead_letter::ORIGIN;
 use crate::client::Connection;
 use crate::command::Send;
 use crate::discard::DiscardReason;
-use crate::effect::{Effect, Refusal};
+use crate::effect::Effect;
 use crate::header::header;
 use crate::keyspace::schedule::{FOREVER, Job, Place, Record};
 use crate::outbox::Safe;
 use crate::primitive::PrimitiveMap;
+use crate::refusal::Refusal;
 use crate::selector::{Value, property};
 use crate::slab::Key;
 

@@ -5,8 +5,8 @@ use std::ops::Bound::{Excluded, Unbounded};
 use crate::address::{Address, DestinationKind};
 use crate::broker::Broker;
 use crate::collection::DurableKey;
-use crate::effect::Refusal;
 use crate::feed::{Feed, Owner};
+use crate::refusal::Refusal;
 use crate::selector::as_written;
 use crate::slab::Key;
 
