@@ -4,94 +4,56 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
-use crate::agenda::{Agenda, Reading};
-use crate::branch::Branches;
-use crate::broker::gather::Gathering;
-use crate::broker::slow::Keepers;
-use crate::client::{Clients, Connection, Subscription};
-use crate::collection::{Collection, DurableKey};
-use crate::command::{BodyStep, Command, Disposition, Peer};
-use crate::discard::{DiscardReason, Discards};
-use crate::duplicate::Duplicates;
-use crate::effect::Effect;
-use crate::entry::Memory;
-use crate::feed::{Feed, Lane, SharedName};
-use crate::flow::Flow;
-use crate::ids::{ConnectionId, Receipt, TransactionId};
+use crate::api::command::{BodyStep, Command, Disposition, Peer};
+use crate::api::effect::Effect;
+use crate::api::ids::{ConnectionId, Receipt, TransactionId};
+use crate::api::refusal::Refusal;
+use crate::broker::outbound::gather::Gathering;
+use crate::broker::outbound::slow::Keepers;
 use crate::keyspace;
 use crate::limits::Limits;
-use crate::names::Names;
-use crate::origin::Origin;
-use crate::outbox::{Outbox, Safe};
-use crate::refusal::Refusal;
-use crate::slab::{Key, Slab};
-use crate::topic::Topic;
-use crate::transaction::Transaction;
-use advisory::{Advisories, Change};
+use crate::state::agenda::{Agenda, Reading};
+use crate::state::connection::flow::Flow;
+use crate::state::connection::origin::Origin;
+use crate::state::connection::{Clients, Connection, Subscription};
+use crate::state::discard::{DiscardReason, Discards};
+use crate::state::duplicate::Duplicates;
+use crate::state::entry::Memory;
+use crate::state::outbox::{Outbox, Safe};
+use crate::state::queue::feed::{Feed, Lane, SharedName};
+use crate::state::topic::Topic;
+use crate::state::topic::collection::{Collection, DurableKey};
+use crate::state::transaction::Transaction;
+use crate::state::transaction::branch::Branches;
+use crate::util::names::Names;
+use crate::util::slab::{Key, Slab};
+use admin::advisory::{Advisories, Change};
+use admin::operate::Operating;
 use body::Transfers;
-use operate::Operating;
-use produce::Producers;
-use several::Listeners;
-use staging::Staging;
-use sweep::Sweep;
-use temporary::Temporaries;
+use destinations::temporary::Temporaries;
+use inbound::produce::Producers;
+use outbound::sweep::Sweep;
+use subscriptions::several::Listeners;
+use transactions::staging::Staging;
 
-mod acknowledge;
-mod advisory;
+mod admin;
 mod body;
 mod boot;
-mod branch;
-mod browse;
-mod burst;
-mod chosen_id;
-mod collection;
 mod commit;
-mod dead_letter;
-mod delete;
-mod destination;
-mod discard;
-mod disk;
-mod dispatch;
-mod drain;
-mod durable;
-mod evict;
-mod expiry;
-mod fan_out;
-mod flow;
-mod forget;
-mod gather;
+mod destinations;
 mod identity;
-mod name_syntax;
-mod operate;
-mod produce;
-mod publish;
-mod recount;
-mod redeliver;
-mod retention;
-mod retroactive;
-mod route;
-mod schedule;
-mod send;
-mod several;
-mod share;
-mod slow;
-mod staging;
-mod statistics;
-mod status;
-mod subscribe;
-mod sweep;
-mod temporary;
-mod transact;
+mod inbound;
+mod outbound;
+mod subscriptions;
+mod transactions;
 mod upgrade;
-mod wildcard_queue;
-mod withdraw;
 
 #[cfg(test)]
 mod tests;
 
+pub use admin::status::{DestinationStatus, DurableStatus, WaitingStatus};
 pub use boot::{Boot, BootError};
-pub use dead_letter::{DEAD_LETTER_COPY, DEAD_LETTER_HEADERS};
-pub use status::{DestinationStatus, DurableStatus, WaitingStatus};
+pub use outbound::dead_letter::{DEAD_LETTER_COPY, DEAD_LETTER_HEADERS};
 
 /// What a master does for clients. Lives as long as one mastership: a new
 /// master builds its own from the store.
@@ -167,8 +129,8 @@ pub struct Broker {
     expired_next: usize,
     /// Where the search for what nobody uses goes on.
     unused_next: Places,
-    eviction: evict::Eviction,
-    recounts: recount::Recounts,
+    eviction: destinations::evict::Eviction,
+    recounts: subscriptions::recount::Recounts,
     /// Durable subscriptions whose consumers were there when an earlier master died: their records are too far ahead.
     listened: Vec<Key<Feed>>,
     /// What operators wait for.

@@ -9,108 +9,69 @@
 //! delivered.
 #![warn(missing_docs, clippy::wildcard_enum_match_arm)]
 
-mod address;
-mod agenda;
-mod backlog;
-mod batch;
-mod body;
-mod branch;
+mod api;
 mod broker;
-mod bundle;
-mod client;
-mod collection;
-mod command;
 mod compatibility;
-mod cron;
-mod crowd;
-mod discard;
-mod duplicate;
-mod durables;
-mod effect;
-mod entry;
-mod feed;
-mod flow;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
-mod gone;
-mod groups;
-mod header;
-mod identity;
-mod ids;
 mod keyspace;
-mod letters;
 mod limits;
-mod marks;
-mod names;
-mod operation;
-mod origin;
-mod outbox;
+mod message;
 mod pattern;
-mod pending;
-mod pending_max;
 mod policy;
-mod primitive;
-mod priority;
-mod recovery;
-mod redelivery;
-mod refusal;
-mod rest;
-mod ring;
-mod schedule;
 mod selector;
-mod slab;
-mod statistics;
-mod time_zone;
-mod topic;
-mod transaction;
-mod view;
-mod views;
-mod virtual_topic;
-mod xid;
+mod state;
+mod util;
 
-pub use address::{Address, DestinationKind};
+pub use api::address::{Address, DestinationKind};
 #[doc(hidden)]
-pub use body::{Conversion, Encoding, Transcoder, id as body_id};
-pub use branch::BranchStatus;
+pub use api::command::BodyStep;
+pub use api::command::{
+    Absent, Acknowledge, AcknowledgeMode, Command, Credit, Decision, Disposition, IdKind, Peer,
+    Seen, Send, Subscribe, Xa, XaStep,
+};
+pub use api::cron::{Cron, CronError};
+pub use api::effect::{Delivery, Effect, LoadRequest, Note};
+pub use api::ids::DeliveryId;
+pub use api::ids::{ConnectionId, Receipt, SubscriptionId, TransactionId};
+pub use api::operation::{Action, Operated, Operation, Progress};
+pub use api::refusal::BranchFault;
+pub use api::refusal::Refusal;
+pub use api::schedule::{Repeat, Schedule};
 pub use broker::{
     Boot, BootError, Broker, DEAD_LETTER_COPY, DEAD_LETTER_HEADERS, DestinationStatus,
     DurableStatus, WaitingStatus,
 };
-#[doc(hidden)]
-pub use command::BodyStep;
-pub use command::{
-    Absent, Acknowledge, AcknowledgeMode, Command, Credit, Decision, Disposition, IdKind, Peer,
-    Seen, Send, Subscribe, Xa, XaStep,
-};
 pub use compatibility::Compatibility;
-pub use cron::{Cron, CronError};
-#[doc(hidden)]
-pub use discard::{DiscardReason, Discarded};
-pub use effect::{Delivery, Effect, LoadRequest, Note};
-#[doc(hidden)]
-pub use flow::DiskShortage;
-pub use identity::Identity;
-pub use ids::DeliveryId;
-pub use ids::{ConnectionId, Receipt, SubscriptionId, TransactionId};
 #[doc(hidden)]
 pub use keyspace::body::CHUNK_BYTES;
 #[doc(hidden)]
 pub use keyspace::format::FORMAT as KEYSPACE_FORMAT;
 #[doc(hidden)]
 pub use keyspace::format::RELEASE_0_2 as CHUNKS_FORMAT;
-pub use letters::DeadLetterQueue;
+pub use limits::identity::Identity;
 pub use limits::{Limits, MESSAGE_BYTES_MAX, TRANSACTION_BYTES_MAX};
-pub use operation::{Action, Operated, Operation, Progress};
+pub use message::primitive::{
+    Malformed, Primitive, PrimitiveList, PrimitiveMap, PrimitiveWriter, Text,
+};
+#[doc(hidden)]
+pub use message::survey::Encoding;
+#[doc(hidden)]
+pub use message::text::{Conversion, Transcoder};
+pub use message::xid::{InvalidXid, Xid};
 pub use pattern::{Pattern, RestInside};
+pub use policy::letters::DeadLetterQueue;
 pub use policy::{Policies, Policy, Rule, Settings};
-pub use primitive::{Malformed, Primitive, PrimitiveList, PrimitiveMap, PrimitiveWriter, Text};
-pub use refusal::BranchFault;
-pub use refusal::Refusal;
-pub use schedule::{Repeat, Schedule};
 pub use selector::limits::{SELECTOR_BYTES_MAX, SELECTOR_DEPTH_MAX, SELECTOR_RUN_CHARACTERS_MAX};
 pub use selector::{
     Identifier, JmsHeader, Redelivery, Selector, SelectorError, SelectorFault, StringNumbers,
     Value, message_value,
 };
-pub use time_zone::TimeZone;
-pub use xid::{InvalidXid, Xid};
+#[doc(hidden)]
+pub use state::body::id as body_id;
+#[doc(hidden)]
+pub use state::connection::flow::DiskShortage;
+#[doc(hidden)]
+pub use state::discard::{DiscardReason, Discarded};
+pub use state::transaction::branch::BranchStatus;
+pub use util::time_zone::TimeZone;

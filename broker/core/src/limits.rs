@@ -1,9 +1,11 @@
 //! Every bound of the broker, with a name and a default.
 
+pub(crate) mod identity;
+
 use crate::compatibility::Compatibility;
-use crate::identity::Identity;
+use crate::limits::identity::Identity;
 use crate::policy::Policies;
-use crate::time_zone::TimeZone;
+use crate::util::time_zone::TimeZone;
 
 /// A message, encoded, without an external body. It must fit into the largest batch of the store.
 pub const MESSAGE_BYTES_MAX: usize = 32 << 20;

@@ -1,12 +1,15 @@
 //! What operators set for some destinations and not for others.
 
+pub(crate) mod letters;
+pub(crate) mod pending_max;
+pub(crate) mod virtual_topic;
+
 use std::sync::Arc;
 
-use crate::address::{ADVISORIES, Address, DestinationKind};
-use crate::letters::DeadLetterQueue;
+use crate::api::address::{ADVISORIES, Address, DestinationKind};
 use crate::pattern::{Pattern, is_wild};
-use crate::pending_max::PendingMax;
-use crate::virtual_topic;
+use crate::policy::letters::DeadLetterQueue;
+use crate::policy::pending_max::PendingMax;
 
 /// As in ActiveMQ.
 const GATHERING_MS: u64 = 1_000;

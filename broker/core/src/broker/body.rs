@@ -5,15 +5,16 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use replicamq_proto::store::v1::{BodyType, Message};
 
-use crate::body::{self, Encoding, Orphan, Survey};
+use crate::api::command::{BodyStep, Command};
+use crate::api::effect::{Effect, LoadRequest};
+use crate::api::ids::ConnectionId;
+use crate::api::refusal::Refusal;
 use crate::broker::{Broker, LoadFor};
-use crate::command::{BodyStep, Command};
-use crate::effect::{Effect, LoadRequest};
-use crate::ids::ConnectionId;
 use crate::keyspace::body::{CHUNK_BYTES, chunk_key, key};
 use crate::keyspace::format;
-use crate::outbox::Safe;
-use crate::refusal::Refusal;
+use crate::message::survey::{Encoding, Survey};
+use crate::state::body::{self, Orphan};
+use crate::state::outbox::Safe;
 
 /// The copies of one send share its body if they would otherwise take more than this.
 const COPIES_BYTES_MAX: usize = 4 << 20;

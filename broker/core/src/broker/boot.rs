@@ -9,44 +9,44 @@ use std::sync::Arc;
 use bytes::Bytes;
 use thiserror::Error;
 
-use crate::address::{Address, DestinationKind};
-use crate::agenda::Agenda;
-use crate::body::Bodies;
-use crate::branch::Branches;
-use crate::broker::advisory::Advisories;
+use crate::api::address::{Address, DestinationKind};
+use crate::broker::admin::advisory::Advisories;
 use crate::broker::body::Transfers;
-use crate::broker::branch::Stored;
-use crate::broker::evict::Eviction;
-use crate::broker::produce::Producers;
-use crate::broker::recount::Recounts;
-use crate::broker::several::Listeners;
-use crate::broker::slow::Keepers;
-use crate::broker::staging::Staging;
-use crate::broker::temporary::Temporaries;
-use crate::broker::wildcard_queue::collected_topics;
+use crate::broker::destinations::evict::Eviction;
+use crate::broker::destinations::temporary::Temporaries;
+use crate::broker::destinations::wildcard_queue::collected_topics;
+use crate::broker::inbound::produce::Producers;
+use crate::broker::outbound::slow::Keepers;
+use crate::broker::subscriptions::recount::Recounts;
+use crate::broker::subscriptions::several::Listeners;
+use crate::broker::transactions::branch::Stored;
+use crate::broker::transactions::staging::Staging;
 use crate::broker::{Broker, Numbers, Places};
-use crate::client::Clients;
-use crate::collection::{Collection, DurableKey};
 use crate::compatibility::Compatibility;
-use crate::discard::Discards;
-use crate::duplicate::Duplicates;
-use crate::entry::Memory;
-use crate::feed::{Cursors, Durable, Feed, Owner, Queue};
-use crate::flow::Flow;
 use crate::keyspace::message::Log;
 use crate::keyspace::{
     Damage, body, branch, collection, duplicate, durable, failure, format, identity, mark, queue,
     schedule, staged, topic,
 };
 use crate::limits::Limits;
-use crate::marks::Marks;
-use crate::names::Names;
-use crate::outbox::Outbox;
 use crate::policy::Policy;
+use crate::policy::virtual_topic::topic_of;
 use crate::selector::{Selector, StringNumbers};
-use crate::slab::{Key, Slab};
-use crate::topic::Topic;
-use crate::virtual_topic::topic_of;
+use crate::state::agenda::Agenda;
+use crate::state::body::Bodies;
+use crate::state::connection::Clients;
+use crate::state::connection::flow::Flow;
+use crate::state::discard::Discards;
+use crate::state::duplicate::Duplicates;
+use crate::state::entry::Memory;
+use crate::state::outbox::Outbox;
+use crate::state::queue::feed::{Cursors, Durable, Feed, Owner, Queue};
+use crate::state::queue::marks::Marks;
+use crate::state::topic::Topic;
+use crate::state::topic::collection::{Collection, DurableKey};
+use crate::state::transaction::branch::Branches;
+use crate::util::names::Names;
+use crate::util::slab::{Key, Slab};
 
 /// A broker in the making.
 #[derive(Debug)]

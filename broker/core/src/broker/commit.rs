@@ -3,16 +3,16 @@
 use bytes::Bytes;
 use prost::Message as _;
 
-use crate::backlog::Loaded;
-use crate::body::Bodies;
+use crate::api::effect::Effect;
 use crate::broker::{Broker, LoadFor};
-use crate::effect::Effect;
-use crate::feed::{Feed, Lane, Owner};
 use crate::keyspace::message::{Log, parse_value};
 use crate::keyspace::{durable, format, mark, queue, topic};
-use crate::outbox::Touched;
-use crate::slab::Key;
-use crate::topic::Topic;
+use crate::state::body::Bodies;
+use crate::state::outbox::Touched;
+use crate::state::queue::backlog::Loaded;
+use crate::state::queue::feed::{Feed, Lane, Owner};
+use crate::state::topic::Topic;
+use crate::util::slab::Key;
 
 /// A batch must fit into the log, and one transaction may bring half of what does.
 pub(super) const BATCH_BYTES_ENOUGH: usize = 8 << 20;

@@ -1,8 +1,8 @@
 //! Keeps records of a newer keyspace format out of the store until every node can read them.
 
+use crate::api::refusal::Refusal;
 use crate::broker::Broker;
 use crate::keyspace::format;
-use crate::refusal::Refusal;
 
 impl Broker {
     /// Sets the newest keyspace format that every member of the cluster can read. It can go down

@@ -7,9 +7,9 @@ use replicamq_fuzzing::Input;
 use replicamq_proto::store::v1::op::Kind;
 use replicamq_proto::store::v1::{Batch, DeleteRange, Message, Op, Put};
 
-use crate::batch::BatchEncoder;
 use crate::keyspace::message::{Log, parse_value};
 use crate::keyspace::{duplicate, durable, mark, queue, topic};
+use crate::state::batch::BatchEncoder;
 
 /// The first byte chooses what the rest is.
 pub fn batch(data: &[u8]) {

@@ -2,7 +2,8 @@
 
 use bytes::Bytes;
 
-use crate::body::{Conversion, Encoding, Survey, Transcoder};
+use crate::message::survey::{Encoding, Survey};
+use crate::message::text::{Conversion, Transcoder};
 
 /// The first byte chooses the chunk size, and the rest is the body.
 pub fn text_body(data: &[u8]) {

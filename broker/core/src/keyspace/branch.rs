@@ -5,7 +5,7 @@ use prost::Message as _;
 use replicamq_proto::store::v1::Message;
 
 use super::{Damage, parse_wide, parse_wide_pair, schedule, wide_key, wide_pair_key};
-use crate::xid::Xid;
+use crate::message::xid::Xid;
 
 /// A branch, by its number.
 pub(crate) const KIND: u8 = b'x';

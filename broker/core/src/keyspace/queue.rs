@@ -6,7 +6,7 @@ use bytes::Bytes;
 use prost::Message as _;
 
 use super::{Damage, NUMBER_MAX, NumberKey, number_key, parse_number};
-use crate::priority::LEVELS;
+use crate::message::priority::LEVELS;
 
 pub(crate) const KIND: u8 = b'q';
 

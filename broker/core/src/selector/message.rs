@@ -9,8 +9,8 @@ use std::collections::BTreeMap;
 
 use replicamq_proto::store::v1::{Format, Message};
 
-use crate::header;
-use crate::primitive::{Primitive, PrimitiveMap};
+use crate::message::header;
+use crate::message::primitive::{Primitive, PrimitiveMap};
 
 use super::identifier::{Identifier, JmsHeader};
 use super::value::Value;

@@ -141,7 +141,7 @@ fn what_a_consumer_refuses_for_good_is_a_dead_letter_at_once() {
     harness.subscribe(C, 1, "ActiveMQ.DLQ");
     harness.run();
     let letter = harness.delivered().remove(0);
-    let cause = crate::header::header(&letter.message, "dlqDeliveryFailureCause");
+    let cause = crate::message::header::header(&letter.message, "dlqDeliveryFailureCause");
     assert_eq!(cause, Some("rejected by the consumer"));
 }
 
@@ -225,7 +225,7 @@ fn a_dead_letter_says_why_its_consumer_refused_it() {
     harness.run();
     let letters = harness.delivered();
     let cause = |letter: &Delivery| {
-        let cause = crate::header::header(&letter.message, "dlqDeliveryFailureCause");
+        let cause = crate::message::header::header(&letter.message, "dlqDeliveryFailureCause");
         cause.unwrap().to_owned()
     };
     assert_eq!(cause(&letters[0]), "Delivery[7] exceeds");
@@ -246,13 +246,13 @@ fn what_has_expired_on_its_way_is_a_dead_letter_like_what_expires_here() {
     harness.subscribe(C, 1, "ActiveMQ.DLQ");
     harness.run();
     let letter = harness.delivered().remove(0);
-    let cause = crate::header::header(&letter.message, "dlqDeliveryFailureCause");
+    let cause = crate::message::header::header(&letter.message, "dlqDeliveryFailureCause");
     assert_eq!(cause, Some("expired"));
     assert_eq!(harness.broker.memory.outstanding, letter_bytes(&letter));
 }
 
 fn letter_bytes(letter: &Delivery) -> usize {
-    crate::entry::cost(prost::Message::encoded_len(&*letter.message))
+    crate::state::entry::cost(prost::Message::encoded_len(&*letter.message))
 }
 
 /// B has all messages and goes; what C gets then, with how often each was delivered before.

@@ -25,7 +25,7 @@ fn listening(topics: &[&str]) -> Harness {
 /// What A was told: the headers of these names, where they are.
 fn told(harness: &mut Harness, names: &[&str]) -> Vec<String> {
     let show = |delivery: &Delivery| {
-        let header = |name: &&str| crate::header::header(&delivery.message, name);
+        let header = |name: &&str| crate::message::header::header(&delivery.message, name);
         assert_eq!(header(&"type"), Some("Advisory"));
         names
             .iter()
@@ -165,7 +165,7 @@ fn what_becomes_of_messages_is_told_by_their_ids() {
         .filter(|one| one.connection == A)
         .map(|one| {
             let topic = one.message.destination.strip_prefix(TOPICS).unwrap();
-            let id = crate::header::header(&one.message, "orignalMessageId");
+            let id = crate::message::header::header(&one.message, "orignalMessageId");
             format!("{topic} {}", id.unwrap())
         })
         .collect();
@@ -445,7 +445,7 @@ fn nobody_misses_a_temporary_destination_in_a_rush() {
             .position(|one| one.connection == listener)
         {
             let delivery = harness.deliveries.remove(index).unwrap();
-            let url = crate::header::header(&delivery.message, "destinationUrl");
+            let url = crate::message::header::header(&delivery.message, "destinationUrl");
             heard.insert(url.unwrap().to_owned());
             harness.accept(&delivery);
         }

@@ -4,8 +4,8 @@ use bytes::Bytes;
 use replicamq_proto::store::v1::{BodyType, ExternalBody, Message};
 
 use super::harness::*;
-use crate::body::fingerprint;
 use crate::keyspace::body::{CHUNK_KIND, KIND, REFERENCE_KIND};
+use crate::state::body::fingerprint;
 use crate::{
     Action, BodyStep, CHUNK_BYTES, Command, ConnectionId, Delivery, DestinationKind, Encoding,
     Limits, Operation, Receipt, Refusal, Schedule, Send, Settings, TransactionId, XaStep, Xid,

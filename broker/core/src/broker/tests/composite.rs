@@ -6,7 +6,7 @@ use crate::{Delivery, DestinationKind, Limits, Receipt, Refusal, Schedule, Trans
 const ALL: &str = "/queue/a,b, topic://t";
 
 fn header<'a>(delivery: &'a Delivery, name: &str) -> Option<&'a str> {
-    crate::header::header(&delivery.message, name)
+    crate::message::header::header(&delivery.message, name)
 }
 
 #[test]

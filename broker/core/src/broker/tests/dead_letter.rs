@@ -1,7 +1,7 @@
 //! Which messages are dead letters, and where they go, by policy.
 
 use super::harness::*;
-use crate::header::header;
+use crate::message::header::header;
 use crate::{DeadLetterQueue, DestinationKind, Limits, Policies, Settings};
 
 fn limits(settings: &Settings) -> Limits {

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use super::harness::*;
-use crate::broker::expiry::LOOKS_MAX;
-use crate::feed::Owner;
-use crate::transaction::{Prepared, Target};
+use crate::broker::outbound::expiry::LOOKS_MAX;
+use crate::state::queue::feed::Owner;
+use crate::state::transaction::{Prepared, Target};
 use crate::{Broker, ConnectionId, Disposition, Limits, TransactionId};
 
 /// As configured by default.

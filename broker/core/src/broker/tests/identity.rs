@@ -1,8 +1,8 @@
 //! The broker id is stored once, and advisories name the broker.
 
 use super::harness::*;
-use crate::header::header;
 use crate::keyspace::format;
+use crate::message::header::header;
 use crate::{Identity, Limits};
 
 pub(super) fn identified(seed: u128) -> Limits {

@@ -1,8 +1,8 @@
 //! More messages than memory may hold.
 
 use super::harness::*;
-use crate::backlog::Backlog;
-use crate::redelivery::Failed;
+use crate::state::queue::backlog::Backlog;
+use crate::state::queue::redelivery::Failed;
 use crate::{AcknowledgeMode, Disposition, Limits};
 
 fn small() -> Limits {

@@ -5,8 +5,8 @@ use proptest::prelude::*;
 use prost::Message as _;
 
 use super::harness::*;
-use crate::entry::cost;
 use crate::keyspace::{durable, format, topic};
+use crate::state::entry::cost;
 use crate::{Command, ConnectionId, DestinationKind, Limits};
 
 const T: &str = "/topic/t";

@@ -46,7 +46,7 @@ impl Harness {
 }
 
 fn header<'a>(message: &'a Message, name: &str) -> Option<&'a str> {
-    crate::header::header(message, name)
+    crate::message::header::header(message, name)
 }
 
 #[test]

@@ -4,7 +4,7 @@ use replicamq_proto::store::v1::Message;
 
 use super::harness::*;
 use super::identity::identified;
-use crate::header::header;
+use crate::message::header::header;
 use crate::{Primitive, PrimitiveMap, Settings, Text};
 
 fn query(subject: &str) -> Message {

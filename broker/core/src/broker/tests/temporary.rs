@@ -1,13 +1,13 @@
 //! Temporary queues and topics, by which one connection answers another.
 
 use super::harness::*;
-use crate::address::DestinationKind;
+use crate::api::address::DestinationKind;
 use crate::{Command, Delivery, Limits, Policies, Refusal, Settings, TransactionId};
 
 const OWN: &str = "/temp-queue/answers";
 
 fn reply_to(delivery: &Delivery) -> String {
-    let header = crate::header::header(&delivery.message, "reply-to");
+    let header = crate::message::header::header(&delivery.message, "reply-to");
     header.unwrap().to_owned()
 }
 

@@ -40,7 +40,7 @@ fn each_queue_of_its_consumers_gets_a_copy() {
     let each = [A, B, C].map(|connection| harness.bodies_of(connection).len());
     assert_eq!(each, [2, 1, 6]);
     for delivery in harness.delivered() {
-        let origin = crate::header::header(&delivery.message, "original-destination");
+        let origin = crate::message::header::header(&delivery.message, "original-destination");
         let is_copy = delivery.message.destination != T;
         assert_eq!(origin, is_copy.then_some(T));
     }

@@ -3,7 +3,7 @@
 use super::super::Order;
 use super::{Operated, PLACES, Promise, SHARED, World, place_and_id};
 use crate::broker::tests::harness::*;
-use crate::feed::Owner;
+use crate::state::queue::feed::Owner;
 use crate::{AcknowledgeMode, Command, DestinationKind};
 
 /// More than it ever takes to empty everything.

@@ -1,0 +1,10 @@
+//! The types that cross the boundary of the core: commands in, effects out.
+
+pub(crate) mod address;
+pub(crate) mod command;
+pub(crate) mod cron;
+pub(crate) mod effect;
+pub(crate) mod ids;
+pub(crate) mod operation;
+pub(crate) mod refusal;
+pub(crate) mod schedule;

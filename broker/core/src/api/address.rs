@@ -1,0 +1,256 @@
+//! A destination as clients write it, parsed once into kind and name.
+
+use std::fmt;
+
+use crate::api::refusal::Refusal;
+use crate::pattern::{Pattern, is_wild};
+
+/// Whether consumers compete for messages or each get their own copy.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum DestinationKind {
+    /// Each message goes to one consumer.
+    Queue,
+    /// Each message goes to every subscription.
+    Topic,
+}
+
+impl DestinationKind {
+    /// The word that operators see.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Queue => "queue",
+            Self::Topic => "topic",
+        }
+    }
+}
+
+/// Kind and name of a destination. `/queue/x`, `queue://x` and `x` are one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Address<'a> {
+    /// Queue or topic.
+    pub kind: DestinationKind,
+    /// The name without its prefix: not empty, without control characters, and not a list. A
+    /// wildcard only where [`Address::parse_all`] found it.
+    pub name: &'a str,
+}
+
+/// Topics that tell what happens in the broker begin so.
+pub(crate) const ADVISORIES: &str = "ActiveMQ.Advisory.";
+
+/// Destinations in one list.
+const LISTED_MAX: usize = 100;
+
+const PREFIXES: [(&str, DestinationKind); 4] = [
+    ("/queue/", DestinationKind::Queue),
+    ("/topic/", DestinationKind::Topic),
+    ("queue://", DestinationKind::Queue),
+    ("topic://", DestinationKind::Topic),
+];
+
+impl<'a> Address<'a> {
+    /// Parses the address of one destination; its name may have up to `name_bytes_max` bytes.
+    pub fn parse(text: &'a str, name_bytes_max: usize) -> Result<Self, Refusal> {
+        let address = Self::parse_part(text, DestinationKind::Queue, name_bytes_max)?;
+        // Taken as a name, it would never get what its sender means by it.
+        if address.name.contains(',') {
+            return Err(invalid(
+                text,
+                "a comma-separated list of destinations is not allowed here",
+            ));
+        }
+        if address.is_wild() {
+            return Err(invalid(text, "a wildcard is not allowed here"));
+        }
+        Ok(address)
+    }
+
+    /// Parses an address that may name several destinations, each once: a list (`a,b,topic://c`), in
+    /// which what has no prefix is of the first one's kind, wildcards (`a.*`, `a.>`), or both.
+    pub fn parse_all(text: &'a str, name_bytes_max: usize) -> Result<Vec<Self>, Refusal> {
+        if !text.contains(',') {
+            let alone = Self::parse_part(text, DestinationKind::Queue, name_bytes_max)?;
+            return Ok(vec![alone]);
+        }
+        let parts = text.split(',').map(str::trim);
+        let mut all: Vec<Self> = Vec::new();
+        for part in parts.filter(|part| !part.is_empty()) {
+            let kind = all.first().map_or(DestinationKind::Queue, |one| one.kind);
+            let address = Self::parse_part(part, kind, name_bytes_max)?;
+            if all.contains(&address) {
+                continue;
+            }
+            if all.len() >= LISTED_MAX {
+                return Err(Refusal::LimitReached {
+                    what: "the number of destinations in one list",
+                    limit: LISTED_MAX as u64,
+                    cure: "use several lists, or a wildcard",
+                });
+            }
+            all.push(address);
+        }
+        if all.is_empty() {
+            return Err(invalid(text, "the name is empty"));
+        }
+        Ok(all)
+    }
+
+    /// Whether it stands for all destinations whose names match (see [`Pattern`](crate::Pattern)).
+    pub fn is_wild(&self) -> bool {
+        is_wild(self.name)
+    }
+
+    fn parse_part(
+        text: &'a str,
+        usual: DestinationKind,
+        name_bytes_max: usize,
+    ) -> Result<Self, Refusal> {
+        let known = PREFIXES
+            .iter()
+            .find_map(|(prefix, kind)| text.strip_prefix(prefix).map(|name| (*kind, name)));
+        let (kind, name) = match known {
+            Some(parsed) => parsed,
+            None if text.starts_with('/') => {
+                return Err(invalid(text, "the prefix is unknown"));
+            }
+            None if text.contains("://") => {
+                return Err(invalid(text, "the scheme before :// is unknown"));
+            }
+            None => (usual, text),
+        };
+        if name.is_empty() {
+            return Err(invalid(text, "the name is empty"));
+        }
+        if name.len() > name_bytes_max {
+            return Err(Refusal::LimitReached {
+                what: "the length of a destination's name",
+                limit: name_bytes_max as u64,
+                cure: "choose a shorter name",
+            });
+        }
+        if name.chars().any(char::is_control) {
+            return Err(invalid(text, "the name contains a control character"));
+        }
+        if is_wild(name) && Pattern::parse(name).is_err() {
+            return Err(invalid(text, "the wildcard > must be the last segment"));
+        }
+        Ok(Self { kind, name })
+    }
+}
+
+impl fmt::Display for Address<'_> {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "/{}/{}", self.kind.as_str(), self.name)
+    }
+}
+
+fn invalid(text: &str, reason: &'static str) -> Refusal {
+    Refusal::InvalidDestination {
+        address: shortened(text),
+        reason,
+    }
+}
+
+/// A refusal quotes the address; a client's megabyte is not quoted back.
+fn shortened(text: &str) -> String {
+    text.chars().take(200).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn parsed(text: &str) -> Result<(DestinationKind, &str), Refusal> {
+        Address::parse(text, 10).map(|address| (address.kind, address.name))
+    }
+
+    #[test]
+    fn each_spelling_is_known() {
+        assert_eq!(parsed("/queue/a"), Ok((DestinationKind::Queue, "a")));
+        assert_eq!(parsed("queue://a"), Ok((DestinationKind::Queue, "a")));
+        assert_eq!(parsed("a.b"), Ok((DestinationKind::Queue, "a.b")));
+        assert_eq!(parsed("/topic/a"), Ok((DestinationKind::Topic, "a")));
+        assert_eq!(parsed("topic://a/b"), Ok((DestinationKind::Topic, "a/b")));
+    }
+
+    #[test]
+    fn what_cannot_be_a_destination_is_refused() {
+        for text in ["", "/queue/", "/dsub/x", "http://x", "a\u{7}b", "topic://"] {
+            assert!(
+                matches!(parsed(text), Err(Refusal::InvalidDestination { .. })),
+                "{text:?}"
+            );
+        }
+        assert!(parsed("0123456789").is_ok());
+        assert!(matches!(
+            parsed("0123456789a"),
+            Err(Refusal::LimitReached { limit: 10, .. })
+        ));
+    }
+
+    fn all(text: &str) -> Result<Vec<String>, String> {
+        let all = Address::parse_all(text, 100).map_err(|refusal| refusal.to_string())?;
+        Ok(all.iter().map(ToString::to_string).collect())
+    }
+
+    #[test]
+    fn one_destination_is_not_several() {
+        for (text, words) in [
+            ("/topic/a.>", "wildcard"),
+            ("*", "wildcard"),
+            ("a.*.b", "wildcard"),
+            ("/queue/a,/queue/b", "comma"),
+            ("a,b", "comma"),
+        ] {
+            let refusal = Address::parse(text, 100).unwrap_err().to_string();
+            assert!(refusal.contains(words), "{refusal}");
+            assert!(all(text).is_ok(), "{text}");
+        }
+        for text in ["a*b", "a>", "c#", "a.b>.c", "/topic/2*3"] {
+            assert!(Address::parse(text, 100).is_ok(), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_list_names_each_destination_once() {
+        for (text, expected) in [
+            ("a", &["/queue/a"][..]),
+            ("a, b ,a,,", &["/queue/a", "/queue/b"]),
+            ("a,topic://c,d", &["/queue/a", "/topic/c", "/queue/d"]),
+            (
+                "/topic/a,b.>,/queue/a",
+                &["/topic/a", "/topic/b.>", "/queue/a"],
+            ),
+        ] {
+            assert_eq!(all(text).unwrap(), expected, "{text}");
+        }
+        assert!(all(" , ").unwrap_err().contains("empty"));
+        let many: Vec<String> = (0..=LISTED_MAX).map(|number| number.to_string()).collect();
+        assert!(all(&many.join(",")).unwrap_err().contains("limit of 100"));
+    }
+
+    #[test]
+    fn wildcards_of_other_brokers_are_plain_text() {
+        for text in ["/topic/a/*", "/topic/a.#", "#", "a/#", "a.b/>"] {
+            assert!(!Address::parse(text, 100).unwrap().is_wild(), "{text}");
+        }
+        assert!(all("a.>.b").unwrap_err().contains("last segment"));
+        assert!(all("a/b.*").is_ok());
+    }
+
+    proptest! {
+        #[test]
+        fn any_text_parses_or_is_refused(text in ".{0,40}") {
+            if let Ok(address) = Address::parse(&text, 1024) {
+                let written = address.to_string();
+                prop_assert_eq!(Address::parse(&written, 1024), Ok(address));
+            }
+            if let Ok(all) = Address::parse_all(&text, 1024) {
+                let written: Vec<String> = all.iter().map(ToString::to_string).collect();
+                let written = written.join(",");
+                prop_assert_eq!(Address::parse_all(&written, 1024), Ok(all));
+            }
+        }
+    }
+}

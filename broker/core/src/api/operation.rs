@@ -1,0 +1,77 @@
+//! What an operator does with a queue and its messages.
+//!
+//! Long work goes a page at a time: each answer tells where it ended, and whoever asked goes on from
+//! there, or stops. So nothing of it is lost with a master, and clients find their turn in between.
+
+use crate::api::refusal::Refusal;
+
+/// What is to be done, with messages from `from` to below `to`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Operation {
+    /// Echoed in [`Effect::Operated`](crate::Effect::Operated); never used twice.
+    pub token: u64,
+    /// Its address, or its name alone; that of a durable subscription where one is meant.
+    pub queue: String,
+    /// What.
+    pub action: Action,
+    /// To which messages, as a condition on their headers; blank is all.
+    pub selector: String,
+    /// Where to go on; 0 at first.
+    pub from: u64,
+    /// Where to end; 0 at first: with what is in the queue now.
+    pub to: u64,
+    /// To so many messages at most.
+    pub messages_max: u64,
+    /// Only count them.
+    pub dry_run: bool,
+}
+
+/// What an operator may do.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Action {
+    /// Messages go for good.
+    Delete,
+    /// They go to the end of another destination.
+    Move {
+        /// Its address.
+        to: String,
+    },
+    /// The other destination gets a copy of each.
+    Copy {
+        /// Its address.
+        to: String,
+    },
+    /// Dead letters go back to where they were sent.
+    Retry,
+    /// The queue's consumers get nothing until it is resumed.
+    Pause,
+    /// They get messages again.
+    Resume,
+    /// The queue goes, with its messages.
+    Forget,
+    /// A durable subscription goes that nobody reads, with what waits for it.
+    EndDurable {
+        /// Whose it is; empty if it is shared by whoever knows its name.
+        client_id: String,
+    },
+}
+
+/// How far it came.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Progress {
+    /// Messages that it was done to.
+    pub done: u64,
+    /// Those that were left because a consumer has them.
+    pub in_flight: u64,
+    /// Those that were left because nothing tells where they came from.
+    pub homeless: u64,
+    /// As in [`Operation`], to go on.
+    pub from: u64,
+    /// As in [`Operation`], to go on.
+    pub to: u64,
+    /// There is nothing to go on with.
+    pub is_done: bool,
+}
+
+/// What came of an operation.
+pub type Operated = Result<Progress, Refusal>;

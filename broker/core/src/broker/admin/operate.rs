@@ -1,0 +1,483 @@
+//! Operators move, copy, retry and delete messages, and pause, resume and delete queues.
+//!
+//! A page at a time, each read of the store followed by one batch: a message is in one place or in the
+//! other, whenever the master dies. What a consumer has stays with it. Only all messages of a queue at
+//! once are deleted without being read.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use replicamq_proto::store::v1::Message;
+
+use crate::api::address::DestinationKind;
+use crate::api::effect::{Effect, LoadRequest};
+use crate::api::operation::{Action, Operation, Progress};
+use crate::api::refusal::Refusal;
+use crate::broker::commit::read;
+use crate::broker::outbound::dead_letter::revived;
+use crate::broker::{Broker, LoadFor};
+use crate::keyspace::format;
+use crate::keyspace::message::Log;
+use crate::selector::{Redelivery, Selector, StringNumbers};
+use crate::state::discard::DiscardReason;
+use crate::state::entry::{Entry, Held};
+use crate::state::outbox::Safe;
+use crate::state::queue::backlog::Loaded;
+use crate::state::queue::feed::{Feed, Owner};
+use crate::state::transaction::{Prepared, Target};
+use crate::util::slab::Key;
+
+/// Operations at a time.
+const OPERATIONS_MAX: usize = 16;
+
+/// A queue of which consumers have more is read rather than deleted as a whole.
+const PURGE_OPEN_MAX: usize = 10_000;
+
+/// One that has been asked for and not answered.
+#[derive(Debug)]
+pub(in crate::broker) struct Operating {
+    operation: Operation,
+    /// The queue, if it is about one.
+    feed: Option<Key<Feed>>,
+    selector: Option<Selector>,
+    next: Next,
+}
+
+/// What an operation waits for.
+#[derive(Debug, Clone, Copy)]
+enum Next {
+    /// The read with this token may be made once this batch is committed: before, it would show what
+    /// is deleted.
+    Read { token: u64, after: u64 },
+    /// Its answer.
+    Loaded { token: u64 },
+    /// The batch that does it.
+    Committed { batch: u64, progress: Progress },
+}
+
+impl Broker {
+    /// Does one step of what an operator wants; [`Effect::Operated`] is the answer.
+    pub fn operate(&mut self, operation: Operation, now_ms: u64, effects: &mut Vec<Effect>) {
+        self.now_ms = now_ms;
+        let token = operation.token;
+        match self.begin_operation(operation, effects) {
+            Ok(operating) => self.operations.push(operating),
+            Err(refusal) => effects.push(Effect::Operated {
+                token,
+                outcome: Err(refusal),
+            }),
+        }
+        self.outbox.urge();
+        self.operate_on(effects);
+        self.wake_starved(effects);
+        self.admit(effects);
+    }
+
+    fn begin_operation(
+        &mut self,
+        mut operation: Operation,
+        effects: &mut Vec<Effect>,
+    ) -> Result<Operating, Refusal> {
+        if self.operations.len() >= OPERATIONS_MAX {
+            return Err(Refusal::LimitReached {
+                what: "the number of concurrent operations",
+                limit: OPERATIONS_MAX as u64,
+                cure: "wait for other operations to finish",
+            });
+        }
+        if let Action::EndDurable { client_id } = &operation.action {
+            let done = self.end_durable((client_id, &operation.queue), operation.dry_run)?;
+            return Ok(Operating {
+                next: self.done(Progress {
+                    done,
+                    is_done: true,
+                    ..Progress::default()
+                }),
+                operation,
+                feed: None,
+                selector: None,
+            });
+        }
+        let selector = Selector::parse_in(
+            &operation.selector,
+            StringNumbers::Keep,
+            self.limits.compatibility,
+        );
+        let selector = selector.map_err(Refusal::InvalidSelector)?;
+        let feed = self.known_queue(&operation.queue)?;
+        self.check_target(&operation, feed)?;
+        if operation.to == 0 {
+            operation.to = self.feeds[feed].next;
+        }
+        let next = match operation.action {
+            Action::Pause => self.pause(feed, true, effects),
+            Action::Resume => self.pause(feed, false, effects),
+            Action::Forget => {
+                let done = self.delete_queue(feed, operation.dry_run)?;
+                self.done(Progress {
+                    done,
+                    is_done: true,
+                    ..Progress::default()
+                })
+            }
+            Action::Delete if self.may_purge(feed, &operation) => {
+                let progress = self.purge(feed);
+                self.count_discards(DiscardReason::Purged, progress.done, Target::Queue(feed));
+                self.done(progress)
+            }
+            Action::EndDurable { .. } => unreachable!("it is about no queue"),
+            Action::Delete | Action::Move { .. } | Action::Copy { .. } | Action::Retry => {
+                self.last_load += 1;
+                let token = self.last_load;
+                let committed = self.outbox.committed();
+                // From now on the feed knows what is deleted while it is read.
+                self.feeds[feed].gone.read_begins(token, committed);
+                let after = self.feeds[feed].last_batch;
+                Next::Read { token, after }
+            }
+        };
+        Ok(Operating {
+            operation,
+            feed: Some(feed),
+            selector,
+            next,
+        })
+    }
+
+    fn known_queue(&self, text: &str) -> Result<Key<Feed>, Refusal> {
+        let address = self.parse_existing(text)?;
+        let known = match address.kind {
+            DestinationKind::Queue => self.queues_by_name.get(address.name),
+            DestinationKind::Topic => None,
+        };
+        known.ok_or_else(|| Refusal::QueueUnknown {
+            address: address.to_string(),
+        })
+    }
+
+    /// Where messages go, if all go to one place, must be another one.
+    fn check_target(&mut self, operation: &Operation, from: Key<Feed>) -> Result<(), Refusal> {
+        let (Action::Move { to } | Action::Copy { to }) = &operation.action else {
+            return Ok(());
+        };
+        let address = self.parse(to)?;
+        if operation.dry_run {
+            return Ok(());
+        }
+        match self.target(address)? {
+            Target::Queue(key) if key == from => Err(Refusal::WrongKind {
+                address: address.to_string(),
+                reason: "the source and the target are the same queue",
+            }),
+            Target::Queue(_) | Target::Topic(_) => Ok(()),
+        }
+    }
+
+    /// It is done when everything so far is committed.
+    fn done(&self, progress: Progress) -> Next {
+        let batch = match self.outbox.everything() {
+            Safe::Committed(batch) => batch,
+            Safe::Now | Safe::Later => 0,
+        };
+        Next::Committed { batch, progress }
+    }
+
+    /// Operations go on, or are answered.
+    pub(in crate::broker) fn operate_on(&mut self, effects: &mut Vec<Effect>) {
+        let committed = self.outbox.committed();
+        for mut operating in std::mem::take(&mut self.operations) {
+            match operating.next {
+                Next::Read { token, after } if after <= committed => {
+                    operating.next = Next::Loaded { token };
+                    self.read_for(&operating, token, effects);
+                }
+                Next::Committed { batch, progress } if batch <= committed => {
+                    effects.push(Effect::Operated {
+                        token: operating.operation.token,
+                        outcome: Ok(progress),
+                    });
+                    continue;
+                }
+                Next::Read { .. } | Next::Loaded { .. } | Next::Committed { .. } => {}
+            }
+            self.operations.push(operating);
+        }
+    }
+
+    fn read_for(&mut self, operating: &Operating, token: u64, effects: &mut Vec<Effect>) {
+        let Operation { from, to, .. } = operating.operation;
+        // One that is gone is answered like one that is empty.
+        let feed = operating.feed.and_then(|feed| self.feeds.get(feed));
+        let log = feed.map(|feed| feed.log);
+        let log = log.unwrap_or(Log::Queue(u32::MAX));
+        self.loads.insert(token, LoadFor::Operation);
+        effects.push(Effect::Load(LoadRequest {
+            token,
+            from: log.key_bytes(from),
+            to: log.key_bytes(to),
+            pairs_max: self.limits.sweep_page_messages,
+            bytes_max: self.limits.sweep_page_bytes,
+        }));
+    }
+
+    /// The answer to an operation's read.
+    pub(in crate::broker) fn operation_loaded(
+        &mut self,
+        token: u64,
+        pairs: Vec<(Bytes, Bytes)>,
+        more: bool,
+        effects: &mut Vec<Effect>,
+    ) {
+        let is_asked =
+            |one: &Operating| matches!(one.next, Next::Loaded { token: asked } if asked == token);
+        let Some(at) = self.operations.iter().position(is_asked) else {
+            return;
+        };
+        let mut operating = self.operations.remove(at);
+        let mut progress = Progress {
+            is_done: true,
+            ..Progress::default()
+        };
+        if let Some(key) = operating.feed.filter(|key| self.feeds.get(*key).is_some()) {
+            self.recall_held(key);
+            let feed = &self.feeds[key];
+            let loaded = read(feed, pairs, &self.outbox.encoder.bodies);
+            let (page, end) = page(feed, &operating.operation, loaded, more);
+            progress = self.work_on((key, &operating), page, end, effects);
+            let feed = &mut self.feeds[key];
+            feed.gone.read_ends(token, self.outbox.committed());
+            // What was ready may be gone, and more is to be read.
+            feed.views.stir_all();
+            self.dispatch(key, effects);
+        }
+        operating.next = self.done(progress);
+        self.operations.push(operating);
+        self.outbox.urge();
+    }
+
+    /// Does it to the messages of one page, which ends before `end`.
+    fn work_on(
+        &mut self,
+        (key, operating): (Key<Feed>, &Operating),
+        page: Vec<Entry>,
+        end: u64,
+        effects: &mut Vec<Effect>,
+    ) -> Progress {
+        let operation = &operating.operation;
+        let mut progress = Progress {
+            from: end,
+            to: operation.to,
+            is_done: end >= operation.to,
+            ..Progress::default()
+        };
+        for entry in page {
+            if self.is_batch_full() {
+                // One message may become many.
+                (progress.from, progress.is_done) = (entry.sequence, false);
+                break;
+            }
+            if progress.done >= operation.messages_max {
+                progress.is_done = true;
+                break;
+            }
+            let redelivery = Redelivery {
+                redelivered: entry.deliveries > 0,
+                redeliveries: entry.deliveries,
+            };
+            let selector = operating.selector.as_ref();
+            let is_meant =
+                selector.is_none_or(|one| one.matches_message(&entry.message, redelivery));
+            if !is_meant || entry.is_expired(self.now_ms) {
+                continue;
+            }
+            let stays = matches!(operation.action, Action::Copy { .. });
+            let backlog = &self.feeds[key].backlog;
+            if stays && backlog.is_withheld(entry.sequence) {
+                // Nobody sees what a prepared transaction has.
+                continue;
+            }
+            let is_waiting = self.feeds[key].failed.is_waiting(entry.sequence);
+            if !stays && backlog.is_open(entry.sequence) && !is_waiting {
+                progress.in_flight += 1;
+                continue;
+            }
+            let Ok(new) = self.replacement(operation, &entry.message) else {
+                progress.homeless += 1;
+                continue;
+            };
+            progress.done += 1;
+            if operation.dry_run {
+                continue;
+            }
+            if operation.action == Action::Delete {
+                self.count_discard(DiscardReason::Purged, &entry.message);
+            }
+            if !stays {
+                self.take_out(key, &entry);
+            }
+            if let Some(new) = new {
+                self.publish(new, effects);
+            }
+        }
+        progress
+    }
+
+    /// What is published in place of a message, or beside it.
+    fn replacement(
+        &mut self,
+        operation: &Operation,
+        message: &Message,
+    ) -> Result<Option<Prepared>, Homeless> {
+        let message = match &operation.action {
+            Action::Move { to } | Action::Copy { to } => {
+                let mut message = message.clone();
+                message.destination.clone_from(to);
+                message
+            }
+            Action::Retry => revived(message).ok_or(Homeless)?,
+            Action::Delete
+            | Action::Pause
+            | Action::Resume
+            | Action::Forget
+            | Action::EndDurable { .. } => return Ok(None),
+        };
+        if operation.dry_run {
+            return Ok(None);
+        }
+        match self.direct(message) {
+            Ok(Some(prepared)) => Ok(Some(prepared)),
+            Ok(None) | Err(_) => Err(Homeless),
+        }
+    }
+
+    /// A message that nobody has leaves its queue.
+    fn take_out(&mut self, key: Key<Feed>, entry: &Entry) {
+        let feed = &mut self.feeds[key];
+        if let Some(due_ms) = feed.failed.end_wait(entry.sequence) {
+            self.waits.remove(&(due_ms, key, entry.sequence));
+        } else {
+            feed.backlog.taken(entry.sequence, &mut self.memory);
+            feed.views
+                .taken(entry.sequence, &entry.message, &mut self.memory);
+        }
+        self.consume(key, entry);
+    }
+
+    /// What waits for the owners of its groups is with nobody, and in its place for a while.
+    fn recall_held(&mut self, key: Key<Feed>) {
+        let feed = &mut self.feeds[key];
+        for (_, entry) in feed.groups.take_all(&mut self.memory) {
+            feed.give_back(entry, &mut self.memory);
+        }
+    }
+
+    /// What waits for its redelivery is with nobody either, and does not come back.
+    fn end_all_waits(&mut self, key: Key<Feed>) {
+        let feed = &mut self.feeds[key];
+        let (waiting, mut volatile, due) = feed.failed.end_waits();
+        for (sequence, due_ms) in &waiting {
+            self.waits.remove(&(*due_ms, key, *sequence));
+        }
+        for sequence in waiting.into_keys().chain(due) {
+            match volatile.remove(&sequence) {
+                Some(entry) => feed.give_back(entry, &mut self.memory),
+                None => feed.backlog.settle(sequence),
+            }
+        }
+    }
+
+    /// Consumers get nothing, or something again.
+    fn pause(&mut self, key: Key<Feed>, is_paused: bool, effects: &mut Vec<Effect>) -> Next {
+        let feed = &mut self.feeds[key];
+        if let Owner::Queue(queue) = &mut feed.owner {
+            queue.record.is_paused = is_paused;
+        }
+        self.outbox.touch_feed(key, feed);
+        if is_paused {
+            self.note_format(format::MODEL);
+        } else {
+            self.serve_all(key, effects);
+        }
+        self.done(Progress {
+            is_done: true,
+            ..Progress::default()
+        })
+    }
+
+    fn may_purge(&self, key: Key<Feed>, operation: &Operation) -> bool {
+        let feed = &self.feeds[key];
+        let is_all = operation.selector.trim().is_empty()
+            && operation.from == 0
+            && operation.messages_max >= feed.depth();
+        is_all && !operation.dry_run && feed.backlog.open().len() <= PURGE_OPEN_MAX
+    }
+
+    /// Deletes all messages that nobody has, without a look at them.
+    fn purge(&mut self, key: Key<Feed>) -> Progress {
+        let feed = &mut self.feeds[key];
+        let (before, first, next) = (feed.depth(), feed.backlog.lowest(feed.next), feed.next);
+        self.recall_held(key);
+        self.end_all_waits(key);
+        let feed = &mut self.feeds[key];
+        let open: Vec<u64> = feed.backlog.open().collect();
+        let mut from = first;
+        for kept in open.iter().copied().chain([next]) {
+            if from < kept {
+                let (from, to) = (feed.log.key(from), feed.log.key(kept));
+                self.outbox.encoder.delete_range(&from, &to);
+            }
+            from = kept + 1;
+        }
+        let in_flight = open.len() as u64;
+        let failed = feed.failed.known();
+        let failed: Vec<u64> = failed
+            .filter(|one| open.binary_search(one).is_err())
+            .collect();
+        feed.gone.purge(first..next, open, self.outbox.number());
+        feed.views.purge(&mut self.memory);
+        let purged = feed.backlog.purge(&mut self.memory);
+        feed.volatile_bytes -= purged.bytes;
+        let mut bytes = 0;
+        if let Owner::Queue(queue) = &mut feed.owner {
+            queue.volatile_depth -= purged.messages;
+            bytes = queue.record.keep(in_flight - queue.volatile_depth);
+        }
+        self.outbox.touch_feed(key, feed);
+        self.flow.free_of(key, bytes);
+        self.flow.free_volatile(key);
+        for sequence in failed {
+            self.forget_failure(key, sequence);
+        }
+        Progress {
+            done: before - self.feeds[key].depth(),
+            in_flight,
+            is_done: true,
+            ..Progress::default()
+        }
+    }
+}
+
+/// A dead letter that does not tell where it was sent, or cannot go there.
+struct Homeless;
+
+/// What a read found, with what is only in memory, and where the page ends.
+fn page(feed: &Feed, operation: &Operation, loaded: Vec<Loaded>, more: bool) -> (Vec<Entry>, u64) {
+    let last = loaded.last().map(|(sequence, ..)| *sequence + 1);
+    let end = if more {
+        last.expect("the store says there is more but gives nothing")
+    } else {
+        operation.to
+    };
+    let mut page = feed.backlog.volatile_between(operation.from, end);
+    page.extend(feed.failed.volatile_between(operation.from, end));
+    let alive = loaded.into_iter().filter(|(sequence, _, message)| {
+        !feed.gone.contains(*sequence) && !feed.is_lost(*sequence, message)
+    });
+    page.extend(alive.map(|(sequence, encoded_bytes, message)| {
+        let mut entry = Entry::new(sequence, Arc::new(message), encoded_bytes, Held::Stored);
+        (entry.deliveries, entry.failures) = feed.backlog.counts(sequence, &feed.failed);
+        entry
+    }));
+    page.sort_unstable_by_key(|entry| entry.sequence);
+    (page, end)
+}

@@ -1,0 +1,9 @@
+//! Creates and deletes queues and topics.
+
+pub(super) mod delete;
+pub(super) mod destination;
+pub(super) mod evict;
+pub(super) mod forget;
+pub(super) mod name_syntax;
+pub(super) mod temporary;
+pub(super) mod wildcard_queue;

@@ -1,0 +1,120 @@
+//! Clients and operators make destinations, and delete them with all that is in them, before use and time
+//! do it.
+
+use crate::api::address::DestinationKind;
+use crate::api::effect::Effect;
+use crate::api::refusal::Refusal;
+use crate::broker::Broker;
+use crate::broker::destinations::temporary::Written;
+use crate::state::connection::Connection;
+use crate::state::discard::DiscardReason;
+use crate::state::outbox::Safe;
+use crate::state::queue::feed::{Feed, Owner};
+use crate::state::topic::Topic;
+use crate::state::transaction::Target;
+use crate::util::slab::Key;
+
+impl Broker {
+    pub(in crate::broker) fn create(
+        &mut self,
+        connection: Key<Connection>,
+        address: &str,
+    ) -> Result<Safe, Refusal> {
+        if let Some(name) = Written::parse(address) {
+            self.create_temporary(connection, name)?;
+            return Ok(Safe::Now);
+        }
+        let address = self.parse(address)?;
+        Ok(match address.kind {
+            DestinationKind::Queue => {
+                let queue = self.queue(address.name)?;
+                self.safe_queue(queue)
+            }
+            DestinationKind::Topic => {
+                self.topic(address.name)?;
+                Safe::Now
+            }
+        })
+    }
+
+    pub(in crate::broker) fn delete(
+        &mut self,
+        connection: Key<Connection>,
+        text: &str,
+        effects: &mut Vec<Effect>,
+    ) -> Result<Safe, Refusal> {
+        if let Some(name) = Written::parse(text) {
+            self.delete_temporary(connection, name, effects)?;
+            return Ok(Safe::Now);
+        }
+        let address = self.parse_existing(text)?;
+        if !self.limits.policies.of(address).create_destinations {
+            return Err(Refusal::WrongKind {
+                address: address.to_string(),
+                reason: "its policy does not allow clients to create or delete it (create_destinations)",
+            });
+        }
+        let is_deleted = match address.kind {
+            DestinationKind::Queue => {
+                let known = self.queues_by_name.get(address.name);
+                known.is_none_or(|queue| self.delete_queue(queue, false).is_ok())
+            }
+            DestinationKind::Topic => {
+                let known = self.topics_by_name.get(address.name);
+                known.is_none_or(|topic| self.delete_topic(topic))
+            }
+        };
+        if !is_deleted {
+            return Err(Refusal::DestinationInUse {
+                address: address.to_string(),
+            });
+        }
+        Ok(self.outbox.everything())
+    }
+
+    /// Deletes a queue that nobody uses, and says how many messages were in it. `dry_run`: only says it.
+    pub(in crate::broker) fn delete_queue(
+        &mut self,
+        key: Key<Feed>,
+        dry_run: bool,
+    ) -> Result<u64, Refusal> {
+        let feed = &self.feeds[key];
+        if feed.in_flight > 0 || self.is_held(key) {
+            return Err(Refusal::QueueInUse);
+        }
+        let depth = feed.depth();
+        if dry_run {
+            return Ok(depth);
+        }
+        self.count_discards(DiscardReason::QueueDeleted, depth, Target::Queue(key));
+        // What waits for them is in the queue again, and goes with it.
+        self.dismiss_members(key);
+        let feed = &self.feeds[key];
+        let (log, first) = (feed.log, feed.backlog.lowest(feed.next));
+        if first < feed.next {
+            let (from, to) = (log.key(first), log.key(feed.next));
+            self.outbox.encoder.delete_range(&from, &to);
+        }
+        if let Some(token) = feed.backlog.loading() {
+            self.loads.remove(&token);
+        }
+        feed.backlog.drop_from(&mut self.memory);
+        if let Owner::Queue(queue) = &feed.owner {
+            self.flow.free_of(key, queue.record.bytes);
+            self.flow.free_volatile(key);
+        }
+        self.forget_queue(key);
+        Ok(depth)
+    }
+
+    /// Deletes a topic, unless somebody uses it.
+    fn delete_topic(&mut self, key: Key<Topic>) -> bool {
+        let topic = &self.topics[key];
+        if topic.holders > 0 || !topic.shared.is_empty() || !self.is_done_with(key) {
+            return false;
+        }
+        self.topics[key].recovery.drop_from(&mut self.memory);
+        self.forget_topic(key);
+        true
+    }
+}

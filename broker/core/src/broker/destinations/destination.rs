@@ -1,0 +1,128 @@
+//! Queues and topics come to be when they are first named.
+
+use crate::api::address::{Address, DestinationKind};
+use crate::api::refusal::Refusal;
+use crate::broker::Broker;
+use crate::broker::admin::advisory::Change;
+use crate::keyspace::{queue, topic};
+use crate::pattern::is_wild;
+use crate::state::outbox::Safe;
+use crate::state::queue::feed::Feed;
+use crate::state::topic::Topic;
+use crate::state::transaction::Target;
+use crate::util::slab::Key;
+
+impl Broker {
+    pub(in crate::broker) fn parse<'a>(&self, text: &'a str) -> Result<Address<'a>, Refusal> {
+        Address::parse(text, self.limits.name_bytes_max)
+    }
+
+    /// The destination of this address; made if it is new.
+    pub(in crate::broker) fn target(&mut self, address: Address<'_>) -> Result<Target, Refusal> {
+        match address.kind {
+            DestinationKind::Queue => self.queue(address.name).map(Target::Queue),
+            DestinationKind::Topic => self.topic(address.name).map(Target::Topic),
+        }
+    }
+
+    pub(in crate::broker) fn queue(&mut self, name: &str) -> Result<Key<Feed>, Refusal> {
+        if let Some(key) = self.queues_by_name.get(name) {
+            self.feeds[key].rest.end();
+            self.spare(Target::Queue(key))?;
+            return Ok(key);
+        }
+        self.check_destinations()?;
+        let kind = DestinationKind::Queue;
+        self.check_permitted(Address { kind, name })?;
+        self.check_welcome(Address { kind, name })?;
+        let key = self.make_queue(name);
+        self.spare(Target::Queue(key))?;
+        Ok(key)
+    }
+
+    /// Nothing is stored until the queue gets a message to store, unless it is there to stay.
+    pub(in crate::broker) fn make_queue(&mut self, name: &str) -> Key<Feed> {
+        let number = self.numbers.queue;
+        self.numbers.queue += 1;
+        let record = queue::Record {
+            name: name.to_owned(),
+            sized_from: Some(0),
+            ..queue::Record::default()
+        };
+        let key = self.add_queue(number, record);
+        if !is_wild(name) {
+            self.welcome_queue(key, name);
+        }
+        let feed = &mut self.feeds[key];
+        if feed.policy.is_lasting() {
+            self.outbox.touch_feed(key, feed);
+        }
+        self.tell_destination(Target::Queue(key), Change::Made);
+        key
+    }
+
+    /// A consumer of a queue that is there to stay counts on it from now on, also if nothing
+    /// is in it and this master dies.
+    pub(in crate::broker) fn safe_queue(&self, key: Key<Feed>) -> Safe {
+        let feed = &self.feeds[key];
+        if feed.policy.is_lasting() {
+            Safe::Committed(feed.last_batch)
+        } else {
+            Safe::Now
+        }
+    }
+
+    pub(in crate::broker) fn topic(&mut self, name: &str) -> Result<Key<Topic>, Refusal> {
+        if let Some(key) = self.topics_by_name.get(name) {
+            self.topics[key].rest.end();
+            self.spare(Target::Topic(key))?;
+            return Ok(key);
+        }
+        self.check_destinations()?;
+        let kind = DestinationKind::Topic;
+        self.check_permitted(Address { kind, name })?;
+        self.check_welcome(Address { kind, name })?;
+        let key = self.make_topic(name);
+        self.spare(Target::Topic(key))?;
+        Ok(key)
+    }
+
+    pub(in crate::broker) fn make_topic(&mut self, name: &str) -> Key<Topic> {
+        let number = self.numbers.topic;
+        self.numbers.topic += 1;
+        let record = topic::Record {
+            name: name.to_owned(),
+            messages: Some(0),
+            ..topic::Record::default()
+        };
+        let key = self.add_topic(number, record);
+        self.welcome_topic(key, name);
+        self.tell_destination(Target::Topic(key), Change::Made);
+        key
+    }
+
+    /// Refuses the address of a queue that does not exist.
+    pub(in crate::broker) fn check_queue_exists(
+        &self,
+        address: Address<'_>,
+    ) -> Result<(), Refusal> {
+        if address.kind == DestinationKind::Topic || self.queues_by_name.get(address.name).is_some()
+        {
+            return Ok(());
+        }
+        self.check_permitted(address)?;
+        Err(Refusal::QueueUnknown {
+            address: address.to_string(),
+        })
+    }
+
+    /// Whether whoever names it may make it.
+    fn check_permitted(&self, address: Address<'_>) -> Result<(), Refusal> {
+        if self.limits.policies.of(address).create_destinations {
+            return Ok(());
+        }
+        Err(Refusal::DestinationUnknown {
+            address: address.to_string(),
+        })
+    }
+}

@@ -1,0 +1,109 @@
+//! Message ids that STOMP applications choose, and may use for more than one message.
+//!
+//! A message is discarded only if its id and its content are both known. Another message with a known
+//! id gets a new id, because JMS clients drop repeated ids and STOMP 1.1 clients acknowledge by id.
+
+use prost::Message as _;
+use replicamq_proto::store::v1::{Header, Message};
+
+use crate::api::command::{IdKind, Send};
+use crate::broker::Broker;
+use crate::keyspace::format;
+use crate::state::duplicate::{ChosenId, content_hash, digest_with_content};
+use crate::state::transaction::Prepared;
+
+/// Holds the producer's id on a message that got a new one.
+const ORIGINAL_ID: &str = "original-message-id";
+
+impl Broker {
+    /// The digests of a send, if its application chose the id.
+    pub(in crate::broker) fn chosen_id(&self, send: &Send) -> Option<ChosenId> {
+        if send.id_kind == IdKind::Assigned {
+            return None;
+        }
+        let message = &send.message;
+        let id = self.digest(&message.destination, &message.id);
+        let is_key = send.id_kind == IdKind::Key;
+        Some(ChosenId {
+            id,
+            with_content: is_key.then(|| digest_with_content(id, content_hash(message))),
+        })
+    }
+
+    /// The digest under which a send is looked up and remembered. `plain` is that of its key alone.
+    ///
+    /// Both forms are always looked up. An id that is stored alone, as release 0.1.0 does it, matches
+    /// any content until it is retired. An id that is stored with content keeps that form even while a
+    /// node is absent.
+    pub(in crate::broker) fn effective_digest(
+        &self,
+        plain: Option<u128>,
+        chosen: Option<ChosenId>,
+    ) -> Option<u128> {
+        let with_content = chosen.filter(|ChosenId { id, .. }| {
+            (!self.duplicates.contains(*id) || self.duplicates.contains(retirement(*id)))
+                && (self.may_write(format::RELEASE_0_2) || self.duplicates.contains_key(*id))
+        });
+        with_content.and_then(|one| one.with_content).or(plain)
+    }
+
+    /// Selects the digest of a message that is about to be placed, and replaces its id if another
+    /// message has it. In a transaction this happens at the commit.
+    pub(in crate::broker) fn resolve_id(&mut self, prepared: &mut Prepared) {
+        let Some(chosen) = prepared.chosen_id else {
+            return;
+        };
+        prepared.digest = self.effective_digest(prepared.digest, Some(chosen));
+        if (prepared.digest).is_some_and(|digest| self.duplicates.contains(digest)) {
+            if prepared.digest == Some(chosen.id) {
+                self.retire(chosen);
+            }
+            return;
+        }
+        let is_taken = self.duplicates.contains_key(chosen.id);
+        if chosen.with_content.is_none() {
+            self.duplicates.remember_id(chosen.id);
+        }
+        if is_taken {
+            let id = self.next_message_id();
+            prepared.encoded_bytes = rename(&mut prepared.message, &id);
+            for copy in &mut prepared.copies {
+                copy.encoded_bytes = rename(&mut copy.message, &id);
+            }
+        }
+    }
+
+    /// An id that is stored alone has matched a send, which counts as its resend. From now on the id is
+    /// compared with its content, or a producer that always uses this id would never get a message through.
+    fn retire(&mut self, chosen: ChosenId) {
+        if let Some(with_content) = chosen.with_content
+            && self.may_write(format::RELEASE_0_2)
+        {
+            for digest in [with_content, retirement(chosen.id)] {
+                self.duplicates
+                    .remember_stored(digest, &mut self.outbox.encoder);
+            }
+        }
+    }
+
+    pub(in crate::broker) fn next_message_id(&mut self) -> String {
+        self.ids_made += 1;
+        format!("ID:replicamq-{}-{}", self.epoch, self.ids_made)
+    }
+}
+
+/// The digest that marks a stored id as retired. No content hashes to zero.
+fn retirement(id: u128) -> u128 {
+    digest_with_content(id, 0)
+}
+
+/// Returns the new encoded length.
+fn rename(message: &mut Message, id: &str) -> usize {
+    let original = std::mem::replace(&mut message.id, id.to_owned());
+    message.headers.retain(|header| header.name != ORIGINAL_ID);
+    message.headers.push(Header {
+        name: ORIGINAL_ID.to_owned(),
+        value: original,
+    });
+    message.encoded_len()
+}

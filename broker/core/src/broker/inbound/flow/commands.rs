@@ -1,0 +1,91 @@
+//! Which commands wait behind a blocked send, and the memory that they take meanwhile.
+
+use prost::Message as _;
+
+use crate::api::command::Command;
+use crate::state::connection::Connection;
+use crate::state::entry::cost;
+
+/// Behind which of a connection's lines a command waits.
+pub(super) fn line(connection: &Connection, command: &Command) -> Option<usize> {
+    if connection.name.is_some() {
+        // That of a JMS client.
+        let destination = sends_to(command)?;
+        let mut lines = connection.waiting.iter();
+        return lines.position(|line| {
+            let first = line.first().and_then(sends_to);
+            first == Some(destination)
+        });
+    }
+    // A consumer may be what makes room, too.
+    let is_consumer = matches!(
+        command,
+        Command::Credit { subscription, .. } if connection.subscriptions.contains_key(subscription)
+    );
+    (!connection.waiting.is_empty() && !is_consumer).then_some(0)
+}
+
+/// Where a send goes that is in no transaction: those wait as a whole, when they are committed.
+fn sends_to(command: &Command) -> Option<&str> {
+    let Command::Send(send) = command else {
+        return None;
+    };
+    let is_alone = send.transaction.is_none();
+    is_alone.then_some(&*send.message.destination)
+}
+
+/// Whether a command need not wait behind those that do.
+pub(super) fn passes(command: &Command) -> bool {
+    match command {
+        Command::Connect { .. }
+        | Command::Disconnect
+        | Command::Written { .. }
+        | Command::Withdraw { .. }
+        | Command::Recover { .. } => true,
+        Command::Acknowledge(acknowledge) => acknowledge.transaction.is_none(),
+        Command::Send(_)
+        | Command::Subscribe(_)
+        | Command::Unsubscribe { .. }
+        | Command::Credit { .. }
+        | Command::DeleteDurable { .. }
+        | Command::Create { .. }
+        | Command::Delete { .. }
+        | Command::Produce { .. }
+        | Command::Finish { .. }
+        | Command::Begin { .. }
+        | Command::Commit { .. }
+        | Command::Abort { .. }
+        | Command::Spoil { .. }
+        | Command::Xa(_)
+        | Command::Body(_)
+        | Command::Flush { .. } => false,
+    }
+}
+
+/// The memory that a command costs while it waits.
+pub(in crate::broker) fn bytes(command: &Command) -> usize {
+    match command {
+        Command::Send(send) => cost(send.message.encoded_len()),
+        Command::Spoil { reason, .. } => cost(reason.len()),
+        Command::Connect { .. }
+        | Command::Disconnect
+        | Command::Subscribe(_)
+        | Command::Unsubscribe { .. }
+        | Command::Credit { .. }
+        | Command::DeleteDurable { .. }
+        | Command::Create { .. }
+        | Command::Delete { .. }
+        | Command::Produce { .. }
+        | Command::Finish { .. }
+        | Command::Acknowledge(_)
+        | Command::Written { .. }
+        | Command::Begin { .. }
+        | Command::Commit { .. }
+        | Command::Abort { .. }
+        | Command::Xa(_)
+        | Command::Recover { .. }
+        | Command::Body(_)
+        | Command::Withdraw { .. }
+        | Command::Flush { .. } => cost(0),
+    }
+}

@@ -1,0 +1,204 @@
+//! Where a send goes: to one destination, or to several at once, each of which gets a message of its own.
+//!
+//! All that one send makes is stored in one batch, so that it is everywhere or nowhere.
+
+use replicamq_proto::store::v1::{Header, Message};
+
+use crate::api::address::{Address, DestinationKind};
+use crate::api::refusal::Refusal;
+use crate::broker::Broker;
+use crate::broker::destinations::temporary;
+use crate::broker::outbound::dead_letter::ORIGIN;
+use crate::policy::virtual_topic;
+use crate::state::connection::{Connection, Source};
+use crate::state::queue::feed::Owner;
+use crate::state::topic::Topic;
+use crate::state::transaction::{Copied, Prepared, Target};
+use crate::util::slab::Key;
+
+/// See the head of this file.
+#[derive(Debug)]
+pub(in crate::broker) struct Route {
+    pub(in crate::broker) target: Target,
+    /// Each gets a copy.
+    pub(in crate::broker) others: Vec<Target>,
+    /// The address by which the owner of a temporary destination knows it.
+    pub(in crate::broker) temporary: Option<String>,
+}
+
+impl Route {
+    fn to(target: Target, others: Vec<Target>) -> Self {
+        Self {
+            target,
+            others,
+            temporary: None,
+        }
+    }
+}
+
+impl Broker {
+    /// Most producers send to one destination again and again. None if it is gone for ever.
+    pub(in crate::broker) fn route(
+        &mut self,
+        connection: Key<Connection>,
+        text: &str,
+    ) -> Result<Option<Route>, Refusal> {
+        let last = &self.clients.connections[connection].last_target;
+        if let Some((known, target)) = last
+            && known == text
+            && self.is_known(*target)
+        {
+            return Ok(Some(Route::to(*target, Vec::new())));
+        }
+        let route = self.find_route(text)?;
+        if let Some(route) = &route
+            && route.temporary.is_none()
+            && !is_list(text)
+            && !self.is_copied(route.target)
+        {
+            let last = Some((text.to_owned(), route.target));
+            self.clients.connections[connection].last_target = last;
+        }
+        Ok(route)
+    }
+
+    /// The same of a message that no client sends now.
+    pub(in crate::broker) fn find_route(&mut self, text: &str) -> Result<Option<Route>, Refusal> {
+        if temporary::is_temporary(text) {
+            return Ok(self.route_to_temporary(text));
+        }
+        if is_list(text) {
+            return self.route_to_each(text).map(Some);
+        }
+        let target = self.target(self.parse(text)?)?;
+        let others = self.followers(target)?;
+        Ok(Some(Route::to(target, others)))
+    }
+
+    fn route_to_each(&mut self, text: &str) -> Result<Route, Refusal> {
+        let addresses = Address::parse_all(text, self.limits.name_bytes_max)?;
+        if let Some(wild) = addresses.iter().find(|address| address.is_wild()) {
+            return Err(Refusal::WrongKind {
+                address: wild.to_string(),
+                reason: "wildcards are allowed only in subscriptions, not in sends",
+            });
+        }
+        let mut targets = Vec::with_capacity(addresses.len());
+        for address in addresses {
+            let target = self.target(address)?;
+            targets.push(target);
+            targets.extend(self.followers(target)?);
+        }
+        let others = targets.split_off(1);
+        Ok(Route::to(targets[0], others))
+    }
+
+    /// Whether others may get what is sent there.
+    fn is_copied(&self, target: Target) -> bool {
+        match target {
+            Target::Queue(key) => self.feeds[key].policy.mirrored,
+            Target::Topic(key) => self.topics[key].policy.virtual_topic,
+        }
+    }
+
+    /// Who else gets what is sent there: the topic that mirrors a queue, and the queues that a
+    /// virtual topic feeds.
+    fn followers(&mut self, target: Target) -> Result<Vec<Target>, Refusal> {
+        if !self.is_copied(target) {
+            return Ok(Vec::new());
+        }
+        match target {
+            Target::Queue(_) => {
+                let name = self.address(target).name;
+                let mirror = self.mirror(&virtual_topic::mirror_of(name))?;
+                let mut followers = self.followers(Target::Topic(mirror))?;
+                followers.push(Target::Topic(mirror));
+                Ok(followers)
+            }
+            Target::Topic(_) => {
+                self.expand_wildcard_queues(target)?;
+                let name = self.address(target).name;
+                let queues = self.consumer_queues.get(name).into_iter().flatten();
+                Ok(queues.copied().map(Target::Queue).collect())
+            }
+        }
+    }
+
+    /// Made for a queue that clients may use.
+    fn mirror(&mut self, name: &str) -> Result<Key<Topic>, Refusal> {
+        if let Some(key) = self.topics_by_name.get(name) {
+            return Ok(key);
+        }
+        self.check_destinations()?;
+        Ok(self.make_topic(name))
+    }
+
+    /// The message for each destination.
+    pub(in crate::broker) fn spread(&self, route: Route, mut message: Message) -> Prepared {
+        let copy = |target| {
+            let mut message = message.clone();
+            self.readdress(&mut message, target);
+            message.expires_ms = self.expiry(target, message.expires_ms);
+            Copied::new(target, message)
+        };
+        let copies = route.others.into_iter().map(copy).collect();
+        if is_list(&message.destination) {
+            self.readdress(&mut message, route.target);
+        }
+        if let Some(address) = route.temporary {
+            message.destination = address;
+        }
+        message.expires_ms = self.expiry(route.target, message.expires_ms);
+        Prepared {
+            copies,
+            ..Prepared::new(route.target, message)
+        }
+    }
+
+    /// Its consumers see where it lies, and what its producer wrote.
+    fn readdress(&self, message: &mut Message, target: Target) {
+        let address = self.address(target).to_string();
+        let written = std::mem::replace(&mut message.destination, address);
+        message.headers.retain(|header| header.name != ORIGIN);
+        message.headers.push(Header {
+            name: ORIGIN.to_owned(),
+            value: written,
+        });
+    }
+
+    /// The queue or topic that a delivery, or a subscription, is from; none where it is several.
+    pub(in crate::broker) fn target_of(&self, source: Source) -> Option<Target> {
+        match source {
+            Source::Topic(topic) => Some(Target::Topic(topic)),
+            Source::Feed(feed) | Source::Browse(feed) => Some(match &self.feeds[feed].owner {
+                Owner::Queue(_) => Target::Queue(feed),
+                Owner::Durable(durable) => Target::Topic(durable.topic),
+                Owner::Shared(shared) => Target::Topic(shared.topic),
+            }),
+            Source::Several => None,
+        }
+    }
+
+    pub(in crate::broker) fn address(&self, target: Target) -> Address<'_> {
+        match target {
+            Target::Queue(key) => match &self.feeds[key].owner {
+                Owner::Queue(queue) => Address {
+                    kind: DestinationKind::Queue,
+                    name: &queue.record.name,
+                },
+                Owner::Durable(_) | Owner::Shared(_) => {
+                    unreachable!("nobody sends to a subscription")
+                }
+            },
+            Target::Topic(key) => Address {
+                kind: DestinationKind::Topic,
+                name: &self.topics[key].record.name,
+            },
+        }
+    }
+}
+
+/// Whether an address names its destinations one by one.
+pub(in crate::broker) fn is_list(text: &str) -> bool {
+    text.contains(',')
+}

@@ -1,0 +1,381 @@
+//! Messages that wait for their time, and go to their destinations when it has come.
+//!
+//! One batch takes a message out and puts it where it belongs. What no batch stores there is
+//! delivered once it is committed that it is taken out: a new master does not do it again.
+
+use bytes::Bytes;
+use prost::Message as _;
+use replicamq_proto::store::v1::{Header, Message};
+
+use crate::api::cron::{Cron, CronError};
+use crate::api::effect::{Effect, LoadRequest};
+use crate::api::refusal::Refusal;
+use crate::api::schedule::{Due, Schedule};
+use crate::broker::{Broker, LoadFor};
+use crate::compatibility::Compatibility;
+use crate::keyspace::schedule::{self, Job, Place, Record, TOTALS_KIND};
+use crate::keyspace::{format, kind_range};
+use crate::state::agenda::Reading;
+use crate::state::body::external_bytes;
+use crate::state::discard::DiscardReason;
+use crate::state::outbox::Safe;
+use crate::state::transaction::{Plan, Prepared, Target};
+use crate::util::time_zone::TimeZone;
+
+mod errand;
+
+pub(in crate::broker) use errand::is_errand;
+
+/// What a message from the schedule carries, and by what name its job is removed.
+pub(in crate::broker) const JOB_ID: &str = "scheduledJobId";
+
+/// So often is the wait for room doubled.
+const RETRY_DOUBLED_MAX: u32 = 4;
+
+impl Broker {
+    /// When a message of so many bytes is due; none if that is now.
+    pub(in crate::broker) fn plan(
+        &self,
+        mut schedule: Schedule,
+        encoded_bytes: usize,
+    ) -> Result<Option<Box<Plan>>, Refusal> {
+        let limits = &self.limits;
+        if limits.compatibility.is_activemq() {
+            let cron = schedule.cron.take();
+            let cron = cron.map(|cron| cron.in_activemq(limits.time_zone.as_ref()));
+            schedule.cron = cron.transpose().map_err(|error| Refusal::Unfit {
+                reason: format!(
+                    "AMQ_SCHEDULED_CRON matches no time if a step selects its multiples, as in ActiveMQ: it is {error}"
+                ),
+            })?;
+        }
+        if schedule.format() == format::RELEASE_0_2 {
+            self.require_format(format::RELEASE_0_2, "this cron expression")?;
+        }
+        if schedule.is_repeated() && encoded_bytes > limits.scheduled_repeated_bytes_max {
+            return Err(Refusal::LimitReached {
+                what: "the size of a message that is delivered repeatedly",
+                limit: limits.scheduled_repeated_bytes_max as u64,
+                cure: "split the message, or send each repetition separately",
+            });
+        }
+        let end_ms = self.now_ms.saturating_add(limits.scheduled_ahead_ms_max);
+        let due = schedule.begin(self.now_ms);
+        let due = due.filter(|due| due.at_ms <= end_ms && schedule.period_ms <= end_ms);
+        let Some(due) = due else {
+            return Err(Refusal::LimitReached {
+                what: "the time until a scheduled delivery, in milliseconds,",
+                limit: limits.scheduled_ahead_ms_max,
+                cure: "send it later",
+            });
+        };
+        let waits = due.at_ms > self.now_ms || schedule.is_repeated();
+        Ok(waits.then(|| Box::new(Plan { schedule, due })))
+    }
+
+    /// Whether it is put aside, and needs no room at its destination yet.
+    pub(in crate::broker) fn is_for_later(&self, schedule: &Schedule) -> bool {
+        let due = schedule.begin(self.now_ms);
+        schedule.is_repeated() || due.is_none_or(|due| due.at_ms > self.now_ms)
+    }
+
+    /// Whether there is room for those of some sends that wait.
+    pub(in crate::broker) fn check_planned(&self, sends: &[Prepared]) -> Result<(), Refusal> {
+        let planned = sends.iter().filter(|prepared| prepared.plan.is_some());
+        let (messages, bytes) = planned.fold((0, 0), |(messages, bytes), prepared| {
+            (
+                messages + 1,
+                bytes + (prepared.encoded_bytes + external_bytes(&prepared.message)) as u64,
+            )
+        });
+        let (totals, limits) = (&self.agenda.totals, &self.limits);
+        let (what, limit) = if messages == 0 {
+            return Ok(());
+        } else if totals.messages + messages > limits.scheduled_messages_max {
+            (
+                "the number of scheduled messages",
+                limits.scheduled_messages_max,
+            )
+        } else if totals.bytes + bytes > limits.scheduled_bytes_max {
+            (
+                "the size of all scheduled messages",
+                limits.scheduled_bytes_max,
+            )
+        } else {
+            return Ok(());
+        };
+        Err(Refusal::LimitReached {
+            what,
+            limit,
+            cure: "remove some, or retry after others have been delivered",
+        })
+    }
+
+    /// A message begins to wait. There is room for it.
+    pub(in crate::broker) fn put_off(&mut self, message: Message, plan: &Plan) -> Safe {
+        self.note_format(plan.schedule.format().max(format::of(&message)));
+        let job = self.agenda.totals.next_job;
+        self.agenda.totals.next_job += 1;
+        let record = plan.schedule.record(Some(message), plan.due.left);
+        let due_ms = plan.due.at_ms;
+        self.put_job(Place { due_ms, job }, &record);
+        self.outbox.this_batch()
+    }
+
+    fn put_job(&mut self, place: Place, record: &Record) {
+        let encoded_bytes = record.encoded_len();
+        let job = Job {
+            due_ms: place.due_ms,
+            bytes: job_bytes(record, encoded_bytes),
+        };
+        let encoder = &mut self.outbox.encoder;
+        encoder.put_encoded(&place.key(), record, encoded_bytes);
+        if let Some(message) = &record.message {
+            encoder.refer(&place.key(), message);
+        }
+        encoder.put(&Job::key(place.job), &job.value());
+        let batch = self.outbox.number();
+        self.agenda.put(place.due_ms, job.bytes, batch);
+    }
+
+    fn take_job(&mut self, place: Place, bytes: u64) {
+        let encoder = &mut self.outbox.encoder;
+        encoder.delete(&place.key());
+        encoder.delete(&Job::key(place.job));
+        self.agenda.take(bytes, self.outbox.number());
+    }
+
+    /// The totals go with what changes them.
+    pub(in crate::broker) fn put_totals(&mut self) {
+        if std::mem::take(&mut self.agenda.dirty) {
+            let totals = &self.agenda.totals;
+            let encoder = &mut self.outbox.encoder;
+            encoder.put_encoded(&[TOTALS_KIND], totals, totals.encoded_len());
+        }
+    }
+
+    /// Does what has come due. Costs nothing when nothing has.
+    pub(in crate::broker) fn attend(&mut self, effects: &mut Vec<Effect>) {
+        let committed = self.outbox.committed();
+        while let Some(left) = self.agenda.pop_left(committed) {
+            self.let_go(left.target);
+            // What was temporary may have gone with its owner.
+            if self.is_known(left.target) {
+                self.publish_to(None, left, effects);
+            } else {
+                self.count_discard(DiscardReason::TemporaryGone, &left.message);
+            }
+        }
+        self.hand_out_fresh(effects);
+        let Some(reading) = self.agenda.read(self.now_ms, committed) else {
+            return;
+        };
+        let (from, end) = kind_range(schedule::KIND);
+        let until_now = Place {
+            due_ms: self.now_ms + 1,
+            job: 0,
+        };
+        let limits = &self.limits;
+        let (messages, bytes) = (limits.schedule_page_messages, limits.schedule_page_bytes);
+        let (from, to, pairs_max) = match reading {
+            Reading::Due => (from, until_now.key_bytes(), messages),
+            Reading::Next => (from, end, 1),
+            Reading::Errand => self.errand_range(),
+        };
+        self.last_load += 1;
+        self.loads
+            .insert(self.last_load, LoadFor::Schedule(reading));
+        effects.push(Effect::Load(LoadRequest {
+            token: self.last_load,
+            from,
+            to,
+            pairs_max,
+            bytes_max: bytes,
+        }));
+    }
+
+    /// The answer to a read of what waits.
+    pub(in crate::broker) fn schedule_loaded(
+        &mut self,
+        reading: Reading,
+        (pairs, more): (Vec<(Bytes, Bytes)>, bool),
+        effects: &mut Vec<Effect>,
+    ) {
+        self.agenda.read_ends();
+        match reading {
+            Reading::Due => {
+                let mut due = read(pairs);
+                while !self.is_batch_full()
+                    && let Some((place, bytes, record)) = due.next()
+                {
+                    self.come_due(place, bytes, record, effects);
+                }
+                if !more && due.next().is_none() {
+                    self.agenda.passed();
+                }
+            }
+            Reading::Next => {
+                let first = read(pairs).next();
+                self.agenda.found(first.map(|(place, ..)| place.due_ms));
+            }
+            Reading::Errand => {
+                self.errand_loaded(pairs, more, effects);
+                self.attend(effects);
+            }
+        }
+    }
+
+    /// A message goes to its destination, and waits for its next time if it has one. Where there
+    /// is no room for it, it is tried again.
+    fn come_due(
+        &mut self,
+        place: Place,
+        bytes: u64,
+        mut record: Record,
+        effects: &mut Vec<Effect>,
+    ) {
+        self.take_job(place, bytes);
+        self.outbox.urge();
+        let due = Due {
+            at_ms: place.due_ms,
+            left: record.left.into(),
+        };
+        let schedule = schedule_of(&record).expect("only a line that was understood is stored");
+        let message = self.delivery(&record, place.job, schedule.is_repeated());
+        let next = if self.hand_over(message, effects) {
+            record.tries = 0;
+            schedule.next(due, self.now_ms)
+        } else {
+            // Each time it is stored anew.
+            let delay_ms = self.limits.schedule_retry_ms << record.tries.min(RETRY_DOUBLED_MAX);
+            record.tries = record.tries.saturating_add(1);
+            Some(Due {
+                at_ms: self.now_ms + delay_ms,
+                ..due
+            })
+        };
+        if let Some(next) = next {
+            record.left = next.left.into();
+            let due_ms = next.at_ms;
+            self.put_job(Place { due_ms, ..place }, &record);
+        }
+    }
+
+    /// What is delivered now. Its time to live begins.
+    fn delivery(&self, record: &Record, job: u64, is_repeated: bool) -> Message {
+        let mut message = record.message.clone().unwrap_or_default();
+        if is_repeated {
+            // Each is a message of its own.
+            message.id.clear();
+        }
+        if message.timestamp_ms != 0 {
+            let waited_ms = self.now_ms.saturating_sub(message.timestamp_ms);
+            message.timestamp_ms = self.now_ms;
+            if message.expires_ms != 0 {
+                message.expires_ms = message.expires_ms.saturating_add(waited_ms);
+            }
+        }
+        name_job(&mut message, job);
+        message
+    }
+
+    /// To its destination, by the batch that takes it out or after it. False if it has no room there.
+    fn hand_over(&mut self, message: Message, effects: &mut Vec<Effect>) -> bool {
+        let destination = message.destination.clone();
+        let prepared = match self.direct(message) {
+            Ok(Some(prepared)) => prepared,
+            Ok(None) => {
+                self.discards
+                    .add(DiscardReason::TemporaryGone, 1, &destination);
+                return true;
+            }
+            Err(_) => return false,
+        };
+        let full = |(target, _)| self.full(target, &prepared.message).is_some();
+        if prepared.targets().any(full) {
+            return false;
+        }
+        self.count_if_unheard(&prepared);
+        for part in prepared.into_parts() {
+            let is_stored = match part.target {
+                Target::Queue(_) => !self.is_temporary(part.target),
+                Target::Topic(topic) => !self.topics[topic].durables.is_empty(),
+            };
+            if part.message.persistent && is_stored {
+                self.publish_to(None, part, effects);
+            } else {
+                self.hold_on(part.target);
+                self.agenda.leave(part, self.outbox.number());
+            }
+        }
+        true
+    }
+
+    /// A message that no client sends now. None if it is for nobody any more.
+    pub(in crate::broker) fn direct(
+        &mut self,
+        mut message: Message,
+    ) -> Result<Option<Prepared>, Refusal> {
+        let Some(route) = self.find_route(&message.destination)? else {
+            return Ok(None);
+        };
+        self.complete(&mut message);
+        self.outbox.encoder.bodies.pin(&mut message);
+        self.share_body(&mut message, 1 + route.others.len());
+        let prepared = self.spread(route, message);
+        self.check_size(&prepared)?;
+        Ok(Some(prepared))
+    }
+}
+
+/// The size of a job, as counted against the limit on all scheduled messages.
+fn job_bytes(record: &Record, encoded_bytes: usize) -> u64 {
+    (encoded_bytes + record.message.as_ref().map_or(0, external_bytes)) as u64
+}
+
+fn name_job(message: &mut Message, job: u64) {
+    message.headers.retain(|header| header.name != JOB_ID);
+    message.headers.push(Header {
+        name: JOB_ID.to_owned(),
+        value: job_id(job),
+    });
+}
+
+fn job_id(job: u64) -> String {
+    format!("ID:replicamq-job-{job}")
+}
+
+pub(in crate::broker) fn schedule_of(record: &Record) -> Result<Schedule, CronError> {
+    let expected = "a time zone rule";
+    let zone = record.time_zone.as_deref();
+    let zone = zone.map(|rule| TimeZone::parse(rule).ok_or(CronError { expected }));
+    let zone = zone.transpose()?;
+    let dialect = if record.activemq_cron {
+        Compatibility::ActiveMq
+    } else {
+        Compatibility::Native
+    };
+    let parse = |line| Cron::parse_in(line, dialect, zone.as_ref());
+    Ok(Schedule {
+        not_before_ms: 0,
+        delay_ms: record.delay_ms,
+        period_ms: record.period_ms,
+        repeat: record.repeat.into(),
+        cron: record.cron.as_deref().map(parse).transpose()?,
+        properties: record.properties.clone(),
+    })
+}
+
+/// Waiting messages, with the length of their records. What does not parse is damage that the
+/// store's checksums did not catch: to go on would be to lose it in silence.
+fn read(pairs: Vec<(Bytes, Bytes)>) -> impl Iterator<Item = (Place, u64, Record)> {
+    pairs.into_iter().map(|(key, value)| {
+        let bytes = value.len();
+        match (Place::parse(&key), schedule::parse_value(value)) {
+            (Ok(place), Ok(record)) => (place, job_bytes(&record, bytes), record),
+            (Err(damage), _) | (_, Err(damage)) => {
+                panic!("the scheduled message under key {key:02x?} is damaged: {damage}")
+            }
+        }
+    })
+}

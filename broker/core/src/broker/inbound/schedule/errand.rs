@@ -1,0 +1,265 @@
+//! Waiting messages are listed and removed by messages to a topic or queue, as in ActiveMQ.
+
+use std::borrow::Cow;
+
+use bytes::Bytes;
+use replicamq_proto::store::v1::{Header, Message};
+
+use super::{JOB_ID, job_id, name_job, read};
+use crate::api::command::Send;
+use crate::api::effect::Effect;
+use crate::api::refusal::Refusal;
+use crate::broker::Broker;
+use crate::broker::outbound::dead_letter::ORIGIN;
+use crate::keyspace::schedule::{FOREVER, Job, Place, Record};
+use crate::message::header::header;
+use crate::message::primitive::PrimitiveMap;
+use crate::selector::{Value, property};
+use crate::state::agenda::{Errand, ErrandKind};
+use crate::state::connection::Connection;
+use crate::state::discard::DiscardReason;
+use crate::state::outbox::Safe;
+use crate::util::slab::Key;
+
+const PLACE: &str = "ActiveMQ.Scheduler.Management";
+const ACTION: &str = "AMQ_SCHEDULER_ACTION";
+/// ActiveMQ's name, and what its constant for it is called: who takes the one for the other must not remove
+/// everything.
+const START: [&str; 2] = ["ACTION_START_TIME", "AMQ_SCHEDULER_ACTION_START_TIME"];
+const END: [&str; 2] = ["ACTION_END_TIME", "AMQ_SCHEDULER_ACTION_END_TIME"];
+
+/// When a listed message is due next.
+const TIME: &str = "scheduledTime";
+
+/// Whether a message is for the schedule itself.
+pub(in crate::broker) fn is_errand(message: &Message) -> bool {
+    let kind = message.destination.strip_suffix(PLACE);
+    let kinds = ["/topic/", "topic://", "/queue/", "queue://", ""];
+    kind.is_some_and(|kind| kinds.contains(&kind))
+}
+
+impl Broker {
+    pub(in crate::broker) fn take_errand(
+        &mut self,
+        connection: Key<Connection>,
+        send: &Send,
+        effects: &mut Vec<Effect>,
+    ) -> Result<Safe, Refusal> {
+        if self.agenda.errands.len() >= self.limits.schedule_errands_max {
+            return Err(Refusal::LimitReached {
+                what: "the number of pending scheduler management requests",
+                limit: self.limits.schedule_errands_max as u64,
+                cure: "wait for the receipt of each request before sending the next",
+            });
+        }
+        let message = &send.message;
+        let kind = kind(message)?;
+        if let ErrandKind::Browse(reply_to) = &kind {
+            self.check_address(reply_to)?;
+        }
+        let after = match self.outbox.everything() {
+            Safe::Committed(batch) => batch,
+            Safe::Now | Safe::Later => 0,
+        };
+        self.agenda.errands.push_back(Errand {
+            kind,
+            from: Place {
+                due_ms: time(message, START)?.unwrap_or(0),
+                job: 0,
+            },
+            to_ms: time(message, END)?.unwrap_or(u64::MAX),
+            jobs_end: self.agenda.totals.next_job,
+            after,
+            client: self.clients.connections[connection].id,
+            receipt: send.receipt,
+        });
+        self.attend(effects);
+        Ok(Safe::Later)
+    }
+
+    /// What is to be read for the first errand, and how many of it.
+    pub(super) fn errand_range(&self) -> (Bytes, Bytes, usize) {
+        let errand = self.agenda.errands.front();
+        let errand = errand.expect("its errand is there as long as a read is");
+        let end = Place {
+            due_ms: errand.to_ms,
+            job: u64::MAX,
+        };
+        let limits = &self.limits;
+        let pairs_max = match errand.kind {
+            ErrandKind::Browse(_) => limits.schedule_browse_messages,
+            ErrandKind::RemoveAll => limits.schedule_page_messages,
+            ErrandKind::Remove(job) => {
+                let range = [job, job + 1].map(|job| Bytes::copy_from_slice(&Job::key(job)));
+                let [from, to] = range;
+                return (from, to, 1);
+            }
+        };
+        (errand.from.key_bytes(), end.key_bytes(), pairs_max)
+    }
+
+    pub(super) fn errand_loaded(
+        &mut self,
+        pairs: Vec<(Bytes, Bytes)>,
+        more: bool,
+        effects: &mut Vec<Effect>,
+    ) {
+        let errand = self.agenda.errands.pop_front();
+        let mut errand = errand.expect("its errand is there as long as a read is");
+        match &errand.kind {
+            ErrandKind::Browse(reply_to) => {
+                for (place, _, record) in read(pairs) {
+                    if !self.show(reply_to, place, record, effects) {
+                        break;
+                    }
+                }
+            }
+            ErrandKind::Remove(job) => {
+                for (_, value) in pairs {
+                    let found = Job::parse(&value).expect("a job is stored whole");
+                    let (due_ms, job) = (found.due_ms, *job);
+                    self.discards
+                        .add(DiscardReason::ScheduleRemoved, 1, &job_id(job));
+                    self.take_job(Place { due_ms, job }, found.bytes);
+                }
+            }
+            ErrandKind::RemoveAll => {
+                for (place, bytes, _) in read(pairs) {
+                    errand.from = Place {
+                        job: place.job + 1,
+                        ..place
+                    };
+                    if place.job < errand.jobs_end {
+                        self.discards
+                            .add(DiscardReason::ScheduleRemoved, 1, &job_id(place.job));
+                        self.take_job(place, bytes);
+                    }
+                }
+                if more {
+                    self.agenda.errands.push_front(errand);
+                    return;
+                }
+            }
+        }
+        let safe = self.outbox.everything();
+        self.answer(errand.client, errand.receipt, safe, effects);
+    }
+
+    /// A copy for who asked. False if there is no room for it.
+    fn show(
+        &mut self,
+        reply_to: &str,
+        place: Place,
+        record: Record,
+        effects: &mut Vec<Effect>,
+    ) -> bool {
+        let mut plan = plan(&record, place);
+        let mut message = record.message.unwrap_or_default();
+        let typed = PrimitiveMap::new(&record.properties);
+        plan.retain(|(name, _)| typed.get(name).is_none());
+        message.properties = joined(&message.properties, &record.properties);
+        message.id.clear();
+        message.persistent = false;
+        message.expires_ms = 0;
+        let origin = std::mem::replace(&mut message.destination, reply_to.to_owned());
+        let shown = plan.into_iter().chain([(ORIGIN, origin)]);
+        message.headers.extend(shown.map(|(name, value)| Header {
+            name: name.to_owned(),
+            value,
+        }));
+        name_job(&mut message, place.job);
+        let Ok(Some(prepared)) = self.direct(message) else {
+            return false;
+        };
+        let full = |(target, _)| self.full(target, &prepared.message).is_some();
+        if prepared.targets().any(full) {
+            return false;
+        }
+        self.publish(prepared, effects);
+        true
+    }
+}
+
+/// The entries of two primitive maps as one map.
+fn joined(first: &Bytes, second: &Bytes) -> Bytes {
+    match (first.split_first_chunk(), second.split_first_chunk()) {
+        (Some((count, entries)), Some((more, others))) => {
+            let [count, more] = [count, more].map(|bytes| i32::from_be_bytes(*bytes).max(0));
+            // A map may have bytes after its last entry.
+            let mut map = PrimitiveMap::new(first);
+            map.by_ref().for_each(drop);
+            let entries = &entries[..entries.len() - map.rest().len()];
+            [&count.saturating_add(more).to_be_bytes(), entries, others]
+                .concat()
+                .into()
+        }
+        (None, _) => second.clone(),
+        (_, None) => first.clone(),
+    }
+}
+
+/// What is still to come, in the words in which it was asked for.
+fn plan(record: &Record, place: Place) -> Vec<(&'static str, String)> {
+    let repeat = match record.repeat {
+        FOREVER => "-1".to_owned(),
+        times => times.to_string(),
+    };
+    let numbers = [
+        ("AMQ_SCHEDULED_DELAY", record.delay_ms.to_string()),
+        ("AMQ_SCHEDULED_PERIOD", record.period_ms.to_string()),
+        ("AMQ_SCHEDULED_REPEAT", repeat),
+    ];
+    let mut plan: Vec<_> = numbers
+        .into_iter()
+        .filter(|(_, value)| value != "0")
+        .collect();
+    plan.extend(record.cron.clone().map(|line| ("AMQ_SCHEDULED_CRON", line)));
+    plan.push((TIME, place.due_ms.to_string()));
+    plan
+}
+
+fn kind(message: &Message) -> Result<ErrandKind, Refusal> {
+    let wrong = |reason| Err(Refusal::InvalidErrand { reason });
+    match word(message, ACTION).as_deref() {
+        Some("BROWSE") => match header(message, "reply-to") {
+            Some(reply_to) => Ok(ErrandKind::Browse(reply_to.to_owned())),
+            None => wrong("BROWSE needs a reply-to destination for the scheduled messages"),
+        },
+        Some("REMOVE") => {
+            let job = word(message, JOB_ID);
+            match job.as_deref().and_then(job_number) {
+                Some(job) => Ok(ErrandKind::Remove(job)),
+                None => wrong("REMOVE needs the scheduledJobId that BROWSE shows"),
+            }
+        }
+        Some("REMOVEALL") => Ok(ErrandKind::RemoveAll),
+        _ => wrong("AMQ_SCHEDULER_ACTION must be BROWSE, REMOVE or REMOVEALL"),
+    }
+}
+
+/// Clients of JMS may give a number.
+fn word<'m>(message: &'m Message, name: &str) -> Option<Cow<'m, str>> {
+    match property(message, name) {
+        Value::Str(text) => Some(text.into()),
+        Value::Long(number) => Some(number.to_string().into()),
+        Value::Null | Value::Bool(_) | Value::Double(_) | Value::Other => None,
+    }
+}
+
+fn job_number(id: &str) -> Option<u64> {
+    let (_, number) = id.rsplit_once('-')?;
+    let number = number.parse().ok().filter(|number| *number < u64::MAX)?;
+    (job_id(number) == id).then_some(number)
+}
+
+fn time(message: &Message, names: [&str; 2]) -> Result<Option<u64>, Refusal> {
+    let given = names.map(|name| property(message, name));
+    let time = match given.into_iter().find(|given| *given != Value::Null) {
+        None => return Ok(None),
+        Some(Value::Str(text)) => text.trim().parse().ok(),
+        Some(Value::Long(number)) => u64::try_from(number).ok(),
+        Some(Value::Null | Value::Bool(_) | Value::Double(_) | Value::Other) => None,
+    };
+    let reason = "ACTION_START_TIME and ACTION_END_TIME must be milliseconds since 1970";
+    time.map(Some).ok_or(Refusal::InvalidErrand { reason })
+}

@@ -1,0 +1,227 @@
+//! A send: checked and completed, then published or kept for its transaction.
+
+use prost::Message as _;
+use replicamq_proto::store::v1::{Format, Message};
+
+use crate::api::address::{Address, DestinationKind};
+use crate::api::command::{Command, Send};
+use crate::api::effect::Effect;
+use crate::api::ids::TransactionId;
+use crate::api::refusal::Refusal;
+use crate::broker::Broker;
+use crate::broker::inbound::route::Route;
+use crate::broker::inbound::schedule::is_errand;
+use crate::keyspace::format;
+use crate::message::header::header;
+use crate::state::body::external_bytes;
+use crate::state::connection::Connection;
+use crate::state::discard::DiscardReason;
+use crate::state::duplicate::digest;
+use crate::state::outbox::Safe;
+use crate::state::transaction::{Prepared, Target, Transaction, Weight};
+use crate::util::slab::Key;
+
+impl Broker {
+    pub(in crate::broker) fn send(
+        &mut self,
+        connection: Key<Connection>,
+        mut send: Box<Send>,
+        effects: &mut Vec<Effect>,
+    ) -> Result<Safe, Refusal> {
+        self.name_own(connection, &mut send.message)?;
+        if is_errand(&send.message) {
+            return self.take_errand(connection, &send, effects);
+        }
+        if let Some(answered) = self.answer_statistics(&send.message, effects) {
+            return answered;
+        }
+        let transaction = send.transaction;
+        let Some(route) = self.route(connection, &send.message.destination)? else {
+            let safe = gone(&send.message)?;
+            self.count_discard(DiscardReason::TemporaryGone, &send.message);
+            return Ok(safe);
+        };
+        if transaction.is_none()
+            && let Some(full) = self.full_for_send(&route, &send)
+            && !self.is_repetition(&send)
+        {
+            return self.wait(connection, Command::Send(send), full, effects);
+        }
+        let prepared = self.prepare(connection, route, send)?;
+        if let Some(transaction) = transaction {
+            return self.buffer(connection, transaction, prepared);
+        }
+        self.check_planned(std::slice::from_ref(&prepared))?;
+        Ok(self.publish(prepared, effects))
+    }
+
+    fn prepare(
+        &mut self,
+        connection: Key<Connection>,
+        route: Route,
+        send: Box<Send>,
+    ) -> Result<Prepared, Refusal> {
+        let chosen_id = self.chosen_id(&send);
+        let mut message = send.message;
+        let key = send.duplicate_key.as_ref();
+        let digest = key.map(|key| self.digest(&message.destination, key));
+        self.complete(&mut message);
+        let mut targets = std::iter::once(&route.target).chain(&route.others);
+        let is_for_topics = targets.any(|target| matches!(target, Target::Topic(_)));
+        let origin = self.clients.connections[connection].origin_of(&message, is_for_topics);
+        if let Some(origin) = origin {
+            origin.clone_into(&mut message.client_id);
+        }
+        self.share_body(&mut message, 1 + route.others.len());
+        let plan = match send.schedule {
+            Some(schedule) => self.plan(schedule, message.encoded_len())?,
+            None => None,
+        };
+        if plan.is_some() && !route.others.is_empty() {
+            let copies = 1 + route.others.len();
+            self.check_together(message.encoded_len().saturating_mul(copies))?;
+        }
+        let mut prepared = match plan {
+            // Where it goes then is seen when it is due.
+            Some(_) => Prepared::new(route.target, message),
+            None => self.spread(route, message),
+        };
+        prepared.from = Some(connection);
+        prepared.digest = digest;
+        prepared.chosen_id = chosen_id;
+        prepared.plan = plan;
+        self.check_size(&prepared)?;
+        Ok(prepared)
+    }
+
+    pub(in crate::broker) fn digest(&self, destination: &str, key: &str) -> u128 {
+        // No queue has the name of a list, or of what is temporary.
+        let address = self.parse(destination).unwrap_or(Address {
+            kind: DestinationKind::Queue,
+            name: destination,
+        });
+        digest(address, key)
+    }
+
+    pub(in crate::broker) fn complete(&mut self, message: &mut Message) {
+        if message.id.is_empty() {
+            message.id = self.next_message_id();
+        }
+        // Programs for JMS may do without.
+        if message.timestamp_ms == 0 && !is_from_jms(message) {
+            message.timestamp_ms = self.now_ms;
+        }
+        message.broker_in_ms = self.now_ms;
+    }
+
+    /// What one send makes goes into one batch, as a transaction does.
+    pub(in crate::broker) fn check_size(&self, prepared: &Prepared) -> Result<(), Refusal> {
+        let limits = &self.limits;
+        if prepared.encoded_bytes > limits.message_bytes_max {
+            return Err(Refusal::LimitReached {
+                what: "the size of a message",
+                limit: limits.message_bytes_max as u64,
+                cure: "split it into smaller messages",
+            });
+        }
+        if prepared.copies.is_empty() {
+            return Ok(());
+        }
+        self.check_together(prepared.targets().map(|(_, bytes)| bytes).sum())
+    }
+
+    /// The same of all copies of a message, one for each destination.
+    fn check_together(&self, bytes: usize) -> Result<(), Refusal> {
+        let limit = self.limits.transaction_bytes_max;
+        if bytes > limit {
+            return Err(Refusal::LimitReached {
+                what: "the total size of a message across its destinations",
+                limit: limit as u64,
+                cure: "send it to fewer destinations at a time, or split it into smaller messages",
+            });
+        }
+        Ok(())
+    }
+
+    /// When a message expires that comes to this destination now and would expire at `expires_ms`.
+    pub(in crate::broker) fn expiry(&self, target: Target, expires_ms: u64) -> u64 {
+        let policy = self.policy_of(target);
+        let after = |ms: u64| self.now_ms.saturating_add(ms);
+        let expires_ms = match (expires_ms, policy.time_to_live_ms) {
+            (0, 0) => return 0,
+            (0, usual_ms) => after(usual_ms),
+            (said_ms, _) => said_ms,
+        };
+        match policy.time_to_live_max_ms {
+            0 => expires_ms,
+            longest_ms => expires_ms.min(after(longest_ms)),
+        }
+    }
+
+    /// Counts a send against the limits on one transaction's sends.
+    fn count_sent(&mut self, key: Key<Transaction>, send: &Prepared) -> Result<(), Refusal> {
+        let (transaction, limits) = (&mut self.transactions[key], &self.limits);
+        transaction.sent_bytes += (send.encoded_bytes + external_bytes(&send.message)) as u64;
+        let (what, limit, cure) = if transaction.sent() >= limits.transaction_sends_max {
+            let cure = "roll it back and commit more often, or raise transaction_messages_max";
+            (
+                "the number of messages sent in a transaction",
+                limits.transaction_sends_max,
+                cure,
+            )
+        } else if transaction.sent_bytes > limits.transaction_sent_bytes_max {
+            let cure = "roll it back and commit more often, or raise transaction_bytes_max";
+            (
+                "the size of the messages sent in a transaction",
+                limits.transaction_sent_bytes_max,
+                cure,
+            )
+        } else {
+            return Ok(());
+        };
+        Err(Refusal::LimitReached { what, limit, cure })
+    }
+
+    fn buffer(
+        &mut self,
+        connection: Key<Connection>,
+        id: TransactionId,
+        prepared: Prepared,
+    ) -> Result<Safe, Refusal> {
+        let key = self.transaction_with_room(connection, id, Weight::default())?;
+        self.count_sent(key, &prepared)?;
+        let bytes = prepared.cost();
+        if self.should_stage(key, &prepared, bytes) {
+            self.stage(key, &prepared)?;
+            return Ok(Safe::Now);
+        }
+        let more = Weight {
+            operations: 1,
+            bytes,
+            taken_bytes: 0,
+        };
+        let reserved = self.transaction_with_room(connection, id, more);
+        if reserved.is_err() && self.transactions[key].sends_bytes > self.limits.staging_bytes {
+            self.require_format(format::RELEASE_0_2, "a transaction of this size")?;
+        }
+        reserved?;
+        self.hold_targets(&prepared);
+        self.transactions[key].sends_bytes += bytes;
+        self.transactions[key].sends.push(prepared);
+        Ok(Safe::Now)
+    }
+}
+
+/// A STOMP message that was transformed has OpenWire's format too, but no JMS client sets that header.
+fn is_from_jms(message: &Message) -> bool {
+    message.format() == Format::Openwire && header(message, "transformation").is_none()
+}
+
+/// A temporary destination is no more: nobody waits for an answer. Programs for JMS want to know.
+fn gone(message: &Message) -> Result<Safe, Refusal> {
+    if is_from_jms(message) {
+        let address = message.destination.clone();
+        return Err(Refusal::DestinationGone { address });
+    }
+    Ok(Safe::Now)
+}

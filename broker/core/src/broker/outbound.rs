@@ -1,0 +1,15 @@
+//! Delivers messages to consumers, and handles acknowledgement, redelivery and expiry.
+
+pub(super) mod acknowledge;
+pub(super) mod browse;
+pub(super) mod burst;
+pub(super) mod dead_letter;
+pub(super) mod discard;
+pub(super) mod dispatch;
+pub(super) mod drain;
+pub(super) mod expiry;
+pub(super) mod fan_out;
+pub(super) mod gather;
+pub(super) mod redeliver;
+pub(super) mod slow;
+pub(super) mod sweep;

@@ -1,0 +1,247 @@
+//! What no consumer takes goes to the dead letters, with where it comes from and why.
+
+use std::fmt;
+use std::sync::Arc;
+
+use prost::Message as _;
+use replicamq_proto::store::v1::{Header, Message};
+
+use crate::api::address::{Address, DestinationKind};
+use crate::api::command::Disposition;
+use crate::broker::Broker;
+use crate::broker::admin::advisory::Fate;
+use crate::broker::destinations::temporary::is_temporary;
+use crate::message::header::header;
+use crate::policy::Policy;
+use crate::state::connection::Source;
+use crate::state::discard::DiscardReason;
+use crate::state::duplicate::digest;
+use crate::state::outbox::Safe;
+use crate::state::queue::feed::Owner;
+use crate::state::transaction::Acknowledged;
+
+/// The names that users of ActiveMQ look for.
+const CAUSE: &str = "dlqDeliveryFailureCause";
+pub(in crate::broker) const ORIGIN: &str = "original-destination";
+const EXPIRATION: &str = "originalExpiration";
+const DELIVERY_MODE: &str = "originalDeliveryMode";
+
+/// The headers that a message gets when it is moved to the dead letters. No
+/// producer writes them, so that a message with one is known to be sent on.
+pub const DEAD_LETTER_HEADERS: [&str; 4] = [CAUSE, ORIGIN, EXPIRATION, DELIVERY_MODE];
+
+/// Tells apart the dead letters of a message that was copied to several queues or subscriptions,
+/// which all have the same message id.
+#[doc(hidden)]
+pub const DEAD_LETTER_COPY: &str = "dlqCopyId";
+
+/// Why a message is a dead letter.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(in crate::broker) enum Cause {
+    Failed {
+        redeliveries_max: u32,
+    },
+    /// With what its consumer says of it.
+    Poisoned(Option<Arc<str>>),
+    Expired,
+}
+
+impl fmt::Display for Cause {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Failed { redeliveries_max } => write!(
+                f,
+                "exceeded the redelivery policy: {redeliveries_max} redeliveries failed"
+            ),
+            Self::Poisoned(None) => f.write_str("rejected by the consumer"),
+            Self::Poisoned(Some(cause)) => f.write_str(cause),
+            Self::Expired => f.write_str("expired"),
+        }
+    }
+}
+
+impl Broker {
+    /// A consumer gave a delivery back on purpose. It comes again, unless it failed too often or
+    /// never should.
+    pub(in crate::broker) fn fail(&mut self, failed: Acknowledged) -> Safe {
+        let Acknowledged {
+            source,
+            subscription,
+            mut entry,
+            disposition,
+            cause,
+            ..
+        } = failed;
+        entry.failures = entry.failures.saturating_add(1);
+        let redeliveries_max = self.source_policy(source, &entry.message).redeliveries_max;
+        let is_poisoned = disposition == Disposition::Poisoned;
+        let cause = if is_poisoned {
+            Cause::Poisoned(cause)
+        } else {
+            Cause::Failed { redeliveries_max }
+        };
+        let may_come_again = !is_poisoned && entry.failures <= redeliveries_max;
+        let is_at_rest = self.is_at_rest(source, &entry.message);
+        let rests = is_at_rest && is_poisoned;
+        if rests {
+            // JMS clients refuse by themselves what they had too often, and would do so without end.
+            (entry.deliveries, entry.failures) = (1, 0);
+        }
+        // One acknowledgement may refuse more than a batch holds: the rest is refused again.
+        if may_come_again || is_at_rest || self.is_batch_full() {
+            return self.redeliver(source, subscription, entry, rests);
+        }
+        let mut safe = self.bury(source, entry.sequence, &entry.message, &cause);
+        if let Source::Feed(feed) = source {
+            self.feeds[feed].in_flight -= 1;
+            self.feeds[feed].dequeued += 1;
+            safe = safe.max(self.consume(feed, &entry));
+        }
+        safe
+    }
+
+    /// Puts a copy into the queue for dead letters, if one is wanted. The message itself is the
+    /// caller's to delete, by the same batch.
+    pub(in crate::broker) fn bury(
+        &mut self,
+        source: Source,
+        sequence: u64,
+        message: &Message,
+        cause: &Cause,
+    ) -> Safe {
+        let policy = self.source_policy(source, message);
+        let is_temporary_topic =
+            matches!(source, Source::Topic(_)) && is_temporary(&message.destination);
+        let is_lasting = message.persistent && !is_temporary_topic;
+        let is_wanted = (is_lasting || policy.dead_letter_non_persistent)
+            && (*cause != Cause::Expired || policy.dead_letter_expired);
+        let letters = policy
+            .dead_letter_queue
+            .of(self.origin(source, message).name);
+        let Some(letters) = letters.filter(|_| is_wanted && !self.is_at_rest(source, message))
+        else {
+            let reason = match cause {
+                Cause::Expired => DiscardReason::Expired,
+                Cause::Failed { .. } | Cause::Poisoned(_) => DiscardReason::Rejected,
+            };
+            self.count_discard(reason, message);
+            return Safe::Now;
+        };
+        if *cause == Cause::Expired && self.was_buried(source, sequence, message) {
+            return self.outbox.everything();
+        }
+        let mut letter = dead_letter(message, &letters, cause);
+        if policy.dead_letter_time_to_live_ms > 0 {
+            letter.expires_ms = self
+                .now_ms
+                .saturating_add(policy.dead_letter_time_to_live_ms);
+        }
+        let known = self.queues_by_name.get(letters.as_str());
+        let letters = known.unwrap_or_else(|| self.make_queue(&letters));
+        let is_copy = header(message, ORIGIN).is_some()
+            || self.origin(source, message).kind == DestinationKind::Topic;
+        if is_copy {
+            letter.headers.push(Header {
+                name: DEAD_LETTER_COPY.to_owned(),
+                value: format!("{}-{}", self.epoch, self.feeds[letters].next),
+            });
+        }
+        let encoded_bytes = letter.encoded_len();
+        self.tell_message(Fate::Dead, source, message);
+        self.enqueue(letters, letter, encoded_bytes)
+    }
+
+    /// A message of a topic expires for each durable subscription, and is one dead letter.
+    fn was_buried(&mut self, source: Source, sequence: u64, message: &Message) -> bool {
+        if let Source::Feed(feed) = source
+            && let Owner::Queue(_) = self.feeds[feed].owner
+        {
+            return false;
+        }
+        let id = &message.id;
+        // No client can send a NUL. A topic that was forgotten begins to count anew.
+        let key = format!("\0expired {sequence} {id}");
+        let digest = digest(self.origin(source, message), &key);
+        let was_buried = self.duplicates.contains(digest);
+        if !was_buried {
+            let encoder = &mut self.outbox.encoder;
+            self.duplicates.remember_stored(digest, encoder);
+        }
+        was_buried
+    }
+
+    fn source_policy(&self, source: Source, message: &Message) -> Arc<Policy> {
+        let known = match source {
+            Source::Feed(feed) | Source::Browse(feed) => Some(&self.feeds[feed].policy),
+            Source::Topic(topic) => self.topics.get(topic).map(|topic| &topic.policy),
+            Source::Several => unreachable!("each delivery is from one"),
+        };
+        let of_name = || self.limits.policies.of(self.origin(source, message));
+        known.map_or_else(of_name, Arc::clone)
+    }
+
+    /// The queue or topic that a delivery is from. A topic may be forgotten, and its copy not: that
+    /// tells its name.
+    fn origin<'a>(&'a self, source: Source, message: &'a Message) -> Address<'a> {
+        let target = self.target_of(source).expect("each delivery is from one");
+        if self.is_known(target) {
+            return self.address(target);
+        }
+        // Advisories and mirrors have longer names than a client may choose.
+        let written = Address::parse(&message.destination, usize::MAX);
+        written.expect("each copy names the topic that it was sent to")
+    }
+
+    /// Whether it is in the queue that takes it as a dead letter: it stays there, whatever its
+    /// readers do, and leaves no other when it expires.
+    fn is_at_rest(&self, source: Source, message: &Message) -> bool {
+        let Source::Feed(key) = source else {
+            return false;
+        };
+        let is_taken = |policy: &Policy, name: &str| {
+            let letters = policy.dead_letter_queue.of(name);
+            letters.is_some_and(|letters| self.queues_by_name.get(&letters) == Some(key))
+        };
+        let origin = header(message, ORIGIN).and_then(|origin| self.parse(origin).ok());
+        is_taken(&self.feeds[key].policy, self.origin(source, message).name)
+            || origin.is_some_and(|origin| is_taken(&self.limits.policies.of(origin), origin.name))
+    }
+}
+
+/// A dead letter as it was before, if it tells where it was sent.
+pub(in crate::broker) fn revived(letter: &Message) -> Option<Message> {
+    let mut message = letter.clone();
+    header(letter, ORIGIN)?.clone_into(&mut message.destination);
+    // What it had is over, and what it has is that of the dead letter.
+    message.expires_ms = 0;
+    message.persistent = header(letter, DELIVERY_MODE).is_none();
+    message.headers.retain(|header| !is_of_dead_letter(header));
+    Some(message)
+}
+
+fn is_of_dead_letter(header: &Header) -> bool {
+    DEAD_LETTER_HEADERS.contains(&header.name.as_str()) || header.name == DEAD_LETTER_COPY
+}
+
+fn dead_letter(message: &Message, letters: &str, cause: &Cause) -> Message {
+    let mut letter = message.clone();
+    letter.destination = format!("/queue/{letters}");
+    letter.expires_ms = 0;
+    letter.persistent = true;
+    letter.headers.retain(|header| !is_of_dead_letter(header));
+    let mut add = |name: &str, value: String| {
+        letter.headers.push(Header {
+            name: name.to_owned(),
+            value,
+        });
+    };
+    add(ORIGIN, message.destination.clone());
+    add(CAUSE, cause.to_string());
+    if message.expires_ms > 0 {
+        add(EXPIRATION, message.expires_ms.to_string());
+    }
+    if !message.persistent {
+        add(DELIVERY_MODE, "NON_PERSISTENT".to_owned());
+    }
+    letter
+}

@@ -1,0 +1,454 @@
+//! Ready messages meet consumers with credit.
+
+use crate::api::effect::{Delivery, Effect, LoadRequest};
+use crate::broker::commit::BATCH_BYTES_ENOUGH;
+use crate::broker::{Broker, LoadFor};
+use crate::state::connection::{Connection, Room, Source, Subscription};
+use crate::state::discard::DiscardReason;
+use crate::state::entry::{Entry, Held};
+use crate::state::outbox::Touched;
+use crate::state::queue::feed::{Feed, Lane, Owner};
+use crate::state::queue::groups;
+use crate::state::transaction::Target;
+use crate::util::slab::Key;
+
+/// What keeps a feed from delivering its next message.
+enum Next {
+    /// Nothing does.
+    Deliver,
+    /// It is over, or not to be delivered twice.
+    Expired,
+    Wait,
+}
+
+impl Broker {
+    /// Hands out what is ready, in order, to consumers in turn.
+    pub(in crate::broker) fn dispatch(&mut self, key: Key<Feed>, effects: &mut Vec<Effect>) {
+        if self.feeds[key].consumers.is_empty() && self.bury_shared(key) {
+            return;
+        }
+        self.dispatch_lanes(key, effects);
+        while self.hand_out_early(key, effects) | std::mem::take(&mut self.feeds[key].regrouped) {
+            // There is room for more that others may meet.
+            self.dispatch_lanes(key, effects);
+        }
+    }
+
+    fn dispatch_lanes(&mut self, key: Key<Feed>, effects: &mut Vec<Effect>) {
+        if self.feeds[key].views.is_empty() {
+            self.dispatch_lane(key, Lane::All, effects);
+            return;
+        }
+        let mut turns = self.feeds[key].take_stirred();
+        let mut idle = Vec::new();
+        while let Some(turn) = turns.pop_first() {
+            let (.., lane) = turn;
+            let consumer = self.next_consumer(key, lane);
+            let now = self.feeds[key].turn(lane);
+            if now > turn {
+                // Those who made it come so early have no credit left.
+                turns.insert(now);
+            } else if consumer.is_some_and(|consumer| self.hand_out(key, lane, consumer, effects)) {
+                turns.insert(self.feeds[key].serve(lane));
+                // It may have been in the way of those who take all.
+                let all = idle.iter().position(|idle| *idle == Lane::All);
+                if let Some(at) = all.filter(|_| self.feeds[key].ready(Lane::All).is_some()) {
+                    idle.swap_remove(at);
+                    turns.insert(self.feeds[key].turn(Lane::All));
+                }
+            } else {
+                idle.push(lane);
+            }
+        }
+        for lane in idle {
+            self.request_page(key, lane, effects);
+        }
+    }
+
+    fn dispatch_lane(&mut self, key: Key<Feed>, lane: Lane, effects: &mut Vec<Effect>) {
+        while let Some(consumer) = self.next_consumer(key, lane)
+            && self.hand_out(key, lane, consumer, effects)
+        {}
+        self.request_page(key, lane, effects);
+    }
+
+    /// Hands out the next message of a lane. False if none is ready, or nobody can take it.
+    fn hand_out(
+        &mut self,
+        key: Key<Feed>,
+        lane: Lane,
+        turn: Key<Subscription>,
+        effects: &mut Vec<Effect>,
+    ) -> bool {
+        match self.next_message(key, lane) {
+            Next::Wait => {
+                if let Lane::Selected(view) = lane {
+                    self.feeds[key].views.wait(view);
+                }
+                return false;
+            }
+            Next::Expired => {
+                let entry = self.feeds[key].take(lane, &mut self.memory);
+                let entry = entry.expect("an expired message was ready");
+                if entry.is_expired(self.now_ms) {
+                    self.expire(key, &entry);
+                } else {
+                    self.count_discard(DiscardReason::Failover, &entry.message);
+                    self.consume(key, &entry);
+                }
+            }
+            Next::Deliver => return self.hand_to(key, lane, turn, effects),
+        }
+        true
+    }
+
+    /// Hands the next message of a lane to whose turn it is, or to the owner of its group. False
+    /// if too much waits for owners already.
+    fn hand_to(
+        &mut self,
+        key: Key<Feed>,
+        lane: Lane,
+        turn: Key<Subscription>,
+        effects: &mut Vec<Effect>,
+    ) -> bool {
+        let feed = &mut self.feeds[key];
+        let next = feed.ready(lane).expect("a message was ready");
+        // Who alone gets messages gets all groups.
+        let group = groups::group(&next.message).filter(|_| feed.exclusive().is_none());
+        let owner = group.and_then(|group| feed.groups.owner(group));
+        // Its owner may have a selector.
+        let wants =
+            |owner: &Key<Subscription>| self.clients.subscriptions[*owner].wants(&next.message);
+        let is_unwanted = owner.is_some_and(|owner| !wants(&owner));
+        let owner = owner.filter(wants);
+        let mut to = owner.unwrap_or(turn);
+        let is_new_group = group.is_some() && owner.is_none() && !is_unwanted;
+        // What comes before it for its owner may be yet to be read.
+        let is_early = owner.is_some_and(|owner| {
+            let own = self.clients.subscriptions[owner].lane;
+            own != lane && !feed.has_passed(own, next)
+        });
+        let waits = owner.is_some_and(|owner| {
+            is_early
+                || feed.groups.has_before(owner, next)
+                || self.clients.room(owner, &self.limits, &self.memory) != Room::Free
+        });
+        if waits && !feed.groups.has_room(&self.limits) {
+            if let Lane::Selected(view) = lane {
+                feed.views.stir(view);
+            }
+            return false;
+        }
+        if is_new_group {
+            to = self.owner_for_new_group(key, lane, turn);
+        }
+        let feed = &mut self.feeds[key];
+        let entry = feed.take(lane, &mut self.memory);
+        let entry = entry.expect("a message was ready");
+        if let Some(group) = group.filter(|_| !is_unwanted) {
+            feed.groups
+                .assign(group, to, &self.limits, &mut self.memory);
+        }
+        if waits {
+            feed.groups.hold(to, entry, &mut self.memory);
+            if is_early {
+                feed.groups.note_early(to);
+            }
+            return true;
+        }
+        if to == turn
+            && let Some((consumer, standing)) = feed.ring(lane).turn()
+        {
+            self.clients.subscriptions[consumer].standing = Some(standing);
+        }
+        self.deliver(key, to, entry, effects);
+        true
+    }
+
+    /// The consumer with the fewest groups among those of the highest priority that have credit.
+    fn owner_for_new_group(
+        &mut self,
+        key: Key<Feed>,
+        lane: Lane,
+        turn: Key<Subscription>,
+    ) -> Key<Subscription> {
+        let feed = &mut self.feeds[key];
+        let mut best = (feed.groups.owned_by(turn), turn);
+        if best.0 == 0 {
+            return turn;
+        }
+        let candidates: Vec<Key<Subscription>> = feed.ring(lane).first_level().collect();
+        for candidate in candidates {
+            let owned = feed.groups.owned_by(candidate);
+            if owned < best.0
+                && self.clients.room(candidate, &self.limits, &self.memory) == Room::Free
+            {
+                best = (owned, candidate);
+            }
+        }
+        best.1
+    }
+
+    fn deliver(
+        &mut self,
+        key: Key<Feed>,
+        to: Key<Subscription>,
+        entry: Entry,
+        effects: &mut Vec<Effect>,
+    ) {
+        let feed = &mut self.feeds[key];
+        let begins_group = feed.groups.begin(&entry.message, to);
+        let (held, sequence) = (entry.held, entry.sequence);
+        for entry in feed.groups.delivered(&entry.message, to, &mut self.memory) {
+            feed.give_back(entry, &mut self.memory);
+            feed.regrouped = true;
+        }
+        feed.in_flight += 1;
+        let is_recovered = held == Held::Stored && sequence < feed.backlog.recovered_below;
+        let delivery = self
+            .clients
+            .deliver(to, entry, is_recovered, &mut self.memory);
+        effects.push(Effect::Deliver(Delivery {
+            begins_group,
+            ..delivery
+        }));
+        if held == Held::Stored {
+            self.lift_watermark(key, sequence);
+        }
+    }
+
+    /// What others met before the owners of its groups did may be for those now.
+    fn hand_out_early(&mut self, key: Key<Feed>, effects: &mut Vec<Effect>) -> bool {
+        let mut is_any = false;
+        for owner in self.feeds[key].groups.take_early() {
+            is_any |= self.hand_out_held(key, owner, effects);
+        }
+        is_any
+    }
+
+    /// Hands a consumer what waits for it as the owner of a group, up to what it has yet to be
+    /// offered itself. False if that is nothing.
+    fn hand_out_held(
+        &mut self,
+        key: Key<Feed>,
+        owner: Key<Subscription>,
+        effects: &mut Vec<Effect>,
+    ) -> bool {
+        let lane = self.clients.subscriptions[owner].lane;
+        let mut is_any = false;
+        while !self.feeds[key].is_held_back()
+            && let Some(next) = self.feeds[key].groups.first(owner)
+        {
+            if !self.feeds[key].has_passed(lane, next) {
+                self.feeds[key].groups.note_early(owner);
+                break;
+            }
+            if self.clients.room(owner, &self.limits, &self.memory) != Room::Free {
+                break;
+            }
+            let groups = &mut self.feeds[key].groups;
+            let entry = groups.take(owner, &mut self.memory);
+            let entry = entry.expect("it was just seen");
+            if entry.is_expired(self.now_ms) {
+                self.expire(key, &entry);
+            } else {
+                self.deliver(key, owner, entry, effects);
+            }
+            is_any = true;
+        }
+        is_any
+    }
+
+    /// The consumer whose turn it is. Those who cannot take more leave the ring.
+    fn next_consumer(&mut self, key: Key<Feed>, lane: Lane) -> Option<Key<Subscription>> {
+        let feed = &mut self.feeds[key];
+        if feed.is_held_back() {
+            return None;
+        }
+        loop {
+            let subscription = match feed.exclusive() {
+                None => feed.ring(lane).front()?,
+                Some(exclusive) => {
+                    let known = &self.clients.subscriptions[exclusive];
+                    (known.lane == lane && known.standing.is_some()).then_some(exclusive)?
+                }
+            };
+            match self.clients.room(subscription, &self.limits, &self.memory) {
+                Room::Free => return Some(subscription),
+                Room::Full | Room::Blocked => {
+                    let standing = self.clients.subscriptions[subscription].standing.take();
+                    feed.ring(lane).remove(standing.expect("it is in the ring"));
+                }
+            }
+        }
+    }
+
+    fn next_message(&mut self, key: Key<Feed>, lane: Lane) -> Next {
+        let feed = &mut self.feeds[key];
+        feed.weigh_marks(self.limits.durable_marks_max);
+        if feed.waits_for_marks(self.limits.durable_marks_max) {
+            return Next::Wait;
+        }
+        let Some(entry) = feed.ready(lane) else {
+            return Next::Wait;
+        };
+        let sequence = entry.sequence;
+        let is_stored = entry.held == Held::Stored;
+        if entry.is_expired(self.now_ms) || feed.is_lost(sequence, &entry.message) {
+            // What is only in memory may leave a dead letter.
+            let is_buried = entry.held == Held::Volatile && matches!(feed.owner, Owner::Queue(_));
+            let is_for_batch = is_stored || is_buried;
+            if is_for_batch && self.outbox.encoder.bytes() >= BATCH_BYTES_ENOUGH {
+                // It goes on when this batch is committed.
+                self.dispatch_after_commit(key);
+                return Next::Wait;
+            }
+            return Next::Expired;
+        }
+        if is_stored && sequence >= feed.dispatched.committed {
+            feed.reached = feed.reached.max(sequence);
+            if sequence >= feed.dispatched.proposed {
+                self.outbox.touch_feed(key, feed);
+                self.outbox.urge();
+            }
+            return Next::Wait;
+        }
+        Next::Deliver
+    }
+
+    fn dispatch_after_commit(&mut self, key: Key<Feed>) {
+        if !self.is_temporary(Target::Queue(key)) {
+            self.outbox.touch_feed(key, &mut self.feeds[key]);
+            return;
+        }
+        // A temporary queue has no record to write.
+        let feed = &self.feeds[key];
+        self.outbox.note(Touched::Feed {
+            feed: key,
+            next: feed.next,
+            dispatched: 0,
+            lowered: feed.dispatched.lowered,
+        });
+    }
+
+    /// Moves the watermark on before deliveries come close to it.
+    fn lift_watermark(&mut self, key: Key<Feed>, sequence: u64) {
+        let feed = &mut self.feeds[key];
+        feed.reached = feed.reached.max(sequence);
+        let close = sequence.saturating_add(self.limits.dispatched_step / 2);
+        if feed.dispatched.proposed < feed.horizon().min(close) {
+            self.outbox.touch_feed(key, feed);
+        }
+    }
+
+    /// Reads on, before the consumers of a lane have emptied what is in memory.
+    fn request_page(&mut self, key: Key<Feed>, lane: Lane, effects: &mut Vec<Effect>) {
+        let feed = &self.feeds[key];
+        if lane == Lane::All && !feed.takes_all() && !feed.backlog.has_expired_shadow() {
+            return;
+        }
+        if self.memory.windows >= self.limits.windows_bytes_max {
+            self.evict_idle();
+        }
+        let feed = &mut self.feeds[key];
+        if let Lane::Selected(key) = lane
+            && let Some(view) = feed.views.get(key)
+            && view.waits(self.outbox.committed(), feed.backlog.visible)
+        {
+            feed.views.wait_for_commit(key);
+            return;
+        }
+        let token = self.last_load + 1;
+        let Some(page) = feed.page(lane, token, &self.limits, &mut self.memory) else {
+            return;
+        };
+        self.last_load = token;
+        feed.gone.read_begins(token, self.outbox.committed());
+        self.loads.insert(token, LoadFor::Feed(key, lane));
+        effects.push(Effect::Load(LoadRequest {
+            token,
+            from: feed.log.key_bytes(page.from),
+            to: feed.log.key_bytes(page.to),
+            pairs_max: page.messages_max,
+            bytes_max: page.bytes_max,
+        }));
+    }
+
+    /// Hands out the copies that wait for one subscription.
+    pub(in crate::broker) fn dispatch_pending(
+        &mut self,
+        key: Key<Subscription>,
+        effects: &mut Vec<Effect>,
+    ) {
+        loop {
+            let subscription = &mut self.clients.subscriptions[key];
+            let Some(next) = subscription.pending.first() else {
+                break;
+            };
+            let is_expired = next.is_expired(self.now_ms);
+            if !is_expired && self.clients.room(key, &self.limits, &self.memory) != Room::Free {
+                break;
+            }
+            let subscription = &mut self.clients.subscriptions[key];
+            let entry = subscription.pending.take();
+            let entry = entry.expect("one was in front");
+            if is_expired {
+                self.count_discard(DiscardReason::Expired, &entry.message);
+            } else {
+                let delivery = self.clients.deliver(key, entry, false, &mut self.memory);
+                effects.push(Effect::Deliver(delivery));
+            }
+        }
+        if !self.slow.is_empty() && self.clients.subscriptions[key].pending.is_empty() {
+            // It has caught up.
+            self.slow.remove(&key);
+        }
+        self.browse_on(key, effects);
+    }
+
+    /// A subscription may take more: it gets in line again and its source delivers.
+    pub(in crate::broker) fn refill(&mut self, key: Key<Subscription>, effects: &mut Vec<Effect>) {
+        let Some(subscription) = self.clients.subscriptions.get(key) else {
+            return;
+        };
+        match subscription.source {
+            Source::Feed(feed) => self.refill_from(feed, key, effects),
+            Source::Topic(_) | Source::Browse(_) => self.dispatch_pending(key, effects),
+            Source::Several => self.refill_bundle(key, effects),
+        }
+    }
+
+    fn refill_from(&mut self, feed: Key<Feed>, key: Key<Subscription>, effects: &mut Vec<Effect>) {
+        self.hand_out_held(feed, key, effects);
+        let subscription = &mut self.clients.subscriptions[key];
+        let (lane, priority) = (subscription.lane, subscription.priority);
+        let may_wait = subscription.standing.is_some() || !subscription.has_credit();
+        let (limits, memory) = (&self.limits, &self.memory);
+        if !may_wait && !self.clients.is_blocked(key, limits, memory) {
+            let standing = self.feeds[feed].ring(lane).push(key, priority);
+            self.clients.subscriptions[key].standing = Some(standing);
+        }
+        if let Lane::Selected(view) = lane {
+            self.feeds[feed].views.stir(view);
+        }
+        // What it gave back, or what was in its way, may be for others.
+        self.dispatch(feed, effects);
+    }
+
+    /// Subscriptions that waited for this connection's acknowledgements go on.
+    pub(in crate::broker) fn unblock(&mut self, key: Key<Connection>, effects: &mut Vec<Effect>) {
+        while let Some(next) = self.clients.unblock(key, &self.limits, &self.memory) {
+            self.refill(next, effects);
+        }
+    }
+
+    /// Connections that waited for others' acknowledgements go on.
+    pub(in crate::broker) fn wake_starved(&mut self, effects: &mut Vec<Effect>) {
+        if !self.clients.is_any_starved() {
+            return;
+        }
+        while let Some(key) = self.clients.pop_starved(&self.limits, &self.memory) {
+            self.unblock(key, effects);
+        }
+    }
+}

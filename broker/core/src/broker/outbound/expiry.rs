@@ -1,0 +1,84 @@
+//! Messages whose time is over leave memory and store.
+
+use crate::api::effect::Effect;
+use crate::broker::Broker;
+use crate::broker::admin::advisory::Fate;
+use crate::broker::outbound::dead_letter::Cause;
+use crate::state::connection::Source;
+use crate::state::entry::Entry;
+use crate::state::outbox::Safe;
+use crate::state::queue::feed::Feed;
+use crate::util::slab::Key;
+
+/// Destinations looked at in one tick: where there are more, each has its turn.
+pub(in crate::broker) const LOOKS_MAX: usize = 2_000;
+
+impl Broker {
+    /// Time passes. Costs nothing most of the time, and else what is due, or a look at some
+    /// destinations and one read of messages that are only in the store.
+    pub fn tick(&mut self, now_ms: u64, effects: &mut Vec<Effect>) {
+        self.now_ms = now_ms;
+        self.attend(effects);
+        self.end_waits(effects);
+        self.end_gathering(effects);
+        self.note_listened();
+        self.release_on(effects);
+        self.collect_bodies();
+        self.evict_destinations();
+        self.continue_recount(effects);
+        let every_ms = self.limits.expiry_interval_ms;
+        if !is_due(self.expiry_next_ms, every_ms, now_ms) {
+            return;
+        }
+        self.expiry_next_ms = now_ms.saturating_add(every_ms);
+        let some = self.feeds.look_on(&mut self.expired_next, LOOKS_MAX);
+        let mortal = some.filter(|(_, feed)| feed.may_expire(now_ms));
+        let feeds: Vec<Key<Feed>> = mortal.map(|(key, _)| key).collect();
+        for key in feeds {
+            if self.is_batch_full() {
+                break;
+            }
+            let expired = self.feeds[key].expire(now_ms, &mut self.memory);
+            for entry in expired {
+                self.expire(key, &entry);
+            }
+            self.dispatch(key, effects);
+        }
+        self.abort_slow(effects);
+        self.clients.end_standstill(self.now_ms);
+        self.wake_starved(effects);
+        self.forget_unused(effects);
+        self.end_awaiting();
+        self.sweep_on(effects);
+        self.refuse_late(effects);
+        self.admit_to_memory(effects);
+        self.admit(effects);
+        self.answer_drained(effects);
+        self.publish_advisories(effects);
+    }
+
+    /// What comes now was not delivered by an earlier master. So many records at a time: all together may be too much
+    /// for the log.
+    pub(in crate::broker) fn note_listened(&mut self) {
+        let left = self.listened.len().saturating_sub(LOOKS_MAX);
+        for key in self.listened.split_off(left) {
+            if let Some(feed) = self.feeds.get_mut(key) {
+                self.outbox.touch_feed(key, feed);
+            }
+        }
+    }
+
+    /// The time of a message that was taken from a feed is over.
+    pub(in crate::broker) fn expire(&mut self, key: Key<Feed>, entry: &Entry) -> Safe {
+        let source = Source::Feed(key);
+        self.tell_message(Fate::Expired, source, &entry.message);
+        let safe = self.bury(source, entry.sequence, &entry.message, &Cause::Expired);
+        safe.max(self.consume(key, entry))
+    }
+}
+
+/// Whether something is due that comes in intervals. A calendar that was put back since the
+/// last time must not put it off.
+pub(in crate::broker) fn is_due(next_ms: u64, every_ms: u64, now_ms: u64) -> bool {
+    now_ms >= next_ms || next_ms - now_ms > every_ms
+}

@@ -1,0 +1,158 @@
+//! A message of a topic reaches everybody who listens: once it is committed, or at once.
+
+use std::sync::Arc;
+
+use crate::api::effect::Effect;
+use crate::broker::Broker;
+use crate::message::priority::{USUAL, level};
+use crate::state::connection::{Source, Subscription};
+use crate::state::entry::{Entry, Held, stored_cost};
+use crate::state::queue::feed::{Feed, Owner};
+use crate::state::topic::{Publication, Topic};
+use crate::util::slab::Key;
+
+impl Broker {
+    /// What is committed reaches everybody who has not had it yet.
+    pub(in crate::broker) fn fan_out(
+        &mut self,
+        key: Key<Topic>,
+        publication: &Publication,
+        effects: &mut Vec<Effect>,
+    ) {
+        if !publication.is_heard {
+            self.tell_listeners(key, publication, effects);
+        }
+        self.tell_durables(key, publication, effects);
+    }
+
+    /// What waits for its commit only because a durable subscription is away is heard by others as soon as
+    /// nothing before it has to be safe for them.
+    pub(in crate::broker) fn tell_ahead(&mut self, key: Key<Topic>, effects: &mut Vec<Effect>) {
+        let mut index = 0;
+        while let Some(topic) = self.topics.get_mut(key)
+            && let Some((_, next)) = topic.uncommitted.get_mut(index)
+            && !next.is_heard
+            && next.batch <= self.outbox.committed()
+        {
+            next.is_heard = true;
+            let publication = next.clone();
+            self.tell_listeners(key, &publication, effects);
+            index += 1;
+        }
+    }
+
+    /// Those for whom nothing is stored get a copy.
+    pub(in crate::broker) fn tell_listeners(
+        &mut self,
+        key: Key<Topic>,
+        publication: &Publication,
+        effects: &mut Vec<Effect>,
+    ) {
+        self.keep_for_late(key, publication);
+        for index in 0..self.topics[key].subscribers.len() {
+            let subscription = self.topics[key].subscribers[index];
+            self.give_copy(subscription, publication, effects);
+        }
+        for index in 0..self.topics[key].shared.len() {
+            let feed = self.topics[key].shared[index];
+            self.offer_shared(feed, publication, effects);
+        }
+    }
+
+    /// Those durable subscriptions that take notice get the message.
+    pub(in crate::broker) fn tell_durables(
+        &mut self,
+        key: Key<Topic>,
+        publication: &Publication,
+        effects: &mut Vec<Effect>,
+    ) {
+        self.topics[key].seen = publication.sequence + 1;
+        let mut index = 0;
+        while let Some(feed) = self.topics[key].awake.get(index) {
+            self.offer_durable(feed, publication);
+            self.dispatch(feed, effects);
+            // One that takes no more notice leaves its place to another.
+            let awake = &self.topics[key].awake;
+            index += usize::from(awake.get(index) == Some(feed));
+        }
+    }
+
+    /// A copy for one subscriber.
+    pub(in crate::broker) fn give_copy(
+        &mut self,
+        key: Key<Subscription>,
+        publication: &Publication,
+        effects: &mut Vec<Effect>,
+    ) {
+        self.offer_copy(key, publication);
+        self.dispatch_pending(key, effects);
+        self.shed(key, effects);
+    }
+
+    /// The same, of which nothing is delivered yet.
+    pub(in crate::broker) fn offer_copy(
+        &mut self,
+        key: Key<Subscription>,
+        publication: &Publication,
+    ) {
+        let subscription = &mut self.clients.subscriptions[key];
+        let message = &publication.message;
+        let is_left_out = publication.from.is_some() && publication.from == subscription.leaves_out;
+        if is_left_out || !subscription.wants(message) {
+            return;
+        }
+        // Of several topics, too, in the order in which they came.
+        subscription.arrived += 1;
+        let bytes = publication.encoded_bytes;
+        let mut entry = Entry::new(subscription.arrived, Arc::clone(message), bytes, Held::Copy);
+        entry.source = Some(Source::Topic(publication.topic));
+        let is_prioritized = self.topics[publication.topic].policy.prioritized;
+        let level = if is_prioritized {
+            level(message)
+        } else {
+            // Others may come from topics where it counts.
+            USUAL
+        };
+        entry.level = u8::try_from(level).expect("there are ten");
+        subscription.pending.insert(entry);
+    }
+
+    fn offer_durable(&mut self, key: Key<Feed>, publication: &Publication) {
+        let sequence = publication.sequence;
+        let feed = &mut self.feeds[key];
+        if sequence < feed.next {
+            // It was published before this subscription was made.
+            return;
+        }
+        feed.next = sequence + 1;
+        feed.backlog.visible = feed.next;
+        if let Owner::Durable(durable) = &feed.owner
+            && !durable.wants(&publication.message)
+        {
+            // It is done with this one.
+            if publication.is_stored {
+                let topic = &mut self.topics[durable.topic];
+                topic.settled_messages += 1;
+                topic.settled_bytes += stored_cost(&publication.message, publication.encoded_bytes);
+            }
+            return;
+        }
+        let message = Arc::clone(&publication.message);
+        if publication.is_stored {
+            feed.enqueued += 1;
+            self.keep(key, sequence, message, publication.encoded_bytes);
+            self.rest_selective(key);
+            return;
+        }
+        // There was room for it when it was published: see `is_for_store`.
+        let entry = Entry::new(sequence, message, publication.encoded_bytes, Held::Volatile);
+        feed.enqueued += 1;
+        if let Owner::Durable(durable) = &mut feed.owner {
+            durable.volatile_depth += 1;
+        }
+        self.memory.volatile += entry.bytes;
+        feed.volatile_bytes += entry.bytes;
+        feed.views.put(&entry, &mut self.memory);
+        feed.backlog.push_volatile(entry);
+    }
+}

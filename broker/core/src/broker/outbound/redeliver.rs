@@ -1,0 +1,221 @@
+//! A message that a consumer gave back on purpose comes again: at once, or when its time has come.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use prost::Message as _;
+
+use crate::api::effect::{Effect, LoadRequest};
+use crate::broker::boot::Failures;
+use crate::broker::commit::read;
+use crate::broker::outbound::expiry::is_due;
+use crate::broker::{Broker, LoadFor};
+use crate::keyspace::{NUMBER_MAX, failure};
+use crate::state::connection::{Source, Subscription};
+use crate::state::entry::{Entry, Held};
+use crate::state::outbox::Safe;
+use crate::state::queue::feed::Feed;
+use crate::state::queue::redelivery::{Counts, Failed};
+use crate::util::slab::Key;
+
+/// Waits that end in one tick.
+const ENDED_MAX: usize = 10_000;
+
+impl Broker {
+    /// A failed message is to be delivered again. What fails beside too many others comes back at
+    /// once, and is not counted on by a new master.
+    pub(in crate::broker) fn redeliver(
+        &mut self,
+        source: Source,
+        subscription: Key<Subscription>,
+        entry: Entry,
+        rests: bool,
+    ) -> Safe {
+        let room = |key: &Key<Feed>| {
+            let failed = &self.feeds[*key].failed;
+            failed.has_room(entry.sequence, self.limits.failed_max)
+        };
+        let key = match source {
+            Source::Feed(key) if entry.held != Held::Copy => Some(key).filter(room),
+            // A copy dies with its master, and few others could have it meanwhile.
+            Source::Feed(_) | Source::Topic(_) | Source::Browse(_) | Source::Several => None,
+        };
+        let Some(key) = key else {
+            self.give_back(source, subscription, entry);
+            return Safe::Now;
+        };
+        let feed = &mut self.feeds[key];
+        let mut delay_ms = feed.policy.redelivery_delay(entry.sequence, entry.failures);
+        if rests {
+            delay_ms = feed.failed.rest(delay_ms);
+        }
+        let due_ms = match (delay_ms, entry.message.expires_ms) {
+            (0, _) => 0,
+            (_, 0) => self.now_ms.saturating_add(delay_ms).min(NUMBER_MAX),
+            // It is a dead letter then, and need not wait for that.
+            (_, expires_ms) => self.now_ms.saturating_add(delay_ms).min(expires_ms),
+        };
+        let safe = self.note_failure(key, &entry, due_ms);
+        if due_ms == 0 {
+            self.give_back(source, subscription, entry);
+            return safe;
+        }
+        self.waits.insert((due_ms, key, entry.sequence));
+        let feed = &mut self.feeds[key];
+        feed.in_flight -= 1;
+        feed.failed.hold(entry, due_ms);
+        safe
+    }
+
+    fn note_failure(&mut self, key: Key<Feed>, entry: &Entry, due_ms: u64) -> Safe {
+        if entry.held != Held::Stored {
+            return Safe::Now;
+        }
+        let counts = (entry.deliveries, entry.failures);
+        self.put_counts(key, entry.sequence, counts, due_ms);
+        self.outbox.this_batch()
+    }
+
+    /// A stored message comes back: a new master counts on from here. That it was delivered once, the
+    /// watermark tells. Nobody waits for this to be committed.
+    pub(in crate::broker) fn note_deliveries(
+        &mut self,
+        key: Key<Feed>,
+        sequence: u64,
+        counts: Counts,
+    ) {
+        let failed = &self.feeds[key].failed;
+        let (known, _) = failed.counts(sequence);
+        // The others are for those that were given back on purpose: they may have to wait.
+        let counted_max = self.limits.failed_max / 2;
+        if counts.0.max(1) != known.max(1) && failed.has_room(sequence, counted_max) {
+            self.put_counts(key, sequence, counts, 0);
+        }
+    }
+
+    fn put_counts(&mut self, key: Key<Feed>, sequence: u64, counts: Counts, due_ms: u64) {
+        let (deliveries, failures) = counts;
+        let record = failure::Record {
+            deliveries,
+            failures,
+            due_ms,
+        };
+        let feed = &mut self.feeds[key];
+        feed.failed.note(sequence, counts);
+        let key = feed.failures().key(sequence);
+        self.outbox.encoder.put(&key, &record.encode_to_vec());
+    }
+
+    /// What an earlier master knew of failed messages.
+    pub(in crate::broker) fn restore_failures(&mut self, mut failures: Failures) {
+        let feeds = self.feeds.iter();
+        let known: Vec<_> = feeds.map(|(key, feed)| (key, feed.failures())).collect();
+        for (key, of) in known {
+            let feed = &mut self.feeds[key];
+            for (sequence, record) in failures.remove(&of).unwrap_or_default() {
+                if !feed.is_alive(sequence) {
+                    continue;
+                }
+                let counts = (record.deliveries, record.failures);
+                feed.failed.note(sequence, counts);
+                // It may have come back, and a prepared transaction has it.
+                if record.due_ms != 0 && !feed.backlog.is_withheld(sequence) {
+                    feed.backlog.hold(sequence);
+                    feed.failed.rest(0);
+                    feed.failed.wait(sequence, record.due_ms);
+                    self.waits.insert((record.due_ms, key, sequence));
+                }
+            }
+        }
+    }
+
+    /// Messages whose time has come are there again. Costs nothing while none waits.
+    pub(in crate::broker) fn end_waits(&mut self, effects: &mut Vec<Effect>) {
+        let mut feeds = BTreeSet::new();
+        for _ in 0..ENDED_MAX {
+            let Some((due_ms, key, sequence)) = self.waits.first().copied() else {
+                break;
+            };
+            let Some(feed) = self.feeds.get_mut(key) else {
+                self.waits.pop_first();
+                continue;
+            };
+            let longest_ms = feed.failed.delay_longest(&feed.policy);
+            if !is_due(due_ms, longest_ms, self.now_ms) {
+                break;
+            }
+            self.waits.pop_first();
+            if let Some(entry) = feed.failed.fall_due(sequence) {
+                self.put_back(key, entry);
+            }
+            feeds.insert(key);
+        }
+        for key in feeds {
+            self.read_failed(key, effects);
+            self.dispatch(key, effects);
+        }
+    }
+
+    fn read_failed(&mut self, key: Key<Feed>, effects: &mut Vec<Effect>) {
+        let token = self.last_load + 1;
+        let feed = &mut self.feeds[key];
+        let Some(page) = feed.failed.page(token, &self.limits, &mut self.memory) else {
+            return;
+        };
+        self.last_load = token;
+        self.loads.insert(token, LoadFor::Failed(key));
+        effects.push(Effect::Load(LoadRequest {
+            token,
+            from: feed.log.key_bytes(page.from),
+            to: feed.log.key_bytes(page.to),
+            pairs_max: page.messages_max,
+            bytes_max: page.bytes_max,
+        }));
+    }
+
+    pub(in crate::broker) fn failed_loaded(
+        &mut self,
+        key: Key<Feed>,
+        (pairs, more): (Vec<(Bytes, Bytes)>, bool),
+        effects: &mut Vec<Effect>,
+    ) {
+        let feed = &mut self.feeds[key];
+        let loaded = read(feed, pairs, &self.outbox.encoder.bodies);
+        let end = loaded.last().map(|(sequence, ..)| *sequence + 1);
+        let more = more.then(|| end.expect("the store says there is more but gives nothing"));
+        let mut due = feed.failed.read_ends(more, &mut self.memory);
+        for (sequence, encoded_bytes, message) in loaded {
+            if due.remove(&sequence) {
+                let mut entry = Entry::new(sequence, message.into(), encoded_bytes, Held::Stored);
+                (entry.deliveries, entry.failures) = self.feeds[key].failed.counts(sequence);
+                self.put_back(key, entry);
+            }
+        }
+        for gone in due {
+            self.feeds[key].backlog.settle(gone);
+            self.forget_failure(key, gone);
+        }
+        self.read_failed(key, effects);
+        self.drains.append(&mut self.feeds[key].drains);
+        self.dispatch(key, effects);
+    }
+
+    /// A stored message is done with.
+    pub(in crate::broker) fn forget_failure(&mut self, key: Key<Feed>, sequence: u64) {
+        let feed = &mut self.feeds[key];
+        if feed.failed.forget(sequence) {
+            self.outbox.encoder.delete(&feed.failures().key(sequence));
+        }
+    }
+
+    /// The feed is no more.
+    pub(in crate::broker) fn drop_failures(&mut self, of: failure::Of, failed: &Failed) {
+        if let Some(token) = failed.drop_from(&mut self.memory) {
+            self.loads.remove(&token);
+        }
+        if !failed.is_empty() {
+            let encoder = &mut self.outbox.encoder;
+            encoder.delete_range(&of.key(0), &of.key(u64::MAX));
+        }
+    }
+}

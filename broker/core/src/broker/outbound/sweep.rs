@@ -1,0 +1,324 @@
+//! Expired messages that are only in the store: in queues of which nobody takes everything, or anything now, and
+//! for durable subscriptions that nobody reads.
+//!
+//! One read at a time, of one queue or subscription, in the pace of ticks, or of commits where something was found:
+//! what it costs does not grow with what lies there. They take turns.
+//!
+//! A subscription needs marks for the expired messages behind a live one. Its sweep therefore ends at
+//! a live message that expires soon, or when it has too many marks.
+
+use std::ops::Bound::{Excluded, Unbounded};
+
+use bytes::Bytes;
+use replicamq_proto::store::v1::Message;
+
+use crate::api::effect::{Effect, LoadRequest};
+use crate::broker::admin::advisory::Fate;
+use crate::broker::commit::read;
+use crate::broker::outbound::dead_letter::Cause;
+use crate::broker::outbound::expiry::LOOKS_MAX;
+use crate::broker::subscriptions::retention::Retained;
+use crate::broker::{Broker, LoadFor};
+use crate::message::priority::level;
+use crate::state::connection::Source;
+use crate::state::entry::stored_cost;
+use crate::state::queue::backlog::{Loaded, never_if_0};
+use crate::state::queue::feed::{Feed, Owner};
+use crate::util::slab::Key;
+
+/// A subscription's sweep waits for a live message that expires within this time.
+const SOON_MS: u64 = 60_000;
+
+/// The sweep of one feed, from its first message that is only in the store to its last.
+#[derive(Debug)]
+pub(in crate::broker) struct Sweep {
+    feed: Key<Feed>,
+    /// The next sequence to look at.
+    cursor: u64,
+    /// Where nothing alive begins, as long as nothing alive was found.
+    dead_from: Option<u64>,
+    /// A subscription has no pending stored message from here to the cursor.
+    finished_from: u64,
+    /// When the first of those that were left expires.
+    due_ms: u64,
+    /// The read under way, and where it ends.
+    reading: Option<(u64, u64)>,
+    /// With this batch goes what was found last.
+    batch: u64,
+}
+
+impl Broker {
+    /// Reads on, or begins with the next feed.
+    pub(in crate::broker) fn sweep_on(&mut self, effects: &mut Vec<Effect>) {
+        if self
+            .sweep
+            .as_ref()
+            .is_some_and(|sweep| sweep.reading.is_some())
+        {
+            return;
+        }
+        let Some(mut sweep) = self.sweep.take().or_else(|| self.next_turn()) else {
+            return;
+        };
+        let Some(feed) = self.feeds.get_mut(sweep.feed) else {
+            return;
+        };
+        if is_read(feed) || feed.backlog.loading().is_some() {
+            // Its consumers find what is expired. What they leave is looked at again.
+            feed.backlog.sweep_due_ms = 0;
+            return;
+        }
+        let Some((from, to)) = feed.backlog.sweep_range(sweep.cursor) else {
+            feed.backlog.sweep_due_ms = feed.backlog.sweep_due_ms.min(sweep.due_ms);
+            return;
+        };
+        if from > sweep.cursor {
+            sweep.finished_from = from;
+        }
+        if from > sweep.cursor && sweep.dead_from.is_some() {
+            // Consumers had what is before it read. They may not be done with it.
+            sweep.dead_from = Some(from);
+        }
+        self.last_load += 1;
+        self.loads
+            .insert(self.last_load, LoadFor::Sweep(sweep.feed));
+        feed.gone
+            .read_begins(self.last_load, self.outbox.committed());
+        effects.push(Effect::Load(LoadRequest {
+            token: self.last_load,
+            from: feed.log.key_bytes(from),
+            to: feed.log.key_bytes(to),
+            pairs_max: self.limits.sweep_page_messages,
+            bytes_max: self.limits.sweep_page_bytes,
+        }));
+        sweep.reading = Some((from, to));
+        self.sweep = Some(sweep);
+    }
+
+    /// What was found last is deleted: the next page may follow.
+    pub(in crate::broker) fn sweep_committed(&mut self, effects: &mut Vec<Effect>) {
+        let committed = self.outbox.committed();
+        let sweep = self.sweep.as_ref();
+        if sweep.is_some_and(|sweep| sweep.reading.is_none() && sweep.batch <= committed) {
+            self.sweep_on(effects);
+        }
+    }
+
+    /// The next of those that were begun, and of a feed that is due.
+    fn next_turn(&mut self) -> Option<Sweep> {
+        if let Some(next) = self.next_sweep() {
+            self.sweeps.insert(next.feed, next);
+        }
+        let after = self.swept_last.map_or(Unbounded, Excluded);
+        let next = self.sweeps.range((after, Unbounded)).next();
+        let (key, _) = next.or_else(|| self.sweeps.first_key_value())?;
+        let key = *key;
+        self.swept_last = Some(key);
+        self.sweeps.remove(&key)
+    }
+
+    fn next_sweep(&mut self) -> Option<Sweep> {
+        let (now_ms, topics) = (self.now_ms, &self.topics);
+        // Up to where the store has what a subscription took no notice of.
+        let end = |key: Key<Feed>, feed: &Feed| match &feed.owner {
+            Owner::Durable(durable) if !topics[durable.topic].awake.contains(key) => {
+                topics[durable.topic].seen
+            }
+            Owner::Durable(_) | Owner::Queue(_) | Owner::Shared(_) => feed.next,
+        };
+        let is_due = |key: Key<Feed>, feed: &Feed| {
+            let is_late = feed.backlog.sweep_due_ms <= now_ms;
+            match &feed.owner {
+                Owner::Queue(_) => is_late,
+                Owner::Shared(_) => false,
+                Owner::Durable(durable) => {
+                    let has_more = end(key, feed) > feed.next && !feed.backlog.has_gap();
+                    topics[durable.topic].is_mortal && (is_late || has_more)
+                }
+            }
+        };
+        let (key, feed) =
+            self.feeds
+                .look_on(&mut self.swept_next, LOOKS_MAX)
+                .find(|(key, feed)| {
+                    !is_read(feed) && is_due(*key, feed) && !self.sweeps.contains_key(key)
+                })?;
+        let end = end(key, feed);
+        let feed = &mut self.feeds[key];
+        feed.catch_up(end, &mut self.memory);
+        let backlog = &mut feed.backlog;
+        if backlog.loading().is_some() {
+            return None;
+        }
+        let range = backlog.sweep_range(0);
+        if range.is_some() || !backlog.has_gap() {
+            backlog.sweep_due_ms = u64::MAX;
+        }
+        let (from, _) = range?;
+        Some(Sweep {
+            feed: key,
+            cursor: from,
+            dead_from: Some(from),
+            finished_from: from,
+            due_ms: u64::MAX,
+            reading: None,
+            batch: 0,
+        })
+    }
+
+    /// The answer to a sweep's read.
+    pub(in crate::broker) fn sweep_loaded(
+        &mut self,
+        token: u64,
+        key: Key<Feed>,
+        (pairs, more): (Vec<(Bytes, Bytes)>, bool),
+    ) {
+        let expired = self.sweep_read(pairs, more);
+        let is_any = !expired.is_empty();
+        for (sequence, message) in expired {
+            let source = Source::Feed(key);
+            self.tell_message(Fate::Expired, source, &message);
+            self.bury(source, sequence, &message, &Cause::Expired);
+        }
+        if let Some(feed) = self.feeds.get_mut(key) {
+            feed.gone.read_ends(token, self.outbox.committed());
+        }
+        let Some(mut sweep) = self.sweep.take() else {
+            return;
+        };
+        if is_any {
+            sweep.batch = self.outbox.number();
+            self.sweep = Some(sweep);
+        } else {
+            // Others have their turn.
+            self.sweeps.insert(sweep.feed, sweep);
+        }
+    }
+
+    /// Gives what had expired, and is deleted now.
+    fn sweep_read(&mut self, pairs: Vec<(Bytes, Bytes)>, more: bool) -> Vec<(u64, Message)> {
+        let mut expired = Vec::new();
+        let Some(sweep) = &mut self.sweep else {
+            return expired;
+        };
+        let (from, to) = sweep.reading.take().expect("an answer follows a question");
+        let Some(feed) = self.feeds.get_mut(sweep.feed) else {
+            self.sweep = None;
+            return expired;
+        };
+        if is_read(feed) || feed.backlog.loading().is_some() {
+            return expired;
+        }
+        let range = feed.backlog.sweep_range(from);
+        if range.is_none_or(|(begins, _)| begins != from) {
+            // Its first messages came into memory since: it is read again from behind them.
+            return expired;
+        }
+        let loaded = read(feed, pairs, &self.outbox.encoder.bodies);
+        let last = loaded.last().map(|(sequence, ..)| *sequence + 1);
+        sweep.cursor = if more {
+            last.expect("the store says there is more but gives nothing")
+        } else {
+            to
+        };
+        if let Owner::Durable(_) = feed.owner {
+            return self.pass_expired(loaded);
+        }
+        for (sequence, encoded_bytes, message) in loaded {
+            let is_expired = message.expires_ms != 0 && message.expires_ms <= self.now_ms;
+            if !is_expired {
+                if message.expires_ms != 0 {
+                    sweep.due_ms = sweep.due_ms.min(message.expires_ms);
+                }
+                if let Some(from) = sweep.dead_from.take() {
+                    feed.backlog.swept_through(from, sequence);
+                }
+            } else if feed.backlog.is_only_stored(sequence)
+                && feed.gone.insert(sequence, self.outbox.number())
+                && let Owner::Queue(queue) = &mut feed.owner
+            {
+                let bytes = queue
+                    .record
+                    .remove(sequence, stored_cost(&message, encoded_bytes));
+                queue.record.displace(level(&message));
+                self.outbox.encoder.delete(&feed.log.key(sequence));
+                if feed.failed.forget(sequence) {
+                    self.outbox.encoder.delete(&feed.failures().key(sequence));
+                }
+                feed.views.taken(sequence, &message, &mut self.memory);
+                self.outbox.touch_feed(sweep.feed, feed);
+                self.flow.free_of(sweep.feed, bytes);
+                expired.push((sequence, message));
+            }
+        }
+        if let Some(from) = sweep.dead_from {
+            feed.backlog.swept_through(from, sweep.cursor);
+            sweep.dead_from = Some(sweep.cursor);
+        }
+        expired
+    }
+
+    /// A durable subscription finishes the expired messages of a page. Returns those it would have got.
+    fn pass_expired(&mut self, loaded: Vec<Loaded>) -> Vec<(u64, Message)> {
+        let mut sweep = self.sweep.take().expect("it has just read");
+        let (key, mut expired) = (sweep.feed, Vec::new());
+        self.outbox.touch_feed(key, &mut self.feeds[key]);
+        for (sequence, encoded_bytes, message) in loaded {
+            let retained = Retained {
+                sequence,
+                message: &message,
+                bytes: stored_cost(&message, encoded_bytes) as u64,
+            };
+            let feed = &mut self.feeds[key];
+            let is_needed = feed.needs(retained);
+            let (Owner::Durable(durable), true) = (&feed.owner, is_needed) else {
+                continue;
+            };
+            if !feed.backlog.is_only_stored(sequence) {
+                sweep.finished_from = sequence + 1;
+                continue;
+            }
+            let has_marks_left = durable.marks.len() < self.limits.durable_marks_max / 2;
+            let expires_ms = never_if_0(message.expires_ms);
+            if expires_ms > self.now_ms || sweep.dead_from.is_none() && !has_marks_left {
+                sweep.finished_from = sequence + 1;
+                sweep.due_ms = sweep.due_ms.min(expires_ms);
+                let is_first = sweep.dead_from.is_some();
+                if let Some(from) = sweep.dead_from.take() {
+                    feed.backlog.swept_through(from, sequence);
+                }
+                if !has_marks_left || is_first && expires_ms - self.now_ms <= SOON_MS {
+                    feed.backlog.note_sweep(sweep.due_ms);
+                    return expired;
+                }
+                continue;
+            }
+            let topic = &mut self.topics[durable.topic];
+            topic.settled_messages += 1;
+            topic.settled_bytes += stored_cost(&message, encoded_bytes);
+            if let Some(from) = &mut sweep.dead_from {
+                let from = std::mem::replace(from, sequence + 1);
+                feed.backlog.swept_through(from, sequence + 1);
+            }
+            if has_marks_left {
+                self.mark(key, sequence, &(sweep.finished_from..sequence + 1));
+            }
+            self.release(key, retained);
+            expired.push((sequence, message));
+        }
+        if let Some(from) = &mut sweep.dead_from {
+            let from = std::mem::replace(from, sweep.cursor);
+            self.feeds[key].backlog.swept_through(from, sweep.cursor);
+        }
+        self.sweep = Some(sweep);
+        expired
+    }
+}
+
+/// Whether its consumers find what has expired. Those of a queue leave nothing ready, unless they take nothing now.
+fn is_read(feed: &Feed) -> bool {
+    match feed.owner {
+        Owner::Queue(_) => feed.takes_all() && feed.backlog.ready().is_none(),
+        Owner::Durable(_) | Owner::Shared(_) => !feed.consumers.is_empty(),
+    }
+}

@@ -1,0 +1,10 @@
+//! Opens and closes subscriptions, and retains topic messages for durable ones.
+
+pub(super) mod collection;
+pub(super) mod durable;
+pub(super) mod recount;
+pub(super) mod retention;
+pub(super) mod retroactive;
+pub(super) mod several;
+pub(super) mod share;
+pub(super) mod subscribe;

@@ -1,0 +1,226 @@
+//! Reads a topic's stored messages in the background to restore its counts, and deletes the messages
+//! that no durable subscription needs.
+//!
+//! That is necessary after a subscription with a backlog is deleted, and for records that release
+//! 0.1.0 wrote. One page of one topic is read at a time, while the topic stays in use.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+
+use crate::api::effect::{Effect, LoadRequest};
+use crate::broker::commit::read_log;
+use crate::broker::subscriptions::retention::Retained;
+use crate::broker::{Broker, LoadFor};
+use crate::keyspace::message::Log;
+use crate::state::entry::stored_cost;
+use crate::state::queue::feed::{Feed, Owner};
+use crate::state::topic::Topic;
+use crate::util::slab::Key;
+
+/// The topics whose counts are unknown.
+#[derive(Debug, Default)]
+pub(in crate::broker) struct Recounts {
+    queued: BTreeSet<Key<Topic>>,
+    current: Option<Recount>,
+}
+
+#[derive(Debug)]
+struct Recount {
+    topic: Key<Topic>,
+    /// The sequences that are not in the tally yet.
+    unread: std::ops::Range<u64>,
+    /// The token of the read in progress.
+    reading: Option<u64>,
+    tally: Tally,
+}
+
+/// The needed messages of a topic.
+#[derive(Debug, Default)]
+pub(in crate::broker) struct Tally {
+    messages: u64,
+    bytes: u64,
+    /// For each selective subscription.
+    pending: BTreeMap<Key<Feed>, u64>,
+}
+
+impl Tally {
+    pub(in crate::broker) fn add(&mut self, bytes: u64) {
+        self.messages += 1;
+        self.bytes += bytes;
+    }
+
+    pub(in crate::broker) fn remove(&mut self, bytes: u64) {
+        self.messages = self.messages.saturating_sub(1);
+        self.bytes = self.bytes.saturating_sub(bytes);
+    }
+
+    pub(in crate::broker) fn add_pending(&mut self, subscription: Key<Feed>) {
+        *self.pending.entry(subscription).or_default() += 1;
+    }
+
+    pub(in crate::broker) fn remove_pending(&mut self, subscription: Key<Feed>) {
+        if let Some(pending) = self.pending.get_mut(&subscription) {
+            *pending = pending.saturating_sub(1);
+        }
+    }
+}
+
+impl Recounts {
+    /// The tally that a change to this message must update, if a recount will not read the message.
+    pub(in crate::broker) fn covering(
+        &mut self,
+        topic: Key<Topic>,
+        sequence: u64,
+    ) -> Option<&mut Tally> {
+        let recount = self.current.as_mut()?;
+        (recount.topic == topic && !recount.unread.contains(&sequence))
+            .then_some(&mut recount.tally)
+    }
+}
+
+impl Broker {
+    /// Declares the counts of a topic unknown. A recount of it that is in progress starts again.
+    pub(in crate::broker) fn request_recount(&mut self, key: Key<Topic>) {
+        self.topics[key].record.messages = None;
+        self.recounts.queued.insert(key);
+        let stale = self.recounts.current.take_if(|one| one.topic == key);
+        if let Some(token) = stale.and_then(|stale| stale.reading) {
+            self.loads.remove(&token);
+        }
+    }
+
+    /// Requests the next page, and completes the recounts that have none left.
+    pub(in crate::broker) fn continue_recount(&mut self, effects: &mut Vec<Effect>) {
+        while !self.is_batch_full() {
+            let Some(recount) = &mut self.recounts.current else {
+                let Some(key) = self.recounts.queued.pop_first() else {
+                    return;
+                };
+                self.start_recount(key);
+                continue;
+            };
+            if recount.reading.is_some() {
+                return;
+            }
+            let topic = self.topics.get(recount.topic);
+            let Some(topic) = topic.filter(|_| !recount.unread.is_empty()) else {
+                self.complete_recount();
+                continue;
+            };
+            let log = Log::Topic(topic.number);
+            self.last_load += 1;
+            recount.reading = Some(self.last_load);
+            self.loads.insert(self.last_load, LoadFor::Recount);
+            effects.push(Effect::Load(LoadRequest {
+                token: self.last_load,
+                from: log.key_bytes(recount.unread.start),
+                to: log.key_bytes(recount.unread.end),
+                pairs_max: self.limits.sweep_page_messages,
+                bytes_max: self.limits.sweep_page_bytes,
+            }));
+        }
+    }
+
+    fn start_recount(&mut self, key: Key<Topic>) {
+        if self.topics.get(key).is_none() {
+            return;
+        }
+        // What every subscription has passed is deleted unread.
+        let next = self.topics[key].record.next_sequence;
+        let lowest = self.slowest(key).unwrap_or(next);
+        self.trim(key, lowest);
+        self.outbox.touch_topic(key, &mut self.topics);
+        let topic = &self.topics[key];
+        let mut tally = Tally::default();
+        for (_, publication) in topic.uncommitted.iter().filter(|(_, one)| one.is_stored) {
+            let retained = Retained {
+                sequence: publication.sequence,
+                message: &publication.message,
+                bytes: stored_cost(&publication.message, publication.encoded_bytes) as u64,
+            };
+            if !self.count_if_needed(key, retained, &mut tally) {
+                let message_key = Log::Topic(topic.number).key(publication.sequence);
+                self.outbox.encoder.delete(&message_key);
+            }
+        }
+        self.recounts.current = Some(Recount {
+            topic: key,
+            unread: lowest..topic.seen,
+            reading: None,
+            tally,
+        });
+    }
+
+    /// Returns whether a subscription needs the message.
+    fn count_if_needed(&self, key: Key<Topic>, retained: Retained<'_>, tally: &mut Tally) -> bool {
+        let durables = &self.topics[key].durables;
+        let needs = |feed: &Key<Feed>| self.feeds[*feed].needs(retained);
+        if !durables.iter().any(|feed| needs(&feed)) {
+            return false;
+        }
+        tally.add(retained.bytes);
+        for feed in durables.selective().filter(needs) {
+            tally.add_pending(feed);
+        }
+        true
+    }
+
+    pub(in crate::broker) fn recount_loaded(
+        &mut self,
+        (pairs, more): (Vec<(Bytes, Bytes)>, bool),
+        effects: &mut Vec<Effect>,
+    ) {
+        if let Some(mut recount) = self.recounts.current.take()
+            && let Some(topic) = self.topics.get(recount.topic)
+        {
+            let log = Log::Topic(topic.number);
+            for (sequence, encoded_bytes, message) in
+                read_log(log, pairs, &self.outbox.encoder.bodies)
+            {
+                let retained = Retained {
+                    sequence,
+                    message: &message,
+                    bytes: stored_cost(&message, encoded_bytes) as u64,
+                };
+                if !self.count_if_needed(recount.topic, retained, &mut recount.tally) {
+                    self.outbox.encoder.delete(&log.key(sequence));
+                }
+                recount.unread.start = sequence + 1;
+            }
+            if !more {
+                recount.unread.start = recount.unread.end;
+            }
+            recount.reading = None;
+            self.recounts.current = Some(recount);
+        }
+        self.continue_recount(effects);
+    }
+
+    fn complete_recount(&mut self) {
+        let Some(Recount {
+            topic: key, tally, ..
+        }) = self.recounts.current.take()
+        else {
+            return;
+        };
+        let Some(topic) = self.topics.get_mut(key) else {
+            return;
+        };
+        topic.record.messages = Some(tally.messages);
+        let estimate = std::mem::replace(&mut topic.record.bytes, tally.bytes);
+        self.flow.stored_bytes += tally.bytes;
+        self.flow.free_of_topic(key, estimate);
+        for subscription in topic.durables.iter() {
+            let pending = Some(tally.pending.get(&subscription).copied().unwrap_or(0));
+            let feed = &mut self.feeds[subscription];
+            if let Owner::Durable(durable) = &mut feed.owner
+                && durable.record.pending != pending
+            {
+                durable.record.pending = pending;
+                self.outbox.touch_feed(subscription, feed);
+            }
+        }
+        self.outbox.touch_topic(key, &mut self.topics);
+    }
+}

@@ -1,0 +1,159 @@
+//! Keeps a topic's message in the store exactly as long as a durable subscription needs it.
+//!
+//! A message is stored only if a subscription wants it, and the last subscription to finish it
+//! deletes it, whatever is pending before it. The topic's size and the backlog of each selective
+//! subscription are counted along the way; `recount.rs` restores these counts when they are unknown.
+
+use std::ops::Range;
+
+use replicamq_proto::store::v1::Message;
+
+use crate::broker::Broker;
+use crate::keyspace::message::Log;
+use crate::keyspace::{format, mark};
+use crate::state::queue::feed::{Feed, Owner};
+use crate::state::topic::Topic;
+use crate::util::slab::Key;
+
+/// A subscription with fewer marks gets single ones, which release 0.1.0 can read.
+const SINGLE_MARKS_MAX: usize = 64;
+
+/// A stored message of a topic.
+#[derive(Debug, Clone, Copy)]
+pub(in crate::broker) struct Retained<'a> {
+    pub(in crate::broker) sequence: u64,
+    pub(in crate::broker) message: &'a Message,
+    /// What it counts for in the store's size.
+    pub(in crate::broker) bytes: u64,
+}
+
+impl Feed {
+    /// Whether this is a durable subscription that has yet to finish the stored message.
+    pub(in crate::broker) fn needs(&self, retained: Retained<'_>) -> bool {
+        let Owner::Durable(durable) = &self.owner else {
+            return false;
+        };
+        retained.sequence >= self.backlog.lowest(self.next)
+            && !durable.marks.contains(retained.sequence)
+            && durable.wants(retained.message)
+    }
+}
+
+impl Broker {
+    /// Whether any durable subscription of the topic wants a new message.
+    pub(in crate::broker) fn is_wanted(&self, key: Key<Topic>, message: &Message) -> bool {
+        let durables = &self.topics[key].durables;
+        durables.has_unselective() || durables.iter().any(|feed| self.is_for(feed, message))
+    }
+
+    pub(in crate::broker) fn is_for(&self, key: Key<Feed>, message: &Message) -> bool {
+        matches!(&self.feeds[key].owner, Owner::Durable(durable) if durable.wants(message))
+    }
+
+    /// Counts a message that was just written to the batch. Its bytes are already in the topic's size.
+    pub(in crate::broker) fn retain(&mut self, key: Key<Topic>, retained: Retained<'_>) {
+        let topic = &mut self.topics[key];
+        if let Some(messages) = &mut topic.record.messages {
+            *messages += 1;
+        }
+        if retained.message.expires_ms != 0 {
+            topic.expires_first_ms = topic.expires_first_ms.min(retained.message.expires_ms);
+        }
+        let mut recount = self.recounts.covering(key, retained.sequence);
+        if let Some(tally) = &mut recount {
+            tally.add(retained.bytes);
+        }
+        for subscription in topic.durables.selective() {
+            let feed = &mut self.feeds[subscription];
+            if !feed.needs(retained) {
+                continue;
+            }
+            if let Owner::Durable(durable) = &mut feed.owner
+                && let Some(pending) = &mut durable.record.pending
+            {
+                *pending += 1;
+            }
+            if let Some(tally) = &mut recount {
+                tally.add_pending(subscription);
+            }
+            self.outbox.touch_feed(subscription, feed);
+        }
+        // A message is also written to make its producer wait for the log.
+        self.delete_unless_needed(key, retained, None);
+    }
+
+    /// Records that a subscription has finished `sequence`, unless its cursor has passed it.
+    /// `finished` is an interval around the sequence in which it has no pending stored message.
+    pub(in crate::broker) fn mark(&mut self, key: Key<Feed>, sequence: u64, finished: &Range<u64>) {
+        let may_merge = self.may_write(format::RELEASE_0_2);
+        let singles_max = SINGLE_MARKS_MAX.min(self.limits.durable_marks_max / 2);
+        let feed = &mut self.feeds[key];
+        // It may be the lowest itself: a new master has yet to read what was in a transaction.
+        let is_passed = sequence < feed.backlog.lowest(feed.next);
+        let (Owner::Durable(durable), false) = (&mut feed.owner, is_passed) else {
+            return;
+        };
+        let (marks, encoder) = (&mut durable.marks, &mut self.outbox.encoder);
+        if !may_merge || self.format < format::RELEASE_0_2 && marks.len() < singles_max {
+            marks.insert(sequence..sequence + 1);
+            encoder.put(&mark::key(feed.number, sequence), &[]);
+            return;
+        }
+        let (merged, replaced) = marks.merge(sequence, finished);
+        for start in replaced {
+            encoder.delete(&mark::key(feed.number, start));
+        }
+        let value = mark::value(merged.end);
+        encoder.put(&mark::key(feed.number, merged.start), &value);
+        self.note_format(format::RELEASE_0_2);
+    }
+
+    /// A subscription has finished a stored message. Deletes the message unless another needs it.
+    pub(in crate::broker) fn release(&mut self, key: Key<Feed>, retained: Retained<'_>) {
+        let Owner::Durable(durable) = &mut self.feeds[key].owner else {
+            return;
+        };
+        let topic = durable.topic;
+        if let Some(pending) = &mut durable.record.pending {
+            *pending = pending.saturating_sub(1);
+        }
+        if let Some(tally) = self.recounts.covering(topic, retained.sequence) {
+            tally.remove_pending(key);
+        }
+        self.delete_unless_needed(topic, retained, Some(key));
+    }
+
+    fn delete_unless_needed(
+        &mut self,
+        key: Key<Topic>,
+        retained: Retained<'_>,
+        finished_by: Option<Key<Feed>>,
+    ) {
+        let (topic, feeds) = (&mut self.topics[key], &self.feeds);
+        let cursor = |key: Key<Feed>| feeds[key].backlog.lowest(feeds[key].next);
+        let needs = |key| Some(key) != finished_by && feeds[key].needs(retained);
+        if topic.durables.any_behind(retained.sequence, cursor, needs) {
+            return;
+        }
+        let message_key = Log::Topic(topic.number).key(retained.sequence);
+        self.outbox.encoder.delete(&message_key);
+        let freed = topic.record.remove(retained.bytes);
+        self.flow.free_of_topic(key, freed);
+        if let Some(tally) = self.recounts.covering(key, retained.sequence) {
+            tally.remove(retained.bytes);
+        }
+        self.outbox.touch_topic(key, &mut self.topics);
+    }
+
+    /// Makes the offline subscriptions of a topic look for expired messages once one is due.
+    pub(in crate::broker) fn schedule_sweeps(&mut self, key: Key<Topic>) {
+        let topic = &mut self.topics[key];
+        if topic.expires_first_ms > self.now_ms {
+            return;
+        }
+        let due_ms = std::mem::replace(&mut topic.expires_first_ms, u64::MAX);
+        for feed in topic.durables.iter() {
+            self.feeds[feed].backlog.note_sweep(due_ms);
+        }
+    }
+}

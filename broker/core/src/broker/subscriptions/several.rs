@@ -1,0 +1,379 @@
+//! Subscriptions to several destinations: who joins whom, and whose turn it is.
+//!
+//! What is named by a wildcard joins as long as it is there, and is forgotten as if nobody listened.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use crate::api::address::{Address, DestinationKind};
+use crate::api::command::Subscribe;
+use crate::api::effect::Effect;
+use crate::api::refusal::Refusal;
+use crate::broker::Broker;
+use crate::broker::admin::advisory::{Change, is_meant};
+use crate::broker::destinations::temporary::is_temporary;
+use crate::broker::subscriptions::subscribe::mismatch;
+use crate::pattern::{Pattern, PatternIndex, is_wild};
+use crate::policy::pending_max::PendingMax;
+use crate::selector::Selector;
+use crate::state::connection::bundle::Bundle;
+use crate::state::connection::{Connection, NewSubscription, Source, Subscription};
+use crate::state::outbox::Safe;
+use crate::state::queue::feed::Feed;
+use crate::state::topic::Topic;
+use crate::state::topic::collection::Collection;
+use crate::state::transaction::Target;
+use crate::util::names::Names;
+use crate::util::slab::Key;
+
+/// Subscriptions that want to hear of new destinations.
+#[derive(Debug, Default)]
+pub(in crate::broker) struct Listeners {
+    queues: PatternIndex<Key<Subscription>>,
+    topics: PatternIndex<Key<Subscription>>,
+    /// The same of durable subscriptions.
+    pub(in crate::broker) collections: PatternIndex<Key<Collection>>,
+    /// Wildcard consumer queues, by the virtual topics that they collect from.
+    pub(in crate::broker) wildcard_queues: PatternIndex<Key<Feed>>,
+    /// How often a destination is joined with a subscription.
+    pub(in crate::broker) joined: usize,
+}
+
+impl Listeners {
+    fn of(&mut self, kind: DestinationKind) -> &mut PatternIndex<Key<Subscription>> {
+        match kind {
+            DestinationKind::Queue => &mut self.queues,
+            DestinationKind::Topic => &mut self.topics,
+        }
+    }
+}
+
+/// What an address names.
+#[derive(Debug, Default)]
+pub(in crate::broker) struct Named {
+    /// By their names.
+    sources: BTreeSet<Source>,
+    patterns: Vec<(DestinationKind, Pattern)>,
+    /// What there is of all these.
+    queues: BTreeSet<Key<Feed>>,
+    pub(in crate::broker) topics: BTreeSet<Key<Topic>>,
+}
+
+impl Broker {
+    /// What an address names, if that is or may be more than one destination.
+    pub(in crate::broker) fn several<'a>(
+        &self,
+        text: &'a str,
+    ) -> Result<Option<Vec<Address<'a>>>, Refusal> {
+        if is_temporary(text) {
+            return Ok(None);
+        }
+        let addresses = Address::parse_all(text, self.limits.name_bytes_max)?;
+        let is_several = text.contains(',') || addresses[0].is_wild();
+        Ok(is_several.then_some(addresses))
+    }
+
+    pub(in crate::broker) fn subscribe_to_several(
+        &mut self,
+        connection: Key<Connection>,
+        (subscribe, selector): (&Subscribe, Option<Arc<Selector>>),
+        addresses: &[Address<'_>],
+        effects: &mut Vec<Effect>,
+    ) -> Result<Safe, Refusal> {
+        check(subscribe, addresses)?;
+        if let Some(name) = &subscribe.durable {
+            let wants = (subscribe, selector);
+            return self.subscribe_to_collection(connection, wants, (name, addresses), effects);
+        }
+        let mut named = self.named(addresses)?;
+        let count = named.queues.len() + named.topics.len();
+        self.check_joins(count)?;
+        let wildcards = self.wildcard_queues(if subscribe.browse { &[] } else { addresses })?;
+        named
+            .sources
+            .extend(wildcards.iter().copied().map(Source::Feed));
+        let queues = named.queues.iter().chain(&wildcards);
+        let safe = queues.map(|queue| self.safe_queue(*queue));
+        let safe = safe.fold(Safe::Now, Safe::max);
+        let browse = subscribe
+            .browse
+            .then(|| self.browse(named.queues.iter().copied()));
+        let (first, browse) = browse.flatten().unzip();
+        let new = NewSubscription {
+            source: first.map_or(Source::Several, Source::Browse),
+            leaves_out: subscribe.no_local.then_some(connection),
+            pending_max: self.pending_max_of(addresses, subscribe),
+            selector,
+            browse,
+            ..NewSubscription::new(connection, subscribe)
+        };
+        let head = self.clients.subscribe(new, &mut self.memory);
+        if subscribe.browse && first.is_none() {
+            // There is nothing to see, and what comes later is not for it.
+            named = Named::default();
+            let subscription = &self.clients.subscriptions[head];
+            effects.push(Effect::BrowseEnd {
+                connection: subscription.connection_id,
+                subscription: subscription.id,
+            });
+        }
+        if first.is_none() {
+            self.bundle_up(head, named);
+        }
+        self.hold_named(head);
+        self.refill(head, effects);
+        if subscribe.retroactive {
+            self.give_kept(head, effects);
+        }
+        self.shed(head, effects);
+        Ok(safe)
+    }
+
+    /// How many copies may wait, of all its topics together: as many as of the one that lets most wait.
+    fn pending_max_of(&self, addresses: &[Address<'_>], subscribe: &Subscribe) -> PendingMax {
+        let topics = addresses
+            .iter()
+            .filter(|address| address.kind == DestinationKind::Topic);
+        let set = topics.map(|topic| self.limits.policies.of(*topic).pending_max());
+        let most = set.reduce(PendingMax::or).unwrap_or(PendingMax::NONE);
+        most.within(subscribe.pending_max)
+    }
+
+    /// Destinations that are named in full come to be, as everywhere.
+    pub(in crate::broker) fn named(&mut self, addresses: &[Address<'_>]) -> Result<Named, Refusal> {
+        let mut named = Named::default();
+        for address in addresses {
+            if address.is_wild() {
+                let pattern = Pattern::parse(address.name).expect("an address was checked");
+                match address.kind {
+                    DestinationKind::Queue => {
+                        let queues = matching(&self.queues_by_name, &pattern).into_iter();
+                        let name = |queue: &Key<Feed>| self.address(Target::Queue(*queue)).name;
+                        named
+                            .queues
+                            .extend(queues.filter(|queue| !is_wild(name(queue))));
+                    }
+                    DestinationKind::Topic => {
+                        self.make_present(&pattern);
+                        let topics = matching(&self.topics_by_name, &pattern).into_iter();
+                        let name = |topic: &Key<Topic>| &self.topics[*topic].record.name;
+                        let meant = topics.filter(|topic| is_meant(&pattern, name(topic)));
+                        named.topics.extend(meant);
+                    }
+                }
+                named.patterns.push((address.kind, pattern));
+                continue;
+            }
+            let source = match address.kind {
+                DestinationKind::Queue => {
+                    let queue = self.queue(address.name)?;
+                    named.queues.insert(queue);
+                    Source::Feed(queue)
+                }
+                DestinationKind::Topic => {
+                    let topic = self.topic(address.name)?;
+                    named.topics.insert(topic);
+                    Source::Topic(topic)
+                }
+            };
+            named.sources.insert(source);
+        }
+        Ok(named)
+    }
+
+    fn bundle_up(&mut self, head: Key<Subscription>, named: Named) {
+        self.clients.bundle_up(head);
+        for (kind, pattern) in &named.patterns {
+            self.listeners.of(*kind).insert(pattern, head);
+            if *kind == DestinationKind::Topic {
+                self.advisories.pattern_made(pattern);
+            }
+        }
+        let bundle = self.clients.bundle(head);
+        bundle.patterns = named.patterns;
+        bundle.named = named.sources;
+        for topic in named.topics {
+            self.join_topic(head, topic);
+            self.tell_present(head, topic);
+        }
+        for queue in named.queues {
+            let member = self.join_feed(head, queue);
+            // Each begins with one message.
+            self.clients.line_up(member);
+        }
+    }
+
+    /// It reads a queue, too, or a durable subscription.
+    pub(in crate::broker) fn join_feed(
+        &mut self,
+        head: Key<Subscription>,
+        feed: Key<Feed>,
+    ) -> Key<Subscription> {
+        let selector = self.clients.subscriptions[head].selector.clone();
+        let lane = self.lane(Source::Feed(feed), selector.as_ref());
+        let member = self.clients.join(head, feed, lane);
+        self.listeners.joined += 1;
+        self.enter_feed(feed, member);
+        self.wake_durable(feed);
+        let subscription = &mut self.clients.subscriptions[member];
+        let ring = self.feeds[feed].ring(lane);
+        subscription.standing = Some(ring.push(member, subscription.priority));
+        self.tell_new_consumer(Source::Feed(feed), head);
+        member
+    }
+
+    fn join_topic(&mut self, head: Key<Subscription>, topic: Key<Topic>) {
+        self.topics[topic].subscribers.push(head);
+        self.clients.bundle(head).topics.insert(topic);
+        self.listeners.joined += 1;
+        self.tell_new_consumer(Source::Topic(topic), head);
+    }
+
+    /// Whether anybody listens to names like this one.
+    pub(in crate::broker) fn is_overheard_topic(&self, name: &str) -> bool {
+        !(self.topic_listeners(name).is_empty() && self.collectors(name).is_empty())
+    }
+
+    fn topic_listeners(&self, name: &str) -> Vec<Key<Subscription>> {
+        let mut heads = self.listeners.topics.find(name);
+        heads.retain(|head| {
+            let bundle = self.clients.subscriptions[*head].bundle.as_ref();
+            let patterns = bundle.into_iter().flat_map(|bundle| &bundle.patterns);
+            let mut topics = patterns.filter(|(kind, _)| *kind == DestinationKind::Topic);
+            topics.any(|(_, pattern)| is_meant(pattern, name))
+        });
+        heads
+    }
+
+    /// Whoever listens to names like this one gets what comes to the new queue.
+    pub(in crate::broker) fn welcome_queue(&mut self, queue: Key<Feed>, name: &str) {
+        for head in self.listeners.queues.find(name) {
+            self.join_feed(head, queue);
+        }
+    }
+
+    /// The same of a new topic.
+    pub(in crate::broker) fn welcome_topic(&mut self, topic: Key<Topic>, name: &str) {
+        for head in self.topic_listeners(name) {
+            self.join_topic(head, topic);
+        }
+        self.collect_new(topic, name);
+    }
+
+    /// Whether a new destination may be joined with all who listen to names like it.
+    pub(in crate::broker) fn check_welcome(&mut self, address: Address<'_>) -> Result<(), Refusal> {
+        let count = self.listeners.of(address.kind).find(address.name).len();
+        self.check_joins(count + self.collections_joined(address))
+    }
+
+    pub(in crate::broker) fn check_joins(&self, more: usize) -> Result<(), Refusal> {
+        let limit = self.limits.joins_max;
+        if more == 0 || self.listeners.joined + more <= limit {
+            return Ok(());
+        }
+        Err(Refusal::LimitReached {
+            what: "the total number of destinations matched by wildcard and composite subscriptions",
+            limit: limit as u64,
+            cure: "subscribe to fewer destinations, or use fewer consumers",
+        })
+    }
+
+    /// The subscription is gone from its connection: its deliveries go back, and its members leave.
+    pub(in crate::broker) fn end_bundle(
+        &mut self,
+        head: Key<Subscription>,
+        subscription: &mut Subscription,
+    ) -> BTreeSet<Key<Feed>> {
+        let bundle = subscription.bundle.take();
+        let bundle = bundle.map_or_else(Bundle::default, |bundle| *bundle);
+        for (kind, pattern) in &bundle.patterns {
+            self.listeners.of(*kind).remove(pattern, head);
+            if *kind == DestinationKind::Topic {
+                self.advisories.pattern_gone(pattern);
+            }
+        }
+        self.listeners.joined -= bundle.members.len() + bundle.topics.len();
+        for topic in &bundle.topics {
+            self.topics[*topic].subscribers.remove(head);
+            self.tell_consumer(Source::Topic(*topic), subscription, Change::Gone);
+        }
+        let left = bundle.members.values().map(|member| {
+            let member = self.clients.subscriptions.remove(*member);
+            member.expect("a member lives as long as its head")
+        });
+        let left: Vec<Subscription> = left.collect();
+        for entry in std::mem::take(&mut subscription.outstanding).into_values() {
+            if let Some(source @ Source::Feed(_)) = entry.source {
+                self.give_back(source, head, entry);
+            }
+        }
+        for ((feed, member), left) in bundle.members.iter().zip(&left) {
+            self.leave_feed(*feed, *member, left);
+            self.tell_consumer(Source::Feed(*feed), subscription, Change::Gone);
+        }
+        if let Some(collection) = bundle.collection {
+            self.leave_collection(collection, head);
+        }
+        bundle.members.into_keys().collect()
+    }
+
+    /// A freed credit goes to who has waited for it.
+    pub(in crate::broker) fn refill_bundle(
+        &mut self,
+        head: Key<Subscription>,
+        effects: &mut Vec<Effect>,
+    ) {
+        if !self.clients.subscriptions[head].pending.is_empty() {
+            self.clients.line_up(head);
+        }
+        while let Some(next) = self.clients.next_turn(head, &self.limits, &self.memory) {
+            if next == head {
+                self.dispatch_pending(head, effects);
+            } else {
+                self.refill(next, effects);
+            }
+        }
+    }
+
+    /// A queue is forgotten: who only overheard it leaves.
+    pub(in crate::broker) fn dismiss_members(&mut self, queue: Key<Feed>) {
+        let members: Vec<Key<Subscription>> = self.feeds[queue].consumers.iter().copied().collect();
+        for member in members {
+            let left = self.clients.part(member, queue);
+            self.listeners.joined -= 1;
+            self.leave_feed(queue, member, &left);
+        }
+    }
+
+    /// The same of a topic.
+    pub(in crate::broker) fn dismiss_subscribers(&mut self, topic: Key<Topic>) {
+        for head in &self.topics[topic].subscribers {
+            self.clients.bundle(*head).topics.remove(&topic);
+            self.listeners.joined -= 1;
+        }
+    }
+}
+
+fn check(subscribe: &Subscribe, addresses: &[Address<'_>]) -> Result<(), Refusal> {
+    let mut kinds = addresses.iter().map(|one| one.kind);
+    let reason = if subscribe.shared.is_some() && subscribe.durable.is_none() {
+        "a shared subscription covers one topic: create one for each topic"
+    } else if let Some(reason) = kinds.find_map(|kind| mismatch(kind, subscribe)) {
+        reason
+    } else {
+        return Ok(());
+    };
+    Err(Refusal::WrongKind {
+        address: subscribe.destination.clone(),
+        reason,
+    })
+}
+
+/// Looks only at names that begin as the pattern does.
+fn matching<T>(by_name: &Names<T>, pattern: &Pattern) -> Vec<Key<T>> {
+    by_name
+        .beginning_with(&pattern.prefix())
+        .filter(|(name, _)| pattern.matches(name))
+        .map(|(_, key)| *key)
+        .collect()
+}

@@ -1,0 +1,164 @@
+//! Subscriptions to a topic that several consumers share, and that are not durable: they begin
+//! with the first consumer and end with the last. Nothing of them is stored.
+
+use std::sync::Arc;
+
+use crate::api::address::Address;
+use crate::api::effect::Effect;
+use crate::api::refusal::Refusal;
+use crate::broker::Broker;
+use crate::keyspace::message::Log;
+use crate::policy::pending_max::PendingMax;
+use crate::selector::{Selector, wants};
+use crate::state::connection::{Connection, Source};
+use crate::state::discard::DiscardReason;
+use crate::state::entry::{Entry, Held};
+use crate::state::outbox::Safe;
+use crate::state::queue::feed::{Cursors, Feed, Owner, Shared, SharedName};
+use crate::state::topic::{Publication, Topic};
+use crate::util::slab::Key;
+
+impl Broker {
+    pub(in crate::broker) fn shared_source(
+        &mut self,
+        connection: Key<Connection>,
+        address: Address<'_>,
+        (name, selector): (&str, Option<&Arc<Selector>>),
+    ) -> Result<(Source, Safe), Refusal> {
+        self.check_name("the length of a shared subscription's name", name)?;
+        let client_id = self.clients.connections[connection].client_id.clone();
+        let known = (client_id, name.to_owned());
+        let topic = self.topic(address.name)?;
+        let feed = match self.shared_by_name.get(&known) {
+            None => self.make_shared(known, topic, selector),
+            Some(feed) if self.is_shared_so(*feed, topic, selector) => *feed,
+            Some(_) => {
+                return Err(Refusal::SharedInUse {
+                    name: name.to_owned(),
+                });
+            }
+        };
+        Ok((Source::Feed(feed), Safe::Now))
+    }
+
+    fn is_shared_so(
+        &self,
+        key: Key<Feed>,
+        topic: Key<Topic>,
+        selector: Option<&Arc<Selector>>,
+    ) -> bool {
+        match &self.feeds[key].owner {
+            Owner::Queue(_) | Owner::Durable(_) => false,
+            Owner::Shared(shared) => shared.topic == topic && shared.selector.as_ref() == selector,
+        }
+    }
+
+    fn make_shared(
+        &mut self,
+        name: SharedName,
+        topic: Key<Topic>,
+        selector: Option<&Arc<Selector>>,
+    ) -> Key<Feed> {
+        let owner = Owner::Shared(Shared {
+            name: name.clone(),
+            topic,
+            selector: selector.cloned(),
+            is_slow: false,
+        });
+        let number = self.topics[topic].number;
+        let policy = Arc::clone(&self.topics[topic].policy);
+        let nothing = Cursors {
+            from: 0,
+            next: 0,
+            dispatched: 0,
+        };
+        let feed = Feed::new(Log::Topic(number), (number, owner), policy, nothing);
+        let key = self.feeds.insert(feed);
+        self.topics[topic].shared.push(key);
+        self.shared_by_name.insert(name, key);
+        key
+    }
+
+    /// One of its consumers gets a copy. What waits for them is bounded as for any subscriber.
+    pub(in crate::broker) fn offer_shared(
+        &mut self,
+        key: Key<Feed>,
+        publication: &Publication,
+        effects: &mut Vec<Effect>,
+    ) {
+        let feed = &mut self.feeds[key];
+        let Owner::Shared(shared) = &feed.owner else {
+            unreachable!("shared subscriptions have a list of their own")
+        };
+        let message = &publication.message;
+        if !wants(shared.selector.as_deref(), message) {
+            return;
+        }
+        let (sequence, bytes) = (publication.sequence, publication.encoded_bytes);
+        let entry = Entry::new(sequence, Arc::clone(message), bytes, Held::Copy);
+        feed.next = sequence + 1;
+        feed.backlog.visible = feed.next;
+        feed.enqueued += 1;
+        feed.views.put(&entry, &mut self.memory);
+        feed.backlog.push_copy(entry);
+        self.dispatch(key, effects);
+        self.shed_shared(key, effects);
+    }
+
+    /// Drops the oldest copies that none of its consumers took, if more wait than may.
+    fn shed_shared(&mut self, key: Key<Feed>, effects: &mut Vec<Effect>) {
+        let feed = &mut self.feeds[key];
+        let Owner::Shared(shared) = &mut feed.owner else {
+            unreachable!("shared subscriptions have a list of their own")
+        };
+        // They have caught up when one goes out at once.
+        shared.is_slow &= feed.backlog.ready().is_some();
+        let most = feed.policy.pending_max();
+        let mut is_new = false;
+        while let Some(shed) = feed.backlog.shed_copy(most) {
+            feed.views
+                .taken(shed.sequence, &shed.message, &mut self.memory);
+            self.topics[shared.topic].dropped += 1;
+            let destination = &shed.message.destination;
+            self.discards
+                .add(DiscardReason::SlowSubscriber, 1, destination);
+            is_new |= !std::mem::replace(&mut shared.is_slow, true);
+        }
+        if is_new {
+            // One of them stands for all.
+            let consumer = feed.consumers[0];
+            self.tell_slow(Source::Feed(key), consumer, effects);
+        }
+    }
+
+    /// The last consumer of a shared subscription is gone: whoever comes next begins another one.
+    pub(in crate::broker) fn close_shared(&mut self, key: Key<Feed>) {
+        let feed = &mut self.feeds[key];
+        let Owner::Shared(shared) = &feed.owner else {
+            return;
+        };
+        self.shared_by_name.remove(&shared.name);
+        let topic = &mut self.topics[shared.topic];
+        topic.shared.remove(key);
+        topic.dequeued += feed.dequeued;
+        self.discard_copies(key);
+    }
+
+    fn discard_copies(&mut self, key: Key<Feed>) {
+        while let Some(copy) = self.feeds[key].backlog.shed_copy(PendingMax::default()) {
+            self.count_discard(DiscardReason::SubscriberGone, &copy.message);
+        }
+    }
+
+    /// Removes what is left of a closed one, unless an open transaction has something of it.
+    pub(in crate::broker) fn bury_shared(&mut self, key: Key<Feed>) -> bool {
+        let feed = &self.feeds[key];
+        let is_over = matches!(feed.owner, Owner::Shared(_)) && feed.in_flight == 0;
+        if is_over {
+            self.discard_copies(key);
+            self.idle.remove(&key);
+            self.feeds.remove(key);
+        }
+        is_over
+    }
+}

@@ -1,0 +1,15 @@
+//! The broker's in-memory entities. They refer to each other by typed keys, so these modules import
+//! each other.
+
+pub(crate) mod agenda;
+pub(crate) mod batch;
+pub(crate) mod body;
+pub(crate) mod connection;
+pub(crate) mod discard;
+pub(crate) mod duplicate;
+pub(crate) mod entry;
+pub(crate) mod outbox;
+pub(crate) mod queue;
+pub(crate) mod statistics;
+pub(crate) mod topic;
+pub(crate) mod transaction;

@@ -1,0 +1,161 @@
+//! What a master knows of the messages that wait for their time: how many there are, and when the
+//! next is due. They themselves are in the store alone, however many wait.
+//!
+//! One read at a time is made of them, and none before everything that was taken out is committed.
+//! So what is read is there, and nothing is delivered twice.
+
+use std::collections::VecDeque;
+
+use crate::api::ids::{ConnectionId, Receipt};
+use crate::keyspace::schedule::{Place, Totals};
+use crate::state::transaction::Copied;
+
+/// What is read of the store.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Reading {
+    /// Messages whose time has come.
+    Due,
+    /// The first message, for its time.
+    Next,
+    /// What the first errand is about.
+    Errand,
+}
+
+/// What a client asks about waiting messages.
+#[derive(Debug)]
+pub(crate) struct Errand {
+    pub(crate) kind: ErrandKind,
+    pub(crate) from: Place,
+    /// The last time that it is about.
+    pub(crate) to_ms: u64,
+    /// It is about jobs with a lower number…
+    pub(crate) jobs_end: u64,
+    /// …and begins once this batch is committed, which has the last of them.
+    pub(crate) after: u64,
+    /// Who is told of its end.
+    pub(crate) client: ConnectionId,
+    pub(crate) receipt: Option<Receipt>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum ErrandKind {
+    /// Copies go to this address.
+    Browse(String),
+    /// One job goes, by its number.
+    Remove(u64),
+    RemoveAll,
+}
+
+/// See the head of this file.
+#[derive(Debug)]
+pub(crate) struct Agenda {
+    /// As they are to be stored; always right.
+    pub(crate) totals: Totals,
+    /// They go into the batch being built.
+    pub(crate) dirty: bool,
+    /// Nothing is due before; unknown until the store was asked.
+    next_ms: Option<u64>,
+    /// Batches that put messages in and that a read may not show, with the first time in each.
+    recent: VecDeque<(u64, u64)>,
+    /// The last batch that took messages out.
+    taken_by: u64,
+    reading: Option<Reading>,
+    /// Whose turn it was.
+    last: Reading,
+    pub(crate) errands: VecDeque<Errand>,
+    /// No batch keeps them: they are delivered when the one that took them out is committed.
+    pub(crate) leaving: VecDeque<(u64, Copied)>,
+}
+
+impl Agenda {
+    pub(crate) fn new(totals: Totals) -> Self {
+        Self {
+            next_ms: (totals.messages == 0).then_some(u64::MAX),
+            totals,
+            dirty: false,
+            recent: VecDeque::new(),
+            taken_by: 0,
+            reading: None,
+            last: Reading::Due,
+            errands: VecDeque::new(),
+            leaving: VecDeque::new(),
+        }
+    }
+
+    /// A batch puts a message in.
+    pub(crate) fn put(&mut self, due_ms: u64, bytes: u64, batch: u64) {
+        self.dirty = true;
+        self.totals.messages += 1;
+        self.totals.bytes += bytes;
+        self.next_ms = self.next_ms.map(|next_ms| next_ms.min(due_ms));
+        match self.recent.back_mut() {
+            Some((last, first_ms)) if *last == batch => *first_ms = due_ms.min(*first_ms),
+            _ => self.recent.push_back((batch, due_ms)),
+        }
+    }
+
+    /// A batch takes a message out.
+    pub(crate) fn take(&mut self, bytes: u64, batch: u64) {
+        self.dirty = true;
+        self.totals.messages = self.totals.messages.saturating_sub(1);
+        self.totals.bytes = self.totals.bytes.saturating_sub(bytes);
+        self.taken_by = batch;
+    }
+
+    /// A message leaves that the batch which takes it out does not keep.
+    pub(crate) fn leave(&mut self, message: Copied, batch: u64) {
+        self.leaving.push_back((batch, message));
+    }
+
+    /// The next message that may be delivered now.
+    pub(crate) fn pop_left(&mut self, committed: u64) -> Option<Copied> {
+        let left = self.leaving.pop_front_if(|(batch, _)| *batch <= committed);
+        left.map(|(_, message)| message)
+    }
+
+    /// What should be read now, if anything: it is under way then.
+    pub(crate) fn read(&mut self, now_ms: u64, committed: u64) -> Option<Reading> {
+        if self.reading.is_some() {
+            return None;
+        }
+        while self
+            .recent
+            .pop_front_if(|(batch, _)| *batch <= committed)
+            .is_some()
+        {}
+        if self.taken_by > committed {
+            return None;
+        }
+        let errand = self.errands.front();
+        let errand = errand
+            .filter(|errand| errand.after <= committed)
+            .map(|_| Reading::Errand);
+        let delivery = match self.next_ms {
+            None => Some(Reading::Next),
+            Some(next_ms) => (next_ms <= now_ms).then_some(Reading::Due),
+        };
+        // Neither keeps the other waiting.
+        self.reading = match self.last {
+            Reading::Errand => delivery.or(errand),
+            Reading::Due | Reading::Next => errand.or(delivery),
+        };
+        self.last = self.reading.unwrap_or(self.last);
+        self.reading
+    }
+
+    /// The read was answered.
+    pub(crate) fn read_ends(&mut self) {
+        self.reading = None;
+    }
+
+    /// Everything that was due when it was read is taken out.
+    pub(crate) fn passed(&mut self) {
+        self.next_ms = (self.totals.messages == 0).then_some(u64::MAX);
+    }
+
+    /// The first message in the store is due at this time.
+    pub(crate) fn found(&mut self, first_ms: Option<u64>) {
+        let recent = self.recent.iter().map(|(_, due_ms)| *due_ms);
+        self.next_ms = Some(recent.chain(first_ms).min().unwrap_or(u64::MAX));
+    }
+}

@@ -1,0 +1,248 @@
+//! Producers that wait for room: who, for what, and in which order they go on.
+//!
+//! Knows nothing of what a destination holds; `broker/flow.rs` decides who waits.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use crate::api::command::Command;
+use crate::api::refusal::Refusal;
+use crate::state::connection::Connection;
+use crate::state::queue::feed::Feed;
+use crate::state::topic::Topic;
+use crate::state::transaction::Target;
+use crate::util::slab::Key;
+
+/// What may be full.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Place {
+    Queue(Key<Feed>),
+    Topic(Key<Topic>),
+    Store,
+    /// For what is not persistent and has no room in memory: a part of the store.
+    Temp,
+    /// For what cannot be stored: messages to temporary queues.
+    Memory,
+    /// The volume that holds the store.
+    Disk,
+    /// The same, for a large message or transaction whose data has already been written.
+    DiskAfterWrite,
+    /// What goes to the log at once. The next one has room.
+    Batch,
+    /// The staged transaction with this number, whose messages come first.
+    Release(u64),
+}
+
+/// The disk has too little free space to store more messages.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct DiskShortage {
+    /// The free space that it must have; more than 0.
+    pub free_bytes_min: u64,
+    /// So little is left that large messages and transactions in progress are refused.
+    pub is_exhausted: bool,
+}
+
+/// A place in a line: the first to come has the lowest number.
+pub(crate) type Turn = (Place, u64);
+
+/// What a connection asked for since one of its sends found no room.
+#[derive(Debug)]
+pub(crate) struct Waiting {
+    pub(crate) turn: Turn,
+    /// To which the first of them has no room to send.
+    pub(crate) target: Target,
+    /// Why, as it is told to whoever is refused in the end.
+    pub(crate) refusal: Refusal,
+    pub(crate) since_ms: u64,
+    /// When it is refused; never if there is none.
+    pub(crate) until_ms: Option<u64>,
+    /// In the order in which they came; the first is the one without room.
+    pub(crate) commands: VecDeque<Delayed>,
+    /// Of all commands that wait.
+    pub(crate) bytes: usize,
+}
+
+impl Waiting {
+    /// The one without room.
+    pub(crate) fn first(&self) -> Option<&Command> {
+        self.commands.front().map(|first| &first.command)
+    }
+}
+
+/// A command that waits.
+#[derive(Debug)]
+pub(crate) struct Delayed {
+    /// When it came.
+    pub(crate) since_ms: u64,
+    pub(crate) command: Command,
+}
+
+/// All lines.
+#[derive(Debug, Default)]
+pub(crate) struct Flow {
+    /// Bytes of all messages in the store.
+    pub(crate) stored_bytes: u64,
+    /// Bytes of all commands that wait.
+    pub(crate) waiting_bytes: usize,
+    pub(crate) disk_shortage: Option<DiskShortage>,
+    lines: BTreeMap<Turn, Key<Connection>>,
+    last_turn: u64,
+    /// Where room may have been made since somebody looked.
+    freed: BTreeSet<Place>,
+    deadlines: BTreeSet<(u64, Turn)>,
+}
+
+impl Flow {
+    /// Whether nobody waits.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.lines.is_empty()
+    }
+
+    /// A connection gets in line, with the command that has no room.
+    pub(crate) fn join(
+        &mut self,
+        key: Key<Connection>,
+        (target, place, refusal): (Target, Place, Refusal),
+        (since_ms, until_ms): (u64, Option<u64>),
+    ) -> Waiting {
+        self.last_turn += 1;
+        let turn = (place, self.last_turn);
+        self.lines.insert(turn, key);
+        self.deadlines.extend(until_ms.map(|until| (until, turn)));
+        Waiting {
+            turn,
+            target,
+            refusal,
+            since_ms,
+            until_ms,
+            commands: VecDeque::new(),
+            bytes: 0,
+        }
+    }
+
+    /// The same for what would have gone on, if there were not enough for a batch: it does so with the next one.
+    pub(crate) fn join_again(
+        &mut self,
+        key: Key<Connection>,
+        (target, refusal): (Target, Refusal),
+        since_ms: u64,
+    ) -> Waiting {
+        self.freed.insert(Place::Batch);
+        self.join(key, (target, Place::Batch, refusal), (since_ms, None))
+    }
+
+    /// One more command waits.
+    pub(crate) fn push(&mut self, waiting: &mut Waiting, delayed: Delayed, bytes: usize) {
+        waiting.commands.push_back(delayed);
+        waiting.bytes += bytes;
+        self.waiting_bytes += bytes;
+    }
+
+    /// More of them wait behind the one that has no room again. It has waited behind others before, and that counts.
+    pub(crate) fn follow(
+        &mut self,
+        waiting: &mut Waiting,
+        since_ms: u64,
+        (mut commands, bytes): (VecDeque<Delayed>, usize),
+    ) {
+        if let Some(until_ms) = &mut waiting.until_ms {
+            self.deadlines.remove(&(*until_ms, waiting.turn));
+            *until_ms = since_ms.saturating_add(*until_ms - waiting.since_ms);
+            self.deadlines.insert((*until_ms, waiting.turn));
+        }
+        waiting.since_ms = since_ms;
+        for delayed in waiting.commands.drain(..).rev() {
+            commands.push_front(Delayed {
+                since_ms,
+                ..delayed
+            });
+        }
+        waiting.commands = commands;
+        waiting.bytes += bytes;
+        self.waiting_bytes += bytes;
+    }
+
+    /// A connection leaves a line: it goes on, or is gone.
+    pub(crate) fn leave(&mut self, waiting: &Waiting) {
+        self.lines.remove(&waiting.turn);
+        self.waiting_bytes -= waiting.bytes;
+        if let Some(until_ms) = waiting.until_ms {
+            self.deadlines.remove(&(until_ms, waiting.turn));
+        }
+    }
+
+    /// A message of a queue is gone, and it was only in memory.
+    pub(crate) fn free_volatile(&mut self, queue: Key<Feed>) {
+        if !self.is_idle() {
+            self.freed.extend([Place::Queue(queue), Place::Memory]);
+        }
+    }
+
+    /// A message of a queue is gone, and so many bytes from the store.
+    pub(crate) fn free_of(&mut self, queue: Key<Feed>, stored_bytes: u64) {
+        self.free_stored(stored_bytes);
+        if !self.is_idle() {
+            self.freed.insert(Place::Queue(queue));
+        }
+    }
+
+    /// So many bytes are gone from the store, that a topic had there.
+    pub(crate) fn free_of_topic(&mut self, topic: Key<Topic>, bytes: u64) {
+        self.free_stored(bytes);
+        if !self.is_idle() {
+            self.freed.insert(Place::Topic(topic));
+        }
+    }
+
+    /// So many bytes are gone from the store.
+    pub(crate) fn free_stored(&mut self, bytes: u64) {
+        self.stored_bytes -= bytes;
+        if bytes > 0 && !self.is_idle() {
+            self.freed
+                .extend([Place::Store, Place::Temp, Place::DiskAfterWrite]);
+        }
+    }
+
+    /// Those who wait for this place may go on.
+    pub(crate) fn free(&mut self, place: Place) {
+        if !self.is_idle() {
+            self.freed.insert(place);
+        }
+    }
+
+    /// It is full again, or nobody waits for it.
+    pub(crate) fn is_taken(&mut self, place: Place) {
+        self.freed.remove(&place);
+    }
+
+    /// Who comes first where room may have been made.
+    pub(crate) fn next(&mut self) -> Option<(Turn, Key<Connection>)> {
+        while let Some(place) = self.freed.first().copied() {
+            let mut line = self.lines.range((place, 0)..=(place, u64::MAX));
+            if let Some((turn, key)) = line.next() {
+                return Some((*turn, *key));
+            }
+            self.freed.remove(&place);
+        }
+        None
+    }
+
+    /// The one who is refused first, and when.
+    pub(crate) fn first_deadline(&self) -> Option<(u64, Turn, Key<Connection>)> {
+        let (until_ms, turn) = self.deadlines.first()?;
+        Some((*until_ms, *turn, *self.lines.get(turn)?))
+    }
+
+    /// Who waits for a place, as they came.
+    pub(crate) fn waiting_for(
+        &self,
+        place: Place,
+    ) -> impl Iterator<Item = (Turn, Key<Connection>)> {
+        let line = self.lines.range((place, 0)..=(place, u64::MAX));
+        line.map(|(turn, key)| (*turn, *key))
+    }
+
+    /// Everybody who waits, place by place.
+    pub(crate) fn waiting(&self) -> impl Iterator<Item = (Turn, Key<Connection>)> {
+        self.lines.iter().map(|(turn, key)| (*turn, *key))
+    }
+}

@@ -1,0 +1,78 @@
+//! Recognizes what a connection sent itself: its messages for no-local consumers, and its temporary
+//! reply addresses.
+//!
+//! The sender is stored in `Message::client_id`, which release 0.1.0 preserves.
+
+use std::sync::Arc;
+
+use replicamq_proto::store::v1::{Format, Header, Message};
+
+use crate::api::ids::ConnectionId;
+use crate::compatibility::Compatibility;
+use crate::state::connection::Connection;
+
+/// How the messages of one connection are marked.
+#[derive(Debug)]
+pub(crate) struct Origin {
+    /// Unique in the cluster. It starts with a control character so that it equals no client id.
+    tag: String,
+    compatibility: Compatibility,
+    /// Whether the connection has opened a durable no-local subscription.
+    pub(crate) has_no_local_durable: bool,
+}
+
+impl Origin {
+    pub(crate) fn new(epoch: u64, id: ConnectionId, compatibility: Compatibility) -> Self {
+        Self {
+            tag: format!("\n{epoch:x}-{:x}", id.0),
+            compatibility,
+            has_no_local_durable: false,
+        }
+    }
+}
+
+impl Connection {
+    /// The mark for a message that this connection sends, if it needs one.
+    ///
+    /// A durable no-local subscription excludes messages that have its client id. In ActiveMQ it
+    /// excludes only those of the connection that subscribed, so only that one sets the client id.
+    pub(crate) fn origin_of(&self, message: &Message, is_for_topics: bool) -> Option<&str> {
+        let origin = &self.origin;
+        let is_local = !origin.compatibility.is_activemq() || origin.has_no_local_durable;
+        let client_id = self.client_id.as_deref();
+        let tag = (message.format() == Format::Stomp).then_some(&*origin.tag);
+        client_id.filter(|_| is_for_topics && is_local).or(tag)
+    }
+
+    /// Every mark that [`Self::origin_of`] can return.
+    pub(crate) fn origins(&self) -> Vec<String> {
+        let marks = std::iter::once(&self.origin.tag).chain(&self.client_id);
+        marks.cloned().collect()
+    }
+
+    /// The message as this connection receives it. With ActiveMQ compatibility, a STOMP client sees its
+    /// own temporary destination in `reply-to` under the name that it chose.
+    pub(crate) fn view_of(&self, message: &Arc<Message>) -> Arc<Message> {
+        let is_own =
+            |header: &Header| header.name == "reply-to" && self.temporaries.contains(&header.value);
+        let applies = self.origin.compatibility.is_activemq() && self.name.is_none();
+        if !applies || !message.headers.iter().any(is_own) {
+            return Arc::clone(message);
+        }
+        let mut copy = Message::clone(message);
+        for header in copy.headers.iter_mut().filter(|header| is_own(header)) {
+            if let Some((kind, name)) = own_temporary(&header.value) {
+                header.value = format!("/temp-{kind}/{name}");
+            }
+        }
+        Arc::new(copy)
+    }
+}
+
+/// The kind of a STOMP client's temporary destination and its owner's name for it, from the address
+/// that other connections use.
+pub(crate) fn own_temporary(address: &str) -> Option<(&str, &str)> {
+    let (kind, unique) = address.strip_prefix("/remote-temp-")?.split_once('/')?;
+    let (_, name) = unique.strip_prefix("ID:replicamq-")?.split_once(':')?;
+    Some((kind, name))
+}

@@ -1,0 +1,10 @@
+//! The state of a queue, or of a durable or shared subscription, which is consumed like one.
+
+pub(crate) mod backlog;
+pub(crate) mod feed;
+pub(crate) mod gone;
+pub(crate) mod groups;
+pub(crate) mod marks;
+pub(crate) mod redelivery;
+pub(crate) mod view;
+pub(crate) mod views;

@@ -1,0 +1,584 @@
+//! An ordered stream of messages for consumers who compete for them: a queue, or the copy of a
+//! topic that belongs to one durable or shared subscription.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use replicamq_proto::store::v1::Message;
+
+use crate::keyspace::message::Log;
+use crate::keyspace::{durable, failure, queue};
+use crate::limits::Limits;
+use crate::policy::Policy;
+use crate::selector::{Selector, wants};
+use crate::state::connection::Subscription;
+use crate::state::entry::{Entry, Held, Memory};
+use crate::state::queue::backlog::{Backlog, Loaded, Page};
+use crate::state::queue::gone::Gone;
+use crate::state::queue::groups::Groups;
+use crate::state::queue::marks::Marks;
+use crate::state::queue::redelivery::Failed;
+use crate::state::queue::view::View;
+use crate::state::queue::views::Views;
+use crate::state::statistics::Counters;
+use crate::state::topic::Topic;
+use crate::state::topic::collection::Collection;
+use crate::util::crowd::Crowd;
+use crate::util::rest::Rest;
+use crate::util::ring::Ring;
+use crate::util::slab::Key;
+
+/// Expired messages that are taken out at a time: each may become a dead letter, and all of them one batch.
+const EXPIRED_BYTES_MAX: usize = 8 << 20;
+
+/// Messages below may have been delivered. A message is delivered only below
+/// the committed mark, so that a new master knows what may be a repetition.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Watermark {
+    pub(crate) committed: u64,
+    /// Invariant: not below `committed`.
+    pub(crate) proposed: u64,
+    /// How often it was lowered: what was proposed before that counts no more.
+    pub(crate) lowered: u64,
+}
+
+/// What is particular to a queue.
+#[derive(Debug)]
+pub(crate) struct Queue {
+    /// As it is to be stored. `depth` is always right; the cursors are filled
+    /// in when it is written.
+    pub(crate) record: queue::Record,
+    /// Non-persistent messages in the queue.
+    pub(crate) volatile_depth: u64,
+}
+
+/// What is particular to a durable subscription.
+#[derive(Debug)]
+pub(crate) struct Durable {
+    /// As it is to be stored. The cursors are filled in when it is written.
+    pub(crate) record: durable::Record,
+    pub(crate) topic: Key<Topic>,
+    /// The subscription to several topics that this one is a part of.
+    pub(crate) collection: Option<Key<Collection>>,
+    /// Acknowledged ahead of the lowest unacknowledged message.
+    pub(crate) marks: Marks,
+    /// Its pending messages that are only in memory.
+    pub(crate) volatile_depth: u64,
+    pub(crate) selector: Option<Arc<Selector>>,
+}
+
+impl Durable {
+    /// Whether it has to look at each message to know if it is done with it.
+    pub(crate) fn is_selective(&self) -> bool {
+        self.record.no_local || self.selector.is_some()
+    }
+
+    /// Whether this message is for it.
+    pub(crate) fn wants(&self, message: &Message) -> bool {
+        let is_own = self.record.no_local && message.client_id == self.record.client_id;
+        !is_own && wants(self.selector.as_deref(), message)
+    }
+
+    /// Whether marks are to be deleted, where it is done with all before `lowest`.
+    pub(crate) fn has_marks_below(&self, lowest: u64) -> bool {
+        self.marks.has_below(lowest)
+    }
+}
+
+/// What is particular to a subscription that its consumers share, and that ends with the last of
+/// them. Nothing of it is stored.
+#[derive(Debug)]
+pub(crate) struct Shared {
+    pub(crate) name: SharedName,
+    pub(crate) topic: Key<Topic>,
+    pub(crate) selector: Option<Arc<Selector>>,
+    /// Its consumers lose messages, and have not caught up since.
+    pub(crate) is_slow: bool,
+}
+
+/// A client id, if its consumers have one, and a name.
+pub(crate) type SharedName = (Option<String>, String);
+
+#[derive(Debug)]
+pub(crate) enum Owner {
+    Queue(Queue),
+    Durable(Durable),
+    Shared(Shared),
+}
+
+/// See the head of this file.
+#[derive(Debug)]
+pub(crate) struct Feed {
+    /// The number in the keys of its record.
+    pub(crate) number: u32,
+    /// Where its messages are stored.
+    pub(crate) log: Log,
+    pub(crate) owner: Owner,
+    /// Of its queue, or of its topic.
+    pub(crate) policy: Arc<Policy>,
+    pub(crate) backlog: Backlog,
+    /// Every message that ever came has a lower sequence.
+    pub(crate) next: u64,
+    pub(crate) consumers: Crowd<Subscription>,
+    /// Until when the first of them waits for others, if it does.
+    pub(crate) gathers_until_ms: Option<u64>,
+    /// Messages of a group came back since they were offered to others.
+    pub(crate) regrouped: bool,
+    /// Those without a selector that may have credit, in the order of their turns.
+    pub(crate) ring: Ring<Subscription>,
+    /// Those who want to be the only one that gets messages.
+    pub(crate) exclusives: Ring<Subscription>,
+    /// Messages that were handed out while there were several lanes…
+    turns: u64,
+    /// …up to the last one for consumers without a selector.
+    served: u64,
+    pub(crate) groups: Groups,
+    /// What those with a selector see.
+    pub(crate) views: Views,
+    /// Deleted, and perhaps still read.
+    pub(crate) gone: Gone,
+    /// What consumers gave back on purpose.
+    pub(crate) failed: Failed,
+    /// Those who wait until they are drained: something may yet come from here.
+    pub(crate) drains: BTreeSet<Key<Subscription>>,
+    /// Browsers that wait for the commit of messages that were sent before they began.
+    pub(crate) browsers: BTreeSet<Key<Subscription>>,
+    pub(crate) dispatched: Watermark,
+    /// The last message that somebody got, or is about to get: consumers with a selector may be far
+    /// ahead of the others.
+    pub(crate) reached: u64,
+    /// Its record goes into the batch being built.
+    pub(crate) dirty: bool,
+    /// The last batch with anything of this feed.
+    pub(crate) last_batch: u64,
+    /// The last batch with a message of this feed.
+    pub(crate) last_put: u64,
+    /// Bytes of its non-persistent messages, until they are settled.
+    pub(crate) volatile_bytes: usize,
+    pub(crate) rest: Rest,
+    /// Who counts on a queue to be there: consumers and browsers that named it, and sends in open
+    /// transactions.
+    pub(crate) holders: usize,
+    pub(crate) in_flight: u64,
+    pub(crate) enqueued: u64,
+    pub(crate) dequeued: u64,
+    pub(crate) counters: Counters,
+}
+
+/// Which of a feed's messages, and for whom.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Lane {
+    All,
+    Selected(Key<View>),
+}
+
+/// When it is whose turn: see [`Feed::turn`].
+pub(crate) type Turn = (Reverse<Option<i8>>, u64, Lane);
+
+impl Feed {
+    /// A feed whose messages from `from` to below `next` are in the store, and
+    /// may have been delivered below `dispatched`.
+    pub(crate) fn new(
+        log: Log,
+        (number, mut owner): (u32, Owner),
+        policy: Arc<Policy>,
+        cursors: Cursors,
+    ) -> Self {
+        let Cursors {
+            from,
+            next,
+            dispatched,
+        } = cursors;
+        let is_prioritized = policy.prioritized;
+        if let Owner::Queue(queue) = &mut owner {
+            queue.record.prioritize(is_prioritized);
+        }
+        Self {
+            number,
+            log,
+            owner,
+            policy,
+            backlog: Backlog::new(from, next, dispatched.min(next)),
+            next,
+            consumers: Crowd::new(),
+            gathers_until_ms: None,
+            regrouped: false,
+            ring: Ring::new(),
+            exclusives: Ring::new(),
+            turns: 0,
+            served: 0,
+            groups: Groups::new(is_prioritized),
+            views: Views::new(),
+            gone: Gone::default(),
+            failed: Failed::default(),
+            drains: BTreeSet::new(),
+            browsers: BTreeSet::new(),
+            dispatched: Watermark {
+                committed: dispatched,
+                proposed: dispatched,
+                lowered: 0,
+            },
+            reached: 0,
+            dirty: false,
+            last_batch: 0,
+            last_put: 0,
+            volatile_bytes: 0,
+            rest: Rest::default(),
+            holders: 0,
+            in_flight: 0,
+            enqueued: 0,
+            dequeued: 0,
+            counters: Counters::default(),
+        }
+    }
+
+    /// Whether it has its share of memory for so many bytes of non-persistent
+    /// messages. One that has none takes what comes.
+    pub(crate) fn has_volatile_room(&self, bytes: usize, bytes_max: usize) -> bool {
+        self.volatile_bytes == 0 || self.volatile_bytes + bytes <= bytes_max
+    }
+
+    /// Where it is stored which of its messages failed.
+    pub(crate) fn failures(&self) -> failure::Of {
+        match &self.owner {
+            Owner::Queue(_) => failure::Of::Queue(self.number),
+            Owner::Durable(_) => failure::Of::Durable(self.number),
+            Owner::Shared(_) => unreachable!("nothing of it is stored"),
+        }
+    }
+
+    /// Whether the store should have this message, as far as its records say.
+    pub(crate) fn is_alive(&self, sequence: u64) -> bool {
+        let is_marked = match &self.owner {
+            Owner::Queue(_) | Owner::Shared(_) => false,
+            Owner::Durable(durable) => durable.marks.contains(sequence),
+        };
+        !is_marked && (self.backlog.lowest(self.next)..self.next).contains(&sequence)
+    }
+
+    /// Whether too much is acknowledged ahead of one open message.
+    pub(crate) fn waits_for_marks(&self, marks_max: usize) -> bool {
+        self.is_full_of_marks(marks_max) && self.backlog.is_oldest_open()
+    }
+
+    fn is_full_of_marks(&self, marks_max: usize) -> bool {
+        match &self.owner {
+            Owner::Queue(_) | Owner::Shared(_) => false,
+            Owner::Durable(durable) => durable.marks.len() >= marks_max,
+        }
+    }
+
+    /// Where too much is acknowledged ahead of what waits because others are more urgent, the oldest
+    /// comes first from now on.
+    pub(crate) fn weigh_marks(&mut self, marks_max: usize) {
+        if self.is_prioritized() && matches!(self.owner, Owner::Durable(_)) {
+            let is_full = self.is_full_of_marks(marks_max);
+            self.views.keep_order(is_full);
+        }
+    }
+
+    /// The one that alone gets messages, if some want that: it keeps this until it goes, or one
+    /// with a higher priority comes.
+    pub(crate) fn exclusive(&self) -> Option<Key<Subscription>> {
+        self.exclusives.front()
+    }
+
+    /// Those of a lane that may have credit, in the order of their turns.
+    pub(crate) fn ring(&mut self, lane: Lane) -> &mut Ring<Subscription> {
+        match lane {
+            Lane::All => &mut self.ring,
+            Lane::Selected(view) => {
+                let view = self.views.get_mut(view);
+                &mut view.expect("a view is there as long as its consumers").ring
+            }
+        }
+    }
+
+    /// The lanes to whose consumers something may be new, in the order of their turns.
+    pub(crate) fn take_stirred(&mut self) -> BTreeSet<Turn> {
+        let stirred = self.views.take_stirred().into_iter();
+        let lanes = stirred.map(Lane::Selected).chain([Lane::All]);
+        lanes.map(|lane| self.turn(lane)).collect()
+    }
+
+    /// When it is a lane's turn: after those with a higher priority, and those that waited longer.
+    pub(crate) fn turn(&mut self, lane: Lane) -> Turn {
+        let served = match lane {
+            Lane::All => self.served,
+            Lane::Selected(view) => self.views.get(view).map_or(0, |view| view.served),
+        };
+        (Reverse(self.ring(lane).priority()), served, lane)
+    }
+
+    /// A lane had its turn. Gives its next one.
+    pub(crate) fn serve(&mut self, lane: Lane) -> Turn {
+        self.turns += 1;
+        match lane {
+            Lane::All => self.served = self.turns,
+            Lane::Selected(view) => {
+                let view = self.views.get_mut(view);
+                view.expect("its consumer is there").served = self.turns;
+            }
+        }
+        self.turn(lane)
+    }
+
+    /// The next message of a lane, if it is in memory and committed.
+    pub(crate) fn ready(&self, lane: Lane) -> Option<&Entry> {
+        match lane {
+            Lane::All => self.backlog.ready(),
+            Lane::Selected(view) => self.views.get(view)?.next(self.backlog.visible),
+        }
+    }
+
+    /// Whether a lane will have something by itself: what is committed is being read, waits for the
+    /// watermark, or lies behind more that has expired than one batch deletes.
+    pub(crate) fn is_awaited(&self, lane: Lane, now_ms: u64) -> bool {
+        let is_read = match (self.ready(lane), lane) {
+            (Some(next), _) => {
+                let is_above = next.sequence >= self.dispatched.committed;
+                return next.held == Held::Stored && (is_above || next.is_expired(now_ms));
+            }
+            (None, Lane::All) => self.backlog.loading().is_some(),
+            (None, Lane::Selected(view)) => {
+                let view = self.views.get(view);
+                view.is_some_and(|view| view.is_behind(self.backlog.visible))
+            }
+        };
+        is_read || self.failed.is_read()
+    }
+
+    /// Whether the consumers of a lane were offered all that comes before this message.
+    pub(crate) fn has_passed(&self, lane: Lane, entry: &Entry) -> bool {
+        match lane {
+            Lane::All => self.backlog.lowest_waiting(self.next) >= entry.sequence,
+            Lane::Selected(view) => {
+                let view = self.views.get(view);
+                view.is_none_or(|view| view.has_passed(entry))
+            }
+        }
+    }
+
+    /// Takes out what [`ready`](Self::ready) shows, of all lanes.
+    pub(crate) fn take(&mut self, lane: Lane, memory: &mut Memory) -> Option<Entry> {
+        let entry = match lane {
+            Lane::All => self.backlog.take(memory)?,
+            Lane::Selected(_) => {
+                let entry = self.ready(lane)?.clone();
+                self.backlog.taken(entry.sequence, memory);
+                entry
+            }
+        };
+        self.views.taken(entry.sequence, &entry.message, memory);
+        if matches!(self.owner, Owner::Queue(_)) {
+            self.backlog.note_taken(&entry);
+        }
+        Some(entry)
+    }
+
+    /// The read that should be made now for a lane, if any: it is under way then.
+    pub(crate) fn page(
+        &mut self,
+        lane: Lane,
+        token: u64,
+        limits: &Limits,
+        memory: &mut Memory,
+    ) -> Option<Page> {
+        match lane {
+            Lane::All => {
+                let page = self.backlog.page(limits, memory)?;
+                self.backlog.begin_loading(token, &page, memory);
+                Some(page)
+            }
+            Lane::Selected(view) => {
+                let view = self.views.get_mut(view)?;
+                let page = view.page(self.backlog.visible, limits, memory)?;
+                view.begin_loading(token, &page, memory);
+                Some(page)
+            }
+        }
+    }
+
+    /// A taken message comes back to its place.
+    pub(crate) fn give_back(&mut self, entry: Entry, memory: &mut Memory) {
+        self.views.put(&entry, memory);
+        self.backlog.give_back(entry, memory);
+    }
+
+    pub(crate) fn may_expire(&self, now_ms: u64) -> bool {
+        self.backlog.may_expire(now_ms)
+            || self.views.may_expire(now_ms)
+            || self.groups.may_expire(now_ms)
+    }
+
+    /// Takes out what has expired in memory, as [`take`](Self::take) does.
+    pub(crate) fn expire(&mut self, now_ms: u64, memory: &mut Memory) -> Vec<Entry> {
+        let mut room = EXPIRED_BYTES_MAX;
+        let mut expired = self.backlog.expire(now_ms, &mut room, memory);
+        for entry in &expired {
+            self.views.taken(entry.sequence, &entry.message, memory);
+        }
+        for (sequence, entry) in self.views.expired(now_ms, &mut room) {
+            self.backlog.taken(sequence, memory);
+            self.views.taken(sequence, &entry.message, memory);
+            expired.push(entry);
+        }
+        expired.extend(self.groups.expire(now_ms, &mut room, memory));
+        expired
+    }
+
+    /// A message of the store is done with, by this batch.
+    pub(crate) fn delete(&mut self, sequence: u64, batch: u64) {
+        if !self.views.is_empty() || self.backlog.has_gap() || self.gone.is_read() {
+            self.gone.insert(sequence, batch);
+        }
+    }
+
+    /// What was read for a lane is there, except what is not to be had.
+    pub(crate) fn loaded(
+        &mut self,
+        lane: Lane,
+        mut loaded: Vec<Loaded>,
+        more_from: Option<u64>,
+        memory: &mut Memory,
+    ) {
+        if let Lane::Selected(view) = lane {
+            // All that was read may be done with.
+            let first = loaded.first().map(|(sequence, ..)| *sequence);
+            self.pass(view, first.or(more_from));
+        }
+        let gone = &self.gone;
+        loaded.retain(|(sequence, ..)| !gone.contains(*sequence));
+        let view = match lane {
+            Lane::All => {
+                let failed = &self.failed;
+                return self.backlog.page_in(loaded, more_from, failed, memory);
+            }
+            Lane::Selected(view) => view,
+        };
+        let (backlog, failed) = (&self.backlog, &self.failed);
+        loaded.retain(|(sequence, ..)| !backlog.is_open(*sequence));
+        let entries = loaded
+            .into_iter()
+            .map(|(sequence, encoded_bytes, message)| {
+                let message = Arc::new(message);
+                let mut entry = Entry::new(sequence, message, encoded_bytes, Held::Stored);
+                (entry.deliveries, entry.failures) = backlog.counts(sequence, failed);
+                entry.is_doubtful = backlog.is_doubtful(sequence);
+                entry
+            });
+        self.views.page_in(view, entries, more_from, memory);
+    }
+
+    /// A view read from where the backlog would: before `first`, nothing is alive.
+    fn pass(&mut self, view: Key<View>, first: Option<u64>) {
+        let reading = self.views.get(view).and_then(View::reading);
+        if let Some((from, to)) = reading
+            && self.backlog.loading().is_none()
+        {
+            self.backlog.swept_through(from, first.unwrap_or(to));
+        }
+    }
+
+    /// Who reads it by priority has also had what only the backlog takes for unread.
+    pub(crate) fn pass_delivered(&mut self) {
+        if self.is_prioritized()
+            && self.backlog.loading().is_none()
+            && let Some(lowest) = self.views.lowest()
+        {
+            self.backlog.pass(lowest);
+        }
+    }
+
+    /// Whether it delivers by priority.
+    pub(crate) fn is_prioritized(&self) -> bool {
+        self.policy.prioritized
+    }
+
+    /// How far its watermark may go. That of a durable subscription goes ahead of what is
+    /// published, so that its record need not go along with every message.
+    pub(crate) fn horizon(&self) -> u64 {
+        match self.owner {
+            Owner::Queue(_) | Owner::Shared(_) => self.next,
+            Owner::Durable(_) => u64::MAX,
+        }
+    }
+
+    /// Nobody listens any more: what was not delivered until now stays so.
+    pub(crate) fn lower_watermark(&mut self) {
+        // An earlier master may have delivered more.
+        let backlog = &self.backlog;
+        let mut front = backlog.front(self.next).max(backlog.recovered_below);
+        if self.is_prioritized() {
+            front = front.max(self.reached + 1);
+        }
+        let mark = &mut self.dispatched;
+        if front < mark.proposed {
+            mark.proposed = front;
+            mark.committed = mark.committed.min(front);
+            mark.lowered += 1;
+        }
+    }
+
+    /// It took no notice of what came below `end`, and finds it in the store.
+    pub(crate) fn catch_up(&mut self, end: u64, memory: &mut Memory) {
+        if self.next < end {
+            self.backlog.skip_to(self.next, end, memory);
+            self.next = end;
+            self.backlog.visible = end;
+        }
+    }
+
+    /// How far the watermark should be now.
+    pub(crate) fn watermark_wanted(&self, step: u64) -> u64 {
+        if self.consumers.is_empty() {
+            return self.dispatched.proposed;
+        }
+        let own = self.takes_all().then(|| self.backlog.front(self.next));
+        let front = own.unwrap_or_default().max(self.reached);
+        let ahead = front.saturating_add(step);
+        self.dispatched.proposed.max(self.horizon().min(ahead))
+    }
+
+    /// Whether a message is non-persistent and may have been delivered by an earlier master, who kept it
+    /// in the store because memory was short: it is delivered once at most.
+    pub(crate) fn is_lost(&self, sequence: u64, message: &Message) -> bool {
+        !message.persistent && sequence < self.backlog.recovered_below
+    }
+
+    /// Whether an operator lets its consumers have nothing.
+    pub(crate) fn is_paused(&self) -> bool {
+        match &self.owner {
+            Owner::Queue(queue) => queue.record.is_paused,
+            Owner::Durable(_) | Owner::Shared(_) => false,
+        }
+    }
+
+    /// Whether its consumers get nothing now.
+    pub(crate) fn is_held_back(&self) -> bool {
+        self.gathers_until_ms.is_some() || self.is_paused()
+    }
+
+    /// Whether it has a consumer without a selector.
+    pub(crate) fn takes_all(&self) -> bool {
+        self.consumers.len() > self.views.consumers()
+    }
+}
+
+/// Where a feed stood when it was last stored.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Cursors {
+    pub(crate) from: u64,
+    pub(crate) next: u64,
+    pub(crate) dispatched: u64,
+}
+
+impl Cursors {
+    /// It never was.
+    pub(crate) const NONE: Self = Self {
+        from: 0,
+        next: 0,
+        dispatched: 0,
+    };
+}

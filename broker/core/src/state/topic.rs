@@ -1,0 +1,147 @@
+//! A topic: its subscribers, its durable subscriptions, and the messages that
+//! wait to be committed before anybody sees them.
+
+pub(crate) mod collection;
+pub(crate) mod durables;
+pub(crate) mod recovery;
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use replicamq_proto::store::v1::Message;
+
+use crate::keyspace::topic;
+use crate::limits::Limits;
+use crate::policy::Policy;
+use crate::state::connection::{Connection, Subscription};
+use crate::state::queue::feed::Feed;
+use crate::state::statistics::Counters;
+use crate::state::topic::durables::Durables;
+use crate::state::topic::recovery::Recovery;
+use crate::util::crowd::Crowd;
+use crate::util::rest::Rest;
+use crate::util::slab::Key;
+
+/// A topic with a limit deletes what is done with in so many parts at least: producers wait for them.
+const TRIMMED_PARTS: usize = 8;
+
+/// A message on its way to the subscriptions of a topic.
+#[derive(Debug, Clone)]
+pub(crate) struct Publication {
+    pub(crate) topic: Key<Topic>,
+    pub(crate) sequence: u64,
+    /// Who published it; nobody if the broker did.
+    pub(crate) from: Option<Key<Connection>>,
+    pub(crate) message: Arc<Message>,
+    pub(crate) encoded_bytes: usize,
+    pub(crate) is_stored: bool,
+    /// Nobody may have it before this batch is committed; 0: it waits for none.
+    pub(crate) batch: u64,
+    /// All but durable subscriptions had it before its commit.
+    pub(crate) is_heard: bool,
+}
+
+/// See the head of this file.
+#[derive(Debug)]
+pub(crate) struct Topic {
+    pub(crate) number: u32,
+    pub(crate) policy: Arc<Policy>,
+    /// As it is to be stored; always right.
+    pub(crate) record: topic::Record,
+    pub(crate) subscribers: Crowd<Subscription>,
+    pub(crate) durables: Durables,
+    /// Those of them that look at each message as it comes: they have a consumer, or do not want
+    /// everything and have nothing yet. The others find what they missed in the store.
+    pub(crate) awake: Crowd<Feed>,
+    /// Subscriptions that several consumers share, and that are not durable.
+    pub(crate) shared: Crowd<Feed>,
+    /// For consumers who come late and ask for it.
+    pub(crate) recovery: Recovery,
+    /// With the batch that each waits for, rising.
+    pub(crate) uncommitted: VecDeque<(u64, Publication)>,
+    /// Of those of them that are in memory alone.
+    pub(crate) unstored_bytes: usize,
+    /// Subscriptions got every message below.
+    pub(crate) seen: u64,
+    /// Its record goes into the batch being built.
+    pub(crate) dirty: bool,
+    /// What durable subscriptions have done with since the last search for messages that all of
+    /// them passed.
+    pub(crate) settled_messages: u64,
+    /// The same in bytes, since some were deleted.
+    pub(crate) settled_bytes: usize,
+    /// The slowest may be gone: what only it needed is to be deleted.
+    pub(crate) wants_trim: bool,
+    pub(crate) rest: Rest,
+    /// Who counts on it to be there: subscribers that named it, and sends in open transactions.
+    pub(crate) holders: usize,
+    pub(crate) enqueued: u64,
+    pub(crate) dequeued: u64,
+    pub(crate) counters: Counters,
+    /// Copies that slow subscribers lost.
+    pub(crate) dropped: u64,
+    /// Stored messages of it may expire.
+    pub(crate) is_mortal: bool,
+    /// The earliest expiry among messages stored since its subscriptions were last told to sweep.
+    pub(crate) expires_first_ms: u64,
+}
+
+impl Topic {
+    pub(crate) fn new(number: u32, record: topic::Record, policy: Arc<Policy>) -> Self {
+        let is_mortal = record.trimmed < record.next_sequence;
+        Self {
+            number,
+            seen: record.next_sequence,
+            policy,
+            record,
+            subscribers: Crowd::new(),
+            durables: Durables::default(),
+            awake: Crowd::new(),
+            shared: Crowd::new(),
+            recovery: Recovery::default(),
+            uncommitted: VecDeque::new(),
+            unstored_bytes: 0,
+            dirty: false,
+            settled_messages: 0,
+            settled_bytes: 0,
+            wants_trim: false,
+            rest: Rest::default(),
+            holders: 0,
+            enqueued: 0,
+            dequeued: 0,
+            counters: Counters::default(),
+            dropped: 0,
+            is_mortal,
+            expires_first_ms: u64::MAX,
+        }
+    }
+
+    /// Whether so much is done with that a search for what can be deleted is worth it.
+    pub(crate) fn may_trim(&self, limits: &Limits) -> bool {
+        let is_much = self.settled_messages >= limits.topic_trim_messages
+            || self.settled_bytes >= self.trim_bytes(limits);
+        is_much || self.wants_trim || self.durables.is_empty()
+    }
+
+    /// Each durable subscription settles each message for itself.
+    pub(crate) fn trim_bytes(&self, limits: &Limits) -> usize {
+        let each = match usize::try_from(self.policy.topic_bytes_max) {
+            Ok(0) | Err(_) => limits.topic_trim_bytes,
+            Ok(most) => limits.topic_trim_bytes.min(most / TRIMMED_PARTS),
+        };
+        each.saturating_mul(self.durables.len().max(1))
+    }
+
+    /// The next publication whose batch is committed.
+    pub(crate) fn pop_committed(&mut self, committed: u64) -> Option<Publication> {
+        let (batch, _) = self.uncommitted.front()?;
+        if *batch > committed {
+            return None;
+        }
+        let (_, publication) = self.uncommitted.pop_front()?;
+        if !publication.is_stored {
+            self.unstored_bytes -= publication.encoded_bytes;
+        }
+        Some(publication)
+    }
+}

@@ -1,0 +1,8 @@
+//! Data structures and time helpers that know nothing about messaging.
+
+pub(crate) mod crowd;
+pub(crate) mod names;
+pub(crate) mod rest;
+pub(crate) mod ring;
+pub(crate) mod slab;
+pub(crate) mod time_zone;
