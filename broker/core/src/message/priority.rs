@@ -1,7 +1,7 @@
 //! The ten priorities of JMS, for queues and topics whose policy has their messages delivered by them.
 //!
 //! Such a queue keeps its messages in the order in which they came, as every queue does, and so does a topic for its
-//! durable and shared subscriptions. What differs is what consumers see of it: each has a view (see `view.rs`), which has a
+//! durable and shared subscriptions. What differs is what consumers see of it: each has a view (see `state/queue/view.rs`), which has a
 //! level for each priority.
 
 use replicamq_proto::store::v1::Message;

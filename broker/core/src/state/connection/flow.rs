@@ -1,6 +1,6 @@
 //! Producers that wait for room: who, for what, and in which order they go on.
 //!
-//! Knows nothing of what a destination holds; `broker/flow.rs` decides who waits.
+//! Knows nothing of what a destination holds; `broker/inbound/flow.rs` decides who waits.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
