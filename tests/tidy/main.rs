@@ -1,5 +1,7 @@
 //! The house rules that a compiler does not know, checked over the checkout.
 
+mod layers;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
