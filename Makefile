@@ -199,7 +199,7 @@ bench-codec: ## measure OpenWire encoding and decoding
 
 .PHONY: figures
 figures: deps dist ## the STOMP figures of docs/benchmarks.md, against Debian's ActiveMQ (half an hour; needs the package activemq)
-	@REPLICAMQ_BIN=$(DIST_BIN) $(PYTHON) deploy/figures $(CLUSTER)-figures
+	@REPLICAMQ_BIN=$(DIST_BIN) $(PYTHON) tests/benchmarks/figures $(CLUSTER)-figures
 
 .PHONY: figures-jms
 figures-jms: deps dist ## the JMS figures of docs/benchmarks.md (twenty minutes)

@@ -3,6 +3,7 @@
 import ast
 import os
 import subprocess
+import sys
 
 import pytest
 
@@ -45,3 +46,10 @@ def test_make_lists_every_target():
 def test_a_second_deps_changes_nothing():
     done = subprocess.run(["deploy/deps", "python"], cwd=ROOT, capture_output=True, text=True, check=True)
     assert "all there" in done.stdout
+
+
+# Release 0.1.0 documented deploy/figures.
+@pytest.mark.parametrize("name", ["tests/benchmarks/figures", "deploy/figures", "tests/jms/figures", "tests/jms/run"])
+def test_a_script_finds_its_modules_from_any_directory(name, tmp_path):
+    done = subprocess.run([sys.executable, ROOT / name, "--help"], cwd=tmp_path, capture_output=True, text=True)
+    assert done.returncode == 0, done.stderr

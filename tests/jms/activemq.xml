@@ -1,4 +1,4 @@
-<!-- ActiveMQ as the tests here need it. What stands in braces is put in by deploy/activemq.py. -->
+<!-- ActiveMQ as the tests here need it. What stands in braces is put in by tests/benchmarks/activemq.py. -->
 <beans xmlns="http://www.springframework.org/schema/beans"
   xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance"
   xsi:schemaLocation="http://www.springframework.org/schema/beans http://www.springframework.org/schema/beans/spring-beans-2.0.xsd

@@ -14,10 +14,10 @@ INTERPRETERS = {".py": rb"#!.*\bpython", ".sh": rb"#!.*\b(ba)?sh\b"}
 
 
 def project_files(root: Path) -> list[str]:
-    """Tracked files, and new ones that git does not ignore."""
+    """Tracked files, and new ones that git does not ignore. Symbolic links are left out: their targets are listed."""
     command = ["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard"]
     names = subprocess.run(command, cwd=root, capture_output=True, text=True, check=True).stdout.split("\0")
-    return sorted({name for name in names if (root / name).is_file()})
+    return sorted({name for name in names if (root / name).is_file() and not (root / name).is_symlink()})
 
 
 def has_language(path: Path, suffix: str) -> bool:

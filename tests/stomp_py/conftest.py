@@ -11,7 +11,7 @@ import pytest
 ROOT = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "deploy"))
 sys.path.insert(0, str(Path(__file__).resolve().parent))
-sys.path.append(str(ROOT / "tests"))
+sys.path += [str(ROOT / "tests/support"), str(ROOT / "tests/benchmarks")]
 
 from cluster_handle import LocalCluster  # noqa: E402
 
