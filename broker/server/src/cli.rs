@@ -14,11 +14,14 @@ use clap::error::{ContextKind, ContextValue};
 use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 use tokio::runtime::Builder;
 
-use crate::run::moderation::Moderation;
-use crate::{
-    bench, client, cluster, config, drill, durable, hash_password, logging, queue, run, status,
-    terminal, tls, transactions, users,
-};
+use replicamq::host::{self, Moderation};
+use replicamq_config as config;
+use replicamq_tools::{bench, client, drill, durable, queue, status, terminal, transactions};
+use replicamq_transport::tls;
+use tokio::sync::watch;
+
+use crate::systemd::Systemd;
+use crate::{cluster, hash_password, logging, open_files, signals};
 
 /// What the process still waits for when the broker has ended.
 const SHUTDOWN_MAX: Duration = Duration::from_secs(2);
@@ -145,7 +148,7 @@ fn serve(args: ServeArgs, matches: &ArgMatches) -> anyhow::Result<ExitCode> {
         loaded.adopt_node(recorded);
     }
     loaded.warnings.extend(tls::check(&loaded)?);
-    loaded.warnings.extend(users::check(&loaded)?);
+    loaded.warnings.extend(host::check_users(&loaded)?);
     if args.check_config {
         let shown = loaded.to_toml();
         shown
@@ -166,8 +169,18 @@ fn serve(args: ServeArgs, matches: &ArgMatches) -> anyhow::Result<ExitCode> {
     let mut runtime = one_thread();
     moderation.moderate(&mut runtime);
     let runtime = runtime.build().context("start the runtime")?;
+    open_files::leave_files(&mut loaded.config);
+    let (stopper, stop) = watch::channel(false);
+    let entered = runtime.enter();
+    runtime.spawn(signals::until_told_to_stop(stopper)?);
+    drop(entered);
     // As a task of its own it runs when it was woken, and not after each look at the sockets.
-    let node = runtime.spawn(run::serve(loaded.config, moderation));
+    let node = runtime.spawn(host::serve(
+        loaded.config,
+        moderation,
+        Arc::new(Systemd),
+        stop,
+    ));
     let served = runtime.block_on(node).context("the node panicked")?;
     // A checkpoint that is being read through must not keep the process alive.
     runtime.shutdown_timeout(SHUTDOWN_MAX);

@@ -12,9 +12,9 @@ use clap::{Args, Subcommand};
 use replicamq_cluster::{ClusterView, KeeperAccess, Operator, Place};
 use replicamq_quorum::{NodeId, Position, majority};
 
-use crate::config::{self, Address, Cluster, Secret, ZooKeeperKeys};
-use crate::status::role_label;
-use crate::terminal::{self, print};
+use replicamq_config::{self as config, ZooKeeperKeys};
+use replicamq_tools::status::role_label;
+use replicamq_tools::terminal::{self, print};
 
 /// ZooKeeper's answers; it may elect a leader of its own in the meantime.
 const KEEPER_TIMEOUT: Duration = Duration::from_secs(10);
@@ -141,17 +141,6 @@ impl KeeperArgs {
             password: password.as_ref().map(|one| one.reveal().to_owned()),
             timeout: KEEPER_TIMEOUT,
         })
-    }
-}
-
-pub(crate) fn access(cluster: &Cluster) -> KeeperAccess {
-    let servers: Vec<String> = cluster.zk_servers.iter().map(Address::authority).collect();
-    let password = cluster.zk_password.as_ref().map(Secret::reveal);
-    KeeperAccess {
-        address: servers.join(","),
-        path: cluster.zk_path.clone(),
-        password: password.map(str::to_owned),
-        timeout: KEEPER_TIMEOUT,
     }
 }
 

@@ -5,8 +5,8 @@ use std::io::{self, BufRead, IsTerminal, Read};
 use anyhow::{Context, anyhow, ensure};
 use clap::Args;
 
-use crate::config::{BOM, decode_text};
-use crate::terminal::{self, Output};
+use replicamq_config::{BOM, decode_text};
+use replicamq_tools::terminal::{self, Output};
 
 /// No password is longer.
 const PASSWORD_BYTES_MAX: u64 = 4096;

@@ -5,8 +5,8 @@ use std::io::{self, Write};
 use anyhow::{Context, anyhow};
 use tracing_subscriber::EnvFilter;
 
-use crate::config::LogFormat;
-use crate::terminal;
+use replicamq_config::LogFormat;
+use replicamq_tools::terminal;
 
 /// Starts logging; once in a process. The filter was checked with the configuration.
 pub(crate) fn start(filter: &str, format: LogFormat) -> anyhow::Result<()> {

@@ -3,31 +3,18 @@
 //! Reads the command line and hands over. Exit codes: 0 done, 1 failed, 2 the
 //! command line or the configuration is wrong.
 
-mod admin;
-mod bench;
 mod cli;
-mod client;
-mod clock;
 mod cluster;
-mod config;
-mod connection;
-mod drill;
-mod durable;
 mod hash_password;
-mod listener;
 mod logging;
-mod queue;
-mod renewed;
-mod run;
-mod status;
-mod stream;
+mod open_files;
+mod signals;
 mod systemd;
-mod terminal;
-mod tls;
-mod transactions;
-mod users;
 
 use std::process::ExitCode;
+
+use replicamq_config as config;
+use replicamq_tools::terminal;
 
 /// A panic on any thread ends the process, also in profiles that unwind.
 fn abort_on_panic() {

@@ -2,14 +2,20 @@
 //!
 //! Without a service manager (no `NOTIFY_SOCKET`) nothing happens.
 
+use replicamq::host::Observer;
 use sd_notify::NotifyState;
 
-pub(crate) fn ready() {
-    tell(&[NotifyState::Ready]);
-}
+#[derive(Debug)]
+pub(crate) struct Systemd;
 
-pub(crate) fn status(text: &str) {
-    tell(&[NotifyState::Status(text)]);
+impl Observer for Systemd {
+    fn ready(&self) {
+        tell(&[NotifyState::Ready]);
+    }
+
+    fn status(&self, text: &str) {
+        tell(&[NotifyState::Status(text)]);
+    }
 }
 
 pub(crate) fn stopping() {

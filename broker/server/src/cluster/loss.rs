@@ -11,9 +11,9 @@ use replicamq_store::{
     Fill, OpenError, Options, Seen, Store, check_tables, copy_readable, look, owner, salvage,
 };
 
-use super::{access, print};
-use crate::config::{self, Cluster, Config};
-use crate::run::ALONE;
+use super::{KEEPER_TIMEOUT, print};
+use replicamq::host::{ALONE, keeper_access};
+use replicamq_config::{self as config, Cluster, Config};
 
 /// Accept data loss, so that a damaged or emptied node can vote again.
 ///
@@ -101,7 +101,7 @@ pub(super) async fn accept_loss(args: &AcceptLossArgs) -> anyhow::Result<()> {
     let store = Store::open(options, Arc::new(drop))?.store;
     // Only now: all that took longer than a session lasts.
     let operator = match &config.cluster {
-        Some(cluster) => Some(Operator::connect(access(cluster)).await?),
+        Some(cluster) => Some(Operator::connect(keeper_access(cluster, KEEPER_TIMEOUT)).await?),
         None => None,
     };
     store.mark_filled().context("mark the store as in sync")?;
@@ -186,7 +186,7 @@ fn advised<T>(read: Result<T, OpenError>) -> anyhow::Result<T> {
 
 /// What ZooKeeper knows this node to have had behind it.
 async fn past(cluster: &Cluster, node: &NodeId) -> anyhow::Result<Past> {
-    let operator = Operator::connect(access(cluster)).await?;
+    let operator = Operator::connect(keeper_access(cluster, KEEPER_TIMEOUT)).await?;
     let mut places = operator.view().await?.places.into_iter();
     let place = places.find(|place| place.node == *node);
     Ok(place.map(|place| place.past).unwrap_or_default())

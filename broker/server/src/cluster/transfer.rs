@@ -8,8 +8,8 @@ use replicamq_proto::admin::v1::{StatusResponse, TransferRequest};
 use tokio::time::sleep;
 
 use super::print;
-use crate::clock;
-use crate::status::{NodeArgs, ask, transfer as begin};
+use replicamq_tools::status::{NodeArgs, ask, transfer as begin};
+use replicamq_transport::clock;
 
 /// The successor takes over in a small part of this, or the old master stays.
 const PATIENCE: Duration = Duration::from_secs(5);

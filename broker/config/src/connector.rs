@@ -1,0 +1,194 @@
+//! A connector for clients as `ActiveMQ` writes it: an address, and options behind a `?`, as in
+//! `tcp://0.0.0.0:61613?maximumConnections=1000&wireFormat.maxFrameSize=104857600`.
+//!
+//! An option counts, or is refused with what to do instead: none stands there for nothing.
+
+use std::fmt;
+use std::str::FromStr;
+
+use serde::de::{self, Visitor};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use super::endpoint::{Endpoint, List};
+use super::text::split_option;
+use super::value::{closest, reads_like_a_flag};
+
+const CONNECTIONS: &str = "maximumConnections";
+const FRAME: &str = "wireFormat.maxFrameSize";
+const INACTIVITY: &str = "wireFormat.maxInactivityDuration";
+const KNOWN: [&str; 3] = [CONNECTIONS, FRAME, INACTIVITY];
+
+/// A smaller frame has no room for a message.
+const FRAME_BYTES_MIN: u64 = 1 << 10;
+
+/// Options that a key stands for; `ActiveMQ` takes them with and without `transport.` before them.
+const KEYS: [(&str, &str); 4] = [
+    ("connectionTimeout", "connect_timeout"),
+    ("hbGracePeriodMultiplier", "heart_beat_grace"),
+    ("needClientAuth", "tls_client_auth = \"need\""),
+    ("wantClientAuth", "tls_client_auth = \"want\""),
+];
+
+/// Where clients connect, and what is so there alone.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ClientConnector {
+    pub endpoint: Endpoint,
+    pub options: ConnectorOptions,
+}
+
+/// What is so at one connector. The bounds of the keys count where they are lower.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct ConnectorOptions {
+    /// Clients at a time; at least 1.
+    pub connections_max: Option<u64>,
+    /// Bytes of a frame.
+    pub frame_bytes_max: Option<u64>,
+    /// An OpenWire client that is silent for so many milliseconds is gone; 0: it may be silent.
+    pub inactivity_ms: Option<u64>,
+}
+
+impl ConnectorOptions {
+    /// What stands between two `&`.
+    fn set(&mut self, option: &str) -> Result<(), String> {
+        let (name, value) = split_option(option)?;
+        match name {
+            CONNECTIONS => self.connections_max = Some(number(name, value, 1)?),
+            FRAME => self.frame_bytes_max = Some(number(name, value, FRAME_BYTES_MIN)?),
+            INACTIVITY => self.inactivity_ms = Some(number(name, value, 0)?),
+            _ => {
+                return Err(format!(
+                    "the option `{name}` is not supported: {}",
+                    cure(name)
+                ));
+            }
+        }
+        Ok(())
+    }
+}
+
+fn number(name: &str, value: &str, least: u64) -> Result<u64, String> {
+    let number = value.parse().ok().filter(|number| *number >= least);
+    number.ok_or_else(|| format!("the option {name}={value} must be {least} or more"))
+}
+
+fn cure(name: &str) -> String {
+    let bare = name.strip_prefix("transport.").unwrap_or(name);
+    if let Some((_, key)) = KEYS.iter().find(|(option, _)| *option == bare) {
+        return format!("set {key} instead");
+    }
+    match closest(name, &KNOWN) {
+        Some(near) => format!("did you mean `{near}`?"),
+        None => "remove it".to_owned(),
+    }
+}
+
+impl FromStr for ConnectorOptions {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let mut options = Self::default();
+        let given = text.split('&').filter(|option| !option.is_empty());
+        let refused: Vec<String> = given.filter_map(|one| options.set(one).err()).collect();
+        if refused.is_empty() {
+            Ok(options)
+        } else {
+            Err(refused.join("; "))
+        }
+    }
+}
+
+impl fmt::Display for ConnectorOptions {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut before = '?';
+        for (name, value) in [
+            (CONNECTIONS, self.connections_max),
+            (FRAME, self.frame_bytes_max),
+            (INACTIVITY, self.inactivity_ms),
+        ] {
+            if let Some(value) = value {
+                write!(f, "{before}{name}={value}")?;
+                before = '&';
+            }
+        }
+        Ok(())
+    }
+}
+
+impl From<Endpoint> for ClientConnector {
+    fn from(endpoint: Endpoint) -> Self {
+        Self {
+            endpoint,
+            options: ConnectorOptions::default(),
+        }
+    }
+}
+
+impl FromStr for ClientConnector {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let (address, options) = text.trim().split_once('?').unwrap_or((text, ""));
+        Ok(Self {
+            endpoint: address.trim_end_matches('/').parse()?,
+            options: options.parse()?,
+        })
+    }
+}
+
+impl fmt::Display for ClientConnector {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}{}", self.endpoint, self.options)
+    }
+}
+
+reads_like_a_flag!(
+    List<ClientConnector>,
+    "an address such as \"tcp://127.0.0.1:61613\", or \"none\"" or list
+);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn refused(text: &str) -> String {
+        text.parse::<ClientConnector>().unwrap_err()
+    }
+
+    #[test]
+    fn a_connector_of_activemq_is_read_as_it_stands_there() {
+        let usual = "tcp://0.0.0.0:61613?maximumConnections=1000&wireFormat.maxFrameSize=104857600";
+        for text in [
+            usual,
+            "stomp://0.0.0.0:61613?maximumConnections=1000&amp;wireFormat.maxFrameSize=104857600",
+            " auto+nio://0.0.0.0:61613/?wireFormat.maxFrameSize=104857600&maximumConnections=1000",
+        ] {
+            let connector: ClientConnector = text.parse().unwrap();
+            assert_eq!(connector.options.connections_max, Some(1_000), "{text}");
+            assert_eq!(connector.options.frame_bytes_max, Some(100 << 20), "{text}");
+            assert_eq!(connector.to_string(), usual);
+        }
+        let list: List<ClientConnector> = "a:1,ssl://b:2?maximumConnections=7".parse().unwrap();
+        assert_eq!(list.to_string(), "tcp://a:1,ssl://b:2?maximumConnections=7");
+    }
+
+    #[test]
+    fn an_option_that_would_do_nothing_is_refused_with_its_cure() {
+        assert_eq!(
+            refused(
+                "ssl://a:1?transport.needClientAuth=true&maximumConections=3&transport.trace=true"
+            ),
+            "the option `transport.needClientAuth` is not supported: set tls_client_auth = \"need\" instead; \
+             the option `maximumConections` is not supported: did you mean `maximumConnections`?; \
+             the option `transport.trace` is not supported: remove it"
+        );
+        for (text, reason) in [
+            ("a:1?maximumConnections", "has no value"),
+            ("a:1?maximumConnections=0", "must be 1 or more"),
+            ("a:1?wireFormat.maxFrameSize=1023", "must be 1024 or more"),
+            ("a:1?maximumConnections=many", "must be 1 or more"),
+            ("a?maximumConnections=1", "the port is missing"),
+        ] {
+            assert!(refused(text).contains(reason), "{text}: {}", refused(text));
+        }
+    }
+}

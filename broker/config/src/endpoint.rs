@@ -1,0 +1,188 @@
+//! Where clients connect, and what they speak there below STOMP: `tcp://…`, `ssl://…`, `ws://…`
+//! or `wss://…`.
+
+use std::fmt;
+use std::net::SocketAddr;
+use std::str::FromStr;
+
+use serde::de::{self, Visitor};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use super::address::Address;
+use super::value::reads_like_a_flag;
+
+/// What carries the frames.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Transport {
+    Tcp,
+    Tls,
+    WebSocket,
+    WebSocketTls,
+}
+
+/// Schemes as `ActiveMQ` and others write them; the first of each is ours. What is spoken above it
+/// the first bytes tell at every port, as with `ActiveMQ`'s `auto`.
+const SCHEMES: [(&str, Transport); 15] = [
+    ("tcp", Transport::Tcp),
+    ("ssl", Transport::Tls),
+    ("ws", Transport::WebSocket),
+    ("wss", Transport::WebSocketTls),
+    ("stomp", Transport::Tcp),
+    ("stomp+nio", Transport::Tcp),
+    ("nio", Transport::Tcp),
+    ("stomp+ssl", Transport::Tls),
+    ("stomp+nio+ssl", Transport::Tls),
+    ("nio+ssl", Transport::Tls),
+    ("tls", Transport::Tls),
+    ("auto", Transport::Tcp),
+    ("auto+nio", Transport::Tcp),
+    ("auto+ssl", Transport::Tls),
+    ("auto+nio+ssl", Transport::Tls),
+];
+
+impl Transport {
+    pub fn is_tls(self) -> bool {
+        match self {
+            Self::Tls | Self::WebSocketTls => true,
+            Self::Tcp | Self::WebSocket => false,
+        }
+    }
+
+    pub fn is_web(self) -> bool {
+        match self {
+            Self::WebSocket | Self::WebSocketTls => true,
+            Self::Tcp | Self::Tls => false,
+        }
+    }
+
+    pub fn scheme(self) -> &'static str {
+        match self {
+            Self::Tcp => "tcp",
+            Self::Tls => "ssl",
+            Self::WebSocket => "ws",
+            Self::WebSocketTls => "wss",
+        }
+    }
+}
+
+/// One address, and how to speak there.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Endpoint {
+    pub transport: Transport,
+    pub address: Address,
+}
+
+impl Endpoint {
+    pub fn tcp(address: Address) -> Self {
+        Self {
+            transport: Transport::Tcp,
+            address,
+        }
+    }
+
+    pub fn at(transport: Transport, address: SocketAddr) -> Self {
+        let address = Address::new(&address.ip().to_string(), address.port());
+        Self { transport, address }
+    }
+}
+
+impl FromStr for Endpoint {
+    type Err = String;
+
+    /// Without a scheme it is plain TCP.
+    fn from_str(text: &str) -> Result<Self, String> {
+        let text = text.trim();
+        let (scheme, authority) = text.split_once("://").unwrap_or(("tcp", text));
+        let known = SCHEMES.iter().find(|(known, _)| *known == scheme);
+        let Some((_, transport)) = known else {
+            return Err(format!(
+                "`{text}` has the unsupported scheme {scheme}://: use tcp://, ssl://, ws:// or wss://"
+            ));
+        };
+        Ok(Self {
+            transport: *transport,
+            address: Address::from_authority(authority)?,
+        })
+    }
+}
+
+impl fmt::Display for Endpoint {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let scheme = self.transport.scheme();
+        write!(f, "{scheme}://{}", self.address.authority())
+    }
+}
+
+/// Several with commas between, or `none`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct List<T>(pub Vec<T>);
+
+impl<T: FromStr<Err = String>> FromStr for List<T> {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        if text.trim() == "none" {
+            return Ok(Self(Vec::new()));
+        }
+        text.split(',')
+            .map(str::parse)
+            .collect::<Result<_, _>>()
+            .map(Self)
+    }
+}
+
+impl<T: fmt::Display> fmt::Display for List<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.0.is_empty() {
+            return f.write_str("none");
+        }
+        for (index, one) in self.0.iter().enumerate() {
+            let comma = if index == 0 { "" } else { "," };
+            write!(f, "{comma}{one}")?;
+        }
+        Ok(())
+    }
+}
+
+reads_like_a_flag!(
+    List<Endpoint>,
+    "an address such as \"tcp://127.0.0.1:61613\", or \"none\"" or list
+);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_scheme_says_what_is_spoken() {
+        for (text, shown) in [
+            ("127.0.0.1:61613", "tcp://127.0.0.1:61613"),
+            ("stomp://a:61613", "tcp://a:61613"),
+            (" stomp+ssl://[::1]:61614 ", "ssl://[::1]:61614"),
+            ("ws://a:1", "ws://a:1"),
+            ("wss://a:1", "wss://a:1"),
+            ("auto+nio://a:1", "tcp://a:1"),
+            ("auto+nio+ssl://a:1", "ssl://a:1"),
+        ] {
+            let endpoint: Endpoint = text.parse().unwrap();
+            assert_eq!(endpoint.to_string(), shown);
+            assert_eq!(shown.parse(), Ok(endpoint));
+        }
+        let refused = "mqtt://a:1883".parse::<Endpoint>().unwrap_err();
+        assert!(refused.contains("use tcp://, ssl://"), "{refused}");
+        assert!("ssl://a".parse::<Endpoint>().is_err());
+    }
+
+    #[test]
+    fn several_are_named_with_commas_between() {
+        let text = "tcp://a:1,ssl://a:2,ws://a:3";
+        let endpoints: List<Endpoint> = text.parse().unwrap();
+        assert_eq!(endpoints.0.len(), 3);
+        assert_eq!(endpoints.to_string(), text);
+        let none: List<Endpoint> = "none".parse().unwrap();
+        assert_eq!((none.0.len(), none.to_string().as_str()), (0, "none"));
+        for text in ["", "tcp://a:1,", "none,tcp://a:1"] {
+            assert!(text.parse::<List<Endpoint>>().is_err(), "{text}");
+        }
+    }
+}

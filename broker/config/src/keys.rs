@@ -1,0 +1,202 @@
+//! Every key, once: its name in a file, its flag, its variable, and what it means.
+#![expect(clippy::doc_markdown, reason = "these comments are what --help prints")]
+
+use std::path::PathBuf;
+
+use serde::{Deserialize, Serialize};
+
+use super::address::{Address, Connector, HostName, NodeName, ZkAddress, ZkPath};
+use super::broker_name::BrokerName;
+use super::clients::{ClientAuth, WebOrigins};
+use super::compatibility::Mode;
+use super::connector::ClientConnector;
+use super::endpoint::{Endpoint, List};
+use super::policy::Table;
+use super::value::{Bytes, Factor, Interval, LogFormat, Secret, Share, SyncMode};
+
+/// Makes of a table of keys the struct that clap and TOML both fill.
+macro_rules! keys {
+    ($( $heading:literal { $( $(#[doc = $doc:literal])+ $name:ident: $type:ty, $variable:literal, $value:literal; )+ } )+) => {
+        /// What one source (flags and variables, or a file) says; `None` where it says nothing.
+        #[derive(Debug, Clone, Default, clap::Args, Serialize, Deserialize)]
+        #[serde(deny_unknown_fields)]
+        pub struct Keys {
+            $( $(
+                $(#[doc = $doc])+
+                #[arg(long, env = $variable, hide_env_values = true, value_name = $value, help_heading = $heading)]
+                #[serde(default, deserialize_with = "super::quoted::optional")]
+                pub $name: Option<$type>,
+            )+ )+
+            /// Rules for destinations. Only a file has them.
+            #[arg(skip)]
+            #[serde(default, skip_serializing)]
+            pub policy: Vec<Table>,
+        }
+
+        /// Every key's name and variable, in the order of the table.
+        pub const KEYS: &[(&str, &str)] = &[$( $( (stringify!($name), $variable), )+ )+];
+
+        impl Keys {
+            /// What this source says, and where it says nothing, what the other one does.
+            pub(super) fn or(self, other: Self) -> Self {
+                Self {
+                    $( $( $name: self.$name.or(other.$name), )+ )+
+                    policy: [self.policy, other.policy].concat(),
+                }
+            }
+        }
+    };
+}
+
+keys! {
+    "Node" {
+        /// Host name or IP address at which other nodes and clients reach this machine [default: the machine's host name]
+        hostname: HostName, "REPLICAMQ_HOSTNAME", "NAME";
+        /// Name of this node in the cluster; it is recorded in the data directory and cannot be changed later [default: the hostname; a standalone broker keeps the name that its directory records]
+        node: NodeName, "REPLICAMQ_NODE", "NAME";
+        /// Name of the broker, which clients see; use the same value on every node [default: zk_path with dots for slashes, or the node name without zk_address]
+        broker_name: BrokerName, "REPLICAMQ_BROKER_NAME", "NAME";
+        /// Data directory, created if it is missing; ~ and environment variables are expanded [default: replicamq/NODE, or replicamq/standalone without zk_address, in $XDG_DATA_HOME or ~/.local/share]
+        directory: PathBuf, "REPLICAMQ_DIRECTORY", "DIR";
+        /// Log filter: a level (off, error, warn, info, debug or trace), target=level pairs, or both, comma-separated [default: info,zookeeper_client=error]
+        log: String, "REPLICAMQ_LOG", "FILTER";
+        /// Log format: text or json [default: text]
+        log_format: LogFormat, "REPLICAMQ_LOG_FORMAT", "FORMAT";
+        /// Whose behaviour applies where ReplicaMQ and ActiveMQ Classic differ: replicamq or activemq; use the same value on every node [default: replicamq]
+        compatibility: Mode, "REPLICAMQ_COMPATIBILITY", "MODE";
+    }
+    "Connectors" {
+        /// Listen addresses for JMS and other OpenWire clients, comma-separated, or none; the schemes are tcp:// and ssl:// (TLS) [default: tcp://127.0.0.1:61616]
+        openwire: List<ClientConnector>, "REPLICAMQ_OPENWIRE", "URI,…";
+        /// Listen addresses for STOMP clients, comma-separated, or none; the schemes are tcp://, ssl:// (TLS), ws:// and wss:// (WebSocket) [default: tcp://127.0.0.1:61613]
+        stomp: List<ClientConnector>, "REPLICAMQ_STOMP", "URI,…";
+        /// Listen address of the gRPC admin API, which `replicamq status` and the other admin commands use, or none [default: tcp://127.0.0.1:8161]
+        admin: Connector, "REPLICAMQ_ADMIN", "URI";
+        /// Addresses advertised to OpenWire clients, one for each address in openwire and in the same order [default: openwire, with hostname in place of 0.0.0.0]
+        advertise_openwire: List<Endpoint>, "REPLICAMQ_ADVERTISE_OPENWIRE", "URI,…";
+        /// Whether OpenWire clients that use a failover: URI are sent the advertised addresses of all nodes: true or false [default: true in a cluster]
+        update_cluster_clients: bool, "REPLICAMQ_UPDATE_CLUSTER_CLIENTS", "BOOL";
+        /// Addresses advertised for STOMP clients, one for each address in stomp and in the same order [default: stomp, with hostname in place of 0.0.0.0]
+        advertise_stomp: List<Endpoint>, "REPLICAMQ_ADVERTISE_STOMP", "URI,…";
+        /// Address at which other nodes reach this node's admin API [default: admin, with hostname in place of 0.0.0.0]
+        advertise_admin: Address, "REPLICAMQ_ADVERTISE_ADMIN", "URI";
+        /// Origins allowed to open WebSocket connections in addition to the connector's own host, comma-separated, such as `https://shop.example.com`; * allows any origin
+        web_origins: WebOrigins, "REPLICAMQ_WEB_ORIGINS", "ORIGIN,…";
+        /// PEM file with the server certificate for ssl:// and wss://, followed by any intermediate certificates; a renewed certificate takes effect without a restart
+        tls_certificate: PathBuf, "REPLICAMQ_TLS_CERTIFICATE", "FILE";
+        /// PEM file with the unencrypted private key for tls_certificate
+        tls_key: PathBuf, "REPLICAMQ_TLS_KEY", "FILE";
+        /// PEM file with the CA certificates used to verify client certificates
+        tls_client_ca: PathBuf, "REPLICAMQ_TLS_CLIENT_CA", "FILE";
+        /// Whether TLS clients must present a certificate: none (not requested), want (optional) or need (required) [default: need with tls_client_ca, otherwise none]
+        tls_client_auth: ClientAuth, "REPLICAMQ_TLS_CLIENT_AUTH", "HOW";
+        /// File of users allowed to connect, one line each as printed by `replicamq hash-password`; changes take effect without a restart; if unset, clients are not authenticated
+        users_file: PathBuf, "REPLICAMQ_USERS_FILE", "FILE";
+        /// Whether clients without a user name and password may connect when users_file is set: true or false [default: false with users_file]
+        anonymous_access: bool, "REPLICAMQ_ANONYMOUS_ACCESS", "BOOL";
+    }
+    "Cluster" {
+        /// ZooKeeper servers, comma-separated; if unset, the broker runs standalone
+        zk_address: ZkAddress, "REPLICAMQ_ZK_ADDRESS", "HOST:PORT,…";
+        /// ZooKeeper path for the cluster's znodes; each cluster needs its own [default: /replicamq]
+        zk_path: ZkPath, "REPLICAMQ_ZK_PATH", "PATH";
+        /// Password that restricts access to the cluster's znodes; it must be the same on every node and set before the first start
+        zk_password: Secret, "REPLICAMQ_ZK_PASSWORD", "SECRET";
+        /// File containing the ZooKeeper password, as an alternative to zk_password
+        zk_password_file: PathBuf, "REPLICAMQ_ZK_PASSWORD_FILE", "FILE";
+        /// Time after which ZooKeeper expires the session of an unresponsive node; failover does not wait for it [default: 6s]
+        zk_session_timeout: Interval, "REPLICAMQ_ZK_SESSION_TIMEOUT", "TIME";
+        /// Number of nodes in the cluster, 1 to 9, the same on every node; a majority of them is a quorum [default: 3]
+        replicas: u32, "REPLICAMQ_REPLICAS", "COUNT";
+        /// Listen address for replication between nodes; port 0 selects a free port, which the other nodes learn from ZooKeeper [default: tcp://0.0.0.0:61619, or `tcp://[::]:61619` if the advertised address is IPv6 only]
+        bind: Address, "REPLICAMQ_BIND", "URI";
+        /// Address at which other nodes reach this node for replication [default: bind, with hostname in place of 0.0.0.0]
+        advertise_replication: Address, "REPLICAMQ_ADVERTISE_REPLICATION", "URI";
+        /// Election priority: among nodes that are equally up to date, the one with the highest weight becomes master [default: 1]
+        weight: u32, "REPLICAMQ_WEIGHT", "NUMBER";
+        /// Where a persistent message must be stored before its send is confirmed: quorum_disk, quorum_mem, or a comma-separated combination of local_mem, local_disk, remote_mem and remote_disk [default: quorum_disk]
+        sync: SyncMode, "REPLICAMQ_SYNC", "MODE";
+        /// Shared secret that authenticates nodes to each other and admin commands to nodes; it must be the same on every node
+        security_token: Secret, "REPLICAMQ_SECURITY_TOKEN", "SECRET";
+        /// File containing the security token, as an alternative to security_token
+        security_token_file: PathBuf, "REPLICAMQ_SECURITY_TOKEN_FILE", "FILE";
+        /// Maximum interval between heartbeats from the master to the replicas; must be shorter than lease [default: 50ms]
+        heartbeat: Interval, "REPLICAMQ_HEARTBEAT", "TIME";
+        /// Time without contact with a quorum after which the master stops serving clients; must be shorter than suspicion [default: 500ms]
+        lease: Interval, "REPLICAMQ_LEASE", "TIME";
+        /// Time without contact with the master after which a replica allows a new election; must be longer than lease [default: 800ms]
+        suspicion: Interval, "REPLICAMQ_SUSPICION", "TIME";
+    }
+    "Limits" {
+        /// Maximum size of a client frame, and therefore of a message, 1KiB to 512MiB [default: 128MiB]
+        frame_bytes_max: Bytes, "REPLICAMQ_FRAME_BYTES_MAX", "BYTES";
+        /// Maximum number of concurrent client connections across all connectors [default: 10000]
+        connections_max: u32, "REPLICAMQ_CONNECTIONS_MAX", "COUNT";
+        /// Time allowed between opening a connection and sending the CONNECT frame, 1s to 10m [default: 30s]
+        connect_timeout: Interval, "REPLICAMQ_CONNECT_TIMEOUT", "TIME";
+        /// Number of heartbeat intervals, 1 to 100, after which a silent STOMP client is disconnected; fractions such as 1.5 are allowed [default: 2]
+        heart_beat_grace: Factor, "REPLICAMQ_HEART_BEAT_GRACE", "FACTOR";
+        /// Number of recent persistent sends remembered for duplicate detection, 1024 to 16777216; each uses about 30 bytes of memory [default: 400000]
+        duplicate_window: u32, "REPLICAMQ_DUPLICATE_WINDOW", "COUNT";
+        /// Maximum number of queues and topics, 1 to 1000000; by default, empty and unused ones are deleted after ten minutes, or when a new one needs their place [default: 10000]
+        destinations_max: u32, "REPLICAMQ_DESTINATIONS_MAX", "COUNT";
+        /// Maximum number of durable subscriptions, active or inactive, 1 to 1000000 [default: 10000]
+        durables_max: u32, "REPLICAMQ_DURABLES_MAX", "COUNT";
+        /// Maximum length of a selector, 1KiB to 256KiB [default: 128KiB]
+        selector_bytes_max: Bytes, "REPLICAMQ_SELECTOR_BYTES_MAX", "BYTES";
+        /// Maximum number of messages sent in one transaction [default: 1000000]
+        transaction_messages_max: u32, "REPLICAMQ_TRANSACTION_MESSAGES_MAX", "COUNT";
+        /// Maximum total size of the messages sent in one transaction [default: 1GiB]
+        transaction_bytes_max: Bytes, "REPLICAMQ_TRANSACTION_BYTES_MAX", "BYTES";
+        /// Maximum number of messages acknowledged in one transaction, 20000 to 300000 [default: 131072]
+        transaction_acks_max: u32, "REPLICAMQ_TRANSACTION_ACKS_MAX", "COUNT";
+        /// Memory for everything that client connections hold, at least 32MiB; a quarter is reserved for incoming messages and the rest for deliveries [default: 256MiB]
+        connection_bytes_max: Bytes, "REPLICAMQ_CONNECTION_BYTES_MAX", "BYTES";
+        /// Memory for messages, as a size (at least 16MiB) or a percentage of the memory available to the process; half holds non-persistent messages, which overflow to the store, and half caches messages that are next for delivery [default: 128MiB]
+        memory_bytes_max: Share, "REPLICAMQ_MEMORY_BYTES_MAX", "SIZE";
+        /// Maximum total size of stored messages, as a size or a percentage of the disk; producers block at the limit; 0 means no limit [default: 40%]
+        store_bytes_max: Share, "REPLICAMQ_STORE_BYTES_MAX", "SIZE";
+        /// Store usage, as a size or a percentage of the disk, at which non-persistent messages stop overflowing to the store and their producers block; 0 means that only store_bytes_max applies [default: 0]
+        temp_bytes_max: Share, "REPLICAMQ_TEMP_BYTES_MAX", "SIZE";
+        /// Size of each segment file of the replication log, at least 1MiB; reduced to 1/64 of the disk if that is less [default: 64MiB]
+        log_segment_bytes: Bytes, "REPLICAMQ_LOG_SEGMENT_BYTES", "BYTES";
+        /// Amount of replication log kept so that replicas can catch up; a replica that is further behind resynchronizes from a snapshot; the default is reduced to 1/16 of the disk if that is less [default: 1GiB]
+        log_retention_bytes: Bytes, "REPLICAMQ_LOG_RETENTION_BYTES", "BYTES";
+        /// Time, at least 1m, for which a replication log segment is kept after the next one is started, even if log_retention_bytes is not reached [default: 7d]
+        log_retention_age: Interval, "REPLICAMQ_LOG_RETENTION_AGE", "TIME";
+        /// Maximum bytes per second for sending a snapshot to another node, at least 64KiB, to limit the impact on clients; 0 means no limit [default: 64MiB]
+        snapshot_rate: Bytes, "REPLICAMQ_SNAPSHOT_RATE", "BYTES";
+        /// Maximum bytes per second read by the hourly scrub, which checks all stored data for corruption; 0 disables scrubbing [default: 4MiB]
+        scrub_rate: Bytes, "REPLICAMQ_SCRUB_RATE", "BYTES";
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_variable_is_its_key_in_capitals() {
+        for (name, variable) in KEYS {
+            assert_eq!(*variable, format!("REPLICAMQ_{}", name.to_uppercase()));
+        }
+    }
+
+    #[test]
+    fn what_the_first_source_says_wins() {
+        let first = Keys {
+            weight: Some(2),
+            ..Keys::default()
+        };
+        let second = Keys {
+            weight: Some(3),
+            replicas: Some(5),
+            ..Keys::default()
+        };
+        let both = first.or(second);
+        assert_eq!(
+            (both.weight, both.replicas, both.sync),
+            (Some(2), Some(5), None)
+        );
+    }
+}

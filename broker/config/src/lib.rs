@@ -1,0 +1,346 @@
+//! What a node is told: from flags, before variables, before a file, before defaults.
+//!
+//! Everything is checked here, once, and refused with its place and the cure; what
+//! comes out is typed and complete. Nothing behind this module reads a variable.
+#![doc(hidden)]
+
+mod address;
+mod broker_name;
+mod clients;
+mod compatibility;
+mod connector;
+mod endpoint;
+mod file;
+mod filter;
+#[cfg(any(test, fuzzing))]
+pub mod fuzz;
+mod hints;
+mod keys;
+mod origin;
+mod paths;
+mod policy;
+mod quoted;
+mod refusal;
+mod resolve;
+mod secrets;
+mod show;
+mod text;
+#[cfg(test)]
+mod typed_test;
+mod value;
+mod variables;
+mod zookeeper;
+
+use std::fmt;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use clap::ArgMatches;
+use replicamq_core::{Compatibility, Policies};
+
+pub use address::Address;
+pub use clients::ANY_ORIGIN;
+pub use endpoint::{Endpoint, Transport};
+pub use keys::KEYS;
+pub use keys::Keys;
+pub use policy::reference as policy_reference;
+pub use refusal::Refusal;
+pub use text::{
+    BOM, decode_text, has_utf16_bom, is_utf16, read_text, split_option, text_lines, trim_text,
+};
+pub use value::{Durability, Interval, LogFormat, Secret, Share, SyncMode, closest};
+pub use variables::OTHERS as OTHER_VARIABLES;
+pub use zookeeper::ZooKeeperKeys;
+
+use origin::Origins;
+
+/// A node's configuration, complete and checked.
+#[derive(Debug, Clone)]
+pub struct Config {
+    /// The node's name.
+    pub node: String,
+    /// A standalone broker without a configured `node` takes the name that its directory records.
+    pub adopts_node: bool,
+    /// Where messages are kept; may not exist yet.
+    pub directory: PathBuf,
+    /// `None`: a standalone broker.
+    pub cluster: Option<Cluster>,
+    /// When a send is safe.
+    pub sync: SyncMode,
+    /// What nodes, and tools that ask them, prove to know.
+    pub security_token: Option<Secret>,
+    /// Where clients connect; none: they cannot. Those for STOMP come first.
+    pub clients: Vec<ClientPort>,
+    /// Clients that can hear it are told where all nodes are.
+    pub update_cluster_clients: bool,
+    /// For the ports with TLS.
+    pub tls: Option<Tls>,
+    /// From which pages browsers may connect, beside those of the port's own host.
+    pub web_origins: Vec<String>,
+    /// Who may connect, if not everybody.
+    pub logins: Option<Logins>,
+    /// Where operators' tools connect.
+    pub admin: Option<Listen>,
+    pub intervals: Intervals,
+    pub limits: Limits,
+    /// What is so for some destinations.
+    pub policies: Policies,
+    pub compatibility: Compatibility,
+    /// `None` unless it is configured; the default depends on `cluster` and `node`.
+    pub broker_name: Option<String>,
+    /// A filter that parses.
+    pub log: String,
+    pub log_format: LogFormat,
+}
+
+/// A listener.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Listen {
+    /// Where to listen; port 0 lets the system choose.
+    pub bind: Address,
+    /// What others are told to connect to; port 0 means the port that was chosen.
+    pub advertised: Address,
+}
+
+/// What the clients of a port are meant to speak. The first bytes of each tell what it does speak, and
+/// it is understood.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Language {
+    Stomp,
+    OpenWire,
+}
+
+impl Language {
+    /// The key that names its connectors.
+    pub fn key(self) -> &'static str {
+        match self {
+            Self::Stomp => "stomp",
+            Self::OpenWire => "openwire",
+        }
+    }
+}
+
+impl fmt::Display for Language {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Stomp => "STOMP",
+            Self::OpenWire => "OpenWire",
+        })
+    }
+}
+
+/// A listener for clients.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ClientPort {
+    pub language: Language,
+    pub transport: Transport,
+    pub listen: Listen,
+    /// Its clients at a time; `Limits` has the bound of all ports together, which is no lower.
+    pub connections_max: usize,
+    /// The same of a frame.
+    pub frame_bytes_max: usize,
+    /// OpenWire clients that agree to signs of life are gone after so long without one; 0: they
+    /// are not asked for any. `None` unless the connector's address sets it.
+    pub inactivity_ms: Option<u64>,
+}
+
+/// Who may connect.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Logins {
+    /// A name and the hash of a password in each line.
+    pub users_file: PathBuf,
+    /// And whoever gives neither a name nor a password.
+    pub anonymous: bool,
+}
+
+/// What the ports with TLS prove, and what they ask for. The files are PEM.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Tls {
+    pub certificate: PathBuf,
+    pub key: PathBuf,
+    /// `None`: clients are not asked for certificates.
+    pub clients: Option<TlsClients>,
+}
+
+/// Whose certificates count.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TlsClients {
+    pub ca: PathBuf,
+    /// Clients without one are refused.
+    pub are_needed: bool,
+}
+
+/// Where a cluster lives in ZooKeeper, if nothing else is said.
+pub const ZK_PATH_DEFAULT: &str = "/replicamq";
+
+/// What makes a node one of several.
+#[derive(Debug, Clone)]
+pub struct Cluster {
+    /// At least 1.
+    pub replicas: u32,
+    pub weight: u32,
+    pub replication: Listen,
+    /// `bind` was not set, so its address family may follow the advertised address.
+    pub bind_is_default: bool,
+    /// Never empty.
+    pub zk_servers: Vec<Address>,
+    pub zk_path: String,
+    pub zk_password: Option<Secret>,
+    pub zk_session_timeout: Duration,
+}
+
+/// Invariant: heartbeat < lease < suspicion.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Intervals {
+    pub heartbeat: Duration,
+    pub lease: Duration,
+    pub suspicion: Duration,
+}
+
+/// Bounds, each above zero but for the rates.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Limits {
+    pub frame_bytes_max: usize,
+    pub connections_max: usize,
+    pub connect_timeout: Duration,
+    /// Of a client's heart-beats.
+    pub heart_beat_grace_percent: u32,
+    pub duplicate_window: u32,
+    pub destinations_max: usize,
+    pub durables_max: usize,
+    pub selector_bytes_max: usize,
+    pub transaction_messages_max: u64,
+    pub transaction_bytes_max: u64,
+    pub transaction_acks_max: usize,
+    pub connection_bytes_max: u64,
+    /// Of the memory that this process may have.
+    pub memory_bytes_max: Share,
+    /// 0: no limit.
+    pub store_bytes_max: Share,
+    /// 0: no limit of its own.
+    pub temp_bytes_max: Share,
+    pub log_segment_bytes: u64,
+    pub log_retention_bytes: u64,
+    /// Only the default is reduced on a small volume.
+    pub is_log_retention_default: bool,
+    pub log_retention_age: Duration,
+    /// Bytes a second for each; 0: as many as go.
+    pub snapshot_rate: u64,
+    /// Bytes a second; 0: nothing is scrubbed.
+    pub scrub_rate: u64,
+}
+
+/// A configuration with what a user should be told about it.
+#[derive(Debug)]
+pub struct Loaded {
+    pub config: Config,
+    /// What is allowed and probably not meant.
+    pub warnings: Vec<String>,
+    /// Every key as it counts, for `--check-config`.
+    effective: Keys,
+    origins: Origins,
+}
+
+impl Config {
+    /// The first port that takes STOMP without TLS.
+    pub fn plain_stomp(&self) -> Option<&Listen> {
+        let is_plain = |port: &&ClientPort| port.transport == Transport::Tcp;
+        self.clients.iter().find(is_plain).map(|port| &port.listen)
+    }
+
+    /// Where clients reach this node, for operators and for the other nodes' clients.
+    pub fn client_addresses(&self) -> String {
+        let shown: Vec<String> = self.clients.iter().map(ClientPort::url).collect();
+        shown.join(",")
+    }
+}
+
+impl ClientPort {
+    /// Where clients reach it, as those of `ActiveMQ` write it: with `tcp://` and `ssl://` they speak OpenWire.
+    pub fn url(&self) -> String {
+        let scheme = match (self.language, self.transport) {
+            (Language::OpenWire, transport) => transport.scheme(),
+            (Language::Stomp, Transport::Tcp) => "stomp",
+            (Language::Stomp, Transport::Tls) => "stomp+ssl",
+            (Language::Stomp, Transport::WebSocket) => "ws",
+            (Language::Stomp, Transport::WebSocketTls) => "wss",
+        };
+        format!("{scheme}://{}", self.listen.advertised.authority())
+    }
+}
+
+impl Loaded {
+    /// Takes the node name that the data directory records, unless a name is configured or this is a cluster node.
+    pub fn adopt_node(&mut self, recorded: String) {
+        if self.config.adopts_node {
+            self.effective.node = Some(address::NodeName(recorded.clone()));
+            self.config.node = recorded;
+        }
+    }
+
+    /// Refuses the value of a key for what only shows when it is used.
+    pub fn refuse(&self, key: &str, problem: String, cure: &str) -> Refusal {
+        Refusal::at(self.origins.of(key), problem).cure(cure)
+    }
+
+    /// The effective configuration as TOML, with where each value came from;
+    /// secrets are hidden.
+    pub fn to_toml(&self) -> String {
+        show::to_toml(&self.effective, &self.origins)
+    }
+}
+
+/// Joins flags and variables (as clap read them) with a file and the defaults.
+pub fn load(given: Keys, matches: &ArgMatches, file: Option<&Path>) -> Result<Loaded, Refusal> {
+    let variables = std::env::vars_os().map(|(name, _)| name.to_string_lossy().into_owned());
+    let unknown = variables::check(variables)?;
+    let mut origins = Origins::from_matches(matches);
+    let keys = match file {
+        Some(path) => given.or(file::read(path, &mut origins)?),
+        None => given,
+    };
+    let mut loaded = resolve::resolve(keys, origins, &resolve::Surroundings::here())?;
+    loaded.warnings.extend(unknown);
+    let is_empty = |path: &&Path| {
+        path.metadata()
+            .is_ok_and(|file| file.is_file() && file.len() == 0)
+    };
+    let empty = file.filter(is_empty);
+    loaded
+        .warnings
+        .extend(empty.map(|path| format!("the configuration file {} is empty", path.display())));
+    Ok(loaded)
+}
+
+/// A node's configuration from its file alone: for tools that talk to the node.
+pub fn load_file(path: &Path) -> Result<Config, Refusal> {
+    let mut origins = Origins::default();
+    let keys = file::read(path, &mut origins)?;
+    let loaded = resolve::resolve(keys, origins, &resolve::Surroundings::here())?;
+    Ok(loaded.config)
+}
+
+/// The configuration of a broker that stands alone with its data here.
+pub fn load_directory(directory: &Path) -> Result<Config, Refusal> {
+    let keys = Keys {
+        directory: Some(directory.to_owned()),
+        ..Keys::default()
+    };
+    let loaded = resolve::resolve(keys, Origins::default(), &resolve::Surroundings::here())?;
+    Ok(loaded.config)
+}
+
+/// Reads a security token file.
+pub fn read_secret_file(path: &Path) -> Result<Secret, Refusal> {
+    secrets::read_token(&expanded(path)?)
+        .map_err(|(problem, hint)| Refusal::new(path.display().to_string(), problem).cure(hint))
+}
+
+/// Expands a path that a command got as a flag or variable, in the same way as `serve`.
+pub fn expanded(path: &Path) -> Result<PathBuf, Refusal> {
+    match paths::expand(path, paths::process_variable) {
+        Ok(paths::Expansion::Path(path)) => Ok(path),
+        Ok(paths::Expansion::Literal) => Ok(path.to_owned()),
+        Err(problem) => Err(Refusal::new(path.display().to_string(), problem)),
+    }
+}

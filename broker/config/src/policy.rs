@@ -1,0 +1,351 @@
+//! Rules for destinations, as a file writes them: `[[policy]]` tables, each with the names that it is
+//! for and some settings. What a setting does, the core knows.
+
+pub mod reference;
+
+use std::fmt;
+use std::str::FromStr;
+
+use replicamq_core::{DeadLetterQueue, DestinationKind, Pattern, Rule, Settings};
+use serde::de::{self, Visitor};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use super::origin::Origin;
+use super::refusal::Refusal;
+use super::value::{Bytes, Factor, Interval, Percent, reads_like_a_flag};
+
+/// The name of the tables.
+pub(super) const POLICY: &str = "policy";
+
+/// Makes of a table of settings one `[[policy]]`, and what the core gets of it.
+macro_rules! settings {
+    ($( $(#[doc = $doc:literal])+ $name:ident: $type:ty => $meant:ident, $default:literal, $activemq:literal; )+) => {
+        /// One `[[policy]]`; `None` where it says nothing.
+        #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+        #[serde(deny_unknown_fields)]
+        pub struct Table {
+            queue: Option<Names>,
+            topic: Option<Names>,
+            $(
+                #[serde(default, deserialize_with = "super::quoted::optional")]
+                $name: Option<$type>,
+            )+
+        }
+
+        /// Everything that a `[[policy]]` may say, in the order in which it is shown.
+        pub(super) const SETTINGS: &[&str] = &["queue", "topic", $( stringify!($name), )+];
+
+        /// Each setting with ActiveMQ's names for it, separated by spaces.
+        pub(super) const ACTIVEMQ_NAMES: &[(&str, &str)] = &[$( (stringify!($name), $activemq), )+];
+
+        const DOCUMENTED: &[reference::Setting] = &[$( reference::Setting {
+            name: stringify!($name),
+            default: $default,
+            description: concat!($($doc),+),
+            activemq: $activemq,
+        }, )+];
+
+        impl Table {
+            fn settings(&self) -> Settings {
+                Settings { $( $meant: self.$name.clone().map(Into::into), )+ }
+            }
+
+            /// The settings that it has.
+            fn said(&self) -> impl Iterator<Item = &'static str> {
+                let all = [$( (stringify!($name), self.$name.is_some()), )+];
+                all.into_iter().filter_map(|(name, is_said)| is_said.then_some(name))
+            }
+        }
+    };
+}
+
+// A setting: its description, key and type, its name in the core, its default in TOML, and ActiveMQ's names for it.
+settings! {
+    /// How often a message is redelivered after a NACK or rollback before it is dead-lettered; -1 means no limit
+    redeliveries_max: Redeliveries => redeliveries_max, "6", "maximumRedeliveries";
+    /// The delay before the first redelivery
+    redelivery_delay: Interval => redelivery_delay_ms, r#""0ms""#, "initialRedeliveryDelay";
+    /// The factor by which the delay grows with each further redelivery
+    redelivery_backoff: Factor => redelivery_backoff_percent, "1", "backOffMultiplier";
+    /// The upper limit of the growing delay
+    redelivery_delay_max: Interval => redelivery_delay_max_ms, r#""1d""#, "maximumRedeliveryDelay";
+    /// Random jitter on each delay, so that messages that failed together are not redelivered together
+    redelivery_spread: Percent => redelivery_spread_percent, r#""0%""#, "useCollisionAvoidance collisionAvoidancePercent";
+    /// The dead-letter queue; a `*` stands for the name of the original destination, and `"none"` discards dead letters
+    dead_letter_queue: Letters => dead_letter_queue, r#""ActiveMQ.DLQ""#, "sharedDeadLetterStrategy individualDeadLetterStrategy discarding";
+    /// The bytes that a queue may hold before its producers block; 0 means three quarters of `store_bytes_max`
+    queue_bytes_max: Bytes => queue_bytes_max, "0", "memoryLimit";
+    /// The messages that a queue may hold before its producers block; 0 means no limit
+    queue_messages_max: u64 => queue_messages_max, "0", "";
+    /// The bytes that a topic may keep for durable subscriptions before its producers block; 0 means three quarters of
+    /// `store_bytes_max`
+    topic_bytes_max: Bytes => topic_bytes_max, "0", "";
+    /// Reject a send to a full destination instead of blocking it
+    send_fail_if_no_space: bool => send_fail_if_no_space, "false", "sendFailIfNoSpace";
+    /// Reject a send that has been blocked for this long; 0 means never
+    send_fail_if_no_space_after: Interval => send_fail_if_no_space_after_ms, r#""0ms""#, "sendFailIfNoSpaceAfterTimeout";
+    /// Create a destination when a client first uses it
+    create_destinations: bool => create_destinations, "true", "";
+    /// Delete a destination that has been empty and unused for this long; 0 means never
+    forget_after: Interval => forget_after_ms, r#""10m""#, "inactiveTimeoutBeforeGC";
+    /// Copy the messages of topic `X` to every queue `Consumer.NAME.X`; the default is true for topics under
+    /// `VirtualTopic.`
+    virtual_topic: bool => virtual_topic, "false", "virtualTopic";
+    /// Also publish the messages of queue `X` to the topic `VirtualTopic.Mirror.X`
+    mirrored: bool => mirrored, "false", "mirroredQueue";
+    /// Deliver messages with a higher priority first
+    prioritized: bool => prioritized, "false", "prioritizedMessages";
+    /// Dead-letter expired messages
+    dead_letter_expired: bool => dead_letter_expired, "true", "processExpired";
+    /// Dead-letter non-persistent messages, which makes them persistent
+    dead_letter_non_persistent: bool => dead_letter_non_persistent, "false", "processNonPersistent";
+    /// How long a dead letter is kept; 0 means until it is consumed
+    dead_letter_time_to_live: Interval => dead_letter_time_to_live_ms, r#""0ms""#, "expiration";
+    /// The time to live of messages whose producer set none; 0 means unlimited
+    time_to_live: Interval => time_to_live_ms, r#""0ms""#, "zeroExpirationOverride";
+    /// The longest time to live of messages that expire; others need `time_to_live` as well; 0 means no limit
+    time_to_live_max: Interval => time_to_live_max_ms, r#""0ms""#, "ttlCeiling";
+    /// The number of consumers that a queue waits for before it starts dispatching
+    consumers_before_dispatch: u32 => consumers_before_dispatch, "0", "consumersBeforeDispatchStarts";
+    /// The longest wait for those consumers, where 0 means one second; without `consumers_before_dispatch`, a fixed
+    /// wait
+    time_before_dispatch: Interval => time_before_dispatch_ms, r#""0ms""#, "timeBeforeDispatchStarts";
+    /// The prefetch of STOMP subscriptions to one destination that set no `activemq.prefetchSize`; 0 means 1,000, or
+    /// 32,767 for topic subscriptions that are neither durable nor shared
+    prefetch: u32 => prefetch, "0", "queuePrefetch topicPrefetch durableTopicPrefetch";
+    /// The messages kept for one slow topic subscriber before the oldest are discarded; advisories are limited by
+    /// `pending_bytes_max` only
+    pending_messages_max: u32 => pending_messages_max, "1000", "constantPendingMessageLimitStrategy";
+    /// The bytes kept for one slow topic subscriber before the oldest messages are discarded
+    pending_bytes_max: Bytes => pending_bytes_max, r#""4MiB""#, "";
+    /// Disconnect a topic subscriber that has been losing messages for this long, or a consumer of a queue or shared
+    /// subscription that leaves a message unacknowledged for this long; 0 means never
+    abort_slow_consumer_after: Interval => abort_slow_after_ms, r#""0ms""#, "abortSlowConsumerStrategy abortSlowAckConsumerStrategy";
+    /// How many of a topic's latest messages a retroactive consumer receives first; 0 leaves it to `recovery_time`
+    recovery_messages: u32 => recovery_messages, "0", "fixedCountSubscriptionRecoveryPolicy lastImageSubscriptionRecoveryPolicy";
+    /// How long a topic's messages are kept for retroactive consumers; 0 leaves it to `recovery_messages`
+    recovery_time: Interval => recovery_ms, r#""0ms""#, "timedSubscriptionRecoveryPolicy";
+    /// Delete a durable subscription that has had no consumer for this long; 0 means never
+    forget_durable_after: Interval => forget_durable_after_ms, r#""0ms""#, "offlineDurableSubscriberTimeout";
+}
+
+/// Settings that mean nothing for destinations of the other kind.
+const OF_ONE_KIND: [(&str, DestinationKind); 12] = [
+    ("queue_bytes_max", DestinationKind::Queue),
+    ("queue_messages_max", DestinationKind::Queue),
+    ("mirrored", DestinationKind::Queue),
+    ("consumers_before_dispatch", DestinationKind::Queue),
+    ("time_before_dispatch", DestinationKind::Queue),
+    ("topic_bytes_max", DestinationKind::Topic),
+    ("virtual_topic", DestinationKind::Topic),
+    ("pending_messages_max", DestinationKind::Topic),
+    ("pending_bytes_max", DestinationKind::Topic),
+    ("recovery_messages", DestinationKind::Topic),
+    ("recovery_time", DestinationKind::Topic),
+    ("forget_durable_after", DestinationKind::Topic),
+];
+
+impl Table {
+    /// What the core is to do. `origin`: where the table stands.
+    pub(super) fn rules(&self, origin: &Origin) -> Result<Vec<Rule>, Refusal> {
+        let settings = self.settings();
+        let refuse = |problem: &str| Refusal::at(origin, problem.to_owned());
+        if settings == Settings::default() {
+            return Err(refuse("this [[policy]] sets nothing")
+                .cure("add a setting, as in redeliveries_max = 3, or remove the table"));
+        }
+        let named = [
+            (DestinationKind::Queue, &self.queue),
+            (DestinationKind::Topic, &self.topic),
+        ];
+        let rules: Vec<Rule> = named
+            .into_iter()
+            .filter_map(|(kind, names)| {
+                Some(Rule {
+                    kind,
+                    pattern: names.as_ref()?.pattern.clone(),
+                    settings: settings.clone(),
+                })
+            })
+            .collect();
+        if rules.is_empty() {
+            return Err(refuse("this [[policy]] names no destination").cure(
+                "add queue = \"orders.>\" or topic = \"…\"; \">\" matches all destinations",
+            ));
+        }
+        let is_for = |kind: DestinationKind| rules.iter().any(|rule| rule.kind == kind);
+        let mut of_one_kind = OF_ONE_KIND.iter();
+        if let Some((setting, kind)) =
+            of_one_kind.find(|(name, kind)| !is_for(*kind) && self.said().any(|said| said == *name))
+        {
+            let kind = kind.as_str();
+            let problem = format!("{setting} applies to {kind}s, and this [[policy]] names none");
+            return Err(refuse(&problem).cure(&format!(
+                "remove it, or move it to a [[policy]] with {kind} = \"…\""
+            )));
+        }
+        Ok(rules)
+    }
+}
+
+impl From<Bytes> for u64 {
+    fn from(bytes: Bytes) -> Self {
+        bytes.0
+    }
+}
+
+impl From<Interval> for u64 {
+    fn from(interval: Interval) -> Self {
+        interval.as_ms()
+    }
+}
+
+/// Which destinations a rule is for: a name, perhaps with wildcards.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct Names {
+    text: String,
+    pattern: Pattern,
+}
+
+/// How clients write a destination, which is not its name.
+const PREFIXES: [&str; 4] = ["/queue/", "/topic/", "queue://", "topic://"];
+
+fn check_bare(text: &str) -> Result<(), String> {
+    let mut prefixes = PREFIXES.iter();
+    match prefixes.find_map(|prefix| Some((prefix, text.strip_prefix(prefix)?))) {
+        Some((prefix, name)) => Err(format!(
+            "`{prefix}` is not part of the name: write \"{name}\""
+        )),
+        None => Ok(()),
+    }
+}
+
+impl FromStr for Names {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        if text.is_empty() {
+            return Err(
+                "the destination name is empty: write `>` to match all destinations".to_owned(),
+            );
+        }
+        check_bare(text)?;
+        let pattern = Pattern::parse(text).map_err(|problem| format!("`{text}`: {problem}"))?;
+        Ok(Self {
+            text: text.to_owned(),
+            pattern,
+        })
+    }
+}
+
+impl fmt::Display for Names {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.text)
+    }
+}
+
+reads_like_a_flag!(Names, "a name in quotes, such as \"orders.>\"");
+
+/// The name of a queue for dead letters, or `none`.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Letters(Option<String>);
+
+const NO_LETTERS: &str = "none";
+
+impl FromStr for Letters {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        if text == NO_LETTERS {
+            return Ok(Self(None));
+        }
+        check_bare(text)?;
+        if text.is_empty() || text.contains(|c: char| c.is_control() || c == ',') {
+            return Err(format!(
+                "`{text}` is not the name of a queue: write for example \"ActiveMQ.DLQ\", \"DLQ.*\" with the name of the destination for the *, or \"none\""
+            ));
+        }
+        Ok(Self(Some(text.to_owned())))
+    }
+}
+
+impl fmt::Display for Letters {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.0.as_deref().unwrap_or(NO_LETTERS))
+    }
+}
+
+reads_like_a_flag!(Letters, "the name of a queue in quotes, or \"none\"");
+
+impl From<Letters> for DeadLetterQueue {
+    fn from(letters: Letters) -> Self {
+        letters.0.as_deref().map_or(Self::NONE, Self::named)
+    }
+}
+
+/// How many; -1: without end.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "i64", into = "i64")]
+pub struct Redeliveries(u32);
+
+const WITHOUT_END: i64 = -1;
+
+impl TryFrom<i64> for Redeliveries {
+    type Error = String;
+
+    fn try_from(number: i64) -> Result<Self, String> {
+        if number == WITHOUT_END {
+            return Ok(Self(u32::MAX));
+        }
+        let count = u32::try_from(number).map_err(|_| {
+            format!("`{number}` is not a valid number of redeliveries: write 0 or more, or -1 for no limit")
+        })?;
+        Ok(Self(count))
+    }
+}
+
+impl From<Redeliveries> for i64 {
+    fn from(redeliveries: Redeliveries) -> Self {
+        match redeliveries.0 {
+            u32::MAX => WITHOUT_END,
+            count => count.into(),
+        }
+    }
+}
+
+impl From<Redeliveries> for u32 {
+    fn from(redeliveries: Redeliveries) -> Self {
+        redeliveries.0
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use replicamq_core::Policies;
+
+    use super::*;
+
+    /// The example of the sample configuration, as it would be without its `#`.
+    fn sample() -> String {
+        let text = include_str!("../../../deploy/replicamq.toml");
+        let example = text.lines().skip_while(|line| *line != "#   [[policy]]");
+        let lines = example.map_while(|line| line.strip_prefix("#   "));
+        lines.collect::<Vec<&str>>().join("\n")
+    }
+
+    #[test]
+    fn the_sample_shows_every_setting_with_its_default() {
+        #[derive(Deserialize)]
+        struct File {
+            policy: Vec<Table>,
+        }
+        let sample = sample();
+        for setting in SETTINGS {
+            let line = format!("\n{setting} = ");
+            assert!(sample.contains(&line), "{setting} is not in the sample");
+        }
+        let file: File = toml::from_str(&sample).unwrap();
+        let settings = file.policy[0].settings();
+        assert_eq!(Policies::for_all(&settings), Policies::default());
+    }
+}

@@ -1,0 +1,247 @@
+//! The connectors for clients: where they listen, what they are called outside, and what TLS and
+//! browsers need.
+
+use super::Resolver;
+use crate::address::Address;
+use crate::clients::ClientAuth;
+use crate::connector::ClientConnector;
+use crate::endpoint::{Endpoint, List};
+use crate::refusal::Refusal;
+use crate::{ClientPort, Language, Limits, Listen, Logins, Tls, TlsClients};
+
+impl Language {
+    /// What its connectors are called outside.
+    fn advertise_key(self) -> &'static str {
+        match self {
+            Self::Stomp => "advertise_stomp",
+            Self::OpenWire => "advertise_openwire",
+        }
+    }
+
+    /// The usual port of `ActiveMQ`.
+    fn port(self) -> u16 {
+        match self {
+            Self::Stomp => 61613,
+            Self::OpenWire => 61616,
+        }
+    }
+}
+
+impl Resolver {
+    pub(super) fn client_ports(
+        &mut self,
+        hostname: &str,
+        limits: &Limits,
+    ) -> Result<Vec<ClientPort>, Refusal> {
+        let mut ports = Vec::new();
+        for language in [Language::Stomp, Language::OpenWire] {
+            let bound = self.bound(language)?;
+            let told = self.advertised(language, &bound, hostname)?;
+            let pairs = bound.into_iter().zip(told);
+            ports.extend(
+                pairs.map(|(connector, told)| self.client_port(language, connector, told, limits)),
+            );
+        }
+        Ok(ports)
+    }
+
+    fn bound(&mut self, language: Language) -> Result<Vec<ClientConnector>, Refusal> {
+        let keys = &mut self.keys;
+        let said = match language {
+            Language::Stomp => &mut keys.stomp,
+            Language::OpenWire => &mut keys.openwire,
+        };
+        let usual = || {
+            List(vec![
+                Endpoint::tcp(Address::new("127.0.0.1", language.port())).into(),
+            ])
+        };
+        let bound = said.get_or_insert_with(usual).0.clone();
+        let is_web = |one: &&ClientConnector| one.endpoint.transport.is_web();
+        match bound.iter().find(is_web) {
+            Some(web) if language == Language::OpenWire => Err(self
+                .refuse(
+                    "openwire",
+                    format!("{web} is a WebSocket address, and WebSocket supports only STOMP"),
+                )
+                .cure("move it to the stomp key")),
+            _ => Ok(bound),
+        }
+    }
+
+    /// What clients are told to connect to: as many addresses as are listened on.
+    fn advertised(
+        &mut self,
+        language: Language,
+        bound: &[ClientConnector],
+        hostname: &str,
+    ) -> Result<Vec<Endpoint>, Refusal> {
+        let outside = |connector: &ClientConnector| {
+            let mut endpoint = connector.endpoint.clone();
+            if endpoint.address.is_unspecified() {
+                hostname.clone_into(&mut endpoint.address.host);
+            }
+            endpoint
+        };
+        let usual = || List(bound.iter().map(outside).collect());
+        let said = match language {
+            Language::Stomp => &mut self.keys.advertise_stomp,
+            Language::OpenWire => &mut self.keys.advertise_openwire,
+        };
+        let told = said.get_or_insert_with(usual).0.clone();
+        let (key, advertise_key) = (language.key(), language.advertise_key());
+        if let Some(nowhere) = told.iter().find(|told| told.address.is_unspecified()) {
+            return Err(self
+                .refuse(
+                    advertise_key,
+                    format!("cannot advertise {nowhere}: it is a wildcard address"),
+                )
+                .cure("use the IP address or host name at which this machine can be reached"));
+        }
+        let listened = bound.iter().map(|one| one.endpoint.transport);
+        if listened.eq(told.iter().map(|one| one.transport)) {
+            return Ok(told);
+        }
+        let bound = self.shown(key, List(bound.to_vec()));
+        let told = List(told);
+        Err(self
+            .refuse(
+                advertise_key,
+                format!("{advertise_key} = {told} does not match {key}: {bound}"),
+            )
+            .cure("list the same number of addresses, with the same schemes and in the same order"))
+    }
+
+    fn client_port(
+        &mut self,
+        language: Language,
+        ClientConnector { endpoint, options }: ClientConnector,
+        told: Endpoint,
+        limits: &Limits,
+    ) -> ClientPort {
+        let (connections, frame) = (options.connections_max, options.frame_bytes_max);
+        ClientPort {
+            language,
+            transport: endpoint.transport,
+            connections_max: self.least(
+                &endpoint,
+                connections,
+                "connections_max",
+                limits.connections_max,
+            ),
+            frame_bytes_max: self.least(
+                &endpoint,
+                frame,
+                "frame_bytes_max",
+                limits.frame_bytes_max,
+            ),
+            inactivity_ms: options.inactivity_ms,
+            listen: Listen {
+                bind: endpoint.address,
+                advertised: told.address,
+            },
+        }
+    }
+
+    /// The bound of one connector, or that of all where it is lower.
+    fn least(&mut self, at: &Endpoint, said: Option<u64>, key: &str, most: usize) -> usize {
+        let Some(said) = said else {
+            return most;
+        };
+        let lower = usize::try_from(said).ok().filter(|said| *said <= most);
+        lower.unwrap_or_else(|| {
+            self.warnings.push(format!(
+                "the options of {at} allow {said}, but {key} = {most} limits all connectors"
+            ));
+            most
+        })
+    }
+
+    /// What the connectors with TLS prove and ask for; `None` without such a connector.
+    pub(super) fn tls(&mut self, ports: &[ClientPort]) -> Result<Option<Tls>, Refusal> {
+        let keys = &self.keys;
+        let Some(secure) = ports.iter().find(|port| port.transport.is_tls()) else {
+            let useless = [
+                ("tls_certificate", keys.tls_certificate.is_some()),
+                ("tls_key", keys.tls_key.is_some()),
+                ("tls_client_ca", keys.tls_client_ca.is_some()),
+                ("tls_client_auth", keys.tls_client_auth.is_some()),
+            ];
+            return match useless.iter().find(|(_, set)| *set) {
+                None => Ok(None),
+                Some((key, _)) => Err(self
+                    .refuse(key, format!("{key} requires a TLS connector, but neither openwire nor stomp has one"))
+                    .cure(&format!("add one, such as stomp = \"tcp://127.0.0.1:61613,ssl://0.0.0.0:61614\", or remove {key}"))),
+            };
+        };
+        let (Some(certificate), Some(key)) = (&keys.tls_certificate, &keys.tls_key) else {
+            let missing = if keys.tls_certificate.is_none() {
+                "tls_certificate"
+            } else {
+                "tls_key"
+            };
+            let named = secure.language.key();
+            return Err(self
+                .refuse(named, format!("{named} has a TLS connector, but {missing} is not set"))
+                .cure("set tls_certificate and tls_key to the PEM files of this node's certificate and private key"));
+        };
+        let (certificate, key) = (certificate.clone(), key.clone());
+        Ok(Some(Tls {
+            certificate,
+            key,
+            clients: self.tls_clients()?,
+        }))
+    }
+
+    fn tls_clients(&mut self) -> Result<Option<TlsClients>, Refusal> {
+        let usual = match &self.keys.tls_client_ca {
+            Some(_) => ClientAuth::Need,
+            None => ClientAuth::None,
+        };
+        let auth = *self.keys.tls_client_auth.get_or_insert(usual);
+        match (auth, self.keys.tls_client_ca.clone()) {
+            (ClientAuth::None, None) => Ok(None),
+            (ClientAuth::None, Some(_)) => Err(self
+                .refuse("tls_client_auth", "tls_client_auth = none disables client certificates, but tls_client_ca is set".to_owned())
+                .cure("use want or need, or remove tls_client_ca")),
+            (ClientAuth::Want | ClientAuth::Need, None) => Err(self
+                .refuse("tls_client_auth", format!("tls_client_auth = {auth} requests client certificates, but tls_client_ca is not set"))
+                .cure("set tls_client_ca to the PEM file of the CA that signs them")),
+            (ClientAuth::Want | ClientAuth::Need, Some(ca)) => Ok(Some(TlsClients {
+                ca,
+                are_needed: auth == ClientAuth::Need,
+            })),
+        }
+    }
+
+    pub(super) fn logins(&mut self) -> Result<Option<Logins>, Refusal> {
+        let Some(users_file) = self.keys.users_file.clone() else {
+            return match self.keys.anonymous_access {
+                None => Ok(None),
+                Some(_) => Err(self
+                    .refuse(
+                        "anonymous_access",
+                        "anonymous_access requires users_file; without that file, clients are not authenticated"
+                            .to_owned(),
+                    )
+                    .cure("set users_file, or remove anonymous_access")),
+            };
+        };
+        Ok(Some(Logins {
+            users_file,
+            anonymous: *self.keys.anonymous_access.get_or_insert(false),
+        }))
+    }
+
+    pub(super) fn web_origins(&self, ports: &[ClientPort]) -> Result<Vec<String>, Refusal> {
+        let Some(origins) = &self.keys.web_origins else {
+            return Ok(Vec::new());
+        };
+        if ports.iter().any(|port| port.transport.is_web()) {
+            return Ok(origins.0.clone());
+        }
+        Err(self
+            .refuse("web_origins", "web_origins requires a WebSocket connector, but stomp has none".to_owned())
+            .cure("add one to stomp, such as \"tcp://127.0.0.1:61613,ws://0.0.0.0:61615\", or remove web_origins"))
+    }
+}

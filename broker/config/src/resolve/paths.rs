@@ -1,0 +1,84 @@
+//! Resolves the keys that name files and directories.
+
+use std::path::{Path, PathBuf};
+
+use super::Resolver;
+use crate::keys::Keys;
+use crate::origin::Origin;
+use crate::paths::{Expansion, Variables, activemq_store, expand};
+use crate::refusal::Refusal;
+
+fn path_keys(keys: &mut Keys) -> [(&'static str, &mut Option<PathBuf>); 7] {
+    [
+        ("directory", &mut keys.directory),
+        ("security_token_file", &mut keys.security_token_file),
+        ("zk_password_file", &mut keys.zk_password_file),
+        ("tls_certificate", &mut keys.tls_certificate),
+        ("tls_key", &mut keys.tls_key),
+        ("tls_client_ca", &mut keys.tls_client_ca),
+        ("users_file", &mut keys.users_file),
+    ]
+}
+
+impl Resolver {
+    /// Expands every configured path, and makes the data directory absolute.
+    pub(super) fn expand_paths(&mut self, variables: Variables) -> Result<(), Refusal> {
+        for (key, path) in path_keys(&mut self.keys) {
+            let Some(path) = path else { continue };
+            match expand(path, variables) {
+                Ok(Expansion::Path(expanded)) => *path = expanded,
+                Ok(Expansion::Literal) => self.warnings.push(format!(
+                    "{key} = \"{}\" exists under that literal name, so it is used without expansion",
+                    path.display()
+                )),
+                Err(problem) => {
+                    let problem = format!("{key} = {}: {problem}", path.display());
+                    return Err(Refusal::at(self.origins.of(key), problem)
+                        .cure("write the full path; only ~, $NAME and ${NAME} of the environment are expanded"));
+                }
+            }
+        }
+        self.make_directory_absolute();
+        Ok(())
+    }
+
+    fn make_directory_absolute(&mut self) {
+        let directory = self.keys.directory.as_mut();
+        let Some(directory) = directory.filter(|directory| directory.is_relative()) else {
+            return;
+        };
+        let absolute = std::path::absolute(&*directory).ok();
+        let Some(absolute) = absolute.filter(|path| path.to_str().is_some()) else {
+            return;
+        };
+        if matches!(self.origins.of("directory"), Origin::File { .. }) {
+            self.warnings.push(format!(
+                "directory = \"{}\" is relative to the working directory, not to the configuration file: write \"{}\" to open the same store from anywhere",
+                directory.display(),
+                absolute.display()
+            ));
+        }
+        *directory = absolute;
+    }
+
+    /// A path that is not UTF-8 could neither be written to a configuration file nor shown.
+    pub(super) fn check_paths(&mut self) -> Result<(), Refusal> {
+        for (key, path) in path_keys(&mut self.keys) {
+            if let Some(path) = path.as_ref().filter(|path| path.to_str().is_none()) {
+                let problem = format!("{key} = {} is not valid UTF-8", path.display());
+                return Err(Refusal::at(self.origins.of(key), problem)
+                    .cure("use a UTF-8 path, such as a symbolic link to this one"));
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn warn_of_activemq_store(&mut self, directory: &Path) {
+        if let Some(kind) = activemq_store(directory) {
+            self.warnings.push(format!(
+                "{} contains an ActiveMQ {kind} store: ReplicaMQ leaves those files unchanged and does not read their messages",
+                directory.display()
+            ));
+        }
+    }
+}

@@ -1,0 +1,73 @@
+//! Finds a cluster's ZooKeeper settings for the `cluster` commands, from the same sources as `serve`.
+
+use std::path::{Path, PathBuf};
+use std::str::FromStr;
+
+use super::keys::Keys;
+use super::origin::Origins;
+use super::paths::process_variable;
+use super::refusal::Refusal;
+use super::value::Secret;
+use super::{expanded, file, secrets};
+
+/// The ZooKeeper keys that a file or the environment sets.
+#[derive(Debug)]
+pub struct ZooKeeperKeys(Keys);
+
+fn variable<T: FromStr<Err = String>>(name: &str) -> Result<Option<T>, Refusal> {
+    let value = process_variable(name).map(|text| text.parse());
+    let value = value.transpose();
+    value.map_err(|problem| Refusal::new(name.to_owned(), problem))
+}
+
+impl ZooKeeperKeys {
+    /// An explicit file overrides the variables, which override the file in `REPLICAMQ_CONFIG`.
+    pub fn load(explicit: Option<&Path>) -> Result<Self, Refusal> {
+        let variables = Self(Keys {
+            zk_address: variable("REPLICAMQ_ZK_ADDRESS")?,
+            zk_path: variable("REPLICAMQ_ZK_PATH")?,
+            zk_password: variable("REPLICAMQ_ZK_PASSWORD")?,
+            zk_password_file: process_variable("REPLICAMQ_ZK_PASSWORD_FILE").map(PathBuf::from),
+            ..Keys::default()
+        });
+        let read = |path: &Path| file::read(path, &mut Origins::default()).map(Self);
+        Ok(match (explicit, process_variable("REPLICAMQ_CONFIG")) {
+            (Some(path), _) => read(path)?.or(variables),
+            (None, Some(path)) => variables.or(read(Path::new(&path))?),
+            (None, None) => variables,
+        })
+    }
+
+    fn or(self, mut other: Self) -> Self {
+        // The password and its file are one setting.
+        if self.0.zk_password_file.is_some() {
+            other.0.zk_password = None;
+        }
+        Self(self.0.or(other.0))
+    }
+
+    pub fn address(&self) -> Option<String> {
+        self.0.zk_address.as_ref().map(ToString::to_string)
+    }
+
+    pub fn path(&self) -> Option<String> {
+        self.0.zk_path.as_ref().map(ToString::to_string)
+    }
+
+    /// The password, and a warning about its file. `flag` is a password file that overrides the keys.
+    pub fn password(
+        &self,
+        flag: Option<&Path>,
+    ) -> Result<(Option<Secret>, Option<String>), Refusal> {
+        let keys = &self.0;
+        let configured = keys.zk_password_file.as_deref();
+        let Some(path) = flag.or(configured.filter(|_| keys.zk_password.is_none())) else {
+            return Ok((keys.zk_password.clone(), None));
+        };
+        let (password, warning) =
+            secrets::read_password(&expanded(path)?).map_err(|(problem, hint)| {
+                Refusal::new(path.display().to_string(), problem).cure(hint)
+            })?;
+        Ok((Some(password), warning))
+    }
+}

@@ -1,0 +1,586 @@
+//! One client's socket: bytes to the session, commands to the node loop, and back.
+//!
+//! One task does both directions. It reads no further while the node loop, the
+//! session or the client's own reading lags behind: TCP slows the client.
+//!
+//! Clients drop a connection that is silent for a few seconds. So every wait outside `wait` and
+//! `write_slowly` goes through `keeping_alive`, and all output through `write_some`.
+
+mod ahead;
+mod download;
+mod entry;
+mod keep_alive;
+mod room;
+mod slow;
+mod socket;
+
+use std::fmt;
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::BytesMut;
+use replicamq_core::{Command, ConnectionId, Effect};
+use replicamq_protocols::session::{Flow, Outputs, Session, SessionConfig};
+use replicamq_protocols::websocket::{Farewell, Origins, Violation, WebSocket};
+use tokio::net::TcpStream;
+use tokio::sync::{mpsc, watch};
+use tokio::time::timeout;
+
+use crate::run::addresses::Addresses;
+use crate::run::inbox::{InboxSender, OUTBOX_GROUPS_MAX, Retired};
+use crate::run::memory::Shares;
+use crate::users::Users;
+use ahead::Ahead;
+use entry::{Entered, Rejected, enter};
+use keep_alive::KeepAlive;
+use replicamq_config::Transport;
+use replicamq_transport::clock;
+use replicamq_transport::stream::Stream;
+use replicamq_transport::tls::Acceptor;
+use room::{Budget, Room};
+
+/// Room made before each read.
+const READ_BYTES: usize = 16 << 10;
+
+/// Once so much is waiting to be written, it is written before more is encoded.
+const WRITE_BYTES: usize = 64 << 10;
+
+/// A larger buffer is given back once it is empty.
+const WRITE_KEEP_BYTES: usize = 256 << 10;
+
+/// A client that takes nothing is looked at after so long. It may work on what it has, and read on later.
+const WRITE_STALL: Duration = Duration::from_mins(1);
+
+/// What all connections of a port have in common.
+#[derive(Debug, Clone)]
+pub(crate) struct Settings {
+    session: Arc<SessionConfig>,
+    /// Room for large frames, of all ports together.
+    budget: Budget,
+    /// There is one where a port speaks TLS.
+    tls: Option<Arc<Acceptor>>,
+    /// From which pages browsers may connect.
+    origins: Origins,
+    /// Who may connect, if not everybody.
+    users: Option<Arc<Users>>,
+    /// Where the nodes are, for clients that want to know.
+    addresses: watch::Receiver<Addresses>,
+    /// Until when this node may say anything to clients, by [`clock::monotonic_ms`].
+    lease: watch::Receiver<u64>,
+}
+
+impl Settings {
+    pub(crate) fn new(session: SessionConfig) -> Self {
+        Self {
+            budget: Budget::new(session.large_frames_bytes_max),
+            session: Arc::new(session),
+            tls: None,
+            origins: Origins::default(),
+            users: None,
+            addresses: watch::channel(Addresses::default()).1,
+            lease: watch::channel(u64::MAX).1,
+        }
+    }
+
+    /// For a broker whose memory budget is configured.
+    pub(crate) fn with_shares(self, shares: Shares) -> Self {
+        Self {
+            budget: self.budget.with_shares(shares),
+            ..self
+        }
+    }
+
+    /// For ports that are not plain.
+    pub(crate) fn with_entry(self, tls: Option<Arc<Acceptor>>, origins: Origins) -> Self {
+        Self {
+            tls,
+            origins,
+            ..self
+        }
+    }
+
+    /// For ports that ask who is there.
+    pub(crate) fn with_users(self, users: Option<Users>) -> Self {
+        Self {
+            users: users.map(Arc::new),
+            ..self
+        }
+    }
+
+    /// For a node that is one of several.
+    pub(crate) fn with_addresses(self, addresses: watch::Receiver<Addresses>) -> Self {
+        Self { addresses, ..self }
+    }
+
+    /// For a node that may have to be silent.
+    pub(crate) fn with_lease(self, lease: watch::Receiver<u64>) -> Self {
+        Self { lease, ..self }
+    }
+
+    /// For a port whose sessions differ from the others'.
+    pub(crate) fn with_session(&self, change: impl FnOnce(&mut SessionConfig)) -> Self {
+        let mut settings = self.clone();
+        change(Arc::make_mut(&mut settings.session));
+        settings
+    }
+}
+
+/// A client that was accepted and has not been heard yet.
+#[derive(Debug)]
+pub(crate) struct Accepted {
+    pub(crate) connection: ConnectionId,
+    pub(crate) stream: TcpStream,
+    pub(crate) address: SocketAddr,
+    pub(crate) transport: Transport,
+}
+
+/// Who is at the other end.
+#[derive(Debug)]
+struct Peer {
+    address: SocketAddr,
+    /// The subject of the certificate that it showed: `CN=orders,O=Shop`.
+    certificate: Option<String>,
+}
+
+impl Peer {
+    fn new(address: SocketAddr) -> Self {
+        Self {
+            address,
+            certificate: None,
+        }
+    }
+}
+
+impl fmt::Display for Peer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.certificate {
+            None => write!(f, "{}", self.address),
+            Some(name) => write!(f, "{} ({name})", self.address),
+        }
+    }
+}
+
+/// Why a conversation ended.
+#[derive(Debug, thiserror::Error)]
+enum End {
+    /// The session wished it: DISCONNECT, or an ERROR was sent.
+    #[error("closed")]
+    Closed,
+    #[error("the client closed the connection")]
+    HungUp,
+    /// It does not speak WebSocket.
+    #[error(transparent)]
+    Broken(Violation),
+    #[error("client stopped reading and sending heartbeats")]
+    Stalled,
+    #[error(transparent)]
+    Socket(#[from] io::Error),
+    #[error("the node stopped being master")]
+    Retired,
+    #[error(
+        "the body of a delivered message is missing from the store; purge the message if this repeats"
+    )]
+    BodyMissing,
+}
+
+impl From<Retired> for End {
+    fn from(_: Retired) -> Self {
+        Self::Retired
+    }
+}
+
+struct Conversation<'a> {
+    stream: Stream,
+    /// What lies between the stream and the session of a browser.
+    websocket: Option<WebSocket>,
+    connection: ConnectionId,
+    address: SocketAddr,
+    transport: Transport,
+    session: Session,
+    inbox: &'a InboxSender,
+    outbox: mpsc::Receiver<Vec<Effect>>,
+    ahead: Ahead,
+    addresses: watch::Receiver<Addresses>,
+    lease: watch::Receiver<u64>,
+    budget: &'a Budget,
+    users: Option<&'a Users>,
+    room: Room,
+    input: BytesMut,
+    out: Outputs,
+    /// The output while a frame with an external body is being written.
+    wire: Option<BytesMut>,
+    keep_alive: KeepAlive,
+    /// What the session made of the last input.
+    flow: Flow,
+}
+
+/// Talks to one client until it or the node has had enough.
+pub(crate) async fn run(accepted: Accepted, settings: &Settings, inbox: &InboxSender) {
+    let (connection, address) = (accepted.connection, accepted.address);
+    let transport = accepted.transport;
+    let opened_ms = clock::monotonic_ms();
+    let Entered {
+        peer,
+        stream,
+        websocket,
+    } = match enter(accepted, settings).await {
+        Ok(entered) => entered,
+        Err(Rejected::HungUp) => return,
+        Err(rejected) => {
+            tracing::warn!(connection = connection.0, peer = %address, "rejected a connection: {rejected}");
+            return;
+        }
+    };
+    let (sender, outbox) = mpsc::channel(OUTBOX_GROUPS_MAX);
+    if inbox.opened(connection, sender).await.is_err() {
+        return;
+    }
+    let id = format!("{}", connection.0);
+    let session = Session::new(Arc::clone(&settings.session), id, opened_ms);
+    let mut addresses = settings.addresses.clone();
+    // They are news to this client.
+    addresses.mark_changed();
+    let mut conversation = Conversation {
+        stream,
+        websocket,
+        connection,
+        address,
+        transport,
+        session,
+        inbox,
+        outbox,
+        ahead: Ahead::default(),
+        addresses,
+        lease: settings.lease.clone(),
+        budget: &settings.budget,
+        users: settings.users.as_deref(),
+        room: Room::Own,
+        input: BytesMut::new(),
+        out: Outputs::default(),
+        wire: None,
+        keep_alive: KeepAlive::default(),
+        flow: Flow::Read,
+    };
+    let end = conversation.run().await;
+    conversation.log_end(&end, &peer);
+    // Nobody is left to be told once the node is no longer master.
+    drop(inbox.closed(connection).await);
+    let farewell = match end {
+        Err(End::Closed) if conversation.session.fault().is_none() => Farewell::Done,
+        Err(End::Closed | End::Broken(_)) => Farewell::Refused,
+        Ok(())
+        | Err(End::HungUp | End::Stalled | End::Socket(_) | End::Retired | End::BodyMissing) => {
+            return;
+        }
+    };
+    let stream = conversation.part(farewell).await;
+    socket::leave(stream).await;
+}
+
+impl Conversation<'_> {
+    fn log_end(&self, end: &Result<(), End>, peer: &Peer) {
+        let connection = self.connection;
+        match (self.session.fault(), end) {
+            (Some(fault), _) => {
+                tracing::warn!(connection = connection.0, %peer, "closed a connection: {fault}");
+            }
+            (None, Err(end @ (End::Broken(_) | End::BodyMissing))) => {
+                tracing::warn!(connection = connection.0, %peer, "closed a connection: {end}");
+            }
+            (None, Err(end @ (End::Stalled | End::Socket(_)))) => {
+                tracing::info!(connection = connection.0, %peer, "lost a connection: {end}");
+            }
+            (None, Ok(()) | Err(End::Closed | End::HungUp | End::Retired)) => {
+                tracing::debug!(connection = connection.0, %peer, "client disconnected");
+            }
+        }
+    }
+
+    /// Gives up everything but the stream, after the last word of a WebSocket.
+    async fn part(mut self, farewell: Farewell) -> Stream {
+        if let Some(websocket) = &mut self.websocket {
+            websocket.close(farewell, &mut self.out.write);
+            // Whether it takes it or not: it was told before.
+            drop(write_last(&mut self.stream, &mut self.out.write).await);
+        }
+        self.stream
+    }
+
+    async fn run(&mut self) -> Result<(), End> {
+        loop {
+            // Each turn looks at the socket and at the clock, so that what is always ready
+            // in the wait below keeps neither of them from being seen.
+            if self.hears() {
+                self.read()?;
+            }
+            self.take_input().await?;
+            let from = self.out.write.len();
+            self.session
+                .tick(clock::monotonic_ms(), &mut self.out.write);
+            self.enclose(from);
+            self.write_out().await?;
+            if self.session.is_closing() || self.flow == Flow::Close {
+                return Err(End::Closed);
+            }
+            if let Some(websocket) = self.websocket.as_ref().filter(|it| it.is_over())
+                && self.flow == Flow::Read
+            {
+                return Err(websocket.violation().map_or(End::HungUp, End::Broken));
+            }
+            self.wait().await?;
+        }
+    }
+
+    /// Whether the session takes more, and there is room for it.
+    fn hears(&self) -> bool {
+        self.flow == Flow::Read && !self.room.is_awaited()
+    }
+
+    /// Reads what has come, if anything has; does not wait.
+    fn read(&mut self) -> Result<(), End> {
+        let from = self.input.len();
+        let missing = self.session.room().saturating_sub(from);
+        let room = if self.room.is_given() && missing > 0 {
+            missing
+        } else {
+            READ_BYTES
+        };
+        let Some(websocket) = &mut self.websocket else {
+            return heard(self.stream.read(&mut self.input, room)?);
+        };
+        websocket.resume(&mut self.input);
+        let count = self.stream.read(&mut self.input, room)?;
+        websocket.receive(&mut self.input, from, &mut self.out.write);
+        heard(count)
+    }
+
+    /// Over WebSocket, what the session wrote behind `from` is a message.
+    fn enclose(&mut self, from: usize) {
+        if let Some(websocket) = &self.websocket {
+            websocket.send(&mut self.out.write, from);
+        }
+    }
+
+    /// A large frame is read on only once there is room for all of it.
+    fn make_room(&mut self) {
+        if self.flow == Flow::Read {
+            self.room.fit(self.session.room(), self.budget);
+        }
+        if self.room.is_awaited() {
+            self.session.wait_for_room();
+        }
+    }
+
+    /// Hands over every frame that is complete.
+    async fn take_input(&mut self) -> Result<(), End> {
+        loop {
+            let (before, from) = (self.input.len(), self.out.write.len());
+            self.session.allow_chunks(self.inbox.may_chunk());
+            let mut flow =
+                self.session
+                    .receive(&mut self.input, clock::monotonic_ms(), &mut self.out);
+            self.enclose(from);
+            if self.denies().await? {
+                flow = Flow::Full;
+            }
+            let whole = !self.out.commands.is_empty();
+            self.hand_over(before.saturating_sub(self.input.len()))
+                .await?;
+            if whole {
+                // The next large frame takes its turn behind those of others.
+                if std::mem::replace(&mut self.room, Room::Own).is_given() {
+                    // What is left would keep the large buffer alive.
+                    self.input = BytesMut::from(&self.input[..]);
+                }
+            }
+            if flow != Flow::Full {
+                self.flow = flow;
+                self.make_room();
+                return Ok(());
+            }
+        }
+    }
+
+    /// Whether somebody wanted to connect who may not, and was told so.
+    async fn denies(&mut self) -> Result<bool, End> {
+        let Some(login) = self.session.login() else {
+            return Ok(false);
+        };
+        for command in &mut self.out.commands {
+            if let Command::Connect { peer, .. } = command {
+                peer.address = Some(self.address);
+            }
+        }
+        let Some(users) = self.users else {
+            return Ok(false);
+        };
+        if self.keeping_alive(users.know(&login)).await? {
+            return Ok(false);
+        }
+        let connection = self.connection.0;
+        tracing::warn!(connection, user = login.user, "denied a login");
+        let from = self.out.write.len();
+        self.session.deny(login.into(), &mut self.out);
+        self.enclose(from);
+        Ok(true)
+    }
+
+    async fn hand_over(&mut self, bytes: usize) -> Result<(), End> {
+        if self.out.commands.is_empty() {
+            return Ok(());
+        }
+        let commands = std::mem::take(&mut self.out.commands);
+        let accepted = self.inbox.commands(self.connection, commands, bytes);
+        Ok(self.keeping_alive(accepted).await??)
+    }
+
+    /// A master that stood still must not say what it had on its way: another may lead by now, and others may
+    /// have had these messages.
+    async fn wait_for_lease(&mut self) -> Result<(), End> {
+        while !self.holds_lease() {
+            let mut lease = self.lease.clone();
+            let renewed = async move {
+                let held = lease.wait_for(|ends_ms| *ends_ms > clock::monotonic_ms());
+                held.await.map(drop).map_err(|_| End::Retired)
+            };
+            self.keeping_alive(renewed).await??;
+        }
+        Ok(())
+    }
+
+    fn holds_lease(&self) -> bool {
+        *self.lease.borrow() > clock::monotonic_ms()
+    }
+
+    async fn write_out(&mut self) -> Result<(), End> {
+        if self.out.write.is_empty() {
+            return Ok(());
+        }
+        self.wait_for_lease().await?;
+        if !self.write_some()? {
+            self.write_slowly(None).await?;
+        }
+        self.wrote().await
+    }
+
+    /// All output has gone to the socket.
+    async fn wrote(&mut self) -> Result<(), End> {
+        if self.out.write.capacity() > WRITE_KEEP_BYTES {
+            self.out.write = BytesMut::new();
+        } else {
+            self.out.write.clear();
+        }
+        self.session.written(&mut self.out.commands);
+        self.hand_over(0).await
+    }
+
+    /// Waits for the client, the node loop, room or the clock.
+    async fn wait(&mut self) -> Result<(), End> {
+        if let Some(group) = self.ahead.pop() {
+            return self.encode(group).await;
+        }
+        let read = self.hears();
+        let (deadline, is_waiting) = (self.session.deadline(), self.session.is_waiting());
+        // Every arm only waits: a channel, a place in a queue, readiness, a timer.
+        // Cancelled, none loses anything.
+        tokio::select! {
+            biased;
+            group = self.outbox.recv() => {
+                let Some(group) = group else {
+                    return Err(End::Retired);
+                };
+                self.encode(group).await?;
+            }
+            () = self.room.given() => {}
+            Ok(()) = self.addresses.changed(), if self.session.wants_addresses() => {
+                self.tell_addresses();
+            }
+            heard = heard_of(&mut self.stream, read), if read || is_waiting => heard?,
+            () = clock::until(deadline) => {}
+        }
+        Ok(())
+    }
+
+    fn tell_addresses(&mut self) {
+        let from = self.out.write.len();
+        let addresses = self.addresses.borrow().by(self.transport).to_owned();
+        self.session
+            .addresses(&addresses, clock::monotonic_ms(), &mut self.out.write);
+        self.enclose(from);
+    }
+
+    /// A message may be many times as large when it is written as in the core, which bounds what is in a
+    /// group: its body may have been deflated. So each goes to the socket before the next is made.
+    async fn encode(&mut self, first: Vec<Effect>) -> Result<(), End> {
+        let now_ms = clock::monotonic_ms();
+        let mut group = Some(first);
+        while let Some(effects) = group.take() {
+            self.session.set_unix_ms(clock::unix_ms());
+            for effect in &effects {
+                if self.out.write.len() >= WRITE_BYTES {
+                    self.write_out().await?;
+                    // Others have their turn, however fast this client reads.
+                    tokio::task::yield_now().await;
+                }
+                if self.session.laborious(effect).is_some() {
+                    self.write_out().await?;
+                }
+                // The client may have left it meanwhile.
+                let memory = match self.session.laborious(effect).cloned() {
+                    Some(message) => {
+                        let conversion = self.session.conversion(effect);
+                        Box::pin(self.convert(message, conversion)).await?
+                    }
+                    None => None,
+                };
+                let from = self.out.write.len();
+                self.session.effect(effect, now_ms, &mut self.out.write);
+                match self.session.take_gap() {
+                    // Boxed, so that an idle connection's task does not carry its state.
+                    Some(gap) => Box::pin(self.download(&gap, from)).await?,
+                    None => self.enclose(from),
+                }
+                if memory.is_some() {
+                    Box::pin(self.write_converted()).await?;
+                }
+            }
+            if self.out.write.len() < WRITE_BYTES {
+                group = self.ahead.pop().or_else(|| self.outbox.try_recv().ok());
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Waits until the client says something, or hangs up where nothing is read of it.
+async fn heard_of(stream: &mut Stream, read: bool) -> Result<(), End> {
+    if read {
+        return Ok(stream.readable().await?);
+    }
+    socket::hung_up(stream.socket()).await?;
+    Err(End::HungUp)
+}
+
+/// What a read came to.
+fn heard(count: Option<usize>) -> Result<(), End> {
+    match count {
+        Some(0) => Err(End::HungUp),
+        None | Some(_) => Ok(()),
+    }
+}
+
+/// Writes the last words to a client, if it takes them within a while.
+async fn write_last(stream: &mut Stream, output: &mut BytesMut) -> Result<(), End> {
+    while !stream.write(output)? {
+        timeout(WRITE_STALL, stream.writable())
+            .await
+            .map_err(|_| End::Stalled)??;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+#[path = "connection_test.rs"]
+mod tests;

@@ -1,0 +1,162 @@
+//! Writes a message whose body is stored in chunks, holding one chunk at a time.
+//!
+//! While a frame is being written this way, its bytes go through `wire`, and whatever else the session
+//! has to say waits in `out.write`.
+
+use std::sync::Arc;
+
+use bytes::{Buf, Bytes, BytesMut};
+use replicamq_core::{CHUNK_BYTES, MESSAGE_BYTES_MAX, Transcoder, body_id};
+use replicamq_proto::store::v1::{ExternalBody, Message};
+use replicamq_protocols::session::{Conversion, Gap};
+use tokio::sync::OwnedSemaphorePermit;
+
+use super::room::convert;
+use super::{Conversation, End, READ_BYTES, WRITE_STALL};
+use replicamq_transport::clock;
+
+/// A client that needs longer than this for a chunk gives the memory back, and the chunk is read again.
+const CHUNK_MS_MAX: u64 = 250;
+
+impl Conversation<'_> {
+    /// The bytes that go to the socket next.
+    pub(super) fn output(&mut self) -> &mut BytesMut {
+        self.wire.as_mut().unwrap_or(&mut self.out.write)
+    }
+
+    /// Writes all output, which ends in the frame from `from` on, with the body inserted into that frame.
+    pub(super) async fn download(&mut self, gap: &Gap, from: usize) -> Result<(), End> {
+        let body = gap.message.external_body.as_ref();
+        let body = body.expect("a gap is left for an external body");
+        if let Some(websocket) = &self.websocket
+            && !websocket.send_around(&mut self.out.write, from, (gap.bytes, body.is_utf8))
+        {
+            return Ok(());
+        }
+        let mut head = std::mem::take(&mut self.out.write);
+        let tail = head.split_off(head.len() - gap.tail_bytes);
+        self.wire = Some(head);
+        self.keep_alive.restart();
+        self.write_wire(None).await?;
+        let mut transcoder = Transcoder::new(gap.conversion);
+        for index in 0..chunks(body) {
+            transcoder = self.write_chunk(body, index, &transcoder).await?;
+        }
+        self.wire = Some(tail);
+        self.write_wire(None).await?;
+        self.wire = None;
+        self.session.written(&mut self.out.commands);
+        self.hand_over(0).await
+    }
+
+    /// Writes one chunk, and returns the transcoder's state after it.
+    async fn write_chunk(
+        &mut self,
+        body: &ExternalBody,
+        index: u64,
+        before: &Transcoder,
+    ) -> Result<Transcoder, End> {
+        let mut sent = 0;
+        loop {
+            let memory = self.keeping_alive(self.budget.chunk()).await?;
+            let chunk = self.read_chunk(body, index).await?;
+            let mut transcoder = before.clone();
+            let mut wire = BytesMut::with_capacity(chunk.len());
+            let is_last = index + 1 == chunks(body);
+            transcoder.convert(&chunk, is_last, &mut |piece| wire.extend_from_slice(piece));
+            drop(chunk);
+            let converted = wire.len();
+            wire.advance(sent);
+            self.wire = Some(wire);
+            self.write_wire(Some(clock::monotonic_ms() + CHUNK_MS_MAX))
+                .await?;
+
+            // A little is kept, which the socket accepts when the client reads again.
+            let left = self.wire.take().unwrap_or_default();
+            let kept = left.len().min(READ_BYTES);
+            sent = converted - (left.len() - kept);
+            self.wire = Some(BytesMut::from(&left[..kept]));
+            drop((left, memory));
+            self.write_wire(None).await?;
+            if sent == converted {
+                return Ok(transcoder);
+            }
+        }
+    }
+
+    async fn write_wire(&mut self, until_ms: Option<u64>) -> Result<(), End> {
+        self.wait_for_lease().await?;
+        if !self.write_some()? {
+            self.write_slowly(until_ms).await?;
+        }
+        Ok(())
+    }
+
+    async fn read_chunk(&mut self, body: &ExternalBody, index: u64) -> Result<Bytes, End> {
+        let read = self.inbox.read_chunk(self.connection, body_id(body), index);
+        self.keeping_alive(read).await??.ok_or(End::BodyMissing)
+    }
+
+    /// Gives the session a body that has to be converted as a whole. Returns the memory for it, if it is large.
+    pub(super) async fn convert(
+        &mut self,
+        message: Arc<Message>,
+        conversion: Option<Conversion>,
+    ) -> Result<Option<OwnedSemaphorePermit>, End> {
+        let mut memory = None;
+        loop {
+            let turn = self.keeping_alive(self.budget.turn()).await?;
+            let whole = self.load(&message).await?;
+            let body = self
+                .keeping_alive(convert(whole, conversion, turn))
+                .await??;
+            if body.bytes() > CHUNK_BYTES && memory.is_none() {
+                memory = self.budget.try_converted(body.bytes());
+                if memory.is_none() {
+                    // The result is not kept while its memory is awaited.
+                    let wanted = self.budget.converted(body.bytes());
+                    drop(body);
+                    memory = Some(self.keeping_alive(wanted).await?);
+                    continue;
+                }
+            }
+            self.session.prepare(body);
+            return Ok(memory);
+        }
+    }
+
+    /// Writes a converted body. A client that does not read it may not keep others waiting for the memory.
+    pub(super) async fn write_converted(&mut self) -> Result<(), End> {
+        let patience_ms = u64::try_from(WRITE_STALL.as_millis()).expect("it is a minute");
+        while !self.out.write.is_empty() {
+            let before = self.out.write.len();
+            self.write_wire(Some(clock::monotonic_ms() + patience_ms))
+                .await?;
+            if self.out.write.len() >= before && self.budget.is_converted_awaited() {
+                return Err(End::Stalled);
+            }
+        }
+        self.wrote().await
+    }
+
+    /// The message with its body inline, unless that is too large to convert.
+    async fn load(&mut self, message: &Arc<Message>) -> Result<Arc<Message>, End> {
+        let body = message.external_body.as_ref();
+        let Some(body) = body.filter(|body| body.length <= MESSAGE_BYTES_MAX as u64) else {
+            return Ok(Arc::clone(message));
+        };
+        let mut whole = BytesMut::with_capacity(usize::try_from(body.length).unwrap_or(0));
+        for index in 0..chunks(body) {
+            whole.extend_from_slice(&self.read_chunk(body, index).await?);
+        }
+        Ok(Arc::new(Message {
+            body: whole.freeze(),
+            external_body: None,
+            ..(**message).clone()
+        }))
+    }
+}
+
+fn chunks(body: &ExternalBody) -> u64 {
+    body.length.div_ceil(CHUNK_BYTES as u64)
+}

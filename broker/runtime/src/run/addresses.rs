@@ -1,0 +1,90 @@
+//! Where clients reach the nodes of the cluster. Those of `ActiveMQ` are told, and so find the next master
+//! also where their own list lacks it.
+
+use std::collections::BTreeMap;
+
+use replicamq_cluster::MemberInfo;
+use replicamq_quorum::NodeId;
+use tokio::sync::watch;
+
+use replicamq_config::Transport;
+
+/// All nodes that are there, with commas between: the same whoever is master, so that a failover
+/// alone is no news. Whoever came over TLS is told no address without it.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub(crate) struct Addresses {
+    plain: String,
+    tls: String,
+}
+
+impl Addresses {
+    pub(crate) fn of(members: &BTreeMap<NodeId, MemberInfo>) -> Self {
+        let with = |transport: Transport| {
+            let scheme = format!("{}://", transport.scheme());
+            let all = members.values();
+            let all = all.flat_map(|info| info.client_addresses.split(','));
+            let found: Vec<&str> = all.filter(|address| address.starts_with(&scheme)).collect();
+            found.join(",")
+        };
+        Self {
+            plain: with(Transport::Tcp),
+            tls: with(Transport::Tls),
+        }
+    }
+
+    /// Wakes those who hear of it only if it is news.
+    pub(crate) fn tell(self, told: &watch::Sender<Self>) {
+        told.send_if_modified(|told| {
+            let is_news = *told != self;
+            *told = self;
+            is_news
+        });
+    }
+
+    /// For clients that came this way.
+    pub(crate) fn by(&self, transport: Transport) -> &str {
+        if transport.is_tls() {
+            &self.tls
+        } else {
+            &self.plain
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use replicamq_quorum::Position;
+
+    use super::*;
+
+    #[test]
+    fn clients_hear_of_the_nodes_by_the_way_they_came() {
+        let member = |name: &str, client_addresses: &str| {
+            let info = MemberInfo {
+                keyspace_format: None,
+                disk: replicamq_cluster::DiskUsage::default(),
+                replication_address: String::new(),
+                client_addresses: client_addresses.to_owned(),
+                admin_address: String::new(),
+                weight: 1,
+                role: "replica".to_owned(),
+                durable: Position::default(),
+            };
+            (NodeId::new(name), info)
+        };
+        let members = BTreeMap::from([
+            member("b", "stomp://b:61613,ws://b:1,tcp://b:61616,ssl://b:61617"),
+            member("a", "stomp+ssl://a:61614,tcp://a:61616"),
+            member("c", ""),
+        ]);
+        let addresses = Addresses::of(&members);
+        assert_eq!(addresses.by(Transport::Tcp), "tcp://a:61616,tcp://b:61616");
+        assert_eq!(addresses.by(Transport::Tls), "ssl://b:61617");
+        let (told, mut hears) = watch::channel(Addresses::default());
+        addresses.clone().tell(&told);
+        assert!(hears.has_changed().unwrap());
+        hears.mark_unchanged();
+        addresses.tell(&told);
+        assert!(!hears.has_changed().unwrap(), "it is no news");
+    }
+}

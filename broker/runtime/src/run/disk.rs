@@ -1,0 +1,171 @@
+//! Reacts to a shortage of disk space on this node and on the others: blocks producers, or hands the
+//! master role to a node that has space. The store frees what it can by itself.
+
+use std::collections::BTreeMap;
+
+use replicamq_cluster::{DiskUsage, MemberInfo};
+use replicamq_core::DiskShortage;
+use replicamq_quorum::{NodeId, Role, majority};
+use replicamq_store::{DiskBudget, Pressure};
+
+use super::engine::{Engine, now};
+use super::network::Network;
+use bytesize::ByteSize;
+use replicamq_transport::clock;
+
+/// A master that stays short of space for so long hands over, and tries again at this interval.
+const HAND_OVER_AFTER_MS: u64 = 5_000;
+
+/// What the node loop knows about disk space in the cluster.
+#[derive(Debug, Default)]
+pub(super) struct DiskWatch {
+    budget: Option<DiskBudget>,
+    pressure: Pressure,
+    /// While this node is short of space: when it next tries to hand over.
+    hand_over_ms: Option<u64>,
+    others: Others,
+}
+
+/// What the other members' disks mean for this node as master.
+#[derive(Debug, Default, PartialEq, Eq)]
+struct Others {
+    /// Every quorum includes a member that is short of space.
+    block: bool,
+    /// A replica to hand over to, if the others form a quorum with ample space.
+    successor: Option<NodeId>,
+}
+
+impl DiskWatch {
+    pub(super) fn new(budget: Option<DiskBudget>) -> Self {
+        Self {
+            budget,
+            ..Self::default()
+        }
+    }
+}
+
+impl Others {
+    fn of(members: &BTreeMap<NodeId, MemberInfo>, own: &NodeId, replicas: usize) -> Self {
+        let others = || members.iter().filter(|(node, _)| *node != own);
+        let in_sync = || others().filter(|(_, member)| member.role != "unfilled");
+        let short = in_sync().filter(|(_, member)| member.disk.is_short).count();
+        let ample = in_sync().filter(|(_, member)| !member.disk.is_low);
+        let ample: Vec<_> = ample.collect();
+        let heaviest = ample.iter().max_by_key(|(_, member)| member.weight);
+        let quorum = majority(replicas);
+        Self {
+            block: short > 0 && 1 + in_sync().count() - short < quorum,
+            successor: heaviest
+                .filter(|_| ample.len() >= quorum)
+                .map(|(node, _)| (*node).clone()),
+        }
+    }
+}
+
+impl Engine {
+    /// Takes note of the disk usage that the members advertise.
+    pub(super) fn update_member_disks(&mut self, members: &BTreeMap<NodeId, MemberInfo>) {
+        self.disk.others = Others::of(members, self.board.node(), self.board.replicas());
+        self.pass_on_shortage();
+    }
+
+    /// Follows this node's own free space. Cheap enough for every turn of the loop.
+    pub(super) fn check_disk(&mut self) {
+        let pressure = self.store.pressure();
+        if std::mem::replace(&mut self.disk.pressure, pressure) == pressure {
+            return;
+        }
+        self.pass_on_shortage();
+        let is_short = pressure >= Pressure::Short;
+        if is_short == self.disk.hand_over_ms.is_some() {
+            return;
+        }
+        let now_ms = clock::monotonic_ms();
+        self.disk.hand_over_ms = is_short.then_some(now_ms + HAND_OVER_AFTER_MS);
+        self.board.short_of_space(is_short);
+        if is_short && self.repeats.allow("short of disk space", now_ms) {
+            tracing::warn!(
+                "this node is short of disk space: less than {} is free. Consume or purge messages, or free space on its file system; never delete files in the data directory",
+                ByteSize(self.free_bytes_min())
+            );
+        } else if !is_short && self.repeats.allow("enough disk space", now_ms) {
+            tracing::info!("this node has enough disk space again");
+        }
+    }
+
+    /// Advertises this node's disk usage, and hands over if other nodes can serve the producers.
+    pub(super) fn tend_disk(&mut self) {
+        let needs_snapshot = self.attempts.lacks_room && !self.fetching.is_empty();
+        self.store.want_space(needs_snapshot);
+        let Network::Cluster(cluster) = &self.network else {
+            return;
+        };
+        let space = self.store.space();
+        cluster.membership.advertise_disk(DiskUsage {
+            log_bytes: space.log_bytes,
+            store_bytes: space.store_bytes,
+            spare_bytes: space.spare_bytes,
+            is_low: space.pressure >= Pressure::Low,
+            is_short: space.pressure >= Pressure::Short,
+        });
+        let now = now();
+        if let Some(due_ms) = &mut self.disk.hand_over_ms
+            && now.monotonic_ms >= *due_ms
+            && matches!(self.node.quorum().role(), Role::Master { .. })
+            && let Some(successor) = &self.disk.others.successor
+        {
+            *due_ms = now.monotonic_ms + HAND_OVER_AFTER_MS;
+            if let Ok(to) = self.node.transfer(Some(successor), now, &mut self.effects) {
+                tracing::warn!("handing the master role to {to}, which has free disk space");
+            }
+        }
+    }
+
+    fn pass_on_shortage(&mut self) {
+        // The free space of replicas is known too late to let anything large continue.
+        let (pressure, for_replicas) = (self.disk.pressure, self.disk.others.block);
+        let shortage = (pressure >= Pressure::Short || for_replicas).then(|| DiskShortage {
+            free_bytes_min: self.free_bytes_min(),
+            is_exhausted: pressure == Pressure::Exhausted || for_replicas,
+        });
+        self.node.set_disk_shortage(shortage);
+    }
+
+    fn free_bytes_min(&self) -> u64 {
+        self.disk.budget.map_or(1, DiskBudget::block_below_bytes)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The view of node `a` in a cluster of three.
+    fn others(pressures: &[Pressure]) -> (bool, bool) {
+        let members = ["b", "c"].iter().zip(pressures).map(|(name, pressure)| {
+            let disk = DiskUsage {
+                is_low: *pressure >= Pressure::Low,
+                is_short: *pressure == Pressure::Short,
+                ..DiskUsage::default()
+            };
+            let info = MemberInfo {
+                disk,
+                ..MemberInfo::default()
+            };
+            (NodeId::new(name), info)
+        });
+        let others = Others::of(&members.collect(), &NodeId::new("a"), 3);
+        (others.block, others.successor.is_some())
+    }
+
+    #[test]
+    fn replicas_block_producers_only_if_no_quorum_has_space() {
+        let (none, low, short) = (Pressure::None, Pressure::Low, Pressure::Short);
+        assert_eq!(others(&[none, none]), (false, true));
+        assert_eq!(others(&[none, low]), (false, false));
+        assert_eq!(others(&[none, short]), (false, false));
+        assert_eq!(others(&[short, short]), (true, false));
+        assert_eq!(others(&[short]), (true, false));
+        assert_eq!(others(&[]), (false, false));
+    }
+}

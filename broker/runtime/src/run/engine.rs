@@ -1,0 +1,557 @@
+//! The node loop: waits for the world, steps the node, carries out what it wants.
+//!
+//! One turn takes everything that has happened meanwhile, so that what arrived
+//! together is stored together: one entry, one sync. Nothing is decided here.
+
+mod client_io;
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::Context;
+use replicamq_cluster::SnapshotError;
+use replicamq_core::{CHUNKS_FORMAT, DestinationKind};
+use replicamq_node::{Effect, Event, Node, Now};
+use replicamq_quorum::{
+    Effect as QuorumEffect, Epoch, Event as QuorumEvent, NodeId, Position, Role, TransferError,
+};
+use replicamq_store::{CheckpointInfo, FatalError, Load, ReadLog, Store, StoreEvent};
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio::task::JoinSet;
+use tokio::time::{Interval, timeout};
+
+use crate::admin::{self, Asked, Board, Decisions, Outcome};
+use crate::host::Observer;
+use crate::run::addresses::Addresses;
+use crate::run::attempts::Attempts;
+use crate::run::clients::Clients;
+use crate::run::discards::DiscardLog;
+use crate::run::disk::DiskWatch;
+use crate::run::group_commit::GroupCommit;
+use crate::run::network::{Happened, Network};
+use crate::run::repeats::Repeats;
+use crate::run::without_master::{self, Reminder};
+use replicamq_transport::clock;
+
+/// Events of one kind that one turn takes; the other kinds wait no longer than that.
+const TURN_EVENTS_MAX: usize = 512;
+
+/// How long a master that is told to stop waits for its last commit and its successor.
+const FINISH_MAX: Duration = Duration::from_secs(1);
+
+/// Connections hear of the lease when it is so much longer: it is with each answer of a replica.
+const LEASE_NEWS_MS: u64 = 20;
+
+/// How the quorum's notes about a stalled disk begin. Its other notes concern elections and replicas.
+const DISK_NOTE: &str = "this node's disk ";
+
+/// How the loop ended.
+#[derive(Debug)]
+pub(crate) enum Ended {
+    /// It was told to stop.
+    Stopped,
+    /// The store was found damaged, which is noted in it: opened again, it waits to be filled.
+    Damaged,
+    /// The store's cluster has yielded to nodes with data; the error applies if the store was used.
+    Superseded(anyhow::Error),
+    /// A checkpoint is ready to be put in place of the store.
+    Install {
+        staging: PathBuf,
+        info: CheckpointInfo,
+        /// The end of the log that it replaces, if this node's store was whole.
+        held: Option<Position>,
+    },
+}
+
+/// A fetched checkpoint, or why there is none.
+type Fetched = anyhow::Result<(PathBuf, CheckpointInfo)>;
+
+pub(crate) struct Engine {
+    pub(crate) node: Node,
+    pub(crate) store: Arc<Store>,
+    pub(crate) store_events: mpsc::Receiver<StoreEvent>,
+    pub(crate) network: Network,
+    pub(crate) clients: Clients,
+    pub(super) group_commit: GroupCommit,
+    pub(crate) board: Board,
+    pub(super) observer: Arc<dyn Observer>,
+    /// For clients, if they are told.
+    pub(super) addresses: Option<watch::Sender<Addresses>>,
+    /// For the connections: they write what was decided before.
+    pub(super) lease: watch::Sender<u64>,
+    pub(crate) decisions: Decisions,
+    pub(crate) tick: Duration,
+    /// At most one: the fetch of a checkpoint, or the pause before the next attempt.
+    pub(crate) fetching: JoinSet<Fetched>,
+    /// Removes what an abandoned fetch left.
+    pub(super) clearing: JoinSet<()>,
+    pub(super) attempts: Attempts,
+    pub(super) disk: DiskWatch,
+    pub(super) discards: DiscardLog,
+    pub(super) reminder: Reminder,
+    pub(super) repeats: Repeats,
+    /// What a scrub found, while the others cannot do without this copy.
+    pub(super) rotten: Option<FatalError>,
+    /// What ends this life of the node, and how long a master waits first for others to be known that can fill it.
+    pub(super) fatal: Option<(u64, FatalError)>,
+    /// Operators who wait for an answer, and the number of the last one.
+    pub(super) operators: BTreeMap<u64, oneshot::Sender<Outcome>>,
+    pub(super) last_operator: u64,
+    pub(crate) effects: Vec<Effect>,
+}
+
+impl Engine {
+    /// Runs until the node is told to stop, must be refilled, or cannot go on.
+    pub(crate) async fn run(
+        &mut self,
+        stop: &mut watch::Receiver<bool>,
+        asked: &mut mpsc::Receiver<Asked>,
+    ) -> anyhow::Result<Ended> {
+        self.update_format(&BTreeMap::new());
+        let mut ticks = tokio::time::interval(self.tick);
+        ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        loop {
+            self.check_disk();
+            let accepts = self.node.accepts_commands(now());
+            let holds = self.group_commit.is_holding();
+            let seal_due_ms = self.node.seal_due_ms().filter(|_| !holds);
+            // Every arm waits on a channel, a timer or a set of tasks, none of
+            // which loses anything when its arm is cancelled.
+            tokio::select! {
+                biased;
+                () = stopped(stop) => {
+                    self.finish(&mut ticks).await?;
+                    return Ok(Ended::Stopped);
+                }
+                Some(event) = self.store_events.recv() => self.on_store(event)?,
+                happened = self.network.next() => self.on_network(happened)?,
+                _ = ticks.tick() => {
+                    self.on_tick();
+                    self.end_if_fatal()?;
+                }
+                input = self.clients.next(accepts) => self.on_input(input),
+                Some(asked) = asked.recv() => self.on_asked(asked),
+                Some(fetched) = self.fetching.join_next() => {
+                    if let Some(ended) = self.on_fetched(fetched.context("download a snapshot")?) {
+                        return Ok(ended);
+                    }
+                }
+                // Sealed below.
+                held = self.group_commit.held(), if holds => held?,
+                () = clock::until(seal_due_ms) => {}
+            }
+            self.drain()?;
+            self.seal()?;
+            self.carry_out().await?;
+        }
+    }
+
+    /// Stores what was to ride with a later batch. Clients were not promised that it is
+    /// safe, but they would get again what they are done with.
+    async fn finish(&mut self, ticks: &mut Interval) -> anyhow::Result<()> {
+        self.drain()?;
+        let finished = async {
+            // Its successor tells that it has everything by taking its place.
+            let begun = self.node.transfer(None, now(), &mut self.effects);
+            let hands_over = matches!(begun, Ok(_) | Err(TransferError::UnderWay(_)));
+            self.carry_out().await?;
+            while self.node.has_uncommitted() || (hands_over && !self.follows()) {
+                // Every arm waits as in `run`.
+                tokio::select! {
+                    biased;
+                    Some(event) = self.store_events.recv() => self.on_store(event)?,
+                    happened = self.network.next() => self.on_network(happened)?,
+                    _ = ticks.tick() => self.on_tick(),
+                }
+                self.carry_out().await?;
+            }
+            anyhow::Ok(())
+        };
+        if let Ok(done) = timeout(FINISH_MAX, finished).await {
+            done?;
+        } else {
+            tracing::warn!(
+                "handover timed out: stopping before another node caught up and became master"
+            );
+        }
+        // The store gets all that is committed: it needs the log no more for that.
+        self.on_quorum(QuorumEvent::Tick);
+        self.discards.update(self.node.discarded(), u64::MAX);
+        self.carry_out().await
+    }
+
+    /// Whether this node is another master's: its promise is on the disk.
+    fn follows(&self) -> bool {
+        matches!(self.node.quorum().role(), Role::Replica { .. })
+    }
+
+    /// Takes what else has happened already.
+    fn drain(&mut self) -> anyhow::Result<()> {
+        for _ in 0..TURN_EVENTS_MAX {
+            match self.store_events.try_recv() {
+                Ok(event) => self.on_store(event)?,
+                Err(_) => break,
+            }
+        }
+        for _ in 0..TURN_EVENTS_MAX {
+            match self.network.try_next() {
+                Some(happened) => self.on_network(happened)?,
+                None => break,
+            }
+        }
+        for _ in 0..TURN_EVENTS_MAX {
+            if !self.node.accepts_commands(now()) {
+                break;
+            }
+            match self.clients.try_next() {
+                Some(input) => self.on_input(input),
+                None => break,
+            }
+        }
+        Ok(())
+    }
+
+    /// Ends a turn: what it brought is stored, unless more is about to come.
+    fn seal(&mut self) -> anyhow::Result<()> {
+        let now_ns = clock::monotonic_ns();
+        let holds = self
+            .group_commit
+            .holds_back(self.node.answers_owed(), now_ns)?;
+        if holds && !self.node.has_large_batch() {
+            return Ok(());
+        }
+        let is_first = !self.node.has_uncommitted();
+        self.node.seal(now(), &mut self.effects);
+        if is_first && self.node.has_uncommitted() {
+            self.group_commit.begun(now_ns);
+        }
+        Ok(())
+    }
+
+    fn tell_lease(&self) {
+        let ends_ms = self.node.quorum().lease_ends_ms();
+        self.lease.send_if_modified(|told_ms| {
+            let is_news = ends_ms < *told_ms || ends_ms - *told_ms >= LEASE_NEWS_MS;
+            if is_news {
+                *told_ms = ends_ms;
+            }
+            is_news
+        });
+    }
+
+    fn on_tick(&mut self) {
+        self.on_quorum(QuorumEvent::Tick);
+        self.advertise();
+        self.tend_disk();
+        self.discards
+            .update(self.node.discarded(), clock::monotonic_ms());
+        let quorum = self.node.quorum();
+        let now_ms = clock::monotonic_ms();
+        let without = quorum.serving_master().is_none();
+        if let Some(passed) = self.reminder.due(without, now_ms) {
+            if self.is_standalone() {
+                tracing::warn!("still recovering the store after {} s", passed.as_secs());
+            } else {
+                let reason = without_master::reason(quorum);
+                tracing::warn!("no master for {} s: {reason}", passed.as_secs());
+            }
+        }
+    }
+
+    fn advertise(&self) {
+        self.network.advertise(self.role_name(), self.node.quorum());
+    }
+
+    pub(super) fn on_quorum(&mut self, event: QuorumEvent) {
+        self.node
+            .step(Event::Quorum(event), now(), &mut self.effects);
+    }
+
+    fn on_store(&mut self, event: StoreEvent) -> anyhow::Result<()> {
+        let event = match event {
+            StoreEvent::Logged { appended, durable } => QuorumEvent::Logged { appended, durable },
+            StoreEvent::Truncated { keep } => QuorumEvent::Truncated { keep },
+            StoreEvent::PromiseStored { epoch } => QuorumEvent::PromiseStored { epoch },
+            StoreEvent::Applied { sequence } => QuorumEvent::Applied { sequence },
+            StoreEvent::LogRead { to, after, entries } => {
+                QuorumEvent::LogRead { to, after, entries }
+            }
+            StoreEvent::Rotten(error) => {
+                self.on_rotten(error);
+                return Ok(());
+            }
+            StoreEvent::Scrubbed => {
+                tracing::debug!("scrub finished: no corruption found");
+                if self.rotten.take().is_some() {
+                    self.store.keep_rotten(false);
+                }
+                QuorumEvent::Sound
+            }
+            StoreEvent::LogTrimmed { first } => QuorumEvent::LogTrimmed { first },
+            StoreEvent::Loaded { token, pairs, more } => {
+                let event = Event::Loaded { token, pairs, more };
+                self.node.step(event, now(), &mut self.effects);
+                return Ok(());
+            }
+            StoreEvent::Fatal(error) => return self.on_fatal(error),
+        };
+        self.on_quorum(event);
+        Ok(())
+    }
+
+    fn on_network(&mut self, happened: Happened) -> anyhow::Result<()> {
+        match happened {
+            Happened::Quorum(event) => {
+                if matches!(event, QuorumEvent::KeeperLost) {
+                    // A member may be downgraded while this node cannot see it.
+                    self.update_format(&BTreeMap::new());
+                    self.update_member_disks(&BTreeMap::new());
+                }
+                self.on_quorum(event);
+            }
+            Happened::Members(members) => {
+                self.update_format(&members);
+                self.update_member_disks(&members);
+                if let Some(told) = &self.addresses {
+                    Addresses::of(&members).tell(told);
+                }
+                self.board.members(members);
+            }
+            Happened::Replaced => self.on_replaced()?,
+            Happened::Refused(reason) => return Err(reason.into()),
+        }
+        Ok(())
+    }
+
+    /// What the other process acknowledged may not be here.
+    fn on_replaced(&mut self) -> anyhow::Result<()> {
+        if self.node.quorum().is_filled() {
+            tracing::error!(
+                "while this node was disconnected from ZooKeeper, another process ran with its node id and acknowledged messages that are missing here; this node will resynchronize from the master before it votes. Stop a node before you start it elsewhere"
+            );
+            self.store.mark_unfilled()?;
+            self.on_quorum(QuorumEvent::Unfilled);
+        }
+        self.network.confirm_unfilled();
+        Ok(())
+    }
+
+    fn on_fetched(&mut self, fetched: Fetched) -> Option<Ended> {
+        match fetched {
+            Ok((staging, info)) => {
+                let held = self.held();
+                Some(Ended::Install {
+                    staging,
+                    info,
+                    held,
+                })
+            }
+            Err(error) => {
+                let reason = format!("{error:#}");
+                let snapshot = error.downcast_ref::<SnapshotError>();
+                self.attempts.lacks_room = snapshot.is_some_and(SnapshotError::is_lack_of_room);
+                self.board.no_checkpoint(&reason);
+                if let Some(attempts) = self.attempts.failed(&reason) {
+                    tracing::warn!(attempts, "snapshot download failed: {reason}; retrying");
+                }
+                // The stream to the master lives: otherwise this had been abandoned.
+                if let Role::Replica { master, epoch } = self.node.quorum().role().clone() {
+                    self.fetch(&master, epoch);
+                }
+                None
+            }
+        }
+    }
+
+    async fn carry_out(&mut self) -> anyhow::Result<()> {
+        self.tell_lease();
+        self.clients
+            .allow_chunks(self.node.writable_format() >= CHUNKS_FORMAT);
+        let mut effects = std::mem::take(&mut self.effects);
+        for effect in effects.drain(..) {
+            match effect {
+                Effect::Quorum(effect) => {
+                    if abandons_fetch(&effect) && !self.fetching.is_empty() {
+                        self.attempts.abandoned();
+                        self.board.no_checkpoint("");
+                        // Even a finished one is thrown away: the log may have moved past it.
+                        self.fetching.shutdown().await;
+                        if let Some(forget) = self.network.forget_staged() {
+                            self.clearing.spawn(forget);
+                        }
+                    }
+                    self.for_quorum(effect)?;
+                }
+                Effect::Client(effect) => self.for_client(effect),
+                Effect::Load(request) => self.store.load(Load {
+                    token: request.token,
+                    from: request.from,
+                    to: request.to,
+                    pairs_max: request.pairs_max,
+                    bytes_max: request.bytes_max,
+                }),
+                Effect::Serve { epoch } => {
+                    self.log_serving(epoch);
+                    self.clients.identify(self.node.broker_id());
+                    self.clients.open()?;
+                }
+                Effect::Retire => {
+                    // They hear that there is no answer.
+                    self.operators.clear();
+                    self.decisions.forget();
+                    self.clients.close().await?;
+                }
+                Effect::Unreadable { reason } => anyhow::bail!("{reason}"),
+            }
+        }
+        self.effects = effects;
+        self.clients.flush();
+        Ok(())
+    }
+
+    fn for_quorum(&mut self, effect: QuorumEffect) -> anyhow::Result<()> {
+        match effect {
+            QuorumEffect::Append(entries) => self.store.append(entries),
+            QuorumEffect::Truncate { keep } => self.store.truncate(keep),
+            QuorumEffect::StorePromise { epoch } => self.store.store_promise(epoch),
+            QuorumEffect::Apply(entries) => self.store.apply(entries),
+            QuorumEffect::Replay { to } => self.store.replay(to),
+            QuorumEffect::ReadLog {
+                to,
+                after,
+                bytes_max,
+            } => self.store.read_log(ReadLog {
+                to,
+                after,
+                bytes_max,
+            }),
+            QuorumEffect::Send { to, message } => self.network.send(&to, message),
+            QuorumEffect::Follow { master, hello } => self.network.follow(&master, &hello),
+            QuorumEffect::Unfollow => self.network.unfollow(),
+            QuorumEffect::Unlink { node } => self.network.unlink(&node),
+            QuorumEffect::Install { master, epoch } => self.fetch(&master, epoch),
+            QuorumEffect::Claim { epoch, version } => self.network.claim(epoch, version),
+            QuorumEffect::Filled => {
+                self.store
+                    .mark_filled()
+                    .context("mark the store as in sync")?;
+                self.network.confirm_filled();
+            }
+            QuorumEffect::GiveUpCopy => self.give_up_copy()?,
+            QuorumEffect::Role(role) => self.role_changed(&role),
+            QuorumEffect::Committed { .. } => {}
+            QuorumEffect::Lease { held } => {
+                if self.is_standalone() {
+                    tracing::debug!(held, "lease changed");
+                } else if held {
+                    tracing::info!("quorum established; serving client requests");
+                } else {
+                    tracing::warn!("quorum lost; client requests are paused");
+                }
+            }
+            QuorumEffect::Diverged(found) => anyhow::bail!(
+                "{found}: acknowledged messages are at risk, so this node keeps its data and stops. The most likely cause is that an old backup was restored on another node. Delete nothing until you know which data is correct. If it is the master's, move this node's directory aside and start the node; if it is this node's, stop the other nodes, move their directories aside, and see `replicamq cluster accept-loss --help`"
+            ),
+            QuorumEffect::Note(note) => {
+                self.board.note(&note);
+                if !self.is_standalone() || note.starts_with(DISK_NOTE) {
+                    self.say(&note);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn fetch(&mut self, master: &NodeId, epoch: Epoch) {
+        self.clearing.abort_all();
+        let Some(fetch) = self.network.fetch(master, epoch, self.held()) else {
+            return;
+        };
+        let pause = self.attempts.pause(master, epoch);
+        if pause.is_zero() {
+            tracing::warn!(%master, "downloading a snapshot: this node cannot catch up from the log");
+        }
+        self.fetching.spawn(async move {
+            tokio::time::sleep(pause).await;
+            fetch.await
+        });
+    }
+
+    /// The end of our log, if nothing that we acknowledged is missing from it.
+    fn held(&self) -> Option<Position> {
+        let quorum = self.node.quorum();
+        quorum.is_filled().then(|| quorum.positions().0)
+    }
+
+    fn role_changed(&mut self, role: &Role) {
+        let text = match role {
+            Role::Electing => "electing: looking for a master".to_owned(),
+            Role::Candidate { epoch } => format!("candidate for epoch {epoch}"),
+            Role::Replica { master, epoch } => format!("replica of {master} in epoch {epoch}"),
+            Role::Rising { epoch } => format!("elected in epoch {epoch}, preparing to serve"),
+            Role::Master { epoch } => format!("master in epoch {epoch}"),
+        };
+        if !self.is_standalone() {
+            self.say(&format!("role: {text}"));
+        }
+        self.observer.status(&text);
+        self.board.role(role);
+        self.advertise();
+    }
+
+    /// For the log; what is said again and again, as by a node that all others refuse, is
+    /// said less often.
+    fn say(&mut self, text: &str) {
+        if self.repeats.allow(text, clock::monotonic_ms()) {
+            tracing::info!("{text}");
+        } else {
+            tracing::debug!("{text}");
+        }
+    }
+
+    /// A standalone broker elects itself, which is of no interest to its operator.
+    fn is_standalone(&self) -> bool {
+        matches!(self.network, Network::Standalone { .. })
+    }
+
+    /// Logs what the broker recovered before it serves clients.
+    fn log_serving(&self, epoch: Epoch) {
+        if !self.is_standalone() {
+            tracing::info!(%epoch, "this node is master");
+        }
+        let mut queues = self.node.destinations(None, usize::MAX);
+        queues.retain(|destination| destination.kind == DestinationKind::Queue);
+        let messages: u64 = queues.iter().map(|queue| queue.depth).sum();
+        tracing::info!(
+            "recovered {messages} message(s) in {} queue(s)",
+            queues.len()
+        );
+    }
+
+    fn role_name(&self) -> &'static str {
+        admin::role_name(&self.node)
+    }
+}
+
+/// Ends when the process is to end.
+pub(super) async fn stopped(stop: &mut watch::Receiver<bool>) {
+    drop(stop.wait_for(|stop| *stop).await);
+}
+
+/// Whether a checkpoint under way must not be installed any more: what was
+/// appended and answered since would be replaced by something older.
+fn abandons_fetch(effect: &QuorumEffect) -> bool {
+    matches!(
+        effect,
+        QuorumEffect::Install { .. } | QuorumEffect::Follow { .. } | QuorumEffect::Unfollow
+    )
+}
+
+pub(crate) fn now() -> Now {
+    Now {
+        monotonic_ms: clock::monotonic_ms(),
+        unix_ms: clock::unix_ms(),
+    }
+}

@@ -1,0 +1,98 @@
+//! What the core needs to know about this broker and its machine: name, addresses and time zone.
+
+use std::path::Path;
+use std::{env, fs};
+
+use replicamq_core::{Identity, TimeZone};
+
+use replicamq_config::{ClientPort, Config, Endpoint, Language, Transport};
+
+const ZONE_DIRECTORY: &str = "/usr/share/zoneinfo";
+const LOCAL_ZONE: &str = "/etc/localtime";
+
+/// By default all nodes of a cluster are named after its path in ZooKeeper, as in `brokers.orders`.
+pub(super) fn broker_name(config: &Config) -> String {
+    match (&config.broker_name, &config.cluster) {
+        (Some(name), _) => name.clone(),
+        (None, Some(cluster)) => cluster.zk_path.trim_matches('/').replace('/', "."),
+        (None, None) => config.node.clone(),
+    }
+}
+
+pub(super) fn identity(config: &Config) -> Identity {
+    let mut ports: Vec<&ClientPort> = config.clients.iter().collect();
+    ports.sort_by_key(|port| port.language != Language::OpenWire);
+    let connector = |port: &ClientPort| {
+        let name = match (port.language, port.transport) {
+            (_, Transport::WebSocket) => "ws",
+            (_, Transport::WebSocketTls) => "wss",
+            (Language::OpenWire, Transport::Tcp) => "openwire",
+            (Language::OpenWire, Transport::Tls) => "ssl",
+            (Language::Stomp, Transport::Tcp) => "stomp",
+            (Language::Stomp, Transport::Tls) => "stomp+ssl",
+        };
+        let endpoint = Endpoint {
+            transport: port.transport,
+            address: port.listen.advertised.clone(),
+        };
+        (name, endpoint.to_string())
+    };
+    Identity {
+        name: broker_name(config),
+        seed: rand::random(),
+        connectors: ports.into_iter().map(connector).collect(),
+    }
+}
+
+/// The zone of new cron schedules: that of `TZ` or the machine in ActiveMQ mode. `None` is UTC.
+pub(super) fn time_zone(config: &Config) -> Option<TimeZone> {
+    if !config.compatibility.is_activemq() {
+        return None;
+    }
+    let Ok(name) = env::var("TZ") else {
+        return zone_in_file(Path::new(LOCAL_ZONE));
+    };
+    let zone = named_zone(&name);
+    if zone.is_none() && !matches!(&*name, "" | "UTC") {
+        tracing::warn!(
+            "TZ={name:?} is not a known time zone, so cron schedules use UTC; install tzdata or set TZ to a POSIX rule"
+        );
+    }
+    zone
+}
+
+/// `name` is a zone such as `Europe/Oslo`, an absolute path or a POSIX rule.
+fn named_zone(name: &str) -> Option<TimeZone> {
+    let name = name.strip_prefix(':').unwrap_or(name);
+    zone_in_file(&Path::new(ZONE_DIRECTORY).join(name)).or_else(|| TimeZone::parse(name))
+}
+
+/// The last line of a zone file is its current rule.
+fn zone_in_file(path: &Path) -> Option<TimeZone> {
+    let file = fs::read(path)
+        .ok()
+        .filter(|file| file.starts_with(b"TZif"))?;
+    let rule = file
+        .strip_suffix(b"\n")?
+        .rsplit(|byte| *byte == b'\n')
+        .next()?;
+    TimeZone::parse(str::from_utf8(rule).ok()?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_zone_is_a_file_or_a_rule() {
+        let rule = "IST-2IDT,M3.4.4/26,M10.5.0";
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("Jerusalem");
+        fs::write(&path, format!("TZif3\0\n\x01\n{rule}\n")).unwrap();
+        for name in [rule, &format!(":{}", path.display())] {
+            assert_eq!(named_zone(name).unwrap().as_str(), rule);
+        }
+        assert_eq!(named_zone("Nowhere/Town"), None);
+        assert_eq!(named_zone(""), None);
+    }
+}

@@ -1,0 +1,107 @@
+//! The ports for clients, as the configuration has them. They are reserved for as long as the process lives.
+
+use std::sync::Arc;
+
+use replicamq_protocols::session::{OpenWireSettings, SessionConfig};
+use replicamq_protocols::stomp;
+use replicamq_protocols::websocket::Origins;
+use tokio::sync::watch;
+
+use super::addresses::Addresses;
+use super::identity::broker_name;
+use super::memory::Shares;
+use super::resolve;
+use crate::connection::Settings;
+use crate::listener::{Port, Reserved};
+use crate::users::Users;
+use replicamq_config::{ANY_ORIGIN, ClientPort, Config, Endpoint};
+use replicamq_transport::tls::Acceptor;
+
+/// As often as a client may wish for signs of life: one that wants to notice a
+/// hanging master within a second gets them so often.
+const HEART_BEAT_MS_MIN: u64 = 100;
+
+/// The inactivity duration that a replicated cluster announces to OpenWire clients. The Java client
+/// gives up a silent broker after two to three of these, by which time there is a new master.
+const FAILOVER_INACTIVITY_MS: u64 = 1_500;
+
+pub(super) async fn reserve(
+    config: &Config,
+    tls: Option<Arc<Acceptor>>,
+    (addresses, lease): (&watch::Receiver<Addresses>, watch::Receiver<u64>),
+) -> anyhow::Result<Vec<Reserved>> {
+    let settings = settings(config, tls)?
+        .with_addresses(addresses.clone())
+        .with_lease(lease);
+    let mut reserved = Vec::new();
+    for port in &config.clients {
+        let address = resolve(&port.listen.bind).await?;
+        reserved.push(Reserved::new(address, configured(port, &settings))?);
+    }
+    Ok(reserved)
+}
+
+fn configured(port: &ClientPort, settings: &Settings) -> Port {
+    let settings = settings.with_session(|session| {
+        session.stomp.limits.body_bytes_max = port.frame_bytes_max;
+        session.openwire.frame_bytes_max = port.frame_bytes_max;
+        if let Some(inactivity_ms) = port.inactivity_ms {
+            session.openwire.inactivity_ms = inactivity_ms;
+            session.openwire.failover_inactivity_ms = None;
+        }
+        session.openwire.url = Endpoint {
+            transport: port.transport,
+            address: port.listen.advertised.clone(),
+        }
+        .to_string();
+    });
+    Port {
+        language: port.language,
+        transport: port.transport,
+        connections_max: port.connections_max,
+        settings: Arc::new(settings),
+    }
+}
+
+/// What is so at every port.
+fn settings(config: &Config, tls: Option<Arc<Acceptor>>) -> anyhow::Result<Settings> {
+    let usual = stomp::Settings::default();
+    let stomp = stomp::Settings {
+        heart_beat: stomp::HeartBeat {
+            send_ms: HEART_BEAT_MS_MIN,
+            ..usual.heart_beat
+        },
+        heart_beat_grace_percent: config.limits.heart_beat_grace_percent,
+        limits: stomp::Limits {
+            selector_bytes_max: config.limits.selector_bytes_max,
+            ..usual.limits
+        },
+        ..usual
+    };
+    let is_replicated = config.cluster.as_ref().is_some_and(|it| it.replicas > 1);
+    let openwire = OpenWireSettings {
+        failover_inactivity_ms: is_replicated.then_some(FAILOVER_INACTIVITY_MS),
+        broker_name: broker_name(config),
+        ..OpenWireSettings::default()
+    };
+    let shares = Shares::of(config.limits.connection_bytes_max);
+    let session = SessionConfig {
+        large_frames_bytes_max: shares.frames,
+        compatibility: config.compatibility,
+        stomp,
+        openwire,
+        connect_ms_max: u64::try_from(config.limits.connect_timeout.as_millis())
+            .expect("it is at most ten minutes"),
+        ..SessionConfig::default()
+    };
+    let is_any = |origin: &String| origin == ANY_ORIGIN;
+    let origins = Origins {
+        any: config.web_origins.iter().any(is_any),
+        listed: config.web_origins.clone(),
+    };
+    let users = config.logins.clone().map(Users::new).transpose()?;
+    Ok(Settings::new(session)
+        .with_shares(shares)
+        .with_entry(tls, origins)
+        .with_users(users))
+}

@@ -1,0 +1,32 @@
+//! Raises the open file limit, and fits the number of client connections into it.
+
+use replicamq_config::Config;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+
+/// Files that are not clients' sockets: those of log and store, and the connections of nodes and operators.
+const OWN_FILES: u64 = 1_024;
+
+/// Clients must not take the files that the log needs: a log that cannot be written ends the process.
+pub(crate) fn leave_files(config: &mut Config) {
+    let files = raise_open_files();
+    let places = files - OWN_FILES.min(files / 2);
+    let places = usize::try_from(places).unwrap_or(usize::MAX);
+    let wanted = &mut config.limits.connections_max;
+    if places < *wanted {
+        tracing::warn!(
+            "client connections are limited to {places} instead of connections_max = {wanted}, because the open file limit is {files}; raise it with ulimit -n, LimitNOFILE= or --ulimit nofile="
+        );
+        *wanted = places;
+    }
+}
+
+/// Lets this process open as many files as the system allows, and says how many that is.
+fn raise_open_files() -> u64 {
+    let allowed = getrlimit(Resource::Nofile);
+    let raised = Rlimit {
+        current: allowed.maximum,
+        ..allowed
+    };
+    let raised = setrlimit(Resource::Nofile, raised).map(|()| allowed.maximum);
+    raised.unwrap_or(allowed.current).unwrap_or(u64::MAX)
+}

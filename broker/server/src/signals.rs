@@ -1,0 +1,37 @@
+//! Turns SIGTERM and SIGINT into a request to stop, and keeps other signals from ending the process.
+
+use anyhow::Context;
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::watch;
+
+use crate::systemd;
+
+/// A file would grow beyond `ulimit -f` or `LimitFSIZE=`; on Linux, but for MIPS and PA-RISC.
+const SIGXFSZ: i32 = 25;
+
+pub(crate) fn until_told_to_stop(
+    stopper: watch::Sender<bool>,
+) -> anyhow::Result<impl Future<Output = ()> + Send> {
+    let mut terminate = signal(SignalKind::terminate()).context("listen for SIGTERM")?;
+    let mut interrupt = signal(SignalKind::interrupt()).context("listen for SIGINT")?;
+    let mut hangup = signal(SignalKind::hangup()).context("listen for SIGHUP")?;
+    // Once somebody listens, a file over a limit is an error for the store to tell, and no
+    // longer the silent death of the process.
+    drop(signal(SignalKind::from_raw(SIGXFSZ)).context("listen for SIGXFSZ")?);
+    Ok(async move {
+        let name = loop {
+            // Every arm only waits for a signal.
+            tokio::select! {
+                _ = terminate.recv() => break "SIGTERM",
+                _ = interrupt.recv() => break "SIGINT",
+                Some(()) = hangup.recv() => tracing::info!(
+                    "ignoring SIGHUP: restart the broker to apply configuration changes"
+                ),
+            }
+        };
+        tracing::info!("stopping: {name}");
+        systemd::stopping();
+        stopper.send_replace(true);
+        stopper.closed().await;
+    })
+}

@@ -1,0 +1,26 @@
+//! A STOMP client that finds the master and does not lose what it was given.
+//!
+//! [`Connection`] is one socket. [`Session`] outlives it: it connects anew, sends again
+//! what was not acknowledged and subscribes again. The commands `send`, `receive` and
+//! `browse` stand beside it; `drill` uses it, too. `bench` uses bare connections.
+
+mod browse_notes;
+mod connection;
+mod content;
+mod lines;
+mod options;
+#[cfg(test)]
+pub(crate) mod peer;
+mod receive;
+mod send;
+mod session;
+mod show;
+mod unconfirmed;
+mod uri;
+
+pub use connection::{Connection, Opening};
+pub use options::{ClientOptions, destination};
+pub use receive::{BrowseArgs, ReceiveArgs, browse, receive};
+pub use send::{SendArgs, send};
+pub use session::{Event, Session, Subscription};
+pub use uri::{BrokerUri, Failover};

@@ -1,0 +1,190 @@
+//! `replicamq drill`: faults on purpose, under load, with every message counted.
+
+mod ledger;
+mod load;
+mod rounds;
+mod summary;
+mod target;
+
+use std::num::{NonZeroU32, NonZeroUsize};
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand, ValueEnum};
+
+use crate::status::TokenArgs;
+use replicamq_config::{Address, Interval};
+
+/// Inject failures into a cluster and measure their effect.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  replicamq drill kill-master --rounds 10 --local-dir .demo
+  replicamq drill kill-master --signal stop --target compose
+  replicamq drill kill-master --help")]
+pub struct DrillArgs {
+    #[command(subcommand)]
+    drill: Drill,
+}
+
+#[derive(Debug, Subcommand)]
+enum Drill {
+    KillMaster(KillMasterArgs),
+}
+
+/// Repeatedly kill the master under load, and measure each failover.
+///
+/// In each round, the drill runs producers and consumers, signals the master, and measures the time until a new master
+/// acknowledges a send and delivers a message. It then restarts the old master, stops the load, and checks that every
+/// acknowledged message arrived once and in order. The round ends when every node has caught up and the
+/// queues are empty.
+///
+/// A message is lost if its send was acknowledged but it never arrived. It is duplicated if it arrived twice without the
+/// redelivered flag, or again after its acknowledgement was confirmed. It is reordered if it first arrived after a later
+/// message from the same producer, and unknown if the drill did not send it.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  replicamq drill kill-master --rounds 50 --local-dir .demo       # a cluster started by deploy/local-cluster
+  replicamq drill kill-master --rounds 10 --signal stop --local-dir .demo
+  replicamq drill kill-master --rounds 10 --signal terminate --local-dir .demo
+  replicamq drill kill-master --rounds 10 --target compose --compose-file deploy/docker/docker-compose.yml
+  sudo replicamq drill kill-master --rounds 10 --target systemd
+
+The exit code is 1 if any message was lost, duplicated, reordered or unknown, or if a round did not finish.")]
+struct KillMasterArgs {
+    /// Number of rounds
+    #[arg(long, default_value = "10", value_name = "N")]
+    rounds: NonZeroU32,
+
+    /// Signal to send to the master
+    #[arg(long, value_enum, default_value_t = Fault::Kill)]
+    signal: Fault,
+
+    /// With --signal stop: how long the master stays suspended
+    #[arg(long, default_value = "5s", value_name = "TIME")]
+    stop_for: Interval,
+
+    /// How the cluster is deployed
+    #[arg(long, value_enum, default_value_t = TargetKind::Local)]
+    target: TargetKind,
+
+    /// For --target local: the directory of a cluster started by deploy/local-cluster
+    #[arg(
+        long,
+        default_value = ".demo",
+        value_name = "DIR",
+        help_heading = "Target"
+    )]
+    local_dir: PathBuf,
+
+    /// For --target compose: the Compose file
+    #[arg(
+        long,
+        default_value = "deploy/docker/docker-compose.yml",
+        value_name = "FILE",
+        help_heading = "Target"
+    )]
+    compose_file: PathBuf,
+
+    /// For --target compose: the broker services; each service name must also be its node name
+    #[arg(
+        long,
+        value_delimiter = ',',
+        default_value = "broker-1,broker-2,broker-3",
+        value_name = "NAME,…",
+        help_heading = "Target"
+    )]
+    services: Vec<String>,
+
+    /// For --target systemd: the directory with a NODE.toml file for each unit
+    #[arg(
+        long,
+        default_value = "/etc/replicamq",
+        value_name = "DIR",
+        help_heading = "Target"
+    )]
+    systemd_dir: PathBuf,
+
+    #[command(flatten)]
+    token: TokenArgs,
+
+    /// Number of queues, each with one producer and one consumer
+    #[arg(long, default_value = "2", value_name = "N", help_heading = "Load")]
+    pairs: NonZeroU32,
+
+    /// Maximum number of messages awaiting a receipt, per producer
+    #[arg(long, default_value = "8", value_name = "N", help_heading = "Load")]
+    in_flight: NonZeroUsize,
+
+    /// Message body size in bytes
+    #[arg(
+        long,
+        default_value_t = 1024,
+        value_name = "BYTES",
+        help_heading = "Load"
+    )]
+    size: u32,
+
+    /// How long the load runs before the signal, and again before the old master is restarted
+    #[arg(long, default_value = "1s", value_name = "TIME", help_heading = "Load")]
+    load: Interval,
+
+    /// Heartbeat interval between clients and broker, which determines how soon clients detect a hung master
+    #[arg(
+        long,
+        default_value = "250ms",
+        value_name = "TIME",
+        help_heading = "Load"
+    )]
+    heart_beat: Interval,
+
+    /// Fail if there is no new master, or messages are still missing, after this long
+    #[arg(long, default_value = "30s", value_name = "TIME")]
+    timeout: Interval,
+
+    /// Fail if the nodes have not caught up after this long
+    #[arg(long, default_value = "2m", value_name = "TIME")]
+    catch_up_timeout: Interval,
+
+    /// Print a JSON object for each round and one for the summary
+    #[arg(long)]
+    json: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum Fault {
+    /// SIGKILL: the master dies immediately
+    Kill,
+    /// SIGTERM: the master hands over to a replica first, as in a planned restart
+    Terminate,
+    /// SIGSTOP, later SIGCONT: the master hangs with its connections open, and then resumes
+    Stop,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum TargetKind {
+    /// Processes on this machine
+    Local,
+    /// Containers, through docker compose
+    Compose,
+    /// Units replicamq@NODE, through systemctl
+    Systemd,
+}
+
+/// A node, as the drill reaches it.
+#[derive(Debug, Clone)]
+struct DrillNode {
+    name: String,
+    admin: crate::status::Access,
+    stomp: Address,
+}
+
+pub async fn drill(args: DrillArgs) -> anyhow::Result<()> {
+    match args.drill {
+        Drill::KillMaster(args) => {
+            tokio::task::LocalSet::new()
+                .run_until(rounds::run(args))
+                .await
+        }
+    }
+}

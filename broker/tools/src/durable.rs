@@ -1,0 +1,187 @@
+//! `replicamq durable`: durable subscriptions, and the end of those that nobody reads any more.
+
+use anyhow::bail;
+use clap::{Args, Subcommand};
+use replicamq_proto::admin::v1::{DurableStatus, OperateRequest, QueueAction};
+use serde_json::json;
+
+use crate::status::{NodeArgs, durables, operate};
+use crate::terminal;
+use replicamq_transport::clock;
+
+/// List and delete durable topic subscriptions.
+///
+/// A topic keeps each message until every durable subscription has consumed it. An abandoned subscription fills the store
+/// and eventually blocks producers. The policy setting `forget_durable_after` deletes such subscriptions automatically.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  replicamq durable list
+  replicamq durable delete invoices --client-id billing --dry-run
+  replicamq durable delete invoices --client-id billing")]
+pub struct DurableArgs {
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    List(ListArgs),
+    Delete(DeleteArgs),
+}
+
+/// List durable subscriptions, largest backlog first.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  replicamq durable list
+  replicamq durable list --json | jq '.[] | select(.consumers == 0)'
+
+WAITING counts pending messages. It is an upper bound while the broker recounts a topic.
+UNUSED FOR is unknown if the master failed while the consumer was connected.")]
+struct ListArgs {
+    #[command(flatten)]
+    node: NodeArgs,
+
+    /// Print a JSON array
+    #[arg(long)]
+    json: bool,
+}
+
+/// Delete an inactive durable subscription and its pending messages.
+///
+/// If the client subscribes again, it gets a new subscription that receives only messages sent from then on.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  replicamq durable delete invoices --client-id billing --dry-run
+  replicamq durable delete reports      # a shared subscription without a client id")]
+struct DeleteArgs {
+    /// The name of the subscription
+    name: String,
+
+    /// The client id that owns the subscription
+    #[arg(long, value_name = "ID", default_value = "", hide_default_value = true)]
+    client_id: String,
+
+    #[command(flatten)]
+    node: NodeArgs,
+
+    /// Show what would be deleted without deleting it
+    #[arg(long)]
+    dry_run: bool,
+}
+
+pub async fn durable(args: DurableArgs) -> anyhow::Result<()> {
+    let lines = match args.command {
+        Command::List(args) => list(&args).await?,
+        Command::Delete(args) => vec![delete(args).await?],
+    };
+    terminal::print(&lines)
+}
+
+async fn list(args: &ListArgs) -> anyhow::Result<Vec<String>> {
+    let mut answer = durables(&args.node.access()?).await?;
+    if answer.master.is_empty() {
+        bail!(
+            "cannot list durable subscriptions without a master: {}",
+            answer.no_master
+        );
+    }
+    if answer.durables.is_empty() && !answer.incomplete.is_empty() {
+        bail!("cannot list durable subscriptions: {}", answer.incomplete);
+    }
+    answer
+        .durables
+        .sort_by_key(|one| std::cmp::Reverse(one.depth));
+    Ok(if args.json {
+        let objects: Vec<_> = answer.durables.iter().map(object).collect();
+        vec![json!(objects).to_string()]
+    } else {
+        table(&answer.durables, clock::unix_ms())
+    })
+}
+
+async fn delete(args: DeleteArgs) -> anyhow::Result<String> {
+    let DeleteArgs {
+        name,
+        client_id,
+        node,
+        dry_run,
+    } = args;
+    let request = OperateRequest {
+        queue: name.clone(),
+        client_id,
+        action: QueueAction::DeleteDurable.into(),
+        dry_run,
+        ..OperateRequest::default()
+    };
+    let waited = operate(&node.access()?, request).await?.done;
+    let done = if dry_run { "Would delete" } else { "Deleted" };
+    Ok(format!("{done} {name} with {waited} pending messages."))
+}
+
+fn object(one: &DurableStatus) -> serde_json::Value {
+    json!({
+        "client_id": one.client_id,
+        "name": one.name,
+        "topics": one.topics,
+        "selector": one.selector,
+        "depth": one.depth,
+        "consumers": one.consumers,
+        "left_ms": one.left_ms,
+    })
+}
+
+fn table(known: &[DurableStatus], now_ms: u64) -> Vec<String> {
+    if known.is_empty() {
+        return vec!["There are no durable subscriptions.".to_owned()];
+    }
+    let row = |one: &DurableStatus| {
+        let unused = match one.left_ms {
+            0 => "-".to_owned(),
+            left_ms => format!("{} s", now_ms.saturating_sub(left_ms) / 1_000),
+        };
+        let or_none = |text: &String| Some(text).filter(|text| !text.is_empty()).cloned();
+        vec![
+            or_none(&one.client_id).unwrap_or_else(|| "-".to_owned()),
+            one.name.clone(),
+            one.depth.to_string(),
+            one.consumers.to_string(),
+            unused,
+            one.topics.clone(),
+        ]
+    };
+    let rows: Vec<_> = known.iter().map(row).collect();
+    let headings = [
+        "CLIENT ID",
+        "NAME",
+        "WAITING",
+        "CONSUMERS",
+        "UNUSED FOR",
+        "TOPICS",
+    ];
+    terminal::table(&headings, &rows)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_subscription_is_a_line() {
+        assert_eq!(table(&[], 0), ["There are no durable subscriptions."]);
+        let one = DurableStatus {
+            client_id: "billing".to_owned(),
+            name: "invoices".to_owned(),
+            topics: "/topic/orders".to_owned(),
+            depth: 7,
+            left_ms: 1_000,
+            ..DurableStatus::default()
+        };
+        let lines = table(&[one], 61_000);
+        let words: Vec<&str> = lines[1].split_whitespace().collect();
+        let expected = ["billing", "invoices", "7", "0", "60", "s", "/topic/orders"];
+        assert_eq!(words, expected);
+    }
+}

@@ -1,0 +1,13 @@
+//! The commands that talk to a running broker: the STOMP client, the admin client, the benchmark and the drill.
+//!
+//! This crate links neither the broker nor a store.
+#![doc(hidden)]
+
+pub mod bench;
+pub mod client;
+pub mod drill;
+pub mod durable;
+pub mod queue;
+pub mod status;
+pub mod terminal;
+pub mod transactions;

@@ -1,0 +1,184 @@
+//! `replicamq queue`: what an operator does with queues and the messages in them.
+
+mod list;
+mod work;
+
+use clap::{Args, Subcommand};
+
+use crate::status::NodeArgs;
+use work::{Chosen, Work};
+
+/// List and manage queues, and move, copy, retry or delete their messages.
+///
+/// Producers and consumers keep running. Messages in flight to a consumer are skipped. Messages are moved in atomic batches
+/// of a few hundred, so each is in either the source or the target after a failure. Run an interrupted command again.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  replicamq queue list
+  replicamq queue move orders orders.old --selector \"region = 'north'\" --dry-run
+  replicamq queue retry
+  replicamq queue purge orders --config /etc/replicamq/node.toml")]
+pub struct QueueArgs {
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    List(list::ListArgs),
+    Purge(PurgeArgs),
+    Move(MoveArgs),
+    Copy(CopyArgs),
+    Retry(RetryArgs),
+    Pause(PauseArgs),
+    Resume(ResumeArgs),
+    Delete(DeleteArgs),
+}
+
+/// Delete all or selected messages from a queue.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  replicamq queue purge orders --dry-run
+  replicamq queue purge orders
+  replicamq queue purge orders --id ID:client-17-1
+  replicamq queue purge orders --selector \"JMSTimestamp < 1790000000000\" --max 1000")]
+struct PurgeArgs {
+    /// The queue, as in orders or /queue/orders
+    queue: String,
+
+    #[command(flatten)]
+    chosen: Chosen,
+
+    #[command(flatten)]
+    node: NodeArgs,
+}
+
+/// Move messages to the end of another queue, or to a topic.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  replicamq queue move orders orders.old
+  replicamq queue move orders orders.north --selector \"region = 'north'\" --dry-run
+  replicamq queue move orders /topic/orders --max 1")]
+struct MoveArgs {
+    /// The source queue
+    queue: String,
+
+    /// The target destination; created if it does not exist
+    to: String,
+
+    #[command(flatten)]
+    chosen: Chosen,
+
+    #[command(flatten)]
+    node: NodeArgs,
+}
+
+/// Copy messages to another queue, or to a topic.
+///
+/// If the command is interrupted, up to a few hundred more messages may have been copied than it reports.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  replicamq queue copy orders orders.test --max 10
+  replicamq queue copy orders orders.test --selector \"JMSPriority > 4\"")]
+struct CopyArgs {
+    /// The source queue
+    queue: String,
+
+    /// The target destination; created if it does not exist
+    to: String,
+
+    #[command(flatten)]
+    chosen: Chosen,
+
+    #[command(flatten)]
+    node: NodeArgs,
+}
+
+/// Send dead letters back to their original destinations.
+///
+/// Each message is sent as a new message to the destination in its original-destination header. A message from a durable
+/// subscription goes to the topic, and so to all of its subscribers. Messages without the header are skipped.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  replicamq queue retry --dry-run
+  replicamq queue retry --id ID:client-17-1
+  replicamq queue retry DLQ.orders --max 1")]
+struct RetryArgs {
+    /// The dead-letter queue
+    #[arg(default_value = "ActiveMQ.DLQ")]
+    queue: String,
+
+    #[command(flatten)]
+    chosen: Chosen,
+
+    #[command(flatten)]
+    node: NodeArgs,
+}
+
+/// Pause delivery to the consumers of a queue.
+///
+/// Producers and browsers are not affected. A queue stays paused when another node becomes master.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  replicamq queue pause orders
+  replicamq queue resume orders")]
+struct PauseArgs {
+    /// The queue
+    queue: String,
+
+    #[command(flatten)]
+    node: NodeArgs,
+}
+
+/// Resume delivery to the consumers of a paused queue.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  replicamq queue resume orders")]
+struct ResumeArgs {
+    /// The queue
+    queue: String,
+
+    #[command(flatten)]
+    node: NodeArgs,
+}
+
+/// Delete a queue and all of its messages.
+///
+/// The command fails while the queue has consumers or browsers. A later send creates the queue again.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  replicamq queue delete orders.old --dry-run
+  replicamq queue delete orders.old")]
+struct DeleteArgs {
+    /// The queue
+    queue: String,
+
+    #[command(flatten)]
+    node: NodeArgs,
+
+    /// Show what would be deleted without deleting it
+    #[arg(long)]
+    dry_run: bool,
+}
+
+pub async fn queue(args: QueueArgs) -> anyhow::Result<()> {
+    let (work, node) = match args.command {
+        Command::List(args) => return list::list(&args).await,
+        Command::Purge(args) => (Work::purge(args.queue, &args.chosen), args.node),
+        Command::Move(args) => (Work::moving(args.queue, args.to, &args.chosen), args.node),
+        Command::Copy(args) => (Work::copying(args.queue, args.to, &args.chosen), args.node),
+        Command::Retry(args) => (Work::retry(args.queue, &args.chosen), args.node),
+        Command::Pause(args) => (Work::pause(args.queue), args.node),
+        Command::Resume(args) => (Work::resume(args.queue), args.node),
+        Command::Delete(args) => (Work::delete(args.queue, args.dry_run), args.node),
+    };
+    work.run(&node.access()?).await
+}

@@ -1,0 +1,273 @@
+//! What is done to a queue, step by step, and told at the end.
+
+use std::time::Duration;
+
+use clap::Args;
+use replicamq_proto::admin::v1::{OperateRequest, QueueAction};
+use tokio::time::sleep;
+
+use crate::status::{Access, AskError, operate};
+use crate::terminal;
+use replicamq_transport::clock;
+
+/// A new master is there in a small part of this.
+const PATIENCE: Duration = Duration::from_secs(10);
+const TRY_EVERY: Duration = Duration::from_millis(200);
+
+/// How often a long one tells how far it is.
+const TELL_EVERY: Duration = Duration::from_secs(2);
+
+/// To which messages.
+#[derive(Debug, Args)]
+pub(super) struct Chosen {
+    /// Only messages that match this JMS selector
+    #[arg(long, value_name = "CONDITION")]
+    selector: Option<String>,
+
+    /// Only the message with this id
+    #[arg(long, value_name = "MESSAGE-ID", conflicts_with = "selector")]
+    id: Option<String>,
+
+    /// Only the first COUNT messages
+    #[arg(long, value_name = "COUNT")]
+    max: Option<u64>,
+
+    /// Count the matching messages without changing anything
+    #[arg(long)]
+    dry_run: bool,
+}
+
+impl Chosen {
+    fn selector(&self) -> String {
+        match (&self.selector, &self.id) {
+            (Some(selector), _) => selector.clone(),
+            (None, Some(id)) => format!("JMSMessageID = '{}'", id.replace('\'', "''")),
+            (None, None) => String::new(),
+        }
+    }
+}
+
+/// One command.
+#[derive(Debug)]
+pub(super) struct Work {
+    request: OperateRequest,
+    /// As in "Would delete 3 messages" and "Deleted 3 messages".
+    words: [&'static str; 2],
+    /// As in "from /queue/a to /queue/b".
+    place: String,
+}
+
+impl Work {
+    fn new(action: QueueAction, words: [&'static str; 2], queue: String) -> Self {
+        Self {
+            words,
+            place: format!("from {queue}"),
+            request: OperateRequest {
+                queue,
+                action: action.into(),
+                messages_max: u64::MAX,
+                ..OperateRequest::default()
+            },
+        }
+    }
+
+    fn chosen(mut self, chosen: &Chosen) -> Self {
+        self.request.selector = chosen.selector();
+        self.request.messages_max = chosen.max.unwrap_or(u64::MAX);
+        self.request.dry_run = chosen.dry_run;
+        self
+    }
+
+    fn to(mut self, to: String) -> Self {
+        self.place = format!("from {} to {to}", self.request.queue);
+        self.request.to = to;
+        self
+    }
+
+    pub(super) fn purge(queue: String, chosen: &Chosen) -> Self {
+        let words = ["delete", "Deleted"];
+        Self::new(QueueAction::DeleteMessages, words, queue).chosen(chosen)
+    }
+
+    pub(super) fn moving(queue: String, to: String, chosen: &Chosen) -> Self {
+        let words = ["move", "Moved"];
+        Self::new(QueueAction::Move, words, queue)
+            .chosen(chosen)
+            .to(to)
+    }
+
+    pub(super) fn copying(queue: String, to: String, chosen: &Chosen) -> Self {
+        let words = ["copy", "Copied"];
+        Self::new(QueueAction::Copy, words, queue)
+            .chosen(chosen)
+            .to(to)
+    }
+
+    pub(super) fn retry(queue: String, chosen: &Chosen) -> Self {
+        let words = ["send back", "Sent back"];
+        Self::new(QueueAction::Retry, words, queue).chosen(chosen)
+    }
+
+    pub(super) fn pause(queue: String) -> Self {
+        Self::new(QueueAction::Pause, ["pause", "Paused"], queue)
+    }
+
+    pub(super) fn resume(queue: String) -> Self {
+        Self::new(QueueAction::Resume, ["resume", "Resumed"], queue)
+    }
+
+    pub(super) fn delete(queue: String, dry_run: bool) -> Self {
+        let mut work = Self::new(QueueAction::Delete, ["delete", "Deleted"], queue);
+        work.request.dry_run = dry_run;
+        work
+    }
+
+    /// Step by step to its end.
+    pub(super) async fn run(mut self, access: &Access) -> anyhow::Result<()> {
+        let mut tally = Tally::default();
+        let mut told = clock::now();
+        loop {
+            let answer = match self.step(access).await {
+                Ok(answer) => answer,
+                Err(error) if tally.done > 0 => {
+                    let text = format!("{} before the error", self.count(tally.done));
+                    return Err(anyhow::Error::new(error).context(text));
+                }
+                Err(error) => return Err(error.into()),
+            };
+            tally.done += answer.done;
+            tally.in_flight += answer.in_flight;
+            tally.homeless += answer.homeless;
+            if answer.is_done {
+                break;
+            }
+            (self.request.next, self.request.end) = (answer.next, answer.end);
+            self.request.messages_max = self.request.messages_max.saturating_sub(answer.done);
+            if terminal::watched() && told.elapsed() >= TELL_EVERY {
+                told = clock::now();
+                terminal::remark(&format!("{} so far", self.count(tally.done)));
+            }
+        }
+        terminal::print(&self.lines(&tally))
+    }
+
+    /// A step may meet a master that goes, and is tried with the next one. Not a copy, nor so many messages
+    /// and no more: it may have been done.
+    async fn step(
+        &self,
+        access: &Access,
+    ) -> Result<replicamq_proto::admin::v1::OperateResponse, AskError> {
+        let since = clock::now();
+        loop {
+            let answer = operate(access, self.request.clone()).await;
+            let may_change = matches!(answer, Err(AskError::Failed { .. }));
+            let is_counted =
+                self.request.action() == QueueAction::Copy || self.request.messages_max != u64::MAX;
+            if !may_change || is_counted || since.elapsed() >= PATIENCE {
+                return answer;
+            }
+            sleep(TRY_EVERY).await;
+        }
+    }
+
+    fn count(&self, messages: u64) -> String {
+        let plural = if messages == 1 { "" } else { "s" };
+        let place = &self.place;
+        match (self.request.dry_run, self.words) {
+            (true, [would, _]) => format!("Would {would} {messages} message{plural} {place}"),
+            (false, [_, done]) => format!("{done} {messages} message{plural} {place}"),
+        }
+    }
+
+    fn lines(&self, tally: &Tally) -> Vec<String> {
+        let queue = &self.request.queue;
+        let is_whole = matches!(
+            self.request.action(),
+            QueueAction::Pause | QueueAction::Resume
+        );
+        if is_whole {
+            return vec![format!("{} {queue}.", self.words[1])];
+        }
+        let summary = if self.request.action() == QueueAction::Delete {
+            let verb = if self.request.dry_run {
+                "Would delete"
+            } else {
+                "Deleted"
+            };
+            let plural = if tally.done == 1 { "" } else { "s" };
+            format!("{verb} queue {queue} with {} message{plural}.", tally.done)
+        } else {
+            format!("{}.", self.count(tally.done))
+        };
+        let mut lines = vec![summary];
+        if tally.in_flight > 0 {
+            let left = tally.in_flight;
+            lines.push(format!("Skipped {left}: in flight to consumers."));
+        }
+        if tally.homeless > 0 {
+            let left = tally.homeless;
+            lines.push(format!(
+                "Skipped {left}: original-destination is missing or cannot be sent to."
+            ));
+        }
+        if self.request.dry_run {
+            lines.push("Nothing was changed: --dry-run.".to_owned());
+        }
+        lines
+    }
+}
+
+/// What came of all steps.
+#[derive(Debug, Default)]
+struct Tally {
+    done: u64,
+    in_flight: u64,
+    homeless: u64,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn all() -> Chosen {
+        Chosen {
+            selector: None,
+            id: None,
+            max: None,
+            dry_run: false,
+        }
+    }
+
+    #[test]
+    fn what_was_done_is_told_with_what_was_left() {
+        let tally = Tally {
+            done: 1,
+            in_flight: 2,
+            homeless: 0,
+        };
+        let moving = |chosen: &Chosen| Work::moving("a".to_owned(), "b".to_owned(), chosen);
+        assert_eq!(
+            moving(&all()).lines(&tally),
+            [
+                "Moved 1 message from a to b.",
+                "Skipped 2: in flight to consumers."
+            ]
+        );
+        let dry = Chosen {
+            dry_run: true,
+            ..all()
+        };
+        let lines = moving(&dry).lines(&Tally::default());
+        assert_eq!(lines[0], "Would move 0 messages from a to b.");
+        assert_eq!(Work::pause("a".to_owned()).lines(&tally), ["Paused a."]);
+    }
+
+    #[test]
+    fn an_id_becomes_a_selector() {
+        let chosen = Chosen {
+            id: Some("it's".to_owned()),
+            ..all()
+        };
+        assert_eq!(chosen.selector(), "JMSMessageID = 'it''s'");
+    }
+}

@@ -1,0 +1,161 @@
+//! `replicamq status`: what any node knows of its cluster.
+
+mod ask;
+mod report;
+
+use std::io;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Args;
+use tokio::time::sleep;
+
+pub use ask::{Access, AskError, ask, durables, operate, transactions, transfer};
+pub use report::{Destination, Report, role_label};
+
+use crate::terminal;
+use replicamq_config::{self as config, Address, Interval};
+
+/// Show the status of the cluster.
+///
+/// Shows the master and its epoch, the lag of each replica, and the depth of each destination. Any node can be queried;
+/// a replica gets the missing details from the master.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  replicamq status
+  replicamq status --node broker-2:8161
+  replicamq status --config /etc/replicamq/node.toml   # address and token from a node's own file
+  replicamq status --watch
+  replicamq status --json | jq '.members[] | {node, role, lag_ms}'
+
+LAG is the number of entries in the master's log, committed or not, that the node does not yet have on disk.")]
+pub struct StatusArgs {
+    #[command(flatten)]
+    node: NodeArgs,
+
+    /// Show only the node's own view, without querying the master
+    #[arg(long)]
+    local: bool,
+
+    /// Print one JSON object
+    #[arg(long)]
+    json: bool,
+
+    /// Refresh the status at this interval
+    #[arg(
+        long,
+        value_name = "TIME",
+        num_args = 0..=1,
+        default_missing_value = "1s"
+    )]
+    watch: Option<Interval>,
+}
+
+/// Which node to ask.
+#[derive(Debug, Clone, Args)]
+pub struct NodeArgs {
+    /// The admin address of any node
+    #[arg(
+        long,
+        env = "REPLICAMQ_NODE_ADMIN",
+        default_value = "127.0.0.1:8161",
+        value_name = "HOST:PORT"
+    )]
+    node: Address,
+
+    /// Take the node's address and its token from its configuration file, not from --node
+    #[arg(long, value_name = "FILE")]
+    config: Option<PathBuf>,
+
+    #[command(flatten)]
+    token: TokenArgs,
+}
+
+impl NodeArgs {
+    pub fn access(&self) -> anyhow::Result<Access> {
+        let mut access = match &self.config {
+            Some(path) => Access::from_config(path)?,
+            None => Access {
+                address: self.node.clone(),
+                token: None,
+            },
+        };
+        // The file of a node may leave it to what starts the node.
+        if let Some(token) = self.token.token()? {
+            access.token = Some(token);
+        }
+        Ok(access)
+    }
+}
+
+/// What the node wants to be shown before it answers.
+#[derive(Debug, Clone, Args)]
+pub struct TokenArgs {
+    /// The cluster's security token
+    #[arg(
+        long,
+        env = "REPLICAMQ_SECURITY_TOKEN",
+        hide_env_values = true,
+        value_name = "SECRET"
+    )]
+    security_token: Option<config::Secret>,
+
+    /// A file that holds the security token
+    #[arg(
+        long,
+        env = "REPLICAMQ_SECURITY_TOKEN_FILE",
+        value_name = "FILE",
+        conflicts_with = "security_token"
+    )]
+    security_token_file: Option<PathBuf>,
+}
+
+impl TokenArgs {
+    pub fn token(&self) -> anyhow::Result<Option<config::Secret>> {
+        match (&self.security_token, &self.security_token_file) {
+            (Some(token), _) => Ok(Some(token.clone())),
+            (None, Some(path)) => Ok(Some(config::read_secret_file(path)?)),
+            (None, None) => Ok(None),
+        }
+    }
+}
+
+/// The least pause of `--watch`: asking is work for the node.
+const WATCH_MIN: Duration = Duration::from_millis(100);
+
+fn show(report: &Report, args: &StatusArgs) -> io::Result<()> {
+    if args.json {
+        return terminal::line(&serde_json::to_string(report)?);
+    }
+    if args.watch.is_some() && terminal::stdout_is_watched() {
+        terminal::clear()?;
+    }
+    report
+        .lines()
+        .iter()
+        .try_for_each(|line| terminal::line(line))
+}
+
+pub async fn status(args: StatusArgs) -> anyhow::Result<()> {
+    let access = args.node.access()?;
+    loop {
+        match ask(&access, args.local).await {
+            Ok(answer) => show(&Report::from(answer), &args).map_err(terminal::Output)?,
+            // The node may be back in a moment, and somebody watches for that.
+            Err(error @ (AskError::Unreachable { .. } | AskError::Failed { .. }))
+                if args.watch.is_some() =>
+            {
+                terminal::remark(&error.to_string());
+            }
+            Err(error) => return Err(error.into()),
+        }
+        let Some(Interval(pause)) = args.watch else {
+            return Ok(());
+        };
+        tokio::select! {
+            () = sleep(pause.max(WATCH_MIN)) => {}
+            _ = tokio::signal::ctrl_c() => return Ok(()),
+        }
+    }
+}

@@ -1,0 +1,557 @@
+//! The answer, for people and for programs.
+
+use std::collections::BTreeMap;
+
+use replicamq_proto::admin::v1::{
+    DestinationStatus, MemberStatus, StatusResponse, WaitingProducer,
+};
+use serde::{Deserialize, Serialize};
+
+use crate::terminal::{bytes, table};
+
+/// A cluster as one node sees it. The names are part of the interface of `--json`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Report {
+    /// Who answered.
+    pub node: String,
+    pub cluster: String,
+    pub version: String,
+    pub replicas: u32,
+    pub sync: String,
+    pub zookeeper: String,
+    pub zk_session_timeout_ms: u64,
+    pub epoch: u64,
+    /// Who serves clients; empty if nobody does.
+    pub master: String,
+    /// Who claimed the epoch, alive or not.
+    pub claimed_by: String,
+    /// Why there is no master; empty if there is one.
+    pub no_master: String,
+    pub elections: u64,
+    pub last_election_reason: String,
+    /// Why something is missing; empty if nothing is.
+    pub incomplete: String,
+    /// The newest keyspace format that the master may write; 0 if unknown.
+    #[serde(default)]
+    pub writable_format: u32,
+    pub members: Vec<Member>,
+    pub destinations: Vec<Destination>,
+    /// Producers that wait for room; of many, some.
+    pub waiting: Vec<Waiting>,
+    /// Messages that the master has discarded, by reason.
+    #[serde(default)]
+    pub discarded: BTreeMap<String, u64>,
+}
+
+/// One node.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Member {
+    pub node: String,
+    pub role: String,
+    pub connected: bool,
+    pub replication_address: String,
+    pub client_addresses: String,
+    pub weight: u32,
+    pub position_epoch: u64,
+    pub appended: u64,
+    pub durable: u64,
+    pub committed: u64,
+    pub applied: u64,
+    pub lag_entries: u64,
+    pub lag_bytes: u64,
+    pub lag_ms: u64,
+    pub log_bytes: u64,
+    pub store_bytes: u64,
+    /// Damaged files that are kept for a human.
+    pub damaged_bytes: u64,
+    /// A checkpoint on its way in.
+    pub staging_bytes: u64,
+    /// Checkpoints for others, without what the store itself still has.
+    pub outgoing_bytes: u64,
+    /// Files that wait to become part of the log.
+    pub spare_bytes: u64,
+    /// Why the master's checkpoint could not be fetched; empty if nothing is in the way.
+    pub no_checkpoint: String,
+    /// The newest keyspace format that it reads; 0 if unknown.
+    #[serde(default)]
+    pub format: u32,
+    /// Its disk has too little free space to store more messages.
+    #[serde(default)]
+    pub is_short_of_space: bool,
+}
+
+/// A queue or a topic.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Destination {
+    pub kind: String,
+    pub name: String,
+    pub depth: u64,
+    pub in_flight: u64,
+    pub consumers: u32,
+    pub enqueued: u64,
+    pub dequeued: u64,
+    pub dropped: u64,
+    /// What its messages cost, in the store or in memory.
+    pub bytes: u64,
+    /// Connections that wait for room to send to it.
+    pub waiting: u32,
+    /// Its consumers get nothing until an operator resumes it.
+    pub is_paused: bool,
+}
+
+/// A producer that waits for room.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Waiting {
+    /// The number of its connection in the master's log.
+    pub connection: u64,
+    pub client_id: String,
+    /// From where it came.
+    pub address: String,
+    /// The name that it gave, if any.
+    pub user: String,
+    pub waited_ms: u64,
+    pub reason: String,
+}
+
+impl From<StatusResponse> for Report {
+    fn from(answer: StatusResponse) -> Self {
+        let mut members: Vec<Member> = answer.members.into_iter().map(Member::from).collect();
+        members.sort_by(|a, b| a.node.cmp(&b.node));
+        let destinations = answer.destinations.into_iter();
+        let mut destinations: Vec<Destination> = destinations.map(Destination::from).collect();
+        destinations.sort_by(|a, b| (&a.kind, &a.name).cmp(&(&b.kind, &b.name)));
+        let discarded = answer.discarded.into_iter();
+        Self {
+            node: answer.node,
+            cluster: answer.cluster,
+            version: answer.version,
+            replicas: answer.replicas,
+            sync: answer.sync,
+            zookeeper: answer.zookeeper,
+            zk_session_timeout_ms: answer.zk_session_timeout_ms,
+            epoch: answer.epoch,
+            master: answer.master,
+            claimed_by: answer.claimed_by,
+            no_master: answer.no_master,
+            elections: answer.elections,
+            last_election_reason: answer.last_election_reason,
+            incomplete: answer.incomplete,
+            writable_format: answer.writable_format,
+            members,
+            destinations,
+            waiting: answer.waiting.into_iter().map(Waiting::from).collect(),
+            discarded: discarded.map(|one| (one.reason, one.count)).collect(),
+        }
+    }
+}
+
+impl From<MemberStatus> for Member {
+    fn from(member: MemberStatus) -> Self {
+        Self {
+            node: member.node,
+            role: member.role,
+            connected: member.connected,
+            replication_address: member.replication_address,
+            client_addresses: member.client_addresses,
+            weight: member.weight,
+            position_epoch: member.position_epoch,
+            appended: member.appended,
+            durable: member.durable,
+            committed: member.committed,
+            applied: member.applied,
+            lag_entries: member.lag_entries,
+            lag_bytes: member.lag_bytes,
+            lag_ms: member.lag_ms,
+            log_bytes: member.log_bytes,
+            store_bytes: member.store_bytes,
+            damaged_bytes: member.damaged_bytes,
+            staging_bytes: member.staging_bytes,
+            outgoing_bytes: member.outgoing_bytes,
+            spare_bytes: member.spare_bytes,
+            no_checkpoint: member.no_checkpoint,
+            format: member.format,
+            is_short_of_space: member.is_short_of_space,
+        }
+    }
+}
+
+impl From<DestinationStatus> for Destination {
+    fn from(destination: DestinationStatus) -> Self {
+        Self {
+            kind: destination.kind,
+            name: destination.name,
+            depth: destination.depth,
+            in_flight: destination.in_flight,
+            consumers: destination.consumers,
+            enqueued: destination.enqueued,
+            dequeued: destination.dequeued,
+            dropped: destination.dropped,
+            bytes: destination.bytes,
+            waiting: destination.waiting,
+            is_paused: destination.is_paused,
+        }
+    }
+}
+
+impl From<WaitingProducer> for Waiting {
+    fn from(producer: WaitingProducer) -> Self {
+        Self {
+            connection: producer.connection,
+            client_id: producer.client_id,
+            address: producer.address,
+            user: producer.user,
+            waited_ms: producer.waited_ms,
+            reason: producer.reason,
+        }
+    }
+}
+
+impl Report {
+    /// Every node of the cluster is there, follows one master and misses nothing.
+    pub fn is_caught_up(&self) -> bool {
+        let role = |name: &str| {
+            self.members
+                .iter()
+                .filter(|member| member.role == name)
+                .count()
+        };
+        let replicas = self.replicas as usize;
+        role("master") == 1
+            && role("master") + role("replica") == replicas
+            && self
+                .members
+                .iter()
+                .all(|member| member.connected && member.lag_entries == 0)
+    }
+
+    /// For people.
+    pub fn lines(&self) -> Vec<String> {
+        let known = |text: &str| match text {
+            "" => "-".to_owned(),
+            text => text.to_owned(),
+        };
+        let mut lines = vec![format!(
+            "cluster {}  epoch {}  master {}  sync {}  ZooKeeper {}",
+            known(&self.cluster),
+            self.epoch,
+            if self.master.is_empty() {
+                "none"
+            } else {
+                &self.master
+            },
+            self.sync,
+            self.zookeeper,
+        )];
+        if self.master.is_empty() {
+            lines.push(format!("no master: {}", known(&self.no_master)));
+            if !self.claimed_by.is_empty() {
+                lines.push(format!("last master: {}", self.claimed_by));
+            }
+        }
+        if self.elections > 0 {
+            lines.push(format!(
+                "elections since {} started: {}; last reason: {}",
+                self.node,
+                self.elections,
+                known(&self.last_election_reason)
+            ));
+        }
+        if !self.incomplete.is_empty() {
+            lines.push(format!("incomplete: {}", self.incomplete));
+        }
+        lines.push(String::new());
+        let members: Vec<Vec<String>> = self.members.iter().map(Member::cells).collect();
+        lines.extend(table(&Member::HEADINGS, &members));
+        lines.extend(self.members.iter().filter_map(Member::aside_line));
+        lines.extend(self.members.iter().filter_map(Member::unfilled_line));
+        let short = self.members.iter().filter(|one| one.is_short_of_space);
+        lines.extend(short.map(|one| format!("{} is short of disk space", one.node)));
+        lines.push(String::new());
+        if self.destinations.is_empty() {
+            lines.push("no destinations".to_owned());
+        } else {
+            let rows: Vec<Vec<String>> = self.destinations.iter().map(Destination::cells).collect();
+            lines.extend(table(&Destination::HEADINGS, &rows));
+        }
+        lines.extend(self.discarded_line());
+        lines.extend(self.waiting.iter().map(Waiting::line));
+        lines
+    }
+
+    fn discarded_line(&self) -> Option<String> {
+        let counts = self.discarded.iter().filter(|(_, count)| **count > 0);
+        let counts: Vec<_> = counts
+            .map(|(reason, count)| format!("{reason} {count}"))
+            .collect();
+        (!counts.is_empty()).then(|| format!("discarded messages: {}", counts.join(", ")))
+    }
+}
+
+/// A role as tables show it. JSON keeps the value `unfilled`, on which programs rely.
+pub fn role_label(role: &str) -> &str {
+    match role {
+        "unfilled" => "resyncing",
+        role => role,
+    }
+}
+
+impl Member {
+    const HEADINGS: [&'static str; 13] = [
+        "NODE",
+        "ROLE",
+        "EPOCH",
+        "APPENDED",
+        "DURABLE",
+        "COMMITTED",
+        "APPLIED",
+        "LAG",
+        "BYTES",
+        "MS",
+        "DISK",
+        "FORMAT",
+        "CLIENTS",
+    ];
+
+    /// What its directory holds beside log and store.
+    fn aside(&self) -> [(&'static str, u64); 4] {
+        [
+            ("damaged", self.damaged_bytes),
+            ("staging", self.staging_bytes),
+            ("outgoing", self.outgoing_bytes),
+            ("spare", self.spare_bytes),
+        ]
+    }
+
+    /// What of its disk is neither log nor store, if there is any but the spare file that is
+    /// always there.
+    fn aside_line(&self) -> Option<String> {
+        let aside = self.aside();
+        if aside[..3].iter().all(|(_, bytes)| *bytes == 0) {
+            return None;
+        }
+        let held = aside.iter().filter(|(_, held)| *held > 0);
+        let held: Vec<_> = held
+            .map(|(what, held)| format!("{what} {}", bytes(*held)))
+            .collect();
+        Some(format!(
+            "other disk usage on {}: {}",
+            self.node,
+            held.join(", ")
+        ))
+    }
+
+    fn unfilled_line(&self) -> Option<String> {
+        let reason = &self.no_checkpoint;
+        (!reason.is_empty()).then(|| format!("{} cannot resynchronize: {reason}", self.node))
+    }
+
+    fn cells(&self) -> Vec<String> {
+        let told = self.connected || self.role == "master";
+        let number = |number: u64| {
+            if told {
+                number.to_string()
+            } else {
+                "-".to_owned()
+            }
+        };
+        let aside: u64 = self.aside().iter().map(|(_, bytes)| bytes).sum();
+        let disk = match self.log_bytes + self.store_bytes + aside {
+            0 => "-".to_owned(),
+            sum => bytes(sum),
+        };
+        let role = match (self.role.as_str(), self.connected) {
+            ("", _) => "-".to_owned(),
+            ("replica", false) => "replica (not connected)".to_owned(),
+            (role, _) => role_label(role).to_owned(),
+        };
+        vec![
+            self.node.clone(),
+            role,
+            number(self.position_epoch),
+            number(self.appended),
+            number(self.durable),
+            number(self.committed),
+            number(self.applied),
+            number(self.lag_entries),
+            number(self.lag_bytes),
+            number(self.lag_ms),
+            disk,
+            match self.format {
+                0 => "-".to_owned(),
+                format => format.to_string(),
+            },
+            self.client_addresses.clone(),
+        ]
+    }
+}
+
+impl Destination {
+    const HEADINGS: [&'static str; 9] = [
+        "KIND",
+        "NAME",
+        "DEPTH",
+        "BYTES",
+        "IN FLIGHT",
+        "CONSUMERS",
+        "ENQUEUED",
+        "DEQUEUED",
+        "DROPPED",
+    ];
+
+    fn cells(&self) -> Vec<String> {
+        let paused = if self.is_paused { " (paused)" } else { "" };
+        vec![
+            self.kind.clone(),
+            format!("{}{paused}", self.name),
+            self.depth.to_string(),
+            bytes(self.bytes),
+            self.in_flight.to_string(),
+            self.consumers.to_string(),
+            self.enqueued.to_string(),
+            self.dequeued.to_string(),
+            self.dropped.to_string(),
+        ]
+    }
+}
+
+impl Waiting {
+    fn line(&self) -> String {
+        let known = [&self.client_id, &self.user, &self.address];
+        let known = known.into_iter().filter(|one| !one.is_empty());
+        let known: Vec<&str> = known.map(String::as_str).collect();
+        let name = match known.as_slice() {
+            [] => String::new(),
+            known => format!(" ({})", known.join(", ")),
+        };
+        format!(
+            "connection {}{name} has waited {} s to send: {}",
+            self.connection,
+            self.waited_ms / 1_000,
+            self.reason
+        )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn member(node: &str, role: &str, lag: u64) -> MemberStatus {
+        MemberStatus {
+            node: node.to_owned(),
+            role: role.to_owned(),
+            connected: true,
+            appended: 100,
+            durable: 100 - lag,
+            lag_entries: lag,
+            ..MemberStatus::default()
+        }
+    }
+
+    fn report(members: Vec<MemberStatus>) -> Report {
+        Report::from(StatusResponse {
+            node: "b-1".to_owned(),
+            replicas: 3,
+            epoch: 7,
+            master: "b-2".to_owned(),
+            members,
+            ..StatusResponse::default()
+        })
+    }
+
+    #[test]
+    fn a_cluster_is_caught_up_when_all_follow_one_master() {
+        let all = || {
+            vec![
+                member("b-2", "master", 0),
+                member("b-1", "replica", 0),
+                member("b-3", "replica", 0),
+            ]
+        };
+        assert!(report(all()).is_caught_up());
+        assert!(!report(all()[..2].to_vec()).is_caught_up());
+        let mut behind = all();
+        behind[2] = member("b-3", "replica", 1);
+        assert!(!report(behind).is_caught_up());
+        let mut gone = all();
+        gone[1].connected = false;
+        assert!(!report(gone).is_caught_up());
+        let mut electing = all();
+        electing[0] = member("b-2", "electing", 0);
+        assert!(!report(electing).is_caught_up());
+    }
+
+    #[test]
+    fn all_that_a_disk_holds_is_shown() {
+        let mut hurt = member("b-1", "unfilled", 0);
+        hurt.log_bytes = 1 << 20;
+        hurt.store_bytes = 1 << 20;
+        hurt.damaged_bytes = 3 << 20;
+        hurt.staging_bytes = 2 << 20;
+        hurt.spare_bytes = 1 << 20;
+        hurt.no_checkpoint = "the disk is full".to_owned();
+        let mut whole = member("b-2", "master", 0);
+        whole.log_bytes = 2 << 20;
+        whole.spare_bytes = 1 << 20;
+        let report = report(vec![hurt, whole]);
+        let lines = report.lines();
+        assert!(lines[3].contains("8.0 MiB"), "{lines:?}");
+        assert!(lines[4].contains("3.0 MiB"), "{lines:?}");
+        assert_eq!(
+            lines[5],
+            "other disk usage on b-1: damaged 3.0 MiB, staging 2.0 MiB, spare 1.0 MiB"
+        );
+        assert_eq!(lines[6], "b-1 cannot resynchronize: the disk is full");
+        let json = serde_json::to_value(&report).unwrap();
+        assert_eq!(json["members"][0]["damaged_bytes"], 3 << 20);
+        assert_eq!(json["members"][0]["outgoing_bytes"], 0);
+    }
+
+    #[test]
+    fn who_waits_to_send_is_told_with_the_reason() {
+        let waiting = vec![WaitingProducer {
+            connection: 7,
+            client_id: "orders".to_owned(),
+            waited_ms: 12_345,
+            reason: "/queue/a is full".to_owned(),
+            address: "10.0.0.7:51234".to_owned(),
+            user: String::new(),
+        }];
+        let report = Report::from(StatusResponse {
+            waiting,
+            ..StatusResponse::default()
+        });
+        assert_eq!(
+            report.lines().last().unwrap(),
+            "connection 7 (orders, 10.0.0.7:51234) has waited 12 s to send: /queue/a is full"
+        );
+    }
+
+    #[test]
+    fn who_led_last_is_not_shown_as_master() {
+        let report = Report::from(StatusResponse {
+            epoch: 7,
+            claimed_by: "b-2".to_owned(),
+            no_master: "1 of 3 nodes would vote".to_owned(),
+            ..StatusResponse::default()
+        });
+        let lines = report.lines();
+        assert!(lines[0].contains("epoch 7  master none"), "{lines:?}");
+        assert_eq!(lines[1], "no master: 1 of 3 nodes would vote");
+        assert_eq!(lines[2], "last master: b-2");
+    }
+
+    #[test]
+    fn people_see_a_table_in_order_of_names() {
+        let report = report(vec![
+            member("b-2", "master", 0),
+            member("b-1", "replica", 3),
+        ]);
+        let lines = report.lines();
+        assert!(lines[0].contains("epoch 7  master b-2"), "{lines:?}");
+        assert!(lines[2].starts_with("NODE  ROLE"), "{lines:?}");
+        assert!(lines[3].starts_with("b-1   replica"), "{lines:?}");
+        assert!(lines[4].starts_with("b-2   master"), "{lines:?}");
+        assert_eq!(lines.last().unwrap(), "no destinations");
+    }
+}

@@ -1,0 +1,7 @@
+//! Byte streams, TLS and the clock, shared by the broker and its client tools.
+#![doc(hidden)]
+
+pub mod clock;
+pub mod renewed;
+pub mod stream;
+pub mod tls;

@@ -1,0 +1,143 @@
+//! What is made of files that may be replaced while the process runs: the new ones count without a restart.
+
+use std::fmt;
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use crate::clock;
+
+/// The files are looked at again at most so often, and only when somebody asks.
+const LOOK_EVERY_MS: u64 = 5_000;
+
+/// Something that was read from files.
+pub struct Renewed<T, E> {
+    /// For the log: `the certificate`.
+    name: &'static str,
+    files: Arc<Files<T, E>>,
+    current: Mutex<Current<T>>,
+}
+
+struct Files<T, E> {
+    paths: Vec<PathBuf>,
+    read: Box<dyn Fn() -> Result<T, E> + Send + Sync>,
+}
+
+struct Current<T> {
+    value: T,
+    /// What the files were when they were read.
+    stamps: Vec<Option<Stamp>>,
+    look_again_ms: u64,
+}
+
+/// A file that was written or replaced has another.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Stamp {
+    inode: u64,
+    bytes: u64,
+    modified: (i64, i64),
+}
+
+impl Stamp {
+    fn of(path: &Path) -> Option<Self> {
+        let found = fs::metadata(path).ok()?;
+        Some(Self {
+            inode: found.ino(),
+            bytes: found.size(),
+            modified: (found.mtime(), found.mtime_nsec()),
+        })
+    }
+}
+
+impl<T, E> fmt::Debug for Renewed<T, E> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Renewed")
+            .field("name", &self.name)
+            .finish_non_exhaustive()
+    }
+}
+
+impl<T, E> Files<T, E> {
+    fn stamps(&self) -> Vec<Option<Stamp>> {
+        self.paths.iter().map(|path| Stamp::of(path)).collect()
+    }
+}
+
+impl<T, E> Renewed<T, E>
+where
+    T: Clone + Send + 'static,
+    E: fmt::Display + Send + 'static,
+{
+    /// `read` makes it of the files at these paths.
+    pub fn new(
+        name: &'static str,
+        paths: Vec<PathBuf>,
+        read: impl Fn() -> Result<T, E> + Send + Sync + 'static,
+    ) -> Result<Self, E> {
+        let read = Box::new(read);
+        let files = Files { paths, read };
+        let stamps = files.stamps();
+        let current = Current {
+            value: (files.read)()?,
+            stamps,
+            look_again_ms: clock::monotonic_ms() + LOOK_EVERY_MS,
+        };
+        Ok(Self {
+            name,
+            files: Arc::new(files),
+            current: Mutex::new(current),
+        })
+    }
+
+    /// What the files hold now. Those that cannot be used change nothing: they may be half written.
+    pub async fn get(&self) -> T {
+        self.renew().await;
+        self.current().value.clone()
+    }
+
+    fn current(&self) -> MutexGuard<'_, Current<T>> {
+        self.current.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    async fn renew(&self) {
+        let now_ms = clock::monotonic_ms();
+        let before = {
+            let mut current = self.current();
+            if now_ms < current.look_again_ms {
+                return;
+            }
+            current.look_again_ms = now_ms + LOOK_EVERY_MS;
+            current.stamps.clone()
+        };
+        let files = Arc::clone(&self.files);
+        // A disk that hangs holds up this client, and nobody else.
+        let looking = tokio::task::spawn_blocking(move || {
+            let stamps = files.stamps();
+            (stamps != before).then(|| (stamps, (files.read)()))
+        });
+        let Ok(Some((stamps, read))) = looking.await else {
+            return;
+        };
+        let mut current = self.current();
+        current.stamps = stamps;
+        match read {
+            Ok(value) => {
+                current.value = value;
+                tracing::info!("reloaded {}", self.name);
+            }
+            Err(unusable) => {
+                tracing::error!(
+                    "cannot reload {}, keeping the previous version: {unusable}",
+                    self.name
+                );
+            }
+        }
+    }
+
+    /// The next to ask has the files looked at.
+    #[cfg(any(test, feature = "test-support"))]
+    pub fn look_again(&self) {
+        self.current().look_again_ms = 0;
+    }
+}

@@ -1,0 +1,64 @@
+//! The side that connects: whose brokers it trusts, and what it shows them.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use anyhow::{Context, bail};
+use tokio_rustls::rustls::crypto::ring;
+use tokio_rustls::rustls::pki_types::ServerName;
+use tokio_rustls::rustls::{ClientConfig, RootCertStore};
+
+use super::files::{Pem, Role};
+
+/// What a client was told about TLS; the files are PEM.
+#[derive(Debug, Clone, Default)]
+pub struct Trust {
+    /// Whose brokers count; `None`: those of the authorities that this machine trusts.
+    pub ca: Option<PathBuf>,
+    /// The client's own certificate and its key.
+    pub identity: Option<(PathBuf, PathBuf)>,
+}
+
+impl Trust {
+    pub fn config(&self) -> anyhow::Result<Arc<ClientConfig>> {
+        let roots = match &self.ca {
+            Some(path) => Pem::read(Role::Authorities, path)?.authorities()?,
+            None => of_this_machine()?,
+        };
+        let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
+            .with_safe_default_protocol_versions()
+            .expect("ring knows them")
+            .with_root_certificates(roots);
+        let config = match &self.identity {
+            None => builder.with_no_client_auth(),
+            Some((certificate, key)) => {
+                let chain = Pem::read(Role::Certificate, certificate)?.certificates()?;
+                let secret = Pem::read(Role::Key, key)?.key()?;
+                builder
+                    .with_client_auth_cert(chain, secret)
+                    .with_context(|| {
+                        format!("use {} with {}", certificate.display(), key.display())
+                    })?
+            }
+        };
+        Ok(Arc::new(config))
+    }
+}
+
+fn of_this_machine() -> anyhow::Result<RootCertStore> {
+    let mut roots = RootCertStore::empty();
+    let (added, _) =
+        roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+    if added == 0 {
+        bail!(
+            "no trusted CA certificates found on this machine: specify the broker's CA with --tls-ca, or install the ca-certificates package"
+        );
+    }
+    Ok(roots)
+}
+
+/// The name that a broker's certificate must have.
+pub fn server_name(host: &str) -> std::io::Result<ServerName<'static>> {
+    ServerName::try_from(host.to_owned())
+        .map_err(|error| std::io::Error::new(std::io::ErrorKind::InvalidInput, error))
+}

@@ -1,0 +1,204 @@
+//! Certificates and keys in PEM files, and what was found in their place.
+
+use std::fs::File;
+use std::io::Read;
+use std::path::{Path, PathBuf};
+
+use thiserror::Error;
+use tokio_rustls::rustls::RootCertStore;
+use tokio_rustls::rustls::pki_types::pem::{PemObject, SectionKind};
+use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
+
+use replicamq_config::{BOM, is_utf16, text_lines, trim_text};
+
+/// No such file is longer; a wrong path may be a huge file.
+const FILE_BYTES_MAX: u64 = 4 << 20;
+
+/// What a file is for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Role {
+    Certificate,
+    Key,
+    Authorities,
+}
+
+/// A file that is of no use, with the cure.
+#[derive(Debug, Error)]
+#[error("{}: {problem}; {cure}", .path.display())]
+pub struct Unusable {
+    pub role: Role,
+    pub path: PathBuf,
+    pub problem: String,
+    pub cure: String,
+}
+
+/// One file, read.
+pub(super) struct Pem<'p> {
+    role: Role,
+    path: &'p Path,
+    sections: Vec<(SectionKind, Vec<u8>)>,
+}
+
+impl<'p> Pem<'p> {
+    pub(super) fn read(role: Role, path: &'p Path) -> Result<Self, Unusable> {
+        let unusable = |problem: String, cure: &str| Unusable {
+            role,
+            path: path.to_owned(),
+            problem,
+            cure: cure.to_owned(),
+        };
+        let mut bytes = Vec::new();
+        File::open(path)
+            .and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes))
+            .map_err(|error| {
+                unusable(
+                    error.to_string(),
+                    "specify a PEM file that this user can read",
+                )
+            })?;
+        if bytes.len() as u64 > FILE_BYTES_MAX {
+            let problem = format!("the file is larger than {FILE_BYTES_MAX} bytes");
+            return Err(unusable(problem, "specify a PEM file"));
+        }
+        if let Some((found, cure)) = foreign(&bytes) {
+            return Err(unusable(format!("the file contains {found}"), cure));
+        }
+        let text = normalized(&bytes);
+        let sections = PemObject::pem_slice_iter(text.as_bytes()).collect::<Result<Vec<_>, _>>();
+        let sections = sections.map_err(|error| {
+            unusable(
+                format!("the file is not valid PEM: {error}"),
+                "generate or copy the file again",
+            )
+        })?;
+        Ok(Self {
+            role,
+            path,
+            sections,
+        })
+    }
+
+    pub(super) fn certificates(self) -> Result<Vec<CertificateDer<'static>>, Unusable> {
+        let is_wanted = |kind: &SectionKind| *kind == SectionKind::Certificate;
+        if !self.sections.iter().any(|(kind, _)| is_wanted(kind)) {
+            return Err(self.lacks("no certificate"));
+        }
+        let found = self.sections.into_iter();
+        let certificates = found.filter(|(kind, _)| is_wanted(kind));
+        Ok(certificates.map(|(_, der)| der.into()).collect())
+    }
+
+    pub(super) fn key(self) -> Result<PrivateKeyDer<'static>, Unusable> {
+        let mut sections = self.sections.iter().cloned();
+        let key = sections.find_map(|(kind, der)| PrivateKeyDer::from_pem(kind, der));
+        key.ok_or_else(|| self.lacks("no private key"))
+    }
+
+    pub(super) fn authorities(self) -> Result<RootCertStore, Unusable> {
+        let (role, path) = (self.role, self.path);
+        let mut roots = RootCertStore::empty();
+        for certificate in self.certificates()? {
+            roots.add(certificate).map_err(|error| Unusable {
+                role,
+                path: path.to_owned(),
+                problem: format!("the file contains an invalid CA certificate: {error}"),
+                cure: "specify the certificate file of the signing CA".to_owned(),
+            })?;
+        }
+        Ok(roots)
+    }
+
+    fn lacks(&self, what: &str) -> Unusable {
+        let found = match self.sections.first() {
+            None => "no PEM data".to_owned(),
+            Some((SectionKind::Certificate, _)) => "a certificate".to_owned(),
+            Some((
+                SectionKind::PrivateKey | SectionKind::RsaPrivateKey | SectionKind::EcPrivateKey,
+                _,
+            )) => "a private key".to_owned(),
+            Some((other, _)) => format!("{other:?}"),
+        };
+        Unusable {
+            role: self.role,
+            path: self.path.to_owned(),
+            problem: format!("the file contains {what} (found {found})"),
+            cure: match self.role {
+                Role::Key => "specify the private key file (-----BEGIN PRIVATE KEY-----)",
+                Role::Certificate | Role::Authorities => {
+                    "specify the certificate file (-----BEGIN CERTIFICATE-----)"
+                }
+            }
+            .to_owned(),
+        }
+    }
+}
+
+/// Puts each boundary line alone at the start of a line. The PEM parser silently skips a section that follows a byte order
+/// mark, indentation, or the end of another file that had no final newline.
+fn normalized(bytes: &[u8]) -> String {
+    let text = String::from_utf8_lossy(bytes).replace(BOM, "");
+    let text = text.replace("----------BEGIN ", "-----\n-----BEGIN ");
+    let lines: Vec<&str> = text_lines(&text).map(trim_text).collect();
+    lines.join("\n")
+}
+
+/// What others keep their keys in, and how it becomes PEM.
+fn foreign(bytes: &[u8]) -> Option<(&'static str, &'static str)> {
+    const JAVA_KEY_STORE: [u8; 4] = [0xfe, 0xed, 0xfe, 0xed];
+    const DER_SEQUENCE: u8 = 0x30;
+    let text = String::from_utf8_lossy(bytes);
+    if bytes.starts_with(&JAVA_KEY_STORE) {
+        Some((
+            "a Java key store",
+            "convert it to PEM: `keytool -importkeystore -srckeystore FILE -destkeystore FILE.p12`, then `openssl pkcs12 -in FILE.p12 -nodes`",
+        ))
+    } else if is_utf16(bytes) {
+        Some(("UTF-16 text", "save it as UTF-8"))
+    } else if bytes.first() == Some(&DER_SEQUENCE) && !text.contains("-----BEGIN ") {
+        Some((
+            "binary data, DER or PKCS #12",
+            "convert it to PEM with `openssl x509 -inform DER`, `openssl pkey -inform DER` or `openssl pkcs12 -nodes`",
+        ))
+    } else if text.contains("BEGIN ENCRYPTED PRIVATE KEY") || text.contains(",ENCRYPTED") {
+        Some((
+            "an encrypted private key",
+            "decrypt it into a file that only this user can read: `openssl pkey -in FILE -out FILE.key`",
+        ))
+    } else {
+        None
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read(bytes: &[u8]) -> Result<Vec<Vec<u8>>, Unusable> {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, bytes).unwrap();
+        let chain = Pem::read(Role::Certificate, file.path())?.certificates()?;
+        Ok(chain.iter().map(|der| der.to_vec()).collect())
+    }
+
+    #[test]
+    fn a_chain_is_complete_however_it_was_saved() {
+        let section =
+            |base64| format!("-----BEGIN CERTIFICATE-----\n{base64}\n-----END CERTIFICATE-----");
+        let (leaf, issuer) = (section("bGVhZg=="), section("aXNzdWVy"));
+        let clean = format!("{leaf}\n{issuer}\n");
+        for text in [
+            format!("{BOM}{clean}"),
+            format!("{BOM}{leaf}{BOM}{issuer}"),
+            format!("{leaf}{issuer}"),
+            format!("0 s:CN = leaf\n{clean}"),
+            format!("{clean}# {}", issuer.replace('\n', "\n# ")),
+            clean.replace('\n', " \r\n  "),
+            clean.replace('\n', "\r"),
+        ] {
+            let chain = read(text.as_bytes()).unwrap();
+            assert_eq!(chain, [&b"leaf"[..], b"issuer"], "{text:?}");
+        }
+        let utf16: Vec<u8> = clean.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        assert_eq!(read(&utf16).unwrap_err().cure, "save it as UTF-8");
+    }
+}

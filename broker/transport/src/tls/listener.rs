@@ -1,0 +1,283 @@
+//! The side that listens. It shows the certificate that lies on the disk now: one that was renewed
+//! counts for the next connection.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use tokio::net::TcpStream;
+use tokio_rustls::TlsAcceptor;
+use tokio_rustls::rustls::crypto::ring;
+use tokio_rustls::rustls::pki_types::CertificateDer;
+use tokio_rustls::rustls::server::{WantsServerCert, WebPkiClientVerifier};
+use tokio_rustls::rustls::{ConfigBuilder, Error, ServerConfig};
+use tokio_rustls::server::TlsStream;
+use x509_cert::Certificate;
+use x509_cert::der::Decode;
+use x509_cert::time::Time;
+
+use super::files::{Pem, Role, Unusable};
+use crate::clock;
+use crate::renewed::Renewed;
+use replicamq_config::{Loaded, Refusal, Tls, TlsClients, Transport};
+
+/// How often the log says that a certificate is too old, or will be soon.
+const TELL_AGE_EVERY_MS: u64 = 24 * 3_600_000;
+
+/// So long before its end a certificate should have been renewed, or a third of its life.
+const SOON_MS: u64 = 14 * 24 * 3_600_000;
+
+/// How often that is looked at, also where no client comes: the next master must not be the first to say so.
+const LOOK_AT_AGE_EVERY: Duration = Duration::from_hours(1);
+
+/// Answers handshakes.
+#[derive(Debug)]
+pub struct Acceptor {
+    acceptors: Renewed<Acceptors, Unusable>,
+    /// When the log last said so, in Unix time.
+    age_told_ms: AtomicU64,
+}
+
+#[derive(Clone)]
+struct Acceptors {
+    programs: TlsAcceptor,
+    /// A browser that is asked for a certificate and has none gives up, so that one is asked only
+    /// where it needs one.
+    pages: TlsAcceptor,
+    certificate: Age,
+}
+
+/// When a certificate ends.
+#[derive(Clone)]
+struct Age {
+    ends_ms: u64,
+    /// So long before that it is time to renew it.
+    soon_ms: u64,
+    /// As in `/etc/replicamq/broker.pem`, and when it ends, for people.
+    words: Arc<(String, String)>,
+}
+
+impl Age {
+    fn of(files: &Tls, certificate: Option<&CertificateDer<'_>>) -> Self {
+        let certificate = certificate.and_then(|der| Certificate::from_der(der).ok());
+        let validity = certificate.map(|certificate| certificate.tbs_certificate.validity);
+        let ms = |time: Time| u64::try_from(time.to_unix_duration().as_millis());
+        let ends_ms = validity.and_then(|validity| ms(validity.not_after).ok());
+        let begins_ms = validity.and_then(|validity| ms(validity.not_before).ok());
+        let ends_ms = ends_ms.unwrap_or(u64::MAX);
+        let life_ms = ends_ms.saturating_sub(begins_ms.unwrap_or_default());
+        let end = validity.map_or_else(String::new, |validity| validity.not_after.to_string());
+        Self {
+            ends_ms,
+            soon_ms: SOON_MS.min(life_ms / 3),
+            words: Arc::new((files.certificate.display().to_string(), end)),
+        }
+    }
+
+    /// What is wrong with it then, if anything is.
+    fn complaint(&self, now_ms: u64) -> Option<String> {
+        let (path, end) = &*self.words;
+        if self.ends_ms < now_ms {
+            Some(format!(
+                "the certificate in {path} expired on {end}: clients will reject it"
+            ))
+        } else if self.ends_ms < now_ms.saturating_add(self.soon_ms) {
+            Some(format!(
+                "the certificate in {path} expires on {end}: renew it, or clients will reject it"
+            ))
+        } else {
+            None
+        }
+    }
+}
+
+/// Refuses a configuration whose files cannot be used; gives a warning where they are too old.
+pub fn check(loaded: &Loaded) -> Result<Option<String>, Refusal> {
+    let Some(tls) = &loaded.config.tls else {
+        return Ok(None);
+    };
+    let warning = |acceptors: Acceptors| acceptors.certificate.complaint(clock::unix_ms());
+    read(tls).map(warning).map_err(|unusable| {
+        let key = match unusable.role {
+            Role::Certificate => "tls_certificate",
+            Role::Key => "tls_key",
+            Role::Authorities => "tls_client_ca",
+        };
+        let problem = format!("{key} = {}: {}", unusable.path.display(), unusable.problem);
+        loaded.refuse(key, problem, &unusable.cure)
+    })
+}
+
+impl Acceptor {
+    pub fn new(files: &Tls) -> Result<Self, Unusable> {
+        let files = files.clone();
+        let authorities = files.clients.as_ref().map(|clients| &clients.ca);
+        let paths = [&files.certificate, &files.key].into_iter();
+        let paths = paths.chain(authorities).cloned().collect();
+        let read = move || read(&files);
+        Ok(Self {
+            acceptors: Renewed::new("the TLS certificate", paths, read)?,
+            age_told_ms: AtomicU64::new(clock::unix_ms()),
+        })
+    }
+
+    /// Nobody else says why clients stay away.
+    fn tell_age(&self, certificate: &Age) {
+        let now_ms = clock::unix_ms();
+        let told_ms = self.age_told_ms.load(Ordering::Relaxed);
+        let complaint = certificate.complaint(now_ms);
+        let is_news = certificate.complaint(told_ms) != complaint;
+        if let Some(complaint) = complaint
+            && (is_news || now_ms >= told_ms + TELL_AGE_EVERY_MS)
+        {
+            self.age_told_ms.store(now_ms, Ordering::Relaxed);
+            tracing::warn!("{complaint}");
+        }
+    }
+
+    /// Tells in time that the certificate has to be renewed, for as long as it is polled.
+    pub async fn watch(&self) {
+        loop {
+            tokio::time::sleep(LOOK_AT_AGE_EVERY).await;
+            self.tell_age(&self.acceptors.get().await.certificate);
+        }
+    }
+
+    /// Does the handshake with a client.
+    pub async fn accept(
+        &self,
+        stream: TcpStream,
+        transport: Transport,
+    ) -> std::io::Result<TlsStream<TcpStream>> {
+        let Acceptors {
+            programs,
+            pages,
+            certificate,
+        } = self.acceptors.get().await;
+        self.tell_age(&certificate);
+        let acceptor = if transport.is_web() { pages } else { programs };
+        acceptor.accept(stream).await
+    }
+}
+
+fn read(files: &Tls) -> Result<Acceptors, Unusable> {
+    let certificates = Pem::read(Role::Certificate, &files.certificate)?.certificates()?;
+    let key = Pem::read(Role::Key, &files.key)?.key()?;
+    let with = |clients: Option<&TlsClients>| {
+        let builder = asking(clients)?;
+        let config = builder.with_single_cert(certificates.clone(), key.clone_key());
+        let config = config.map_err(|error| mismatched(files, &error))?;
+        Ok(TlsAcceptor::from(Arc::new(config)))
+    };
+    let clients = files.clients.as_ref();
+    Ok(Acceptors {
+        programs: with(clients)?,
+        pages: with(clients.filter(|clients| clients.are_needed))?,
+        certificate: Age::of(files, certificates.first()),
+    })
+}
+
+/// Asks clients for certificates, if they are to be asked.
+fn asking(
+    clients: Option<&TlsClients>,
+) -> Result<ConfigBuilder<ServerConfig, WantsServerCert>, Unusable> {
+    let provider = Arc::new(ring::default_provider());
+    let builder = ServerConfig::builder_with_provider(Arc::clone(&provider))
+        .with_safe_default_protocol_versions()
+        .expect("ring knows them");
+    let Some(clients) = clients else {
+        return Ok(builder.with_no_client_auth());
+    };
+    let roots = Pem::read(Role::Authorities, &clients.ca)?.authorities()?;
+    let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider);
+    let verifier = if clients.are_needed {
+        verifier
+    } else {
+        verifier.allow_unauthenticated()
+    };
+    let verifier = verifier.build().expect("there is an authority");
+    Ok(builder.with_client_cert_verifier(verifier))
+}
+
+fn mismatched(files: &Tls, error: &Error) -> Unusable {
+    match error {
+        Error::InconsistentKeys(_) => Unusable {
+            role: Role::Key,
+            path: files.key.clone(),
+            problem: format!(
+                "the key does not match the certificate in {}",
+                files.certificate.display()
+            ),
+            cure: "specify a matching certificate and key".to_owned(),
+        },
+        error => Unusable {
+            role: Role::Certificate,
+            path: files.certificate.clone(),
+            problem: format!("the certificate cannot be used: {error}"),
+            cure: "reissue it with an RSA, ECDSA or Ed25519 key".to_owned(),
+        },
+    }
+}
+
+/// Whose certificate a client showed, as RFC 4514 writes it: `CN=orders,O=Shop`.
+pub fn subject(stream: &TlsStream<TcpStream>) -> Option<String> {
+    let certificate = stream.get_ref().1.peer_certificates()?.first()?;
+    let certificate = Certificate::from_der(certificate).ok()?;
+    Some(certificate.tbs_certificate.subject.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use tokio::net::TcpListener;
+    use tokio_rustls::TlsConnector;
+    use tokio_rustls::rustls::ClientConfig;
+
+    use super::*;
+    use crate::tls::authority::Authority;
+    use crate::tls::{self, Trust};
+
+    /// Whose certificate a client is shown.
+    async fn shown(acceptor: &Acceptor, trust: &Arc<ClientConfig>) -> String {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        let accepting = async {
+            let (stream, _) = listener.accept().await.unwrap();
+            acceptor.accept(stream, Transport::Tls).await
+        };
+        let connecting = async {
+            let stream = TcpStream::connect(address).await.unwrap();
+            let name = tls::server_name("127.0.0.1").unwrap();
+            let connector = TlsConnector::from(Arc::clone(trust));
+            connector.connect(name, stream).await
+        };
+        let (accepted, connected) = tokio::join!(accepting, connecting);
+        accepted.unwrap();
+        let connected = connected.unwrap();
+        let certificates = connected.get_ref().1.peer_certificates().unwrap();
+        let certificate = Certificate::from_der(&certificates[0]).unwrap();
+        certificate.tbs_certificate.subject.to_string()
+    }
+
+    #[tokio::test]
+    async fn a_renewed_certificate_counts_without_a_restart() {
+        let authority = Authority::new();
+        let files = authority.broker("old");
+        let trust = Trust {
+            ca: Some(authority.path("ca.pem")),
+            identity: None,
+        };
+        let trust = trust.config().unwrap();
+        let acceptor = Acceptor::new(&files).unwrap();
+        assert_eq!(shown(&acceptor, &trust).await, "CN=old,O=Shop");
+        let (certificate, key) = authority.issue("new");
+        // Half of the new pair is none.
+        fs::rename(certificate, &files.certificate).unwrap();
+        acceptor.acceptors.look_again();
+        assert_eq!(shown(&acceptor, &trust).await, "CN=old,O=Shop");
+        fs::rename(key, &files.key).unwrap();
+        acceptor.acceptors.look_again();
+        assert_eq!(shown(&acceptor, &trust).await, "CN=new,O=Shop");
+    }
+}
