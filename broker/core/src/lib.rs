@@ -51,6 +51,8 @@ pub use keyspace::format::FORMAT as KEYSPACE_FORMAT;
 pub use keyspace::format::RELEASE_0_2 as CHUNKS_FORMAT;
 pub use limits::identity::Identity;
 pub use limits::{Limits, MESSAGE_BYTES_MAX, TRANSACTION_BYTES_MAX};
+#[doc(hidden)]
+pub use message::header;
 pub use message::primitive::{
     Malformed, Primitive, PrimitiveList, PrimitiveMap, PrimitiveWriter, Text,
 };
@@ -58,6 +60,8 @@ pub use message::primitive::{
 pub use message::survey::Encoding;
 #[doc(hidden)]
 pub use message::text::{Conversion, Transcoder};
+#[doc(hidden)]
+pub use message::view::{BodyKind, Content, MessageView, StoredFormat};
 pub use message::xid::{InvalidXid, Xid};
 pub use pattern::{Pattern, RestInside};
 pub use policy::letters::DeadLetterQueue;

@@ -1,8 +1,9 @@
 //! The contents of a stored message: headers, typed values, priority and body encodings.
 
-pub(crate) mod header;
+pub mod header;
 pub(crate) mod primitive;
 pub(crate) mod priority;
 pub(crate) mod survey;
 pub(crate) mod text;
+pub(crate) mod view;
 pub(crate) mod xid;

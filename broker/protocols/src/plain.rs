@@ -7,8 +7,8 @@ use std::borrow::Cow;
 use std::fmt::{Debug, LowerExp};
 
 use miniz_oxide::inflate::decompress_to_vec_zlib_with_limit;
-use replicamq_core::{MESSAGE_BYTES_MAX, Primitive, PrimitiveMap, Text};
-use replicamq_proto::store::v1::{BodyType, Format, Message};
+use replicamq_core::{Content, MESSAGE_BYTES_MAX, MessageView, Primitive, Text};
+use replicamq_proto::store::v1::{BodyType, Message};
 use thiserror::Error;
 
 use crate::transform::{self, Conversion};
@@ -44,7 +44,7 @@ impl Body {
 
 /// Whether [`body`] may take long.
 pub(crate) fn is_laborious(message: &Message) -> bool {
-    message.compressed
+    MessageView::new(message).is_compressed()
         && (message.body.len() > AT_ONCE_BYTES_MAX || message.external_body.is_some())
 }
 
@@ -67,26 +67,31 @@ pub(crate) enum Unreadable {
 
 /// What its application added to the message of a JMS client, as texts. Octets, maps and lists are left out.
 pub(crate) fn properties(message: &Message) -> impl Iterator<Item = (Cow<'_, str>, Cow<'_, str>)> {
-    let properties = PrimitiveMap::new(&message.properties).map_while(Result::ok);
+    let properties = MessageView::new(message).typed_properties();
     properties.filter_map(|(name, value)| Some((name.read(), text(&value)?)))
 }
 
 /// The body, inflated if it has to be.
 pub(crate) fn body(message: &Message) -> Result<Cow<'_, [u8]>, Unreadable> {
-    if message.format() != Format::Openwire {
-        return Ok(Cow::Borrowed(&message.body));
-    }
-    match message.body_type() {
+    let view = MessageView::new(message);
+    let (bytes, is_compressed) = match view.content() {
+        Content::Plain(bytes) => return Ok(Cow::Borrowed(bytes)),
+        Content::OpenWire {
+            bytes,
+            is_compressed,
+        } => (bytes, is_compressed),
+    };
+    match view.body_type() {
         BodyType::Bytes | BodyType::Text if message.external_body.is_some() => {
             Err(Unreadable::Compressed)
         }
-        BodyType::Bytes if message.compressed => octets(&message.body),
-        BodyType::Bytes => Ok(Cow::Borrowed(&message.body)),
-        BodyType::Text if message.compressed => {
-            let content = inflated(&message.body)?;
+        BodyType::Bytes if is_compressed => octets(bytes),
+        BodyType::Bytes => Ok(Cow::Borrowed(bytes)),
+        BodyType::Text if is_compressed => {
+            let content = inflated(bytes)?;
             Ok(Cow::Owned(characters(&content)?.into_owned()))
         }
-        BodyType::Text => characters(&message.body),
+        BodyType::Text => characters(bytes),
         BodyType::Unspecified
         | BodyType::Map
         | BodyType::Stream

@@ -13,8 +13,8 @@ mod tests;
 
 use std::borrow::Cow;
 
-use replicamq_core::{Primitive, PrimitiveList, PrimitiveMap};
-use replicamq_proto::store::v1::{BodyType, Format, Message};
+use replicamq_core::{Content, MessageView, Primitive, PrimitiveList, PrimitiveMap, StoredFormat};
+use replicamq_proto::store::v1::{BodyType, Message};
 
 use crate::plain::{self, Unreadable};
 
@@ -122,7 +122,11 @@ impl Wanted {
                 default(message, subject)?
             }
             (Self::Described, _) => return Some(Conversion(Style::Described)),
-            (Self::Transformed(_), _) if message.body_type() == BodyType::Bytes => return None,
+            (Self::Transformed(_), _)
+                if MessageView::new(message).body_type() == BodyType::Bytes =>
+            {
+                return None;
+            }
             (Self::Transformed(transformation), _) => transformation,
         };
         if chosen.subject == Subject::Any {
@@ -147,16 +151,23 @@ fn default(message: &Message, subject: Subject) -> Option<Transformation> {
 }
 
 fn subject(message: &Message) -> Subject {
-    match (message.format(), message.body_type()) {
-        (Format::Openwire, BodyType::Map) => Subject::Map,
-        (Format::Openwire, BodyType::Object) => Subject::Object,
+    let view = MessageView::new(message);
+    match (view.format(), view.body_type()) {
+        (StoredFormat::OpenWire, BodyType::Map) => Subject::Map,
+        (StoredFormat::OpenWire, BodyType::Object) => Subject::Object,
         // Clients always give their messages a body type.
-        (Format::Stomp, BodyType::Unspecified)
+        (StoredFormat::Stomp, BodyType::Unspecified)
             if message.body.is_empty() && is_typed_advisory(message) =>
         {
             Subject::Advisory
         }
-        _ => Subject::Any,
+        (
+            StoredFormat::OpenWire
+            | StoredFormat::Stomp
+            | StoredFormat::Unspecified
+            | StoredFormat::Unknown,
+            _,
+        ) => Subject::Any,
     }
 }
 
@@ -165,17 +176,17 @@ fn is_typed_advisory(message: &Message) -> bool {
 }
 
 fn header<'a>(message: &'a Message, name: &str) -> Option<&'a str> {
-    let found = message.headers.iter().find(|header| header.name == name);
-    found.map(|header| &*header.value)
+    MessageView::new(message).header(name)
 }
 
 /// Whether [`body`] may take long.
 pub(crate) fn is_laborious(message: &Message, conversion: Option<Conversion>) -> bool {
+    let view = MessageView::new(message);
     let is_structured = matches!(
-        message.body_type(),
+        view.body_type(),
         BodyType::Map | BodyType::Stream | BodyType::Object
     );
-    let is_large = message.compressed
+    let is_large = view.is_compressed()
         || message.external_body.is_some()
         || message.body.len() > AT_ONCE_BYTES_MAX;
     plain::is_laborious(message) || conversion.is_some() && is_structured && is_large
@@ -189,7 +200,11 @@ pub(crate) fn body(
     let Some(Conversion(style)) = conversion else {
         return plain::body(message);
     };
-    let is_stream = message.format() == Format::Openwire && message.body_type() == BodyType::Stream;
+    let view = MessageView::new(message);
+    let is_stream = match view.content() {
+        Content::OpenWire { .. } => view.body_type() == BodyType::Stream,
+        Content::Plain(_) => false,
+    };
     let text = match (subject(message), style) {
         (Subject::Advisory, Style::ActiveMq(Transformation { syntax, .. })) => {
             advisory::element(message).render(syntax)
@@ -218,20 +233,24 @@ pub(crate) fn body(
     Ok(Cow::Owned(text.into_bytes()))
 }
 
-fn content(message: &Message) -> Result<Cow<'_, [u8]>, Unreadable> {
+/// The decompressed body of a map, stream or object message.
+pub(crate) fn content(message: &Message) -> Result<Cow<'_, [u8]>, Unreadable> {
     if message.external_body.is_some() {
         // The connection loads every body that is small enough to convert.
-        Err(Unreadable::TooLarge)
-    } else if message.compressed {
-        plain::inflated(&message.body).map(Cow::Owned)
-    } else {
-        Ok(Cow::Borrowed(&message.body))
+        return Err(Unreadable::TooLarge);
+    }
+    match MessageView::new(message).content() {
+        Content::OpenWire {
+            bytes,
+            is_compressed: true,
+        } => plain::inflated(bytes).map(Cow::Owned),
+        Content::OpenWire { bytes, .. } | Content::Plain(bytes) => Ok(Cow::Borrowed(bytes)),
     }
 }
 
 /// The value of [`BODY_TYPE_HEADER`].
 pub(crate) fn description(message: &Message, failure: Option<Unreadable>) -> &'static str {
-    match (failure, message.body_type()) {
+    match (failure, MessageView::new(message).body_type()) {
         (Some(Unreadable::Opaque), _) => "opaque-object",
         (Some(_), _) => "unreadable",
         (None, BodyType::Text) => "text",

@@ -13,6 +13,7 @@ use crate::broker::{Broker, LoadFor};
 use crate::keyspace::body::{CHUNK_BYTES, chunk_key, key};
 use crate::keyspace::format;
 use crate::message::survey::{Encoding, Survey};
+use crate::message::view::MessageView;
 use crate::state::body::{self, Orphan};
 use crate::state::outbox::Safe;
 
@@ -165,7 +166,7 @@ impl Broker {
             && message.body_type() != BodyType::Unspecified
             && self.may_write(format::RELEASE_0_2)
         {
-            let survey = self.begin_body(Encoding::of(message));
+            let survey = self.begin_body(MessageView::new(message).chunk_encoding());
             self.finish_body(survey, message);
         }
     }

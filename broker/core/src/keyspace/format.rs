@@ -2,9 +2,10 @@
 //! so that this one refuses what it would misread.
 
 use bytes::Bytes;
-use replicamq_proto::store::v1::{Format, Message};
+use replicamq_proto::store::v1::Message;
 
 use super::Damage;
+use crate::message::view::{MessageView, StoredFormat};
 
 pub(crate) const KIND: u8 = b'V';
 
@@ -33,10 +34,10 @@ pub const RELEASE_0_2: u32 = 6;
 
 /// What a store has at least that holds this message.
 pub(crate) fn of(message: &Message) -> u32 {
-    if message.format == i32::from(Format::Openwire) {
-        OPENWIRE
-    } else {
-        FIRST
+    match MessageView::new(message).format() {
+        StoredFormat::OpenWire => OPENWIRE,
+        // A message of an unknown format was read from this store, so it requires nothing new.
+        StoredFormat::Stomp | StoredFormat::Unspecified | StoredFormat::Unknown => FIRST,
     }
 }
 

@@ -1,7 +1,7 @@
 //! Gathers, chunk by chunk, what a consumer's frame must state about a body before the body is read again.
 
 use bytes::Bytes;
-use replicamq_proto::store::v1::{BodyType, ExternalBody, Format, Message};
+use replicamq_proto::store::v1::ExternalBody;
 use twox_hash::XxHash3_64;
 
 use super::text::{Conversion, Transcoder};
@@ -13,16 +13,6 @@ pub enum Encoding {
     Plain,
     /// The content of an OpenWire text message: a length and modified UTF-8.
     JavaText,
-}
-
-impl Encoding {
-    pub(crate) fn of(message: &Message) -> Self {
-        if message.format() == Format::Openwire && message.body_type() == BodyType::Text {
-            Self::JavaText
-        } else {
-            Self::Plain
-        }
-    }
 }
 
 /// Continues a body's checksum with its next chunk.

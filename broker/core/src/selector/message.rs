@@ -7,17 +7,13 @@
 
 use std::collections::BTreeMap;
 
-use replicamq_proto::store::v1::{Format, Message};
+use replicamq_proto::store::v1::Message;
 
-use crate::message::header;
-use crate::message::primitive::{Primitive, PrimitiveMap};
+use crate::message::primitive::Primitive;
+use crate::message::view::{MessageView, Property};
 
 use super::identifier::{Identifier, JmsHeader};
 use super::value::Value;
-
-const TYPE: &str = "type";
-/// Where a message was sent that lies elsewhere now.
-const ORIGIN: &str = "original-destination";
 
 /// What a selector may ask of a delivery, and the stored message does not say.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -43,14 +39,10 @@ pub fn message_value<'v>(
 
 /// What an application added, or the broker where it moved a message.
 pub(crate) fn property<'v>(message: &'v Message, name: &str) -> Value<'v> {
-    if message.format != i32::from(Format::Openwire) {
-        return text(header::header(message, name));
-    }
-    match PrimitiveMap::new(&message.properties).get(name) {
-        Some(value) => value.into(),
-        // JMS has another name for it.
-        None if name == TYPE => Value::Null,
-        None => text(header::header(message, name)),
+    match MessageView::new(message).property(name) {
+        Some(Property::Header(text)) => Value::Str(text),
+        Some(Property::Typed(value)) => value.into(),
+        None => Value::Null,
     }
 }
 
@@ -63,11 +55,12 @@ pub(super) struct Copies {
 
 impl Copies {
     pub(super) fn of(message: &Message) -> Self {
-        let destination = header::header(message, ORIGIN).unwrap_or(&message.destination);
+        let view = MessageView::new(message);
+        let destination = view.original_destination().unwrap_or(&message.destination);
         Self {
-            properties: foreign_texts(message),
+            properties: foreign_texts(view),
             destination: in_activemq(destination),
-            reply_to: reply_to(message).map(in_activemq),
+            reply_to: view.reply_to().map(in_activemq),
         }
     }
 
@@ -114,10 +107,9 @@ fn in_activemq(address: &str) -> String {
 }
 
 /// Properties whose texts are not UTF-8 as they are, by their names.
-fn foreign_texts(message: &Message) -> BTreeMap<String, String> {
-    let entries = PrimitiveMap::new(&message.properties).map_while(Result::ok);
+fn foreign_texts(view: MessageView<'_>) -> BTreeMap<String, String> {
     let mut texts = BTreeMap::new();
-    for (name, value) in entries {
+    for (name, value) in view.typed_properties() {
         if let Primitive::Text(text) = value
             && text.as_str().is_none()
         {
@@ -147,32 +139,23 @@ impl<'v> From<Primitive<'v>> for Value<'v> {
 }
 
 fn header_value(message: &Message, redelivery: Redelivery, header: JmsHeader) -> Value<'_> {
+    let view = MessageView::new(message);
     match header {
         JmsHeader::Destination => Value::Other,
-        JmsHeader::ReplyTo => reply_to(message).map_or(Value::Null, |_| Value::Other),
+        JmsHeader::ReplyTo => view.reply_to().map_or(Value::Null, |_| Value::Other),
         JmsHeader::DeliveryMode if message.persistent => Value::Str("PERSISTENT"),
         JmsHeader::DeliveryMode => Value::Str("NON_PERSISTENT"),
         JmsHeader::Priority => Value::Long(message.priority.into()),
         JmsHeader::MessageId => text(Some(&*message.id).filter(|id| !id.is_empty())),
         JmsHeader::Timestamp => time(message.timestamp_ms),
-        JmsHeader::CorrelationId => text(either(message, "correlation-id", "JMSCorrelationID")),
-        JmsHeader::Type => text(either(message, TYPE, "JMSType")),
+        JmsHeader::CorrelationId => text(view.correlation_id()),
+        JmsHeader::Type => text(view.jms_type()),
         JmsHeader::Expiration => time(message.expires_ms),
         JmsHeader::Redelivered => Value::Bool(redelivery.redelivered),
         JmsHeader::DeliveryCount => Value::Long(i64::from(redelivery.redeliveries) + 1),
-        JmsHeader::GroupId => text(header::header(message, "JMSXGroupID")),
-        JmsHeader::GroupSeq => header::header(message, "JMSXGroupSeq")
-            .and_then(|value| value.trim().parse().ok())
-            .map_or(Value::Null, Value::Long),
+        JmsHeader::GroupId => text(view.group_id()),
+        JmsHeader::GroupSeq => view.group_sequence().map_or(Value::Null, Value::Long),
     }
-}
-
-fn reply_to(message: &Message) -> Option<&str> {
-    either(message, "reply-to", "JMSReplyTo")
-}
-
-fn either<'v>(message: &'v Message, stomp: &str, jms: &str) -> Option<&'v str> {
-    header::header(message, stomp).or_else(|| header::header(message, jms))
 }
 
 fn text(value: Option<&str>) -> Value<'_> {

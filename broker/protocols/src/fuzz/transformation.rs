@@ -1,6 +1,7 @@
 //! Any bytes as a body to transform, in both directions.
 
 use bytes::Bytes;
+use replicamq_core::{Content, MessageView};
 use replicamq_proto::store::v1::{BodyType, Format, Header, Message};
 
 use crate::transform::{self, HEADER, Transformation, Wanted, transform_sent};
@@ -28,7 +29,10 @@ pub fn transformation(data: &[u8]) {
         transform_sent(&mut message);
         let rendered = transform::body(&message, Wanted::Unspecified.conversion(&message));
         let rendered = rendered.expect("what was accepted can be delivered");
-        assert!(message.format() == Format::Openwire || *rendered == *data);
+        match MessageView::new(&message).content() {
+            Content::Plain(_) => assert_eq!(*rendered, *data),
+            Content::OpenWire { .. } => {}
+        }
     }
     let named = NAMES.into_iter().filter_map(Transformation::named);
     for wanted in named.map(Wanted::Transformed).chain([Wanted::Described]) {

@@ -2,11 +2,12 @@
 //! frame.
 
 use bytes::{BufMut, BytesMut};
-use replicamq_core::Delivery;
-use replicamq_proto::store::v1::{self as store, BodyType, Format, Header};
+use replicamq_core::header::REPLY_TO;
+use replicamq_core::{BodyKind, Content, Delivery, MessageView};
+use replicamq_proto::store::v1::{self as store, Header};
 
 use super::destination::Place;
-use super::fields::{Blob, Fields, REPLY_TO, is_field};
+use super::fields::Blob;
 use super::ids::Parts;
 use super::structure::{Coded, Encode};
 use super::write::{TEXT_BYTES_MAX, Writer, put_back};
@@ -63,7 +64,7 @@ impl Encode for Dispatch<'_> {
 struct Stored<'a> {
     message: &'a store::Message,
     kind: MessageType,
-    fields: Fields<'a>,
+    view: MessageView<'a>,
     destination: Option<Place<'a>>,
     reply_to: Option<Place<'a>>,
     broker_sequence_id: i64,
@@ -90,13 +91,13 @@ impl<'a> Stored<'a> {
 
     /// One that is not delivered.
     fn alone(message: &'a store::Message) -> Self {
-        let fields = Fields::of(message);
+        let view = MessageView::new(message);
         Self {
             message,
-            kind: kind(message),
+            kind: kind(view),
             destination: Place::parse(&message.destination),
-            reply_to: fields.reply_to.and_then(Place::parse),
-            fields,
+            reply_to: view.reply_to().and_then(Place::parse),
+            view,
             broker_sequence_id: 0,
             redeliveries: 0,
             is_doubtful: false,
@@ -108,16 +109,16 @@ impl<'a> Stored<'a> {
 
     /// Whether a header is a property to JMS. So is a `reply-to` that is no destination, as in ActiveMQ.
     fn is_property(&self, header: &Header) -> bool {
-        !is_field(&header.name, self.kind) || self.reply_to.is_none() && header.name == REPLY_TO
+        !self.view.is_field(&header.name) || self.reply_to.is_none() && header.name == REPLY_TO
     }
 
     fn write_properties(&self, writer: &mut Writer<'_>) {
-        let typed = &self.message.properties;
+        let typed = self.view.openwire_properties();
         let headers = self.message.headers.iter();
         let mut own = headers.rev().filter(|header| self.is_property(header));
         let first = own.next();
         if first.is_none() && !self.is_doubtful {
-            return writer.bytes(Some(&**typed).filter(|typed| !typed.is_empty()));
+            return writer.bytes(Some(typed).filter(|typed| !typed.is_empty()));
         }
         // What comes last counts: a header of the broker before a property, and of several headers with
         // one name the first.
@@ -157,16 +158,19 @@ impl<'a> Stored<'a> {
     }
 
     fn write_content(&self, writer: &mut Writer<'_>) {
-        let body = &*self.message.body;
-        if let Some((_, length)) = for_openwire(self.message) {
-            let is_native = self.message.format() == Format::Openwire;
-            writer.external_bytes(length, !is_native && self.kind == MessageType::Text);
-        } else if self.message.format() == Format::Openwire {
-            writer.bytes(Some(body).filter(|body| !body.is_empty()));
-        } else if self.kind == MessageType::Text {
-            writer.bytes_by(|out| text::put_long(body, out));
-        } else {
-            writer.bytes(Some(body).filter(|_| self.kind == MessageType::Bytes));
+        let is_text = self.kind == MessageType::Text;
+        match (self.view.content(), for_openwire(self.message)) {
+            (Content::OpenWire { .. }, Some((_, length))) => writer.external_bytes(length, false),
+            (Content::Plain(_), Some((_, length))) => writer.external_bytes(length, is_text),
+            (Content::OpenWire { bytes, .. }, None) => {
+                writer.bytes(Some(bytes).filter(|bytes| !bytes.is_empty()));
+            }
+            (Content::Plain(body), None) if is_text => {
+                writer.bytes_by(|out| text::put_long(body, out));
+            }
+            (Content::Plain(body), None) => {
+                writer.bytes(Some(body).filter(|_| self.kind == MessageType::Bytes));
+            }
         }
     }
 }
@@ -178,17 +182,15 @@ impl Encode for Stored<'_> {
 
     /// The fields are those of [`Message`] in `frame.rs`, in their order.
     fn write(&self, writer: &mut Writer<'_>) {
-        let Self {
-            message, fields, ..
-        } = self;
+        let Self { message, view, .. } = self;
         let id = StoredId {
             parts: Parts::of_message(message),
             broker_sequence_id: self.broker_sequence_id,
         };
-        let origin = fields.original_destination.and_then(Place::parse);
-        let group_sequence = fields
-            .group_sequence
-            .and_then(|text| text.trim().parse().ok());
+        let origin = view.original_destination().and_then(Place::parse);
+        let group_sequence = view
+            .group_sequence()
+            .and_then(|number| number.try_into().ok());
         writer.base(BaseCommand::default());
         writer.cached(Some(&id.parts.producer));
         writer.cached(self.destination.as_ref());
@@ -196,15 +198,15 @@ impl Encode for Stored<'_> {
         writer.cached(origin.as_ref());
         writer.nested(Some(&id));
         writer.cached(None::<&TransactionId>);
-        writer.text(fields.group_id);
+        writer.text(view.group_id());
         writer.int(group_sequence.unwrap_or(0));
-        writer.text(fields.correlation_id);
+        writer.text(view.correlation_id());
         writer.bool(message.persistent);
         writer.long(message.expires_ms.cast_signed());
         writer.byte(message.priority.try_into().unwrap_or(i8::MAX));
         writer.nested(self.reply_to.as_ref());
         writer.long(message.timestamp_ms.cast_signed());
-        writer.text(fields.jms_type);
+        writer.text(view.jms_type());
         self.write_content(writer);
         self.write_properties(writer);
         match &message.about {
@@ -212,7 +214,7 @@ impl Encode for Stored<'_> {
             None => writer.boxed(self.data_structure.as_ref()),
         }
         writer.cached(None::<&ConsumerId>);
-        writer.bool(message.compressed);
+        writer.bool(view.is_compressed());
         writer.int(self.redeliveries);
         self.write_rest(writer);
     }
@@ -224,7 +226,7 @@ impl Stored<'_> {
         const NO_BROKERS: Option<&[Option<BrokerId>]> = None;
         writer.array(NO_BROKERS);
         writer.long(0);
-        writer.text(self.fields.user_id);
+        writer.text(self.view.user_id());
         writer.bool(false);
         if writer.speaks(2, u8::MAX) {
             writer.bool(false);
@@ -268,17 +270,14 @@ impl Encode for StoredId<'_> {
     }
 }
 
-/// What JMS clients take it for. Messages of earlier builds, and of the broker itself, do not say.
-fn kind(message: &store::Message) -> MessageType {
-    match message.body_type() {
-        BodyType::Unspecified if message.body.is_empty() => MessageType::Plain,
-        BodyType::Unspecified if str::from_utf8(&message.body).is_ok() => MessageType::Text,
-        BodyType::Unspecified | BodyType::Bytes => MessageType::Bytes,
-        BodyType::Text => MessageType::Text,
-        BodyType::Map => MessageType::Map,
-        BodyType::Stream => MessageType::Stream,
-        BodyType::Object => MessageType::Object,
-        BodyType::Blob => MessageType::Blob,
-        BodyType::Empty => MessageType::Plain,
+fn kind(view: MessageView<'_>) -> MessageType {
+    match view.body_kind() {
+        BodyKind::Empty => MessageType::Plain,
+        BodyKind::Text => MessageType::Text,
+        BodyKind::Bytes => MessageType::Bytes,
+        BodyKind::Map => MessageType::Map,
+        BodyKind::Stream => MessageType::Stream,
+        BodyKind::Object => MessageType::Object,
+        BodyKind::Blob => MessageType::Blob,
     }
 }

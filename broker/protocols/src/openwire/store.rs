@@ -4,11 +4,12 @@
 use std::fmt::Write;
 
 use bytes::{BufMut, Bytes, BytesMut};
+use replicamq_core::header::USER_ID;
 use replicamq_core::{Malformed, PrimitiveMap, Schedule};
 use replicamq_proto::store::v1::{self as store, BodyType, Format};
 use thiserror::Error;
 
-use super::fields::{USER_ID, headers};
+use super::fields::headers;
 use super::write::put_back;
 use super::{Message, MessageId, MessageType};
 use crate::plain;

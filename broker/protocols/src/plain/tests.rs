@@ -1,6 +1,7 @@
 //! Bodies and properties as JMS clients write them, and what a consumer without types gets.
 
 use miniz_oxide::deflate::compress_to_vec_zlib;
+use replicamq_proto::store::v1::Format;
 
 use super::*;
 

@@ -3,8 +3,10 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use replicamq_core::{BodyStep, Command, Conversion, Encoding, MESSAGE_BYTES_MAX};
-use replicamq_proto::store::v1::{BodyType, ExternalBody, Format, Message};
+use replicamq_core::{
+    BodyStep, Command, Content, Conversion, Encoding, MESSAGE_BYTES_MAX, MessageView,
+};
+use replicamq_proto::store::v1::{BodyType, ExternalBody, Message};
 
 /// The largest frame that is read as a whole. It leaves the stored message 1 MiB for what encoding adds.
 pub(crate) const WHOLE_FRAME_BYTES_MAX: usize = MESSAGE_BYTES_MAX - (1 << 20);
@@ -52,9 +54,11 @@ pub(crate) type Rendition = (Conversion, u64);
 /// For an OpenWire consumer. A converted text is preceded by its length, which is not part of the result.
 pub(crate) fn for_openwire(message: &Message) -> Option<Rendition> {
     let body = message.external_body.as_ref()?;
-    let is_converted = message.format() != Format::Openwire
-        && message.body_type() == BodyType::Text
-        && body.is_utf8;
+    let view = MessageView::new(message);
+    let is_converted = match view.content() {
+        Content::Plain(_) => view.body_type() == BodyType::Text && body.is_utf8,
+        Content::OpenWire { .. } => false,
+    };
     Some(if is_converted {
         (Conversion::ToModifiedUtf8, body.converted_length)
     } else {
@@ -65,12 +69,15 @@ pub(crate) fn for_openwire(message: &Message) -> Option<Rendition> {
 /// For a STOMP consumer. `None` also if the body cannot be converted chunk by chunk.
 pub(crate) fn for_stomp(message: &Message) -> Option<Rendition> {
     let body = message.external_body.as_ref()?;
-    match (message.format(), message.body_type()) {
-        _ if message.compressed => None,
-        (Format::Openwire, BodyType::Text) => Some((Conversion::ToUtf8, body.converted_length)),
-        (Format::Openwire, BodyType::Bytes) | (Format::Stomp | Format::Unspecified, _) => {
+    let view = MessageView::new(message);
+    match (view.content(), view.body_type()) {
+        _ if view.is_compressed() => None,
+        (Content::OpenWire { .. }, BodyType::Text) => {
+            Some((Conversion::ToUtf8, body.converted_length))
+        }
+        (Content::OpenWire { .. }, BodyType::Bytes) | (Content::Plain(_), _) => {
             Some((Conversion::None, body.length))
         }
-        (Format::Openwire, _) => None,
+        (Content::OpenWire { .. }, _) => None,
     }
 }

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use proptest::prelude::*;
 use proptest::test_runner::{Config, RngSeed};
-use replicamq_proto::store::v1::Header;
+use replicamq_proto::store::v1::{Format, Header};
 
 use super::*;
 

@@ -1,7 +1,7 @@
 //! A send: checked and completed, then published or kept for its transaction.
 
 use prost::Message as _;
-use replicamq_proto::store::v1::{Format, Message};
+use replicamq_proto::store::v1::Message;
 
 use crate::api::address::{Address, DestinationKind};
 use crate::api::command::{Command, Send};
@@ -12,7 +12,7 @@ use crate::broker::Broker;
 use crate::broker::inbound::route::Route;
 use crate::broker::inbound::schedule::is_errand;
 use crate::keyspace::format;
-use crate::message::header::header;
+use crate::message::view::MessageView;
 use crate::state::body::external_bytes;
 use crate::state::connection::Connection;
 use crate::state::discard::DiscardReason;
@@ -108,7 +108,7 @@ impl Broker {
             message.id = self.next_message_id();
         }
         // Programs for JMS may do without.
-        if message.timestamp_ms == 0 && !is_from_jms(message) {
+        if message.timestamp_ms == 0 && !MessageView::new(message).is_from_jms() {
             message.timestamp_ms = self.now_ms;
         }
         message.broker_in_ms = self.now_ms;
@@ -212,14 +212,9 @@ impl Broker {
     }
 }
 
-/// A STOMP message that was transformed has OpenWire's format too, but no JMS client sets that header.
-fn is_from_jms(message: &Message) -> bool {
-    message.format() == Format::Openwire && header(message, "transformation").is_none()
-}
-
 /// A temporary destination is no more: nobody waits for an answer. Programs for JMS want to know.
 fn gone(message: &Message) -> Result<Safe, Refusal> {
-    if is_from_jms(message) {
+    if MessageView::new(message).is_from_jms() {
         let address = message.destination.clone();
         return Err(Refusal::DestinationGone { address });
     }

@@ -5,10 +5,11 @@
 
 use std::sync::Arc;
 
-use replicamq_proto::store::v1::{Format, Header, Message};
+use replicamq_proto::store::v1::{Header, Message};
 
 use crate::api::ids::ConnectionId;
 use crate::compatibility::Compatibility;
+use crate::message::view::{MessageView, StoredFormat};
 use crate::state::connection::Connection;
 
 /// How the messages of one connection are marked.
@@ -40,7 +41,10 @@ impl Connection {
         let origin = &self.origin;
         let is_local = !origin.compatibility.is_activemq() || origin.has_no_local_durable;
         let client_id = self.client_id.as_deref();
-        let tag = (message.format() == Format::Stomp).then_some(&*origin.tag);
+        let tag = match MessageView::new(message).format() {
+            StoredFormat::Stomp => Some(&*origin.tag),
+            StoredFormat::OpenWire | StoredFormat::Unspecified | StoredFormat::Unknown => None,
+        };
         client_id.filter(|_| is_for_topics && is_local).or(tag)
     }
 

@@ -11,14 +11,12 @@ use std::ops::Bound::{Excluded, Unbounded};
 use replicamq_proto::store::v1::Message;
 
 use crate::limits::Limits;
-use crate::message::header::header;
+use crate::message::header::{GROUP_SEQUENCE, header};
 use crate::message::priority::level;
+use crate::message::view::MessageView;
 use crate::state::connection::Subscription;
 use crate::state::entry::{Entry, Held, Memory, take};
 use crate::util::slab::Key;
-
-const GROUP_HEADER: &str = "JMSXGroupID";
-const SEQUENCE_HEADER: &str = "JMSXGroupSeq";
 
 /// Groups that are looked at for one that may be forgotten.
 const LOOKS_MAX: usize = 100;
@@ -30,7 +28,7 @@ pub(crate) struct Group(u64);
 
 /// The group of a message, if it has one.
 pub(crate) fn group(message: &Message) -> Option<Group> {
-    let name = header(message, GROUP_HEADER)?;
+    let name = MessageView::new(message).group_id()?;
     let mut hasher = DefaultHasher::new();
     name.hash(&mut hasher);
     (!name.is_empty()).then(|| Group(hasher.finish()))
@@ -38,7 +36,7 @@ pub(crate) fn group(message: &Message) -> Option<Group> {
 
 /// Whether a message is the last one of its group: the next may go to another consumer.
 fn closes(message: &Message) -> bool {
-    header(message, SEQUENCE_HEADER).is_some_and(|sequence| sequence.trim().starts_with('-'))
+    header(message, GROUP_SEQUENCE).is_some_and(|sequence| sequence.trim().starts_with('-'))
 }
 
 #[derive(Debug)]

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use bytes::{BufMut, BytesMut};
-use replicamq_core::{AcknowledgeMode, Command, Delivery, DeliveryId, SubscriptionId};
+use replicamq_core::{AcknowledgeMode, Command, Delivery, DeliveryId, MessageView, SubscriptionId};
 use replicamq_proto::store::v1::{BodyType, Message};
 
 use super::outstanding::Outstanding;
@@ -271,7 +271,8 @@ impl Subscription {
             put_header(out, &name, &value, escapes);
         }
         // Without `content-length`, a client that forwards a transformed message has it transformed back.
-        let is_text = message.body_type() == BodyType::Text || transformation.is_some();
+        let is_text =
+            MessageView::new(message).body_type() == BodyType::Text || transformation.is_some();
         if let Some((conversion, bytes)) = streamed {
             let has_nul = message
                 .external_body
