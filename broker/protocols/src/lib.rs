@@ -10,6 +10,8 @@
 pub mod detect;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
+#[doc(hidden)]
+pub mod local;
 pub mod openwire;
 mod plain;
 mod schedule;

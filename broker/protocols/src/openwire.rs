@@ -37,5 +37,7 @@ pub use refusal::Refusal;
 pub use session::{Fault as SessionFault, Session};
 pub use shortened::Missing;
 pub use store::Unfit;
+pub(crate) use store::schedule as take_schedule;
 pub use structure::Encode;
 pub use violation::{Fault, Violation};
+pub(crate) use write::TEXT_BYTES_MAX;

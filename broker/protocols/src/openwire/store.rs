@@ -140,7 +140,7 @@ impl From<MessageType> for BodyType {
 
 /// When the message is to be delivered, and its properties without the words for it: whoever sends it on
 /// does not put it off again. All of them must be readable, for the sake of who gets the message.
-fn schedule(properties: Bytes) -> Result<(Option<Schedule>, Bytes), Unfit> {
+pub(crate) fn schedule(properties: Bytes) -> Result<(Option<Schedule>, Bytes), Unfit> {
     let mut words: Words<String> = Words::default();
     let (mut is_scheduled, mut has_user_id) = (false, false);
     let all = PrimitiveMap::new(&properties);

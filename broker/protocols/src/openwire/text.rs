@@ -72,7 +72,7 @@ pub(super) fn put_short(text: &str, bytes_max: usize, out: &mut BytesMut) {
 }
 
 /// Appends a text behind its length in four bytes. One that is not UTF-8 is given as it is.
-pub(super) fn put_long(text: &[u8], out: &mut BytesMut) {
+pub(crate) fn put_long(text: &[u8], out: &mut BytesMut) {
     let at = out.len();
     out.put_u32(0);
     match str::from_utf8(text) {
@@ -81,6 +81,11 @@ pub(super) fn put_long(text: &[u8], out: &mut BytesMut) {
     }
     let length = i32::try_from(out.len() - at - 4).expect("no frame is so large");
     put_back(out, at, length.to_be_bytes());
+}
+
+/// Whether the encoded text takes at most `bytes_max` bytes.
+pub(crate) fn fits(text: &str, bytes_max: usize) -> bool {
+    fitting(text, bytes_max).len() == text.len()
 }
 
 /// As much of a text as takes no more than so many bytes: none of ours takes twice its own length.

@@ -12,7 +12,7 @@ use super::text;
 use super::{BaseCommand, Name, Throwable};
 
 /// The tight encoding reads the length of a text as a signed number.
-pub(super) const TEXT_BYTES_MAX: usize = 32_766;
+pub(crate) const TEXT_BYTES_MAX: usize = 32_766;
 
 /// The booleans of a tight frame, from the lowest bit of each byte to the highest.
 #[derive(Debug, Default)]

@@ -10,6 +10,7 @@ use replicamq_core::{
 use replicamq_proto::store::v1::{self as store, BodyType, Format, Header};
 
 use super::Peer;
+use crate::local::{self, Body, Parts};
 use crate::openwire::{
     ConsumerId, Decoder, Destination, DestinationInfo, DestinationType, Dispatch, Encoder, Message,
     MessageDispatch, MessageId, MessageType, RemoveInfo, Structure, Terms, Unfit, VERSION,
@@ -179,6 +180,43 @@ fn what_the_broker_adds_is_a_property_beside_those_of_the_client() {
     let text = |text: &'static str| Primitive::Text(Text(text.as_bytes()));
     assert_eq!(*last("n"), text("of the broker"));
     assert_eq!(*last("scheduledJobId"), text("first"));
+}
+
+#[test]
+fn a_message_of_the_local_client_is_an_ordinary_jms_message() {
+    let map = Body::Map([("k".to_owned(), true.into())].into());
+    for (body, kind, content) in [
+        (Body::Empty, MessageType::Plain, None),
+        (
+            "😀".into(),
+            MessageType::Text,
+            Some(&b"\0\0\0\x06\xed\xa0\xbd\xed\xb8\x80"[..]),
+        ),
+        (vec![1, 2].into(), MessageType::Bytes, Some(b"\x01\x02")),
+        (map, MessageType::Map, Some(b"\0\0\0\x01\0\x01k\x01\x01")),
+    ] {
+        let parts = Parts {
+            destination: "/queue/a".to_owned(),
+            id: Some("m-1".to_owned()),
+            correlation_id: Some("c".to_owned()),
+            reply_to: Some("/queue/replies".to_owned()),
+            jms_type: Some("t".to_owned()),
+            group_id: Some("g".to_owned()),
+            group_sequence: 2,
+            properties: [("n".to_owned(), 7.into())].into(),
+            body,
+            ..Parts::default()
+        };
+        let (stored, _) = local::build(parts.clone()).unwrap();
+        let got = dispatched(stored, &terms(VERSION, true, None));
+        assert_eq!((got.kind, got.content.as_deref()), (kind, content));
+        assert_eq!(got.reply_to, Some(queue("replies")));
+        let typed = properties(&[property(b'n', 5, &[0, 0, 0, 7])]);
+        assert_eq!(got.marshalled_properties, Some(typed));
+        // A JMS client forwards it.
+        let (forwarded, _) = got.into_stored().unwrap();
+        assert_eq!(local::read(&forwarded, None), Ok(parts));
+    }
 }
 
 fn stomp(headers: &[(&str, &str)], kind: BodyType, body: &[u8]) -> store::Message {
