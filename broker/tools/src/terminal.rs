@@ -11,6 +11,9 @@ mod escape;
 use std::io::{self, ErrorKind, IsTerminal, Write};
 use std::sync::LazyLock;
 
+use bytesize::ByteSize;
+use comfy_table::{CellAlignment, Table, presets};
+
 pub use escape::{escape, escape_where, is_unsafe};
 
 /// Writes one line to stdout. Control characters are escaped, including line breaks.
@@ -94,50 +97,28 @@ fn output(error: &anyhow::Error) -> Option<&Output> {
 #[error("write to stdout")]
 pub struct Output(#[source] pub io::Error);
 
-/// Lines up cells under their headings: numbers to the right, the rest to the left.
-/// The last column of every line ends where its text ends.
+/// Formats a table with two spaces between columns and none at the end of a line. Columns of numbers are aligned right,
+/// all others left. Widths are measured in terminal columns, after escaping; a cell wider than 65,535 columns wraps.
 pub fn table(headings: &[&str], rows: &[Vec<String>]) -> Vec<String> {
-    let escaped = |row: &Vec<String>| row.iter().map(|cell| escape(cell).into_owned()).collect();
-    let rows: Vec<Vec<String>> = rows.iter().map(escaped).collect();
-    let width = |column: usize| {
-        let cells = rows.iter().filter_map(|row| row.get(column));
-        let widest = cells.map(|cell| cell.chars().count()).max().unwrap_or(0);
-        widest.max(headings[column].chars().count())
-    };
+    let mut table = Table::new();
+    table.load_style(presets::NOTHING).set_header(headings);
+    for row in rows {
+        table.add_row(row.iter().map(|cell| escape(cell)));
+    }
     let is_number = |cell: &String| cell.starts_with(|c: char| c.is_ascii_digit()) || cell == "-";
-    let right: Vec<bool> = (0..headings.len())
-        .map(|column| {
-            !rows.is_empty() && rows.iter().filter_map(|row| row.get(column)).all(is_number)
-        })
-        .collect();
-    let widths: Vec<usize> = (0..headings.len()).map(width).collect();
-    let line = |cells: &[&str]| {
-        let mut line = String::new();
-        for (column, cell) in cells.iter().enumerate() {
-            let pad = " ".repeat(widths[column] - cell.chars().count());
-            let gap = if column == 0 { "" } else { "  " };
-            line.push_str(gap);
-            line.push_str(if right[column] { &pad } else { cell });
-            line.push_str(if right[column] { cell } else { &pad });
+    for (index, column) in table.column_iter_mut().enumerate() {
+        column.set_padding((0, 2));
+        if rows.iter().filter_map(|row| row.get(index)).all(is_number) {
+            column.set_cell_alignment(CellAlignment::Right);
         }
-        line.trim_end().to_owned()
-    };
-    let cells = |row: &Vec<String>| line(&row.iter().map(String::as_str).collect::<Vec<_>>());
-    std::iter::once(line(headings))
-        .chain(rows.iter().map(cells))
-        .collect()
+    }
+    let lines = table.lines();
+    lines.map(|line| line.trim_end().to_owned()).collect()
 }
 
 /// A number of bytes for people: `17 B`, `1.5 MiB`.
 pub fn bytes(count: u64) -> String {
-    const UNITS: [(&str, u64); 3] = [("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)];
-    match UNITS.iter().find(|(_, unit)| count >= *unit) {
-        None => format!("{count} B"),
-        Some((name, unit)) => {
-            let tenths = u128::from(count) * 10 / u128::from(*unit);
-            format!("{}.{} {name}", tenths / 10, tenths % 10)
-        }
-    }
+    ByteSize(count).to_string()
 }
 
 #[cfg(test)]
@@ -148,8 +129,24 @@ mod tests {
     fn numbers_stand_to_the_right_and_names_to_the_left() {
         let rows = [["a", "1"], ["名字", "1000"]].map(|row| row.map(str::to_owned).to_vec());
         let lines = table(&["NAME", "DEPTH"], &rows);
-        assert_eq!(lines, ["NAME  DEPTH", "a         1", "名字     1000"]);
+        assert_eq!(lines, ["NAME  DEPTH", "a         1", "名字   1000"]);
         assert_eq!(table(&["NAME", "DEPTH"], &[]), ["NAME  DEPTH"]);
+    }
+
+    #[test]
+    fn widths_are_measured_in_terminal_columns() {
+        let names = ["订单队列", "e\u{301}", "📦", "abc"];
+        let rows = names.map(|name| vec![name.to_owned(), "x".to_owned()]);
+        assert_eq!(
+            table(&["NAME", "STATE"], &rows),
+            [
+                "NAME      STATE",
+                "订单队列  x",
+                "e\u{301}         x",
+                "📦        x",
+                "abc       x"
+            ]
+        );
     }
 
     #[test]
@@ -163,8 +160,13 @@ mod tests {
 
     #[test]
     fn bytes_are_shown_with_one_decimal() {
-        let shown = [0, 1023, 1024, 1536, 5 << 30].map(bytes);
-        assert_eq!(shown, ["0 B", "1023 B", "1.0 KiB", "1.5 KiB", "5.0 GiB"]);
+        let shown = [0, 1023, 1024, 1536, 2047, 5 << 30, 3 << 40].map(bytes);
+        assert_eq!(
+            shown,
+            [
+                "0 B", "1023 B", "1.0 KiB", "1.5 KiB", "2.0 KiB", "5.0 GiB", "3.0 TiB"
+            ]
+        );
     }
 
     #[test]
