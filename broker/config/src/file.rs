@@ -193,6 +193,26 @@ mod tests {
     }
 
     #[test]
+    fn carets_stand_under_the_error_in_a_terminal() {
+        for (line, shown, carets) in [
+            ("\"队列\" = 1", "\"队列\" = 1", "^^^^^^"),
+            ("node = \"队列\" x", "node = \"队列\" x", "              ^"),
+            (
+                "node = \"e\u{301}\" x",
+                "node = \"e\u{301}\" x",
+                "           ^",
+            ),
+            ("weight ＝ 1", "weight ＝ 1", "       ^^"),
+            ("weight\u{200b} = 1", "weight\u{200b} = 1", "      ^"),
+            ("\twieght = 1", "    wieght = 1", "    ^^^^^^"),
+        ] {
+            let error = refused(line);
+            let lines: Vec<&str> = error.lines().skip(1).take(2).collect();
+            assert_eq!(lines, [format!("  1 | {shown}"), format!("    | {carets}")]);
+        }
+    }
+
+    #[test]
     fn a_misspelt_key_is_refused_with_its_line_and_the_right_one() {
         assert_eq!(
             refused("replicas = 3\nwieght = 5\n"),

@@ -1,6 +1,9 @@
 //! Why a configuration is refused: where, what, and the cure.
 
 use std::fmt;
+use std::ops::Range;
+
+use unicode_width::UnicodeWidthStr;
 
 use super::origin::{Line, Origin};
 
@@ -51,6 +54,21 @@ impl Refusal {
     }
 }
 
+/// Replaces tabs with spaces, because the width of a tab depends on the terminal.
+fn expand_tabs(text: &str) -> String {
+    text.replace('\t', "    ")
+}
+
+/// The number of terminal columns that a range of characters occupies.
+fn display_width(text: &str, characters: Range<usize>) -> usize {
+    let part: String = text
+        .chars()
+        .take(characters.end)
+        .skip(characters.start)
+        .collect();
+    expand_tabs(&part).width()
+}
+
 impl std::error::Error for Refusal {}
 
 impl fmt::Display for Refusal {
@@ -59,10 +77,10 @@ impl fmt::Display for Refusal {
         if let Some(line) = &self.line {
             let number = line.number.to_string();
             let gutter = " ".repeat(number.len());
-            write!(f, "\n  {number} | {}", line.text)?;
+            write!(f, "\n  {number} | {}", expand_tabs(&line.text))?;
             if line.to <= line.text.chars().count() {
-                let indent = " ".repeat(line.from);
-                let marks = "^".repeat(line.to - line.from);
+                let indent = " ".repeat(display_width(&line.text, 0..line.from));
+                let marks = "^".repeat(display_width(&line.text, line.from..line.to).max(1));
                 write!(f, "\n  {gutter} | {indent}{marks}")?;
             }
         }
