@@ -1,4 +1,6 @@
 //! Where something listens: `tcp://host:port`, or `host:port`.
+//!
+//! These addresses are not parsed as URLs: the `url` crate rejects `ws://node.1:80` and `tcp:// a:1`, and rewrites hosts.
 
 use std::fmt;
 use std::net::IpAddr;

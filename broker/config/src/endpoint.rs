@@ -174,6 +174,29 @@ mod tests {
     }
 
     #[test]
+    fn hosts_and_ports_are_not_normalized_like_those_of_a_url() {
+        for (text, host, port) in [
+            ("ws://My_Host:80", "My_Host", 80),
+            ("wss://node.1:443", "node.1", 443),
+            ("ws://010.0.0.1:0", "010.0.0.1", 0),
+            ("tcp://[::ffff:1.2.3.4]:1", "::ffff:1.2.3.4", 1),
+            ("tcp://[localhost]:1", "localhost", 1),
+            ("tcp:// a: +01", "a", 1),
+        ] {
+            let endpoint: Endpoint = text.parse().unwrap();
+            assert_eq!(endpoint.address, Address::new(host, port), "{text}");
+        }
+        for text in [
+            "ws://a",
+            "tcp://user@a:1",
+            "tcp://a%41:1",
+            "tcp://[fe80::1%eth0]:1",
+        ] {
+            assert!(text.parse::<Endpoint>().is_err(), "{text}");
+        }
+    }
+
+    #[test]
     fn several_are_named_with_commas_between() {
         let text = "tcp://a:1,ssl://a:2,ws://a:3";
         let endpoints: List<Endpoint> = text.parse().unwrap();

@@ -76,6 +76,9 @@ fn split_quantity(text: &str) -> (&str, &str) {
 ///
 /// Fails on overflow, on a fraction of the smallest unit (`1.000` may mean a thousand), and where a positive number would
 /// become 0, which often means "no limit".
+///
+/// The usual crates cannot replace this: `humantime` rejects `.5s` and `0.001h`, `bytesize` reads `MB` as a power of 1000
+/// and saturates on overflow, and `parse-size` rejects `.5G` and rounds to the nearest byte.
 fn scale(number: &str, unit: u64) -> Option<u64> {
     let Some((whole, fraction)) = number.split_once('.') else {
         return number.parse::<u64>().ok()?.checked_mul(unit);
@@ -464,26 +467,10 @@ reads_like_a_flag!(Secret, "a secret in quotes");
 pub fn closest<'n>(written: &str, names: &[&'n str]) -> Option<&'n str> {
     names
         .iter()
-        .map(|name| (distance(written, name), *name))
+        .map(|name| (strsim::levenshtein(written, name), *name))
         .filter(|(distance, name)| *distance <= name.len().div_ceil(3))
         .min_by_key(|(distance, _)| *distance)
         .map(|(_, name)| name)
-}
-
-/// Levenshtein distance: insertions, deletions and replacements.
-fn distance(left: &str, right: &str) -> usize {
-    let right: Vec<char> = right.chars().collect();
-    let mut row: Vec<usize> = (0..=right.len()).collect();
-    for (i, a) in left.chars().enumerate() {
-        let mut diagonal = row[0];
-        row[0] = i + 1;
-        for (j, b) in right.iter().enumerate() {
-            let replaced = diagonal + usize::from(a != *b);
-            diagonal = row[j + 1];
-            row[j + 1] = replaced.min(row[j] + 1).min(row[j + 1] + 1);
-        }
-    }
-    row[right.len()]
 }
 
 #[cfg(test)]
@@ -519,6 +506,33 @@ mod tests {
             "soon".parse::<Interval>().unwrap_err(),
             "`soon` is not a duration: use a value such as \"500ms\", \"2s\", \"1m\" or \"7d\""
         );
+    }
+
+    #[test]
+    fn unusual_quantities_keep_their_meaning() {
+        for (text, ms) in [
+            (".5s", 500),
+            ("00", 0),
+            ("0.001h", 3_600),
+            ("2\u{a0}min", 120_000),
+        ] {
+            assert_eq!(text.parse(), Ok(Interval::from_ms(ms)), "{text}");
+        }
+        for (text, bytes) in [
+            ("64MB", 64 << 20),
+            ("100 kb", 100 << 10),
+            (".5G", 1 << 29),
+            ("13.82KB", 14_151),
+            ("9007199254740993 B", (1 << 53) + 1),
+        ] {
+            assert_eq!(text.parse(), Ok(Bytes(bytes)), "{text}");
+        }
+        for text in ["1M", "1_000ms", "0.0001s"] {
+            assert!(text.parse::<Interval>().is_err(), "{text}");
+        }
+        for text in ["1.000", "1_000", "16777216TiB"] {
+            assert!(text.parse::<Bytes>().is_err(), "{text}");
+        }
     }
 
     #[test]
@@ -567,5 +581,7 @@ mod tests {
         assert_eq!(closest("wieght", &names), Some("weight"));
         assert_eq!(closest("zkAddress", &names), Some("zk_address"));
         assert_eq!(closest("colour", &names), None);
+        // The distance counts characters, not bytes.
+        assert_eq!(closest("ｗｅight", &names), Some("weight"));
     }
 }
