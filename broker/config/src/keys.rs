@@ -12,6 +12,7 @@ use super::compatibility::Mode;
 use super::connector::ClientConnector;
 use super::endpoint::{Endpoint, List};
 use super::policy::Table;
+use super::store::StoreKind;
 use super::value::{Bytes, Factor, Interval, LogFormat, Secret, Share, SyncMode};
 
 /// Makes of a table of keys the struct that clap and TOML both fill.
@@ -56,6 +57,8 @@ keys! {
         node: NodeName, "REPLICAMQ_NODE", "NAME";
         /// Name of the broker, which clients see; use the same value on every node [default: zk_path with dots for slashes, or the node name without zk_address]
         broker_name: BrokerName, "REPLICAMQ_BROKER_NAME", "NAME";
+        /// Where messages are kept: replicated (in the data directory, and on the other nodes of a cluster) or memory (no files; everything is lost when the broker stops) [default: replicated]
+        store: StoreKind, "REPLICAMQ_STORE", "KIND";
         /// Data directory, created if it is missing; ~ and environment variables are expanded [default: replicamq/NODE, or replicamq/standalone without zk_address, in $XDG_DATA_HOME or ~/.local/share]
         directory: PathBuf, "REPLICAMQ_DIRECTORY", "DIR";
         /// Log filter: a level (off, error, warn, info, debug or trace), target=level pairs, or both, comma-separated [default: info,zookeeper_client=error]
@@ -154,9 +157,9 @@ keys! {
         connection_bytes_max: Bytes, "REPLICAMQ_CONNECTION_BYTES_MAX", "BYTES";
         /// Memory for messages, as a size (at least 16MiB) or a percentage of the memory available to the process; half holds non-persistent messages, which overflow to the store, and half caches messages that are next for delivery [default: 128MiB]
         memory_bytes_max: Share, "REPLICAMQ_MEMORY_BYTES_MAX", "SIZE";
-        /// Maximum total size of stored messages, as a size or a percentage of the disk; producers block at the limit; 0 means no limit [default: 40%]
+        /// Maximum total size of stored messages, as a size or a percentage of the disk (of memory, for the memory store); producers block at the limit; 0 means no limit, which the memory store does not allow [default: 40%, or 25% for the memory store]
         store_bytes_max: Share, "REPLICAMQ_STORE_BYTES_MAX", "SIZE";
-        /// Store usage, as a size or a percentage of the disk, at which non-persistent messages stop overflowing to the store and their producers block; 0 means that only store_bytes_max applies [default: 0]
+        /// Store usage, as a size or a percentage like store_bytes_max, at which non-persistent messages stop overflowing to the store and their producers block; 0 means that only store_bytes_max applies [default: 0]
         temp_bytes_max: Share, "REPLICAMQ_TEMP_BYTES_MAX", "SIZE";
         /// Size of each segment file of the replication log, at least 1MiB; reduced to 1/64 of the disk if that is less [default: 64MiB]
         log_segment_bytes: Bytes, "REPLICAMQ_LOG_SEGMENT_BYTES", "BYTES";

@@ -9,6 +9,7 @@ mod broker_name;
 mod clients;
 mod compatibility;
 mod connector;
+mod embedded;
 mod endpoint;
 mod file;
 mod filter;
@@ -24,6 +25,7 @@ mod refusal;
 mod resolve;
 mod secrets;
 mod show;
+mod store;
 mod text;
 #[cfg(test)]
 mod typed_test;
@@ -40,11 +42,13 @@ use replicamq_core::{Compatibility, Policies};
 
 pub use address::Address;
 pub use clients::ANY_ORIGIN;
+pub use embedded::Embedded;
 pub use endpoint::{Endpoint, Transport};
 pub use keys::KEYS;
 pub use keys::Keys;
 pub use policy::reference as policy_reference;
 pub use refusal::Refusal;
+pub use store::StoreKind;
 pub use text::{
     BOM, decode_text, has_utf16_bom, is_utf16, read_text, split_option, text_lines, trim_text,
 };
@@ -61,7 +65,8 @@ pub struct Config {
     pub node: String,
     /// A standalone broker without a configured `node` takes the name that its directory records.
     pub adopts_node: bool,
-    /// Where messages are kept; may not exist yet.
+    pub store: StoreKind,
+    /// Where messages are kept; may not exist yet. The memory store does not use it.
     pub directory: PathBuf,
     /// `None`: a standalone broker.
     pub cluster: Option<Cluster>,

@@ -3,6 +3,7 @@
 mod clients;
 mod limits;
 mod paths;
+mod store;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -17,7 +18,7 @@ use super::paths::{Variables, process_variable};
 use super::refusal::Refusal;
 use super::secrets::{read_password, read_token};
 use super::value::{Durability, Interval, LogFormat, Secret, SyncMode};
-use super::{ClientPort, Cluster, Config, Intervals, Listen, Loaded, ZK_PATH_DEFAULT};
+use super::{ClientPort, Cluster, Config, Intervals, Listen, Loaded, StoreKind, ZK_PATH_DEFAULT};
 
 const REPLICAS_MAX: u32 = 9;
 /// The ZooKeeper client tells of every attempt to connect, at several levels; what an
@@ -76,13 +77,18 @@ pub(super) fn resolve(
 
 impl Resolver {
     fn config(&mut self, surroundings: &Surroundings) -> Result<Config, Refusal> {
+        let store = self.store()?;
         self.check_standalone()?;
         self.expand_paths(surroundings.variables)?;
         let adopts_node = self.keys.node.is_none() && self.keys.zk_address.is_none();
         let (hostname, node, directory) = self.identity(surroundings);
+        if store == StoreKind::Memory {
+            self.keys.directory = None;
+        } else {
+            self.check_directory(&directory)?;
+            self.warn_of_activemq_store(&directory);
+        }
         self.check_paths()?;
-        self.check_directory(&directory)?;
-        self.warn_of_activemq_store(&directory);
         let limits = self.limits()?;
         let clients = self.client_ports(&hostname, &limits)?;
         let tls = self.tls(&clients)?;
@@ -110,6 +116,7 @@ impl Resolver {
         let config = Config {
             node,
             adopts_node,
+            store,
             directory,
             cluster,
             sync,

@@ -51,7 +51,7 @@ fn line(text: &mut String, shown: &str, origin: &Origin) {
 }
 
 /// A TOML basic string.
-fn quoted(text: &str) -> String {
+pub(super) fn quoted(text: &str) -> String {
     let mut quoted = String::from("\"");
     for c in text.chars() {
         match c {

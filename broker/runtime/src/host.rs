@@ -1,10 +1,14 @@
 //! The interface between a broker and the `replicamq` binary, which owns signals, limits and the service manager.
 
 use std::fmt::Debug;
+use std::sync::Arc;
 
-pub use crate::run::moderation::Moderation;
-pub use crate::run::{ALONE, keeper_access, serve};
-pub use crate::users::check as check_users;
+use replicamq_config::{Config, Loaded, Refusal};
+use replicamq_transport::tls;
+
+#[cfg(feature = "rocksdb")]
+pub use crate::run::start::replicated::{ALONE, keeper_access};
+use crate::{Broker, Error, users};
 
 /// Receives a node's progress, on the node's thread. The methods must not block.
 pub trait Observer: Debug + Send + Sync {
@@ -13,4 +17,23 @@ pub trait Observer: Debug + Send + Sync {
 
     /// A line for operators that describes the node's state.
     fn status(&self, text: &str);
+}
+
+/// Completes a configuration from the data directory, and checks the files that it names.
+pub fn prepare(loaded: &mut Loaded) -> Result<(), Refusal> {
+    // Opening the store reports a directory that cannot be read.
+    #[cfg(feature = "rocksdb")]
+    if loaded.config.store == replicamq_config::StoreKind::Replicated
+        && let Ok(Some(recorded)) = replicamq_store::owner(&loaded.config.directory)
+    {
+        loaded.adopt_node(recorded);
+    }
+    loaded.warnings.extend(tls::check(loaded)?);
+    loaded.warnings.extend(users::check(loaded)?);
+    Ok(())
+}
+
+/// Starts a broker without waiting for it to open its store.
+pub fn launch(config: Config, observer: Arc<dyn Observer>) -> Result<Broker, Error> {
+    Broker::launch(config, Some(observer))
 }

@@ -125,6 +125,10 @@ impl Reserved {
         self.port.language
     }
 
+    pub(crate) fn listener(&self) -> (Language, SocketAddr) {
+        (self.port.language, self.address)
+    }
+
     pub(crate) fn endpoint(&self) -> Endpoint {
         Endpoint::at(self.port.transport, self.address)
     }
@@ -155,6 +159,11 @@ impl Reserved {
 }
 
 impl Open {
+    /// The error of a connection that has panicked.
+    pub(crate) fn take_panic(&mut self) -> Option<JoinError> {
+        self.tasks.try_join_next()?.err()
+    }
+
     /// Drops every connection and refuses new ones.
     pub(crate) async fn close(mut self) -> Result<Reserved, ListenError> {
         self.tasks.shutdown().await;
@@ -195,9 +204,10 @@ async fn accept(listener: TcpListener, port: Port, places: Places, inbox: InboxS
     }
 }
 
-fn note(ended: Result<(), JoinError>) {
-    if let Err(error) = ended {
-        tracing::error!("a connection task failed: {error}");
+/// Passes a connection's panic on to the task that accepted it.
+pub(crate) fn note(ended: Result<(), JoinError>) {
+    if let Err(Ok(panic)) = ended.map_err(JoinError::try_into_panic) {
+        std::panic::resume_unwind(panic);
     }
 }
 

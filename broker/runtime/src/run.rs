@@ -22,28 +22,35 @@ pub(crate) mod moderation;
 pub(crate) mod network;
 mod operators;
 mod ports;
+pub(crate) mod progress;
 mod rejoin;
 mod repeats;
-mod start;
+pub(crate) mod start;
 pub(crate) mod without_master;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
 
 use anyhow::Context;
-use replicamq_cluster::TokenCheck;
+use replicamq_config::{Address, ClientPort, Config};
+use replicamq_transport::tls::Acceptor;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
-use crate::admin::{self, ASKED_MAX, Asked};
-use crate::host::Observer;
+use crate::admin::{self, AdminHandle, Asked};
+use crate::listener::Reserved;
 use addresses::Addresses;
-pub use damage::keeper_access;
 use engine::Ended;
 use moderation::Moderation;
-use replicamq_config::{Address, Config, Secret};
-use replicamq_transport::tls::Acceptor;
-pub use start::ALONE;
+use progress::{Listeners, Progress};
+
+/// The node's ends of the channels to its [`Broker`](crate::Broker) handle.
+pub(crate) struct Controls {
+    pub(crate) stop: watch::Receiver<bool>,
+    pub(crate) admin: AdminHandle,
+    pub(crate) asked: mpsc::Receiver<Asked>,
+    pub(crate) progress: Progress,
+}
 
 /// What stays the same over all lives of the process.
 struct Process {
@@ -57,27 +64,23 @@ struct Process {
     stop: watch::Receiver<bool>,
     asked: mpsc::Receiver<Asked>,
     moderation: Arc<Moderation>,
-    observer: Arc<dyn Observer>,
+    progress: Progress,
     /// The life before this one ended because its store was damaged.
     damaged: bool,
 }
 
 /// Runs a broker until it is told to stop.
-pub async fn serve(
+pub(crate) async fn serve(
     mut config: Config,
     moderation: Arc<Moderation>,
-    observer: Arc<dyn Observer>,
-    stop: watch::Receiver<bool>,
+    controls: Controls,
 ) -> anyhow::Result<()> {
     let mut tasks = JoinSet::new();
     let _reservations = free_ports::choose(&mut config).await?;
-    let (asking, asked) = mpsc::channel(ASKED_MAX);
+    let mut admin_address = None;
     if let Some(listen) = &config.admin {
-        let address = resolve(&listen.bind).await?;
-        let (token, directory) = (config.security_token.clone(), config.directory.clone());
-        let service = admin::Service::new(asking, token, directory);
-        let token = config.security_token.as_ref().map(Secret::reveal);
-        tasks.spawn(admin::listen(address, service, TokenCheck::admin(token)?)?);
+        let address = *admin_address.insert(resolve(&listen.bind).await?);
+        tasks.spawn(admin::listen(address, controls.admin)?);
         let reachable = if address.ip().is_unspecified() {
             listen.advertised.authority()
         } else {
@@ -95,38 +98,35 @@ pub async fn serve(
         tasks.spawn(async move { tls.watch().await });
     }
     let mut ports = ports::reserve(&config, tls, (&told, held)).await?;
+    controls.progress.listening(Listeners {
+        clients: ports.iter().map(Reserved::listener).collect(),
+        urls: config.clients.iter().map(ClientPort::url).collect(),
+        admin: admin_address,
+    });
     let mut process = Process {
         incarnation,
         addresses,
         lease,
         config,
-        stop,
-        asked,
+        stop: controls.stop,
+        asked: controls.asked,
         moderation,
-        observer,
+        progress: controls.progress,
         damaged: false,
     };
-    loop {
-        let ended = process.live(&mut ports).await?;
-        match ended {
-            Ended::Stopped => break,
-            Ended::Superseded(refusal) => process.leave_cluster(refusal).await?,
-            Ended::Damaged => process.damaged = true,
-            Ended::Install {
-                staging,
-                info,
-                held,
-            } => {
-                let directory = process.config.directory.clone();
-                let applied = info.applied;
-                tokio::task::spawn_blocking(move || {
-                    replicamq_store::install(&directory, &staging, &info, held)
-                })
-                .await?
-                .context("install the downloaded snapshot")?;
-                tracing::info!(%applied, "snapshot installed");
+    let lives = async {
+        loop {
+            match process.live(&mut ports).await? {
+                Ended::Stopped => return anyhow::Ok(()),
+                ended => process.prepare_next_life(ended).await?,
             }
         }
+    };
+    // The node is cancelled only if another task has panicked.
+    tokio::select! {
+        biased;
+        lived = lives => lived?,
+        Some(Err(panic)) = tasks.join_next() => return Err(panic.into()),
     }
     tasks.shutdown().await;
     tracing::info!("stopped");

@@ -51,7 +51,7 @@ struct Table {
 type Digested = [u8; 32];
 
 /// Refuses a configuration whose users file cannot be used. Returns a warning if the file has no users.
-pub fn check(loaded: &Loaded) -> Result<Option<String>, Refusal> {
+pub(crate) fn check(loaded: &Loaded) -> Result<Option<String>, Refusal> {
     let Some(Logins {
         users_file: path, ..
     }) = &loaded.config.logins

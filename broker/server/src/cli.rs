@@ -7,24 +7,18 @@ mod reference;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
-use std::time::Duration;
 
 use anyhow::Context;
 use clap::error::{ContextKind, ContextValue};
 use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 use tokio::runtime::Builder;
 
-use replicamq::host::{self, Moderation};
+use replicamq::host;
 use replicamq_config as config;
 use replicamq_tools::{bench, client, drill, durable, queue, status, terminal, transactions};
-use replicamq_transport::tls;
-use tokio::sync::watch;
 
 use crate::systemd::Systemd;
 use crate::{cluster, hash_password, logging, open_files, signals};
-
-/// What the process still waits for when the broker has ended.
-const SHUTDOWN_MAX: Duration = Duration::from_secs(2);
 
 /// A replicated message broker that keeps its messages when a node fails.
 #[derive(Debug, Parser)]
@@ -134,7 +128,8 @@ fn without_secrets(mut error: clap::Error) -> clap::Error {
 }
 
 fn on_one_thread(command: impl Future<Output = anyhow::Result<()>>) -> anyhow::Result<ExitCode> {
-    let runtime = one_thread().build().context("start the runtime")?;
+    let runtime = Builder::new_current_thread().enable_all().build();
+    let runtime = runtime.context("start the runtime")?;
     let done = runtime.block_on(command);
     // A thread that waits for stdin must not keep the process alive.
     runtime.shutdown_background();
@@ -143,12 +138,7 @@ fn on_one_thread(command: impl Future<Output = anyhow::Result<()>>) -> anyhow::R
 
 fn serve(args: ServeArgs, matches: &ArgMatches) -> anyhow::Result<ExitCode> {
     let mut loaded = config::load(args.keys, matches, args.config.as_deref())?;
-    // Opening the store reports a directory that cannot be read.
-    if let Ok(Some(recorded)) = replicamq_store::owner(&loaded.config.directory) {
-        loaded.adopt_node(recorded);
-    }
-    loaded.warnings.extend(tls::check(&loaded)?);
-    loaded.warnings.extend(host::check_users(&loaded)?);
+    host::prepare(&mut loaded)?;
     if args.check_config {
         let shown = loaded.to_toml();
         shown
@@ -165,34 +155,16 @@ fn serve(args: ServeArgs, matches: &ArgMatches) -> anyhow::Result<ExitCode> {
     for warning in &loaded.warnings {
         tracing::warn!("{warning}");
     }
-    let moderation = Arc::new(Moderation::default());
-    let mut runtime = one_thread();
-    moderation.moderate(&mut runtime);
-    let runtime = runtime.build().context("start the runtime")?;
     open_files::leave_files(&mut loaded.config);
-    let (stopper, stop) = watch::channel(false);
-    let entered = runtime.enter();
-    runtime.spawn(signals::until_told_to_stop(stopper)?);
-    drop(entered);
-    // As a task of its own it runs when it was woken, and not after each look at the sockets.
-    let node = runtime.spawn(host::serve(
-        loaded.config,
-        moderation,
-        Arc::new(Systemd),
-        stop,
-    ));
-    let served = runtime.block_on(node).context("the node panicked")?;
-    // A checkpoint that is being read through must not keep the process alive.
-    runtime.shutdown_timeout(SHUTDOWN_MAX);
-    served.map(|()| ExitCode::SUCCESS)
-}
-
-/// One thread for the node loop, the sockets and the links: handing work
-/// between threads costs more than the work. The disk has threads of its own.
-fn one_thread() -> Builder {
-    let mut runtime = Builder::new_current_thread();
-    runtime.enable_all();
-    runtime
+    on_one_thread(async {
+        let told_to_stop = signals::until_told_to_stop()?;
+        let broker = host::launch(loaded.config, Arc::new(Systemd))?;
+        // Both arms only wait.
+        tokio::select! {
+            failed = broker.stopped() => Ok(failed?),
+            () = told_to_stop => Ok(broker.shutdown().await?),
+        }
+    })
 }
 
 #[cfg(test)]

@@ -2,16 +2,13 @@
 
 use anyhow::Context;
 use tokio::signal::unix::{SignalKind, signal};
-use tokio::sync::watch;
 
 use crate::systemd;
 
 /// A file would grow beyond `ulimit -f` or `LimitFSIZE=`; on Linux, but for MIPS and PA-RISC.
 const SIGXFSZ: i32 = 25;
 
-pub(crate) fn until_told_to_stop(
-    stopper: watch::Sender<bool>,
-) -> anyhow::Result<impl Future<Output = ()> + Send> {
+pub(crate) fn until_told_to_stop() -> anyhow::Result<impl Future<Output = ()> + Send> {
     let mut terminate = signal(SignalKind::terminate()).context("listen for SIGTERM")?;
     let mut interrupt = signal(SignalKind::interrupt()).context("listen for SIGINT")?;
     let mut hangup = signal(SignalKind::hangup()).context("listen for SIGHUP")?;
@@ -31,7 +28,5 @@ pub(crate) fn until_told_to_stop(
         };
         tracing::info!("stopping: {name}");
         systemd::stopping();
-        stopper.send_replace(true);
-        stopper.closed().await;
     })
 }

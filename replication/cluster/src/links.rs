@@ -15,7 +15,7 @@ use tokio::net::TcpListener;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{Notify, Semaphore, mpsc, oneshot, watch};
-use tokio::task::JoinSet;
+use tokio::task::{JoinError, JoinSet};
 use tonic::metadata::MetadataValue;
 use tonic::service::Routes;
 use tonic::transport::Server;
@@ -161,6 +161,7 @@ impl Links {
             dropped: Notify::new(),
             runtime: Handle::current(),
             tasks: Mutex::new(JoinSet::new()),
+            panic: Mutex::new(None),
             quiet: Quiet::default(),
             places: Arc::new(Semaphore::new(SNAPSHOTS_MAX as usize)),
             processes: watch::Sender::default(),
@@ -308,6 +309,12 @@ impl Links {
             let generation = replica.generation;
             state.forget(node, generation);
         }
+    }
+
+    /// The error of a background task that has panicked.
+    #[doc(hidden)]
+    pub fn take_panic(&self) -> Option<JoinError> {
+        self.shared.take_panic()
     }
 
     /// Closes every stream and the port, and waits for their tasks and until the

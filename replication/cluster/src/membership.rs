@@ -20,7 +20,7 @@ use std::time::Duration;
 
 use replicamq_quorum::{Epoch, Keeper, NodeId, Position};
 use tokio::sync::{mpsc, oneshot, watch};
-use tokio::task::JoinSet;
+use tokio::task::{JoinError, JoinSet};
 
 use crate::limits::STOP_TIMEOUT;
 use crate::processes::Named;
@@ -325,6 +325,15 @@ pub struct Membership {
 }
 
 impl Membership {
+    /// The error of the background task, if it has panicked.
+    #[doc(hidden)]
+    pub fn take_panic(&mut self) -> Option<JoinError> {
+        self.tasks
+            .try_join_next()?
+            .err()
+            .filter(JoinError::is_panic)
+    }
+
     /// Joins the cluster; what happens comes through `events`. Call it inside a tokio runtime.
     pub fn start(config: MembershipConfig, events: mpsc::Sender<MembershipEvent>) -> Self {
         let (claims, claimed) = mpsc::channel(CLAIMS_MAX);

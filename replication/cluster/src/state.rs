@@ -11,7 +11,7 @@ use replicamq_proto::replication::v1 as wire;
 use replicamq_quorum::{AskAnswer, Epoch, Message, NodeId, PromiseAnswer};
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, Semaphore, mpsc, oneshot, watch};
-use tokio::task::{AbortHandle, JoinSet};
+use tokio::task::{AbortHandle, JoinError, JoinSet};
 use tonic::Status;
 use tonic::transport::Channel;
 
@@ -70,6 +70,7 @@ pub(crate) struct Shared {
     pub(crate) dropped: Notify,
     pub(crate) runtime: Handle,
     pub(crate) tasks: Mutex<JoinSet<()>>,
+    pub(crate) panic: Mutex<Option<JoinError>>,
     pub(crate) quiet: Quiet,
     /// For checkpoints on the disk: one is free again once the files are gone.
     pub(crate) places: Arc<Semaphore>,
@@ -137,8 +138,22 @@ impl Shared {
     /// Runs a task that ends with the links.
     pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) -> AbortHandle {
         let mut tasks = self.tasks.lock().expect("no panic while it is held");
-        while tasks.try_join_next().is_some() {}
+        self.reap(&mut tasks);
         tasks.spawn_on(task, &self.runtime)
+    }
+
+    /// The error of a task that has panicked.
+    pub(crate) fn take_panic(&self) -> Option<JoinError> {
+        self.reap(&mut self.tasks.lock().expect("no panic while it is held"));
+        self.panic.lock().expect("no panic while it is held").take()
+    }
+
+    fn reap(&self, tasks: &mut JoinSet<()>) {
+        while let Some(ended) = tasks.try_join_next() {
+            if let Some(error) = ended.err().filter(JoinError::is_panic) {
+                *self.panic.lock().expect("no panic while it is held") = Some(error);
+            }
+        }
     }
 
     /// The node's `host:port`, and what that resolves to.

@@ -91,6 +91,12 @@ pub enum FatalError {
         /// The last one.
         to: Sequence,
     },
+    /// A thread of the store panicked, in a program that unwinds.
+    #[error("thread {thread} panicked; this is a defect: report it")]
+    Panicked {
+        /// The thread's name.
+        thread: &'static str,
+    },
 }
 
 impl FatalError {

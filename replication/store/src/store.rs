@@ -6,6 +6,7 @@ use std::convert::Infallible;
 use std::fmt;
 use std::fs;
 use std::io;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -248,13 +249,19 @@ impl Store {
 
     fn spawn<C: Send + 'static>(
         &mut self,
-        name: &str,
+        name: &'static str,
         run: impl FnOnce(Receiver<C>) + Send + 'static,
     ) -> Result<SyncSender<C>, DiskError> {
         let (sender, receiver) = sync_channel(COMMANDS_MAX);
+        let notify = Arc::clone(&self.notify);
+        let supervised = move || {
+            if catch_unwind(AssertUnwindSafe(|| run(receiver))).is_err() {
+                notify(StoreEvent::Fatal(FatalError::Panicked { thread: name }));
+            }
+        };
         let thread = thread::Builder::new()
             .name(name.to_owned())
-            .spawn(move || run(receiver))
+            .spawn(supervised)
             .context("start a thread for", &self.options.directory)?;
         self.threads.push(thread);
         Ok(sender)

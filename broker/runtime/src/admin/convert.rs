@@ -4,7 +4,7 @@ use replicamq_core::{DestinationKind, DestinationStatus, DurableStatus, Peer};
 use replicamq_node::Node;
 use replicamq_proto::admin::v1 as wire;
 use replicamq_quorum::{NodeId, Role};
-use replicamq_store::{Aside, Sizes};
+use replicamq_storage::Usage;
 
 use super::ABSENT;
 
@@ -20,7 +20,7 @@ pub(super) fn absent(node: &NodeId) -> wire::MemberStatus {
     }
 }
 
-pub(super) fn fill_own(own: &mut wire::MemberStatus, node: &Node, sizes: Sizes) {
+pub(super) fn fill_own(own: &mut wire::MemberStatus, node: &Node, sizes: Usage) {
     let (last, durable, committed, applied) = node.quorum().positions();
     role_name(node).clone_into(&mut own.role);
     own.connected = true;
@@ -32,16 +32,6 @@ pub(super) fn fill_own(own: &mut wire::MemberStatus, node: &Node, sizes: Sizes) 
     own.position_epoch = durable.epoch.0;
     own.log_bytes = sizes.log_bytes;
     own.store_bytes = sizes.store_bytes;
-}
-
-pub(super) fn fill_aside(status: &mut wire::StatusResponse, aside: Aside) {
-    let node = &status.node;
-    if let Some(own) = status.members.iter_mut().find(|one| one.node == *node) {
-        own.damaged_bytes = aside.damaged_bytes;
-        own.staging_bytes = aside.staging_bytes;
-        own.outgoing_bytes = aside.outgoing_bytes;
-        own.spare_bytes = aside.spare_bytes;
-    }
 }
 
 pub(crate) fn role_name(node: &Node) -> &'static str {

@@ -1,51 +1,34 @@
 //! What operators do with queues, on its way to the broker and back.
 
-use replicamq_core::{Action, Operated, Operation, Progress};
+use replicamq_core::{Action, Operation, Progress};
 use replicamq_proto::admin::v1 as wire;
-use tonic::{Response, Status};
 
-use super::{Asked, Service};
+use super::handle::forwarded;
+use super::{AdminError, AdminHandle, Asked};
 
-/// What came of one step.
-#[derive(Debug)]
-pub(crate) enum Outcome {
-    Operated(Operated),
-    /// Another node is master; its admin connector.
-    Elsewhere(String),
-    NoMaster,
-}
-
-impl Service {
-    pub(super) async fn operate_on_queue(
+impl AdminHandle {
+    /// Performs one step of an operation on a queue. The response says where the next step begins.
+    pub(crate) async fn operate(
         &self,
-        request: wire::OperateRequest,
-    ) -> Result<Response<wire::OperateResponse>, Status> {
+        mut request: wire::OperateRequest,
+    ) -> Result<wire::OperateResponse, AdminError> {
         let operation = operation(&request)?;
         match self
             .ask(|answer| Asked::Operate { operation, answer })
-            .await?
+            .await
         {
-            Outcome::Operated(Ok(progress)) => Ok(Response::new(response(progress))),
-            Outcome::Operated(Err(refusal)) => {
-                Err(Status::failed_precondition(refusal.to_string()))
+            Err(AdminError::NotMaster(_)) if request.local => Err(AdminError::no_master()),
+            Err(AdminError::NotMaster(master)) => {
+                request.local = true;
+                let (mut client, request) = self.to_master(&master, request).await?;
+                forwarded(client.operate(request).await)
             }
-            Outcome::Elsewhere(address) if !request.local => {
-                let request = wire::OperateRequest {
-                    local: true,
-                    ..request
-                };
-                let connected = self.to_master(&address, request).await;
-                let (mut client, request) = connected.map_err(Status::unavailable)?;
-                client.operate(request).await
-            }
-            Outcome::Elsewhere(_) | Outcome::NoMaster => Err(Status::unavailable(
-                "no master is serving clients: try again",
-            )),
+            progress => progress.map(response),
         }
     }
 }
 
-fn operation(request: &wire::OperateRequest) -> Result<Operation, Status> {
+fn operation(request: &wire::OperateRequest) -> Result<Operation, AdminError> {
     let to = request.to.clone();
     let action = match request.action() {
         wire::QueueAction::DeleteMessages => Action::Delete,
@@ -60,7 +43,7 @@ fn operation(request: &wire::OperateRequest) -> Result<Operation, Status> {
         },
         wire::QueueAction::Unspecified => {
             let reason = "unknown operation: the command-line tool may be newer than this node";
-            return Err(Status::invalid_argument(reason));
+            return Err(AdminError::Invalid(reason.to_owned()));
         }
     };
     Ok(Operation {

@@ -3,24 +3,12 @@
 use std::collections::BTreeMap;
 
 use replicamq_core::{BranchStatus, Decision, Effect, Receipt, Xid};
-use replicamq_node::{Effect as NodeEffect, Node};
+use replicamq_node::{Effect as NodeEffect, Node, Now};
 use replicamq_proto::admin::v1 as wire;
-use tokio::sync::oneshot;
-use tonic::Status;
 
-use super::ASKED_MAX;
-use crate::run::engine::now;
+use super::{ASKED_MAX, AdminError, Reply};
 
-/// What came of a question.
-#[derive(Debug)]
-pub(crate) enum Told {
-    Known(wire::TransactionsResponse),
-    Refused(String),
-    /// Another node is master; its admin connector.
-    Elsewhere(String),
-}
-
-type Answer = oneshot::Sender<Told>;
+type Answer = Reply<wire::TransactionsResponse>;
 
 /// Decisions that are not committed yet, by their receipts. Who went away needs no answer.
 #[derive(Debug, Default)]
@@ -34,36 +22,36 @@ impl Decisions {
     pub(crate) fn begin(
         &mut self,
         node: &mut Node,
-        decided: Option<(Xid, Decision)>,
-        answer: Answer,
+        now: Now,
+        (decided, answer): (Option<(Xid, Decision)>, Answer),
         effects: &mut Vec<NodeEffect>,
     ) {
-        if !node.accepts_commands(now()) {
+        if !node.accepts_commands(now) {
             let reason = "no master is serving clients: see replicamq status";
-            return drop(answer.send(Told::Refused(reason.to_owned())));
+            return drop(answer.send(Err(AdminError::Refused(reason.to_owned()))));
         }
         let Some((xid, decision)) = decided else {
-            return drop(answer.send(Told::Known(known(node))));
+            return drop(answer.send(Ok(known(node))));
         };
         if self.waiting.len() >= ASKED_MAX {
             let reason = "too many heuristic decisions are pending: try again";
-            return drop(answer.send(Told::Refused(reason.to_owned())));
+            return drop(answer.send(Err(AdminError::Refused(reason.to_owned()))));
         }
         self.last += 1;
         let receipt = Receipt(self.last);
         self.waiting.insert(receipt, answer);
-        node.decide((&xid, decision, receipt), now(), effects);
+        node.decide((&xid, decision, receipt), now, effects);
     }
 
     /// An answer to an operator comes.
     pub(crate) fn hear(&mut self, node: &Node, effect: &Effect) {
         let (receipt, told) = match effect {
-            Effect::Receipt { receipt, .. } => (*receipt, Told::Known(known(node))),
+            Effect::Receipt { receipt, .. } => (*receipt, Ok(known(node))),
             Effect::Refused {
                 receipt: Some(receipt),
                 refusal,
                 ..
-            } => (*receipt, Told::Refused(refusal.to_string())),
+            } => (*receipt, Err(AdminError::Refused(refusal.to_string()))),
             _ => return,
         };
         if let Some(answer) = self.waiting.remove(&receipt) {
@@ -102,13 +90,13 @@ fn status(branch: &BranchStatus) -> wire::TransactionStatus {
 /// What a request wants decided.
 pub(super) fn decision(
     request: &wire::TransactionsRequest,
-) -> Result<Option<(Xid, Decision)>, Status> {
+) -> Result<Option<(Xid, Decision)>, AdminError> {
     if request.xid.is_empty() {
         return Ok(None);
     }
     let xid = request.xid.parse();
     let xid = xid.map_err(|error: replicamq_core::InvalidXid| {
-        Status::failed_precondition(format!("{:?} is {error}", request.xid))
+        AdminError::Refused(format!("{:?} is {error}", request.xid))
     })?;
     let decision = match request.decision.as_str() {
         "commit" => Decision::Commit,
@@ -116,7 +104,7 @@ pub(super) fn decision(
         "forget" => Decision::Forget,
         other => {
             let reason = format!("unknown decision {other:?}: use commit, rollback or forget");
-            return Err(Status::failed_precondition(reason));
+            return Err(AdminError::Refused(reason));
         }
     };
     Ok(Some((xid, decision)))
@@ -138,12 +126,7 @@ mod tests {
         let decided = decision(&request(name, "commit")).unwrap();
         assert_eq!(decided, Some((xid, Decision::Commit)));
         assert!(decision(&request("", "")).unwrap().is_none());
-        let refused = |xid, word| {
-            decision(&request(xid, word))
-                .unwrap_err()
-                .message()
-                .to_owned()
-        };
+        let refused = |xid, word| decision(&request(xid, word)).unwrap_err().to_string();
         assert!(refused("7", "commit").contains("globalId=HEX"));
         assert!(refused(name, "keep").contains("commit, rollback or forget"));
     }

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use bytes::Bytes;
 use replicamq_core::{ConnectionId, Effect};
 use tokio::sync::{mpsc, oneshot};
+use tokio::task::JoinError;
 
 use crate::listener::{ListenError, Open, Places, Reserved};
 use crate::run::inbox::{Input, inbox};
@@ -155,6 +156,14 @@ impl Clients {
             }
         }
         std::future::pending().await
+    }
+
+    /// The error of a connection that has panicked.
+    pub(crate) fn take_panic(&mut self) -> Option<JoinError> {
+        match &mut self.ports {
+            Ports::Open { ports, .. } => ports.iter_mut().find_map(Open::take_panic),
+            Ports::Reserved(_) => None,
+        }
     }
 
     pub(crate) fn allow_chunks(&self, allowed: bool) {

@@ -3,15 +3,15 @@
 
 use std::collections::BTreeMap;
 
+use bytesize::ByteSize;
 use replicamq_cluster::{DiskUsage, MemberInfo};
 use replicamq_core::DiskShortage;
 use replicamq_quorum::{NodeId, Role, majority};
-use replicamq_store::{DiskBudget, Pressure};
+use replicamq_storage::Space;
+use replicamq_transport::clock;
 
 use super::engine::{Engine, now};
 use super::network::Network;
-use bytesize::ByteSize;
-use replicamq_transport::clock;
 
 /// A master that stays short of space for so long hands over, and tries again at this interval.
 const HAND_OVER_AFTER_MS: u64 = 5_000;
@@ -19,8 +19,9 @@ const HAND_OVER_AFTER_MS: u64 = 5_000;
 /// What the node loop knows about disk space in the cluster.
 #[derive(Debug, Default)]
 pub(super) struct DiskWatch {
-    budget: Option<DiskBudget>,
-    pressure: Pressure,
+    /// Producers are blocked below this much free space.
+    free_bytes_min: u64,
+    pressure: Space,
     /// While this node is short of space: when it next tries to hand over.
     hand_over_ms: Option<u64>,
     others: Others,
@@ -36,9 +37,9 @@ struct Others {
 }
 
 impl DiskWatch {
-    pub(super) fn new(budget: Option<DiskBudget>) -> Self {
+    pub(super) fn new(free_bytes_min: u64) -> Self {
         Self {
-            budget,
+            free_bytes_min,
             ..Self::default()
         }
     }
@@ -71,12 +72,12 @@ impl Engine {
 
     /// Follows this node's own free space. Cheap enough for every turn of the loop.
     pub(super) fn check_disk(&mut self) {
-        let pressure = self.store.pressure();
+        let pressure = self.storage.space();
         if std::mem::replace(&mut self.disk.pressure, pressure) == pressure {
             return;
         }
         self.pass_on_shortage();
-        let is_short = pressure >= Pressure::Short;
+        let is_short = pressure >= Space::Short;
         if is_short == self.disk.hand_over_ms.is_some() {
             return;
         }
@@ -86,7 +87,7 @@ impl Engine {
         if is_short && self.repeats.allow("short of disk space", now_ms) {
             tracing::warn!(
                 "this node is short of disk space: less than {} is free. Consume or purge messages, or free space on its file system; never delete files in the data directory",
-                ByteSize(self.free_bytes_min())
+                ByteSize(self.disk.free_bytes_min)
             );
         } else if !is_short && self.repeats.allow("enough disk space", now_ms) {
             tracing::info!("this node has enough disk space again");
@@ -95,18 +96,18 @@ impl Engine {
 
     /// Advertises this node's disk usage, and hands over if other nodes can serve the producers.
     pub(super) fn tend_disk(&mut self) {
-        let needs_snapshot = self.attempts.lacks_room && !self.fetching.is_empty();
-        self.store.want_space(needs_snapshot);
-        let Network::Cluster(cluster) = &self.network else {
+        let (Network::Cluster(cluster), Some(replica)) = (&self.network, self.storage.replica())
+        else {
             return;
         };
-        let space = self.store.space();
+        replica.want_space(self.attempts.lacks_room && !self.fetching.is_empty());
+        let space = replica.measured_usage();
         cluster.membership.advertise_disk(DiskUsage {
             log_bytes: space.log_bytes,
             store_bytes: space.store_bytes,
             spare_bytes: space.spare_bytes,
-            is_low: space.pressure >= Pressure::Low,
-            is_short: space.pressure >= Pressure::Short,
+            is_low: self.disk.pressure >= Space::Low,
+            is_short: self.disk.pressure >= Space::Short,
         });
         let now = now();
         if let Some(due_ms) = &mut self.disk.hand_over_ms
@@ -124,15 +125,11 @@ impl Engine {
     fn pass_on_shortage(&mut self) {
         // The free space of replicas is known too late to let anything large continue.
         let (pressure, for_replicas) = (self.disk.pressure, self.disk.others.block);
-        let shortage = (pressure >= Pressure::Short || for_replicas).then(|| DiskShortage {
-            free_bytes_min: self.free_bytes_min(),
-            is_exhausted: pressure == Pressure::Exhausted || for_replicas,
+        let shortage = (pressure >= Space::Short || for_replicas).then(|| DiskShortage {
+            free_bytes_min: self.disk.free_bytes_min,
+            is_exhausted: pressure == Space::Exhausted || for_replicas,
         });
         self.node.set_disk_shortage(shortage);
-    }
-
-    fn free_bytes_min(&self) -> u64 {
-        self.disk.budget.map_or(1, DiskBudget::block_below_bytes)
     }
 }
 
@@ -141,11 +138,11 @@ mod tests {
     use super::*;
 
     /// The view of node `a` in a cluster of three.
-    fn others(pressures: &[Pressure]) -> (bool, bool) {
+    fn others(pressures: &[Space]) -> (bool, bool) {
         let members = ["b", "c"].iter().zip(pressures).map(|(name, pressure)| {
             let disk = DiskUsage {
-                is_low: *pressure >= Pressure::Low,
-                is_short: *pressure == Pressure::Short,
+                is_low: *pressure >= Space::Low,
+                is_short: *pressure == Space::Short,
                 ..DiskUsage::default()
             };
             let info = MemberInfo {
@@ -160,7 +157,7 @@ mod tests {
 
     #[test]
     fn replicas_block_producers_only_if_no_quorum_has_space() {
-        let (none, low, short) = (Pressure::None, Pressure::Low, Pressure::Short);
+        let (none, low, short) = (Space::Ample, Space::Low, Space::Short);
         assert_eq!(others(&[none, none]), (false, true));
         assert_eq!(others(&[none, low]), (false, false));
         assert_eq!(others(&[none, short]), (false, false));

@@ -6,24 +6,25 @@
 mod client_io;
 
 use std::collections::BTreeMap;
+use std::future::poll_fn;
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
-use replicamq_cluster::SnapshotError;
+use replicamq_cluster::{SnapshotError, SnapshotManifest};
 use replicamq_core::{CHUNKS_FORMAT, DestinationKind};
 use replicamq_node::{Effect, Event, Node, Now};
 use replicamq_quorum::{
     Effect as QuorumEffect, Epoch, Event as QuorumEvent, NodeId, Position, Role, TransferError,
 };
-use replicamq_store::{CheckpointInfo, FatalError, Load, ReadLog, Store, StoreEvent};
-use tokio::sync::{mpsc, oneshot, watch};
+use replicamq_storage::{Event as StorageEvent, Fault, Replica, Storage};
+use replicamq_transport::clock;
+use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
+use tokio::task::coop::cooperative;
 use tokio::time::{Interval, timeout};
 
-use crate::admin::{self, Asked, Board, Decisions, Outcome};
-use crate::host::Observer;
+use crate::admin::{self, Asked, Board, Decisions, Reply};
 use crate::run::addresses::Addresses;
 use crate::run::attempts::Attempts;
 use crate::run::clients::Clients;
@@ -31,9 +32,9 @@ use crate::run::discards::DiscardLog;
 use crate::run::disk::DiskWatch;
 use crate::run::group_commit::GroupCommit;
 use crate::run::network::{Happened, Network};
+use crate::run::progress::Progress;
 use crate::run::repeats::Repeats;
 use crate::run::without_master::{self, Reminder};
-use replicamq_transport::clock;
 
 /// Events of one kind that one turn takes; the other kinds wait no longer than that.
 const TURN_EVENTS_MAX: usize = 512;
@@ -59,24 +60,23 @@ pub(crate) enum Ended {
     /// A checkpoint is ready to be put in place of the store.
     Install {
         staging: PathBuf,
-        info: CheckpointInfo,
+        info: SnapshotManifest,
         /// The end of the log that it replaces, if this node's store was whole.
         held: Option<Position>,
     },
 }
 
 /// A fetched checkpoint, or why there is none.
-type Fetched = anyhow::Result<(PathBuf, CheckpointInfo)>;
+type Fetched = anyhow::Result<(PathBuf, SnapshotManifest)>;
 
 pub(crate) struct Engine {
     pub(crate) node: Node,
-    pub(crate) store: Arc<Store>,
-    pub(crate) store_events: mpsc::Receiver<StoreEvent>,
+    pub(crate) storage: Box<dyn Storage>,
     pub(crate) network: Network,
     pub(crate) clients: Clients,
     pub(super) group_commit: GroupCommit,
     pub(crate) board: Board,
-    pub(super) observer: Arc<dyn Observer>,
+    pub(super) progress: Progress,
     /// For clients, if they are told.
     pub(super) addresses: Option<watch::Sender<Addresses>>,
     /// For the connections: they write what was decided before.
@@ -93,11 +93,11 @@ pub(crate) struct Engine {
     pub(super) reminder: Reminder,
     pub(super) repeats: Repeats,
     /// What a scrub found, while the others cannot do without this copy.
-    pub(super) rotten: Option<FatalError>,
+    pub(super) rotten: Option<Fault>,
     /// What ends this life of the node, and how long a master waits first for others to be known that can fill it.
-    pub(super) fatal: Option<(u64, FatalError)>,
+    pub(super) fatal: Option<(u64, Fault)>,
     /// Operators who wait for an answer, and the number of the last one.
-    pub(super) operators: BTreeMap<u64, oneshot::Sender<Outcome>>,
+    pub(super) operators: BTreeMap<u64, Reply<replicamq_core::Progress>>,
     pub(super) last_operator: u64,
     pub(crate) effects: Vec<Effect>,
 }
@@ -125,11 +125,12 @@ impl Engine {
                     self.finish(&mut ticks).await?;
                     return Ok(Ended::Stopped);
                 }
-                Some(event) = self.store_events.recv() => self.on_store(event)?,
+                event = next_event(&mut *self.storage) => self.on_store(event)?,
                 happened = self.network.next() => self.on_network(happened)?,
                 _ = ticks.tick() => {
                     self.on_tick();
                     self.end_if_fatal()?;
+                    self.end_if_panicked()?;
                 }
                 input = self.clients.next(accepts) => self.on_input(input),
                 Some(asked) = asked.recv() => self.on_asked(asked),
@@ -161,7 +162,7 @@ impl Engine {
                 // Every arm waits as in `run`.
                 tokio::select! {
                     biased;
-                    Some(event) = self.store_events.recv() => self.on_store(event)?,
+                    event = next_event(&mut *self.storage) => self.on_store(event)?,
                     happened = self.network.next() => self.on_network(happened)?,
                     _ = ticks.tick() => self.on_tick(),
                 }
@@ -182,6 +183,15 @@ impl Engine {
         self.carry_out().await
     }
 
+    /// In a program that unwinds, a panic ends only its own task.
+    fn end_if_panicked(&mut self) -> anyhow::Result<()> {
+        let panic = self
+            .clients
+            .take_panic()
+            .or_else(|| self.network.take_panic());
+        panic.map_or(Ok(()), |error| Err(error.into()))
+    }
+
     /// Whether this node is another master's: its promise is on the disk.
     fn follows(&self) -> bool {
         matches!(self.node.quorum().role(), Role::Replica { .. })
@@ -190,9 +200,9 @@ impl Engine {
     /// Takes what else has happened already.
     fn drain(&mut self) -> anyhow::Result<()> {
         for _ in 0..TURN_EVENTS_MAX {
-            match self.store_events.try_recv() {
-                Ok(event) => self.on_store(event)?,
-                Err(_) => break,
+            match self.storage.try_event() {
+                Some(event) => self.on_store(event)?,
+                None => break,
             }
         }
         for _ in 0..TURN_EVENTS_MAX {
@@ -269,36 +279,30 @@ impl Engine {
             .step(Event::Quorum(event), now(), &mut self.effects);
     }
 
-    fn on_store(&mut self, event: StoreEvent) -> anyhow::Result<()> {
-        let event = match event {
-            StoreEvent::Logged { appended, durable } => QuorumEvent::Logged { appended, durable },
-            StoreEvent::Truncated { keep } => QuorumEvent::Truncated { keep },
-            StoreEvent::PromiseStored { epoch } => QuorumEvent::PromiseStored { epoch },
-            StoreEvent::Applied { sequence } => QuorumEvent::Applied { sequence },
-            StoreEvent::LogRead { to, after, entries } => {
-                QuorumEvent::LogRead { to, after, entries }
-            }
-            StoreEvent::Rotten(error) => {
-                self.on_rotten(error);
-                return Ok(());
-            }
-            StoreEvent::Scrubbed => {
-                tracing::debug!("scrub finished: no corruption found");
-                if self.rotten.take().is_some() {
-                    self.store.keep_rotten(false);
-                }
-                QuorumEvent::Sound
-            }
-            StoreEvent::LogTrimmed { first } => QuorumEvent::LogTrimmed { first },
-            StoreEvent::Loaded { token, pairs, more } => {
+    fn on_store(&mut self, event: StorageEvent) -> anyhow::Result<()> {
+        match event {
+            StorageEvent::Log(event) => self.on_quorum(event),
+            StorageEvent::Loaded { token, pairs, more } => {
                 let event = Event::Loaded { token, pairs, more };
                 self.node.step(event, now(), &mut self.effects);
-                return Ok(());
             }
-            StoreEvent::Fatal(error) => return self.on_fatal(error),
-        };
-        self.on_quorum(event);
+            StorageEvent::Scrubbed => {
+                tracing::debug!("scrub finished: no corruption found");
+                if self.rotten.take().is_some() {
+                    self.replica()?.tolerate_corruption(false);
+                }
+                self.on_quorum(QuorumEvent::Sound);
+            }
+            StorageEvent::Corrupt(fault) => self.on_rotten(fault)?,
+            StorageEvent::Failed(fault) => self.on_fatal(fault)?,
+        }
         Ok(())
+    }
+
+    /// The configuration allows other nodes only with a store that can be replicated.
+    pub(super) fn replica(&self) -> anyhow::Result<&dyn Replica> {
+        let replica = self.storage.replica();
+        replica.context("this store cannot be replicated; this is a defect: report it")
     }
 
     fn on_network(&mut self, happened: Happened) -> anyhow::Result<()> {
@@ -331,7 +335,7 @@ impl Engine {
             tracing::error!(
                 "while this node was disconnected from ZooKeeper, another process ran with its node id and acknowledged messages that are missing here; this node will resynchronize from the master before it votes. Stop a node before you start it elsewhere"
             );
-            self.store.mark_unfilled()?;
+            self.replica()?.set_in_sync(false)?;
             self.on_quorum(QuorumEvent::Unfilled);
         }
         self.network.confirm_unfilled();
@@ -385,21 +389,17 @@ impl Engine {
                     self.for_quorum(effect)?;
                 }
                 Effect::Client(effect) => self.for_client(effect),
-                Effect::Load(request) => self.store.load(Load {
-                    token: request.token,
-                    from: request.from,
-                    to: request.to,
-                    pairs_max: request.pairs_max,
-                    bytes_max: request.bytes_max,
-                }),
+                Effect::Load(request) => self.storage.load(request),
                 Effect::Serve { epoch } => {
                     self.log_serving(epoch);
                     self.clients.identify(self.node.broker_id());
                     self.clients.open()?;
+                    self.progress.serving(true);
                 }
                 Effect::Retire => {
                     // They hear that there is no answer.
                     self.operators.clear();
+                    self.progress.serving(false);
                     self.decisions.forget();
                     self.clients.close().await?;
                 }
@@ -413,20 +413,16 @@ impl Engine {
 
     fn for_quorum(&mut self, effect: QuorumEffect) -> anyhow::Result<()> {
         match effect {
-            QuorumEffect::Append(entries) => self.store.append(entries),
-            QuorumEffect::Truncate { keep } => self.store.truncate(keep),
-            QuorumEffect::StorePromise { epoch } => self.store.store_promise(epoch),
-            QuorumEffect::Apply(entries) => self.store.apply(entries),
-            QuorumEffect::Replay { to } => self.store.replay(to),
+            QuorumEffect::Append(entries) => self.storage.append(entries),
+            QuorumEffect::Truncate { keep } => self.replica()?.truncate(keep),
+            QuorumEffect::StorePromise { epoch } => self.storage.store_vote(epoch),
+            QuorumEffect::Apply(entries) => self.storage.apply(entries),
+            QuorumEffect::Replay { to } => self.storage.replay(to),
             QuorumEffect::ReadLog {
                 to,
                 after,
                 bytes_max,
-            } => self.store.read_log(ReadLog {
-                to,
-                after,
-                bytes_max,
-            }),
+            } => self.replica()?.read_log(to, after, bytes_max),
             QuorumEffect::Send { to, message } => self.network.send(&to, message),
             QuorumEffect::Follow { master, hello } => self.network.follow(&master, &hello),
             QuorumEffect::Unfollow => self.network.unfollow(),
@@ -434,8 +430,8 @@ impl Engine {
             QuorumEffect::Install { master, epoch } => self.fetch(&master, epoch),
             QuorumEffect::Claim { epoch, version } => self.network.claim(epoch, version),
             QuorumEffect::Filled => {
-                self.store
-                    .mark_filled()
+                self.replica()?
+                    .set_in_sync(true)
                     .context("mark the store as in sync")?;
                 self.network.confirm_filled();
             }
@@ -496,7 +492,7 @@ impl Engine {
         if !self.is_standalone() {
             self.say(&format!("role: {text}"));
         }
-        self.observer.status(&text);
+        self.progress.status(&text);
         self.board.role(role);
         self.advertise();
     }
@@ -533,6 +529,11 @@ impl Engine {
     fn role_name(&self) -> &'static str {
         admin::role_name(&self.node)
     }
+}
+
+/// Yields now and then, because a store that completes requests at once would otherwise starve the sockets.
+fn next_event(storage: &mut dyn Storage) -> impl Future<Output = StorageEvent> {
+    cooperative(poll_fn(|context| storage.poll_event(context)))
 }
 
 /// Ends when the process is to end.

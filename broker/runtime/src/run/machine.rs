@@ -3,7 +3,6 @@
 use std::path::Path;
 
 use anyhow::Context;
-use replicamq_store::DiskBudget;
 use sysinfo::{
     MemoryRefreshKind, Pid, Process, ProcessRefreshKind, ProcessesToUpdate, RefreshKind, System,
 };
@@ -14,13 +13,6 @@ pub(super) fn disk_bytes(directory: &Path) -> anyhow::Result<u64> {
     let disk =
         disk.with_context(|| format!("get the file system size of {}", directory.display()))?;
     Ok(disk.f_blocks.saturating_mul(disk.f_frsize))
-}
-
-/// The budget for the volume that holds a directory, or will hold it once it is created.
-pub(super) fn disk_budget(directory: &Path) -> Option<DiskBudget> {
-    let directory = std::path::absolute(directory).ok()?;
-    let existing = directory.ancestors().find(|path| path.exists())?;
-    DiskBudget::of_volume(disk_bytes(existing).ok()?)
 }
 
 /// What this process may have of the memory: a container or a systemd unit may have less than there is.

@@ -25,7 +25,7 @@ const COMMANDS_PER_ANSWER: u64 = 64;
 
 /// What the thread of the node loop does, counted by itself alone.
 #[derive(Debug, Default)]
-pub struct Moderation {
+pub(crate) struct Moderation {
     /// What clients sent in this window.
     commands: AtomicU64,
     /// What they were told to have waited for.
@@ -38,7 +38,7 @@ pub struct Moderation {
 
 impl Moderation {
     /// Has the thread of this runtime pause before it waits for its sockets.
-    pub fn moderate(self: &Arc<Self>, runtime: &mut Builder) {
+    pub(crate) fn moderate(self: &Arc<Self>, runtime: &mut Builder) {
         let (parked, woken) = (Arc::clone(self), Arc::clone(self));
         runtime.on_thread_park(move || {
             if parked.gathers(clock::monotonic_ns()) {

@@ -1,20 +1,21 @@
 //! The other nodes and ZooKeeper, or their absence.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Context as _;
 use futures::future::BoxFuture;
 use replicamq_cluster::{
     LinkEvent, LinkEvents, Links, MemberInfo, Membership, MembershipEvent, RefusedMembership,
+    SnapshotManifest,
 };
 use replicamq_quorum::{
     Epoch, EpochRecord, Event as QuorumEvent, Hello, Keeper, Member, Message, NodeId, Position,
     Quorum,
 };
-use replicamq_store::{CheckpointInfo, verify};
 use tokio::sync::mpsc;
+use tokio::task::JoinError;
 
 /// What the network brings.
 #[derive(Debug)]
@@ -50,6 +51,8 @@ pub(crate) struct ClusterNetwork {
     pub(crate) session_timeout: Duration,
     /// Where a fetched checkpoint is put together.
     pub(crate) staging: PathBuf,
+    /// Checks a downloaded snapshot; it blocks.
+    pub(crate) verify: fn(&Path, &SnapshotManifest) -> anyhow::Result<()>,
     /// A second event that one message meant.
     pub(crate) next: Option<Happened>,
 }
@@ -150,24 +153,15 @@ impl Network {
         master: &NodeId,
         epoch: Epoch,
         held: Option<Position>,
-    ) -> Option<BoxFuture<'static, anyhow::Result<(PathBuf, CheckpointInfo)>>> {
+    ) -> Option<BoxFuture<'static, anyhow::Result<(PathBuf, SnapshotManifest)>>> {
         let Self::Cluster(cluster) = self else {
             return None;
         };
         let snapshots = cluster.links.snapshots();
-        let staging = cluster.staging.clone();
+        let (staging, verify) = (cluster.staging.clone(), cluster.verify);
         let master = master.clone();
         Some(Box::pin(async move {
-            let manifest = snapshots.fetch(&master, epoch, &staging, held).await?;
-            let info = CheckpointInfo {
-                applied: manifest.applied,
-                history: manifest.history,
-                files: manifest
-                    .files
-                    .into_iter()
-                    .map(|file| (file.name, file.bytes))
-                    .collect(),
-            };
+            let info = snapshots.fetch(&master, epoch, &staging, held).await?;
             let (staged, announced) = (staging.clone(), info.clone());
             tokio::task::spawn_blocking(move || verify(&staged, &announced))
                 .await?
@@ -200,6 +194,15 @@ impl Network {
             Self::Cluster(cluster) if cluster.connected => cluster.session_timeout,
             Self::Cluster(_) | Self::Standalone { .. } => Duration::ZERO,
         }
+    }
+
+    /// The error of a background task that has panicked.
+    pub(crate) fn take_panic(&mut self) -> Option<JoinError> {
+        let Self::Cluster(cluster) = self else {
+            return None;
+        };
+        let links = cluster.links.take_panic();
+        links.or_else(|| cluster.membership.take_panic())
     }
 
     /// Leaves the cluster: the member znode goes at once, not with the session.

@@ -1,72 +1,87 @@
 //! What operators ask of the node loop.
 
-use replicamq_core::Operation;
+use replicamq_core::{Operation, Progress};
+use replicamq_proto::admin::v1::TransferResponse;
 use replicamq_quorum::NodeId;
-use tokio::sync::oneshot;
 
-use crate::admin::{self, Asked, Handover, Outcome, Told};
+use crate::admin::{AdminError, Asked, Reply};
 use crate::run::engine::{Engine, now};
 
 impl Engine {
     /// An asker that went away needs no answer.
     pub(super) fn on_asked(&mut self, asked: Asked) {
-        match asked {
-            Asked::Status(answer) => {
-                let sizes = self.store.sizes();
-                drop(answer.send(self.board.status(&self.node, &self.network, sizes)));
+        let is_serving = self.node.writable_format() > 0;
+        match (asked, self.board.master()) {
+            (Asked::Status(answer), _) => {
+                let usage = self.storage.usage();
+                drop(answer.send(Ok(self.board.status(&self.node, &self.network, usage))));
             }
-            Asked::Destinations { last, answer } => {
-                let page = self
-                    .node
-                    .destinations(last.as_ref(), admin::DESTINATIONS_PAGE);
-                drop(answer.send(page));
+            (asked, Some(master)) => asked.fail(AdminError::NotMaster(master)),
+            (asked @ (Asked::Destinations { .. } | Asked::Durables { .. }), None)
+                if !is_serving =>
+            {
+                asked.fail(AdminError::no_master());
             }
-            Asked::Durables { last, answer } => {
-                let page = self.node.durables(last.as_ref(), admin::DESTINATIONS_PAGE);
-                drop(answer.send(page));
+            (
+                Asked::Destinations {
+                    last,
+                    limit,
+                    answer,
+                },
+                None,
+            ) => {
+                drop(answer.send(Ok(self.node.destinations(last.as_ref(), limit))));
             }
-            Asked::Transfer {
-                to,
-                dry_run,
-                answer,
-            } => drop(answer.send(self.hand_over(to.as_ref(), dry_run))),
-            Asked::Operate { operation, answer } => self.operate(operation, answer),
-            Asked::Transactions { decided, answer } => {
-                if let Some(master) = self.board.master() {
-                    return drop(answer.send(Told::Elsewhere(master)));
-                }
-                let effects = &mut self.effects;
+            (
+                Asked::Durables {
+                    last,
+                    limit,
+                    answer,
+                },
+                None,
+            ) => {
+                drop(answer.send(Ok(self.node.durables(last.as_ref(), limit))));
+            }
+            (
+                Asked::Transfer {
+                    to,
+                    dry_run,
+                    answer,
+                },
+                None,
+            ) => {
+                drop(answer.send(self.hand_over(to.as_ref(), dry_run)));
+            }
+            (Asked::Operate { operation, answer }, None) => self.operate(operation, answer),
+            (Asked::Transactions { decided, answer }, None) => {
+                let (node, effects) = (&mut self.node, &mut self.effects);
                 self.decisions
-                    .begin(&mut self.node, decided, answer, effects);
+                    .begin(node, now(), (decided, answer), effects);
             }
         }
     }
 
-    fn operate(&mut self, mut operation: Operation, answer: oneshot::Sender<Outcome>) {
-        if let Some(master) = self.board.master() {
-            return drop(answer.send(Outcome::Elsewhere(master)));
-        }
+    fn operate(&mut self, mut operation: Operation, answer: Reply<Progress>) {
         self.last_operator += 1;
         operation.token = self.last_operator;
         if self.node.operate(operation, now(), &mut self.effects) {
             self.operators.insert(self.last_operator, answer);
         } else {
-            drop(answer.send(Outcome::NoMaster));
+            drop(answer.send(Err(AdminError::no_master())));
         }
     }
 
-    fn hand_over(&mut self, to: Option<&NodeId>, dry_run: bool) -> Handover {
-        if let Some(master) = self.board.master() {
-            return Handover::Elsewhere(master);
-        }
+    fn hand_over(
+        &mut self,
+        to: Option<&NodeId>,
+        dry_run: bool,
+    ) -> Result<TransferResponse, AdminError> {
         let begun = if dry_run {
             self.node.quorum().successor(to)
         } else {
             self.node.transfer(to, now(), &mut self.effects)
         };
-        match begun {
-            Ok(to) => Handover::Begun(self.board.handover(&self.node, &to)),
-            Err(refused) => Handover::Refused(refused.to_string()),
-        }
+        let to = begun.map_err(|refused| AdminError::Refused(refused.to_string()))?;
+        Ok(self.board.handover(&self.node, &to))
     }
 }

@@ -56,6 +56,9 @@ pub(super) struct AcceptLossArgs {
 
 pub(super) async fn accept_loss(args: &AcceptLossArgs) -> anyhow::Result<()> {
     let config = node_config(args)?;
+    if config.store == config::StoreKind::Memory {
+        bail!("this configuration uses the memory store, which has no data to recover");
+    }
     let directory = &config.directory;
     let node = NodeId::new(&config.node);
     let options = Options {

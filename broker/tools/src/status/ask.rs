@@ -84,7 +84,7 @@ pub enum AskError {
 pub async fn ask(access: &Access, local: bool) -> Result<StatusResponse, AskError> {
     let request = StatusRequest {
         local,
-        with_durables: false,
+        ..StatusRequest::default()
     };
     let (mut client, request) = connect(access, request).await?;
     answer(access, client.status(request).await)
@@ -95,6 +95,7 @@ pub async fn durables(access: &Access) -> Result<StatusResponse, AskError> {
     let request = StatusRequest {
         local: false,
         with_durables: true,
+        without_destinations: true,
     };
     let (mut client, request) = connect(access, request).await?;
     answer(access, client.status(request).await)

@@ -169,6 +169,7 @@ fn shared() -> Shared {
         dropped: Notify::new(),
         runtime: Handle::current(),
         tasks: Mutex::new(JoinSet::new()),
+        panic: Mutex::new(None),
         quiet: Quiet::default(),
         places: Arc::new(Semaphore::new(SNAPSHOTS_MAX as usize)),
         processes: tokio::sync::watch::Sender::default(),

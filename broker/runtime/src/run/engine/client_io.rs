@@ -1,10 +1,10 @@
 //! Passes commands from connections to the node, and the broker's effects back to connections and operators.
 
-use replicamq_core::{BodyStep, Command, ConnectionId, Effect as ClientEffect};
+use replicamq_core::{BodyStep, Command, ConnectionId, Effect as ClientEffect, Refusal};
 use replicamq_node::Event;
 
 use super::{Engine, now};
-use crate::admin::Outcome;
+use crate::admin::AdminError;
 use crate::run::inbox::Input;
 use replicamq_transport::clock;
 
@@ -71,7 +71,8 @@ impl Engine {
             ClientEffect::Load(_) => return,
             ClientEffect::Operated { token, outcome } => {
                 if let Some(answer) = self.operators.remove(token) {
-                    drop(answer.send(Outcome::Operated(outcome.clone())));
+                    let refused = |refusal: Refusal| AdminError::Refused(refusal.to_string());
+                    drop(answer.send(outcome.clone().map_err(refused)));
                 }
                 return;
             }

@@ -1,0 +1,60 @@
+//! Checks the choice of store, and sets the defaults that depend on it.
+
+use super::Resolver;
+use crate::StoreKind;
+use crate::refusal::Refusal;
+use crate::value::{Bytes, Durability, Share, SyncMode};
+
+/// The memory store's default share of the process's memory. Caches, connections and the map's overhead come on top.
+const MEMORY_STORE_PERCENT: u8 = 25;
+
+const LOCAL_MEM: SyncMode = SyncMode {
+    local: Durability::Mem,
+    remote: Durability::None,
+};
+
+impl Resolver {
+    pub(super) fn store(&mut self) -> Result<StoreKind, Refusal> {
+        let store = *self.keys.store.get_or_insert_default();
+        if store == StoreKind::Memory {
+            self.memory_store()?;
+        }
+        Ok(store)
+    }
+
+    fn memory_store(&mut self) -> Result<(), Refusal> {
+        if self.keys.zk_address.is_some() {
+            let problem = "store = \"memory\" cannot be replicated, but zk_address is set";
+            return Err(self
+                .refuse("store", problem.to_owned())
+                .cure("remove store for a cluster node, or zk_address for a standalone broker"));
+        }
+        let default = Share::Percent(MEMORY_STORE_PERCENT);
+        if *self.keys.store_bytes_max.get_or_insert(default) == Share::Bytes(Bytes(0)) {
+            let problem = "store_bytes_max = 0 would let the memory store grow without limit";
+            return Err(self
+                .refuse("store_bytes_max", problem.to_owned())
+                .cure("use a size such as \"1GiB\", or a percentage of memory such as \"25%\""));
+        }
+        // The systemd unit and the container image always set a directory, so these are not errors.
+        if self.keys.directory.take().is_some() {
+            self.warn_of_unused("directory");
+        }
+        if self
+            .keys
+            .sync
+            .replace(LOCAL_MEM)
+            .is_some_and(|sync| sync != LOCAL_MEM)
+        {
+            self.warn_of_unused("sync");
+        }
+        Ok(())
+    }
+
+    fn warn_of_unused(&mut self, key: &str) {
+        let origin = self.origins.of(key);
+        self.warnings.push(format!(
+            "{key} ({origin}) is ignored: the memory store writes no files, and loses its messages when the broker stops"
+        ));
+    }
+}

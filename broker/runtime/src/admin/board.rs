@@ -1,0 +1,227 @@
+//! The node loop's record of its cluster, from which it answers status requests.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use replicamq_cluster::MemberInfo;
+use replicamq_node::Node;
+use replicamq_proto::admin::v1 as wire;
+use replicamq_quorum::{NodeId, Role};
+use replicamq_storage::Usage;
+
+use super::convert::{self, absent, fill_own, fill_replica, name, waiting};
+use super::{ABSENT, AdminError, Answer, Asked};
+use crate::run::network::Network;
+use crate::run::{formats, without_master};
+
+/// What the loop remembers for operators.
+#[derive(Debug)]
+pub(crate) struct Board {
+    node: NodeId,
+    cluster: String,
+    replicas: u32,
+    sync: String,
+    members: BTreeMap<NodeId, MemberInfo>,
+    role: Role,
+    elections: u64,
+    last_note: String,
+    last_election_reason: String,
+    no_checkpoint: String,
+    client_addresses: String,
+    is_short_of_space: bool,
+}
+
+impl Board {
+    pub(crate) fn new(node: NodeId, replicas: u32, sync: String) -> Self {
+        Self {
+            node,
+            cluster: String::new(),
+            replicas,
+            sync,
+            members: BTreeMap::new(),
+            role: Role::Electing,
+            elections: 0,
+            last_note: String::new(),
+            last_election_reason: String::new(),
+            no_checkpoint: String::new(),
+            client_addresses: String::new(),
+            is_short_of_space: false,
+        }
+    }
+
+    pub(crate) fn node(&self) -> &NodeId {
+        &self.node
+    }
+
+    pub(crate) fn client_addresses(&mut self, addresses: String) {
+        self.client_addresses = addresses;
+    }
+
+    pub(crate) fn short_of_space(&mut self, is_short: bool) {
+        self.is_short_of_space = is_short;
+    }
+
+    pub(crate) fn replicas(&self) -> usize {
+        self.replicas as usize
+    }
+
+    pub(crate) fn cluster(&mut self, cluster: String) {
+        self.cluster = cluster;
+    }
+
+    pub(crate) fn members(&mut self, members: BTreeMap<NodeId, MemberInfo>) {
+        self.members = members;
+    }
+
+    pub(crate) fn note(&mut self, note: &str) {
+        note.clone_into(&mut self.last_note);
+    }
+
+    /// Why the master's checkpoint could not be fetched; empty if nothing is in the way.
+    pub(crate) fn no_checkpoint(&mut self, reason: &str) {
+        reason.clone_into(&mut self.no_checkpoint);
+    }
+
+    pub(crate) fn role(&mut self, role: &Role) {
+        if *role == Role::Electing {
+            self.elections += 1;
+            self.last_election_reason.clone_from(&self.last_note);
+        }
+        self.role = role.clone();
+    }
+
+    pub(crate) fn status(&self, node: &Node, network: &Network, sizes: Usage) -> Answer {
+        let quorum = node.quorum();
+        let (epoch, claimed_by) = quorum.known_epoch();
+        let serving = quorum.serving_master();
+        let mut members: Vec<_> = self
+            .members
+            .iter()
+            .map(|(id, info)| Self::member(id, info, serving.as_ref()))
+            .collect();
+        let mut missing: BTreeSet<&NodeId> = quorum.voters().collect();
+        missing.insert(&self.node);
+        missing.retain(|id| !self.members.contains_key(*id));
+        members.extend(missing.into_iter().map(absent));
+        let own = members
+            .iter_mut()
+            .find(|member| member.node == self.node.as_str())
+            .expect("the own member was just added");
+        fill_own(own, node, sizes);
+        own.no_checkpoint.clone_from(&self.no_checkpoint);
+        own.is_short_of_space = self.is_short_of_space;
+        if own.client_addresses.is_empty() {
+            own.client_addresses.clone_from(&self.client_addresses);
+        }
+        for replica in node.quorum().replicas() {
+            if let Some(member) = members
+                .iter_mut()
+                .find(|member| member.node == replica.node.as_str())
+            {
+                fill_replica(member, &replica, node.quorum().positions().2.0);
+            }
+        }
+        let status = wire::StatusResponse {
+            node: self.node.as_str().to_owned(),
+            cluster: self.cluster.clone(),
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            replicas: self.replicas,
+            sync: self.sync.clone(),
+            zookeeper: network.keeper_state().to_owned(),
+            zk_session_timeout_ms: u64::try_from(network.session_timeout().as_millis())
+                .unwrap_or(u64::MAX),
+            epoch: epoch.0,
+            master: serving.as_ref().map_or_else(String::new, name),
+            members,
+            destinations: Vec::new(),
+            durables: Vec::new(),
+            waiting: waiting(node),
+            elections: self.elections,
+            last_election_reason: self.last_election_reason.clone(),
+            incomplete: String::new(),
+            claimed_by: claimed_by.map_or_else(String::new, name),
+            no_master: without_master::reason(quorum),
+            writable_format: node.writable_format(),
+            discarded: convert::discarded(node),
+        };
+        let master = self.master();
+        Answer { status, master }
+    }
+
+    /// The admin connector of the master that this node follows.
+    pub(crate) fn master(&self) -> Option<String> {
+        match &self.role {
+            Role::Replica { master, .. } => self
+                .members
+                .get(master)
+                .map(|info| info.admin_address.clone())
+                .filter(|address| !address.is_empty()),
+            Role::Electing | Role::Candidate { .. } | Role::Rising { .. } | Role::Master { .. } => {
+                None
+            }
+        }
+    }
+
+    /// What is told of a handover that has begun.
+    pub(crate) fn handover(&self, node: &Node, to: &NodeId) -> wire::TransferResponse {
+        wire::TransferResponse {
+            from: self.node.as_str().to_owned(),
+            epoch: node.quorum().known_epoch().0.0,
+            to: to.as_str().to_owned(),
+        }
+    }
+
+    /// Before the node has found its cluster. An asker that went away needs no answer.
+    pub(crate) fn answer_waiting(&self, asked: Asked, reason: &str) {
+        match asked {
+            Asked::Status(answer) => drop(answer.send(Ok(self.waiting(reason)))),
+            Asked::Transfer { .. } | Asked::Transactions { .. } => {
+                asked.fail(AdminError::Refused(reason.to_owned()));
+            }
+            Asked::Destinations { .. } | Asked::Durables { .. } | Asked::Operate { .. } => {
+                asked.fail(AdminError::no_master());
+            }
+        }
+    }
+
+    fn waiting(&self, reason: &str) -> Answer {
+        let own = wire::MemberStatus {
+            node: self.node.as_str().to_owned(),
+            role: "electing".to_owned(),
+            ..Default::default()
+        };
+        let status = wire::StatusResponse {
+            node: self.node.as_str().to_owned(),
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            replicas: self.replicas,
+            sync: self.sync.clone(),
+            zookeeper: "disconnected".to_owned(),
+            members: vec![own],
+            incomplete: reason.to_owned(),
+            no_master: reason.to_owned(),
+            ..Default::default()
+        };
+        Answer {
+            status,
+            master: None,
+        }
+    }
+
+    fn member(id: &NodeId, info: &MemberInfo, serving: Option<&NodeId>) -> wire::MemberStatus {
+        // A znode outlives its node by up to a session.
+        let gone = info.role == "master" && serving != Some(id);
+        let role = if gone { ABSENT } else { &info.role };
+        wire::MemberStatus {
+            node: name(id),
+            role: role.to_owned(),
+            replication_address: info.replication_address.clone(),
+            client_addresses: info.client_addresses.clone(),
+            weight: info.weight,
+            format: formats::of_member(info),
+            log_bytes: info.disk.log_bytes,
+            store_bytes: info.disk.store_bytes,
+            spare_bytes: info.disk.spare_bytes,
+            is_short_of_space: info.disk.is_short,
+            ..Default::default()
+        }
+    }
+}

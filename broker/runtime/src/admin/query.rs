@@ -1,0 +1,273 @@
+//! The read-only queries: the status of the cluster, and pages of destinations and durable subscriptions.
+
+use replicamq_core::{DestinationKind, DestinationStatus, DurableStatus};
+use replicamq_proto::admin::v1 as wire;
+
+use super::convert::{destination, durable};
+use super::handle::{forwarded, no_answer};
+use super::{AdminError, AdminHandle, Answer, Asked};
+
+/// The most entries that the node loop lists in one turn.
+const PAGE_MAX: usize = 500;
+
+impl AdminHandle {
+    /// Answers on any node. If the master cannot be asked, the reason is in `incomplete`.
+    pub(crate) async fn status(
+        &self,
+        request: wire::StatusRequest,
+    ) -> Result<wire::StatusResponse, AdminError> {
+        let Answer { mut status, master } = self.ask(Asked::Status).await?;
+        // Only a serving master has these lists.
+        if !request.without_destinations {
+            status.destinations = self.all_destinations(true).await.unwrap_or_default();
+        }
+        if request.with_durables {
+            status.durables = self.all_durables(true).await.unwrap_or_default();
+        }
+        #[cfg(feature = "rocksdb")]
+        if let Some(directory) = &self.directory {
+            directory.add_to(&mut status).await;
+        }
+        if let Some(master) = master.filter(|_| !request.local) {
+            match self.status_of_master(&master, request).await {
+                Ok(told) if told.node == status.master => complete(&mut status, told),
+                Ok(other) => status.incomplete = mistaken(&status.master, &master, &other.node),
+                Err(error) => status.incomplete = error.to_string(),
+            }
+        }
+        Ok(status)
+    }
+
+    async fn status_of_master(
+        &self,
+        address: &str,
+        mut request: wire::StatusRequest,
+    ) -> Result<wire::StatusResponse, AdminError> {
+        request.local = true;
+        let (mut client, request) = self.to_master(address, request).await?;
+        forwarded(client.status(request).await).map_err(|error| no_answer(address, &error))
+    }
+
+    pub(crate) async fn destinations(
+        &self,
+        mut request: wire::DestinationsRequest,
+    ) -> Result<Vec<wire::DestinationStatus>, AdminError> {
+        let limit = page_size(request.limit);
+        let last = request.after.as_ref().map(destination_cursor).transpose()?;
+        let asked = |answer| Asked::Destinations {
+            last,
+            limit,
+            answer,
+        };
+        let master = match self.ask(asked).await {
+            Err(AdminError::NotMaster(master)) if !request.local => master,
+            page => return Ok(page?.into_iter().map(destination).collect()),
+        };
+        request.local = true;
+        let after = request.after.clone();
+        let (mut client, request) = self.to_master(&master, request).await?;
+        match forwarded(client.destinations(request).await) {
+            Err(error) if error.is_unimplemented() => {
+                let status = self.status_of_master(&master, wire::StatusRequest::default());
+                let all = status.await?.destinations;
+                Ok(page_of(all, after.as_ref(), limit, |one| {
+                    (&one.kind, &one.name)
+                }))
+            }
+            page => Ok(page?.destinations),
+        }
+    }
+
+    pub(crate) async fn durables(
+        &self,
+        mut request: wire::DurablesRequest,
+    ) -> Result<Vec<wire::DurableStatus>, AdminError> {
+        let limit = page_size(request.limit);
+        let last = request.after.as_ref().map(durable_cursor);
+        let asked = |answer| Asked::Durables {
+            last,
+            limit,
+            answer,
+        };
+        let master = match self.ask(asked).await {
+            Err(AdminError::NotMaster(master)) if !request.local => master,
+            page => return Ok(page?.into_iter().map(durable).collect()),
+        };
+        request.local = true;
+        let after = request.after.clone();
+        let (mut client, request) = self.to_master(&master, request).await?;
+        match forwarded(client.durables(request).await) {
+            Err(error) if error.is_unimplemented() => {
+                let request = wire::StatusRequest {
+                    with_durables: true,
+                    ..Default::default()
+                };
+                let all = self.status_of_master(&master, request).await?.durables;
+                Ok(page_of(all, after.as_ref(), limit, |one| {
+                    (&one.client_id, &one.name)
+                }))
+            }
+            page => Ok(page?.durables),
+        }
+    }
+
+    pub(crate) async fn all_destinations(
+        &self,
+        local: bool,
+    ) -> Result<Vec<wire::DestinationStatus>, AdminError> {
+        let limit = 0;
+        all_pages(|after| {
+            self.destinations(wire::DestinationsRequest {
+                local,
+                after,
+                limit,
+            })
+        })
+        .await
+    }
+
+    pub(crate) async fn all_durables(
+        &self,
+        local: bool,
+    ) -> Result<Vec<wire::DurableStatus>, AdminError> {
+        let limit = 0;
+        all_pages(|after| {
+            self.durables(wire::DurablesRequest {
+                local,
+                after,
+                limit,
+            })
+        })
+        .await
+    }
+}
+
+fn page_size(limit: u32) -> usize {
+    match limit {
+        0 => PAGE_MAX,
+        limit => PAGE_MAX.min(limit as usize),
+    }
+}
+
+/// Reads page by page, so that the node loop does other work in between.
+async fn all_pages<T: Clone, F>(page_after: impl Fn(Option<T>) -> F) -> Result<Vec<T>, AdminError>
+where
+    F: Future<Output = Result<Vec<T>, AdminError>>,
+{
+    let mut all = Vec::new();
+    loop {
+        let page = page_after(all.last().cloned()).await?;
+        let is_last = page.len() < PAGE_MAX;
+        all.extend(page);
+        if is_last {
+            return Ok(all);
+        }
+    }
+}
+
+/// Cuts a page from the sorted list of a master of release 0.1.0, which has no paged calls.
+fn page_of<T>(
+    all: Vec<T>,
+    after: Option<&T>,
+    limit: usize,
+    key: fn(&T) -> (&String, &String),
+) -> Vec<T> {
+    let follows = |one: &T| after.is_none_or(|after| key(one) > key(after));
+    all.into_iter().filter(follows).take(limit).collect()
+}
+
+fn destination_cursor(after: &wire::DestinationStatus) -> Result<DestinationStatus, AdminError> {
+    let kind = match after.kind.as_str() {
+        "queue" => DestinationKind::Queue,
+        "topic" => DestinationKind::Topic,
+        other => {
+            let reason = format!("unknown kind of destination {other:?}: use queue or topic");
+            return Err(AdminError::Invalid(reason));
+        }
+    };
+    Ok(DestinationStatus {
+        kind,
+        name: after.name.clone(),
+        depth: 0,
+        bytes: 0,
+        waiting: 0,
+        is_paused: false,
+        consumers: 0,
+        enqueued: 0,
+        dequeued: 0,
+        in_flight: 0,
+        dropped: 0,
+    })
+}
+
+fn durable_cursor(after: &wire::DurableStatus) -> DurableStatus {
+    DurableStatus {
+        client_id: after.client_id.clone(),
+        name: after.name.clone(),
+        topics: String::new(),
+        selector: String::new(),
+        depth: 0,
+        consumers: 0,
+        left_ms: 0,
+    }
+}
+
+/// What a node advertises may lead back to whoever follows it.
+fn mistaken(master: &str, address: &str, answered: &str) -> String {
+    format!(
+        "{master} advertises {address} as its admin connector, but {answered} answers there: set `admin` of {master} to an address that the other nodes can reach, as in \"tcp://0.0.0.0:8161\""
+    )
+}
+
+/// Adds what the master told to a replica's own view; of itself, the replica knows best.
+fn complete(status: &mut wire::StatusResponse, told: wire::StatusResponse) {
+    for mut member in told.members {
+        match status
+            .members
+            .iter_mut()
+            .find(|own| own.node == member.node)
+        {
+            Some(own) if own.node == status.node => {
+                own.lag_entries = member.lag_entries;
+                own.lag_bytes = member.lag_bytes;
+                own.lag_ms = member.lag_ms;
+                own.connected = member.connected;
+            }
+            Some(own) => {
+                // A master of release 0.1.0 reports no formats.
+                member.format = member.format.max(own.format);
+                *own = member;
+            }
+            None => status.members.push(member),
+        }
+    }
+    status.destinations = told.destinations;
+    status.durables = told.durables;
+    status.waiting = told.waiting;
+    status.discarded = told.discarded;
+    status.writable_format = told.writable_format;
+    // The node that we hear knows best whether it serves clients.
+    status.master = told.master;
+    status.no_master = told.no_master;
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_page_of_an_older_master_begins_after_the_cursor() {
+        let pair = |kind: &str, name: &str| (kind.to_owned(), name.to_owned());
+        let all = vec![
+            pair("queue", "a"),
+            pair("queue", "c"),
+            pair("topic", "a"),
+            pair("topic", "b"),
+        ];
+        let page = |after| page_of(all.clone(), after, 2, |(kind, name)| (kind, name));
+        let deleted = pair("queue", "b");
+        assert_eq!(page(None), all[..2]);
+        assert_eq!(page(Some(&deleted)), all[1..3]);
+        assert_eq!(page(Some(&all[3])), []);
+    }
+}

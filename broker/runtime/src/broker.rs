@@ -1,0 +1,207 @@
+//! The handle of a running broker, and the thread that runs it.
+
+use std::net::SocketAddr;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+use std::thread::{self, JoinHandle};
+use std::time::Duration;
+
+use replicamq_config::{Config, Language};
+use tokio::runtime::Runtime;
+use tokio::sync::{mpsc, watch};
+
+use crate::admin::{ASKED_MAX, Admin, AdminHandle};
+use crate::run::moderation::Moderation;
+use crate::run::progress::{Progress, State};
+use crate::run::{self, Controls};
+use crate::{Builder, Error};
+
+/// How long a stopped node waits for blocking work, such as the verification of a snapshot.
+const SHUTDOWN_MAX: Duration = Duration::from_secs(2);
+
+/// The usual size of a main thread's stack.
+const STACK_BYTES: usize = 8 << 20;
+
+/// A running broker.
+///
+/// The broker has its own threads and its own async runtime, so its methods work with any executor. Dropping the handle
+/// shuts the broker down and blocks until it has stopped; [`shutdown`](Self::shutdown) does the same without blocking
+/// and returns the result.
+#[derive(Debug)]
+pub struct Broker {
+    stop: watch::Sender<bool>,
+    state: watch::Receiver<State>,
+    admin: Admin,
+    /// `None` only while the handle is dropped.
+    thread: Option<JoinHandle<()>>,
+}
+
+impl Broker {
+    /// Starts configuring a broker.
+    pub fn builder() -> Builder {
+        Builder::default()
+    }
+
+    pub(crate) fn launch(
+        config: Config,
+        observer: Option<Arc<dyn crate::host::Observer>>,
+    ) -> Result<Self, Error> {
+        let failed = |error| Error::Failed(format!("start the broker's thread: {error}"));
+        let moderation = Arc::new(Moderation::default());
+        // One thread runs the node loop, the sockets and the links, because passing work between threads costs
+        // more than the work.
+        let mut builder = tokio::runtime::Builder::new_current_thread();
+        moderation.moderate(builder.enable_all().thread_name("replicamq-pool"));
+        let mut runtime = OwnedRuntime(Some(builder.build().map_err(failed)?));
+        let (stop, stopped) = watch::channel(false);
+        let (state_sender, state) = watch::channel(State::default());
+        let (asking, asked) = mpsc::channel(ASKED_MAX);
+        let admin = AdminHandle::new(asking, &config);
+        let progress = Progress {
+            state: state_sender,
+            observer,
+        };
+        let controls = Controls {
+            stop: stopped,
+            admin: admin.clone(),
+            asked,
+            progress: progress.clone(),
+        };
+        let admin = Admin::new(admin, runtime.get().handle().clone());
+        let node = run::serve(config, moderation, controls);
+        let thread = thread::Builder::new()
+            .name("replicamq".to_owned())
+            .stack_size(STACK_BYTES)
+            .spawn(move || {
+                let ran = catch_unwind(AssertUnwindSafe(|| runtime.run(node)));
+                progress.ended(ran.unwrap_or_else(|panic| Err(Error::of_panic(&*panic))));
+            });
+        Ok(Self {
+            stop,
+            state,
+            admin,
+            thread: Some(thread.map_err(failed)?),
+        })
+    }
+
+    /// Queries and operations on destinations and on the cluster.
+    pub fn admin(&self) -> Admin {
+        self.admin.clone()
+    }
+
+    /// The address of the first OpenWire connector.
+    pub fn openwire_address(&self) -> Option<SocketAddr> {
+        self.address(Language::OpenWire)
+    }
+
+    /// The address of the first STOMP connector.
+    pub fn stomp_address(&self) -> Option<SocketAddr> {
+        self.address(Language::Stomp)
+    }
+
+    /// The address of the admin port.
+    pub fn admin_address(&self) -> Option<SocketAddr> {
+        self.state.borrow().listeners.admin
+    }
+
+    /// The advertised URLs of all connectors, such as `tcp://127.0.0.1:61616` and `stomp://127.0.0.1:61613`.
+    pub fn client_urls(&self) -> Vec<String> {
+        self.state.borrow().listeners.urls.clone()
+    }
+
+    fn address(&self, language: Language) -> Option<SocketAddr> {
+        let state = self.state.borrow();
+        let found = state
+            .listeners
+            .clients
+            .iter()
+            .find(|(of, _)| *of == language);
+        found.map(|(_, address)| *address)
+    }
+
+    /// Whether this node serves clients. A standalone broker does until it stops.
+    pub fn is_master(&self) -> bool {
+        self.state.borrow().is_serving
+    }
+
+    /// Waits until this node serves clients.
+    ///
+    /// # Errors
+    /// [`Error::Stopped`], or the error that stopped the broker first.
+    pub async fn wait_until_master(&self) -> Result<(), Error> {
+        self.wait_for(|state| state.is_serving.then_some(())).await
+    }
+
+    /// Waits until `select` returns a value, or the broker has stopped.
+    pub(crate) async fn wait_for<T>(
+        &self,
+        select: impl Fn(&State) -> Option<T>,
+    ) -> Result<T, Error> {
+        let mut states = self.state.clone();
+        let state = states.wait_for(|state| state.outcome.is_some() || select(state).is_some());
+        let state = state.await.map_err(|_| Error::Stopped)?;
+        state.outcome.clone().transpose()?;
+        select(&state).ok_or(Error::Stopped)
+    }
+
+    /// Asks the broker to stop, without waiting for it. A master first hands over to another node.
+    pub fn stop(&self) {
+        self.stop.send_replace(true);
+    }
+
+    /// Waits until the broker has stopped and has closed its ports and its store. It does not ask the broker to stop.
+    ///
+    /// # Errors
+    /// [`Error::Failed`] or [`Error::Panicked`] if the broker stopped by itself.
+    pub async fn stopped(&self) -> Result<(), Error> {
+        self.wait_for(|state| state.outcome.as_ref().map(drop))
+            .await
+    }
+
+    /// Stops the broker and waits for it. Its ports and its directory can be used again afterward.
+    ///
+    /// # Errors
+    /// The error that stopped the broker, if it failed before or during the shutdown.
+    pub async fn shutdown(self) -> Result<(), Error> {
+        self.stop();
+        self.stopped().await
+    }
+}
+
+impl Drop for Broker {
+    fn drop(&mut self) {
+        self.stop();
+        // The thread reports its own panics through the state.
+        drop(self.thread.take().map(JoinHandle::join));
+    }
+}
+
+/// A runtime that may be dropped in an async context, which happens if its thread cannot be started.
+struct OwnedRuntime(Option<Runtime>);
+
+impl OwnedRuntime {
+    fn get(&self) -> &Runtime {
+        self.0.as_ref().expect("the node has not run yet")
+    }
+
+    fn run(
+        &mut self,
+        node: impl Future<Output = anyhow::Result<()>> + Send + 'static,
+    ) -> Result<(), Error> {
+        let runtime = self.0.take().expect("the node runs once");
+        // A spawned task runs when it is woken, whereas `block_on` polls after each look at the sockets.
+        let served = runtime.block_on(runtime.spawn(node));
+        runtime.shutdown_timeout(SHUTDOWN_MAX);
+        served
+            .unwrap_or_else(|panic| Err(panic.into()))
+            .map_err(Error::of_node)
+    }
+}
+
+impl Drop for OwnedRuntime {
+    fn drop(&mut self) {
+        if let Some(runtime) = self.0.take() {
+            runtime.shutdown_background();
+        }
+    }
+}

@@ -1,0 +1,133 @@
+//! Collects the configuration of an embedded broker and starts it.
+
+use std::path::Path;
+
+use replicamq_config::Embedded;
+
+use crate::{Broker, Error, host};
+
+/// Configures a [`Broker`].
+///
+/// Choose a store with [`memory`](Self::memory) or [`directory`](Self::directory). Everything else is optional, and
+/// no port is opened unless you ask for it. All keys of `replicamq serve` are available through [`set`](Self::set),
+/// [`toml`](Self::toml) and [`config_file`](Self::config_file), but the `REPLICAMQ_` environment variables are not
+/// read. [`start`](Self::start) reports invalid values.
+///
+/// ```
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> Result<(), replicamq::Error> {
+/// let broker = replicamq::Broker::builder()
+///     .memory()
+///     .openwire("tcp://127.0.0.1:0")
+///     .set("store_bytes_max", "64MiB")
+///     .toml("[[policy]]\nqueue = 'orders.>'\nqueue_messages_max = 1000")
+///     .start()
+///     .await?;
+/// assert_ne!(broker.openwire_address().unwrap().port(), 0);
+/// broker.shutdown().await
+/// # }
+/// ```
+#[derive(Debug, Clone, Default)]
+#[must_use]
+pub struct Builder {
+    sources: Embedded,
+    invalid: Option<Error>,
+}
+
+impl Builder {
+    /// Keeps messages in memory only, like ActiveMQ's `persistent="false"`. They are lost when the broker stops.
+    pub fn memory(self) -> Self {
+        self.set("store", "memory")
+    }
+
+    /// Keeps messages on disk in this directory, which is created if it is missing. Needs the `rocksdb` feature.
+    pub fn directory(mut self, path: impl AsRef<Path>) -> Self {
+        let path = path.as_ref();
+        let absolute = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
+        let Some(text) = absolute.to_str() else {
+            let problem = format!("directory {} is not valid UTF-8", path.display());
+            self.invalid = Some(Error::Config(problem));
+            return self;
+        };
+        self.set("store", "replicated").set("directory", text)
+    }
+
+    /// Adds a connector for JMS and other OpenWire clients, such as `tcp://127.0.0.1:61616`. Port 0 selects a free port.
+    pub fn openwire(self, uri: &str) -> Self {
+        self.add_connector("openwire", uri)
+    }
+
+    /// Adds a connector for STOMP clients, such as `tcp://127.0.0.1:61613` or `ws://127.0.0.1:61614`.
+    pub fn stomp(self, uri: &str) -> Self {
+        self.add_connector("stomp", uri)
+    }
+
+    /// Opens the admin port, which `replicamq status` uses. Cluster nodes need it to forward requests to their master.
+    pub fn admin(self, uri: &str) -> Self {
+        self.set("admin", uri)
+    }
+
+    /// Makes the broker the node `node` of a cluster. `zookeeper` is a comma-separated list of `host:port`.
+    ///
+    /// A cluster has three nodes unless `replicas` is set. Nodes on one machine need different values for `bind`.
+    pub fn cluster(self, zookeeper: &str, node: &str) -> Self {
+        self.set("zk_address", zookeeper).set("node", node)
+    }
+
+    /// Sets a configuration key to a value in the form that its command-line flag takes. It overrides
+    /// [`toml`](Self::toml) and [`config_file`](Self::config_file).
+    pub fn set(mut self, key: &str, value: impl std::fmt::Display) -> Self {
+        self.sources
+            .settings
+            .insert(key.to_owned(), value.to_string());
+        self
+    }
+
+    /// Adds text in the format of a configuration file, for example with `[[policy]]` tables. The texts of several
+    /// calls are joined, and override [`config_file`](Self::config_file).
+    pub fn toml(mut self, text: &str) -> Self {
+        self.sources.toml.extend([text, "\n"]);
+        self
+    }
+
+    /// Reads a configuration file when the broker starts.
+    pub fn config_file(mut self, path: impl AsRef<Path>) -> Self {
+        self.sources.file = Some(path.as_ref().to_owned());
+        self
+    }
+
+    fn add_connector(self, key: &str, uri: &str) -> Self {
+        let list = match self.sources.settings.get(key) {
+            Some(earlier) => format!("{earlier},{uri}"),
+            None => uri.to_owned(),
+        };
+        self.set(key, list)
+    }
+
+    /// Starts the broker on its own threads.
+    ///
+    /// A standalone broker accepts clients when this returns. A cluster node has opened its store, and joins its cluster
+    /// in the background: see [`Broker::wait_until_master`].
+    ///
+    /// # Errors
+    /// [`Error::Config`] for an invalid setting, and [`Error::Failed`] if a port or the store cannot be opened.
+    pub async fn start(self) -> Result<Broker, Error> {
+        self.invalid.map_or(Ok(()), Err)?;
+        let invalid = |refusal: replicamq_config::Refusal| Error::Config(refusal.to_string());
+        let mut loaded = self.sources.load().map_err(invalid)?;
+        host::prepare(&mut loaded).map_err(invalid)?;
+        for warning in &loaded.warnings {
+            tracing::warn!("{warning}");
+        }
+        let is_standalone = loaded.config.cluster.is_none();
+        let broker = Broker::launch(loaded.config, None)?;
+        if is_standalone {
+            broker.wait_until_master().await?;
+        } else {
+            broker
+                .wait_for(|state| state.is_opened.then_some(()))
+                .await?;
+        }
+        Ok(broker)
+    }
+}

@@ -1,0 +1,71 @@
+//! Publishes a node's state to its handle, and to the binary's service manager.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use replicamq_config::Language;
+use tokio::sync::watch;
+
+use crate::Error;
+use crate::host::Observer;
+
+/// The addresses that a node has bound, with the ports that the system chose.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Listeners {
+    pub(crate) clients: Vec<(Language, SocketAddr)>,
+    /// The advertised addresses of the client ports.
+    pub(crate) urls: Vec<String>,
+    pub(crate) admin: Option<SocketAddr>,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct State {
+    pub(crate) listeners: Listeners,
+    /// The store has been opened.
+    pub(crate) is_opened: bool,
+    /// The node is master and accepts clients.
+    pub(crate) is_serving: bool,
+    /// Set after the node has released its ports, its store and its runtime.
+    pub(crate) outcome: Option<Result<(), Error>>,
+}
+
+#[derive(Debug, Clone)]
+pub(crate) struct Progress {
+    pub(crate) state: watch::Sender<State>,
+    pub(crate) observer: Option<Arc<dyn Observer>>,
+}
+
+impl Progress {
+    pub(super) fn listening(&self, listeners: Listeners) {
+        self.state.send_modify(|state| state.listeners = listeners);
+    }
+
+    pub(super) fn opened(&self) {
+        self.state.send_modify(|state| state.is_opened = true);
+    }
+
+    pub(super) fn serving(&self, is_serving: bool) {
+        self.state
+            .send_modify(|state| state.is_serving = is_serving);
+    }
+
+    pub(crate) fn ended(&self, outcome: Result<(), Error>) {
+        self.state.send_modify(|state| {
+            state.is_serving = false;
+            state.outcome = Some(outcome);
+        });
+    }
+
+    pub(super) fn ready(&self) {
+        self.opened();
+        if let Some(observer) = &self.observer {
+            observer.ready();
+        }
+    }
+
+    pub(super) fn status(&self, text: &str) {
+        if let Some(observer) = &self.observer {
+            observer.status(text);
+        }
+    }
+}

@@ -1,0 +1,205 @@
+//! Opens the replicated store, and replaces or resets it between two lives of a node.
+
+mod join;
+mod unreadable;
+
+use std::ops::ControlFlow;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context, anyhow};
+use futures::FutureExt;
+use replicamq_cluster::SnapshotManifest;
+use replicamq_quorum::NodeId;
+use replicamq_storage::Replicated;
+use replicamq_store::{
+    CheckpointInfo, DiskBudget, Notify, Opened, Options, Scrub, Store, SyncMode as StoreSync,
+    leave_cluster_if_unused,
+};
+use tokio::sync::RwLock;
+
+use self::join::Joined;
+pub use self::join::keeper_access;
+use super::{Backend, Opening, sync_mode};
+use crate::admin::Board;
+use crate::run::Process;
+use crate::run::engine::Ended;
+use crate::run::machine::disk_bytes;
+use crate::run::rejoin::superseded;
+
+/// From the end of one reading of the whole disk to the beginning of the next.
+const SCRUB_EVERY: Duration = Duration::from_hours(1);
+
+/// In place of a cluster's id, in the directory of a broker that stands alone.
+pub const ALONE: &str = "standalone";
+
+impl Process {
+    pub(super) async fn open_replicated(&mut self, board: &mut Board) -> Opening {
+        let (notify, wrap) = Replicated::prepare();
+        let Some(opened) = self.open_readable_store(notify).await? else {
+            return Ok(ControlFlow::Break(Ended::Stopped));
+        };
+        self.check_whole(&opened)?;
+        let store = Arc::new(opened.store);
+        let lent = Arc::new(RwLock::new(Some(Arc::clone(&store))));
+        let node = NodeId::new(&self.config.node);
+        let mut backend = Backend::standalone(wrap(Arc::clone(&store)), &node);
+        backend.recovered = opened.recovered;
+        if let Some(cluster) = self.config.cluster.clone() {
+            let joined = self.join(&cluster, (&store, &lent), &mut backend.recovered, board);
+            match joined.await {
+                Ok(Joined::Network(network)) => backend.network = *network,
+                Ok(Joined::Stopped) => return Ok(ControlFlow::Break(Ended::Stopped)),
+                Err(error) => return superseded(error).map(ControlFlow::Break),
+            }
+        }
+        if let Some(budget) = disk_budget(&self.config.directory) {
+            backend.in_flight_bytes_max = budget.in_flight_bytes();
+            backend.free_bytes_min = budget.block_below_bytes();
+        }
+        // Waits for a checkpoint that is being made. Connections that outlive the links
+        // hold on to what is lent, and find nothing.
+        backend.released = async move { drop(lent.write().await.take()) }.boxed();
+        Ok(ControlFlow::Continue(backend))
+    }
+
+    /// Changes the closed store as the end of the last life requires.
+    pub(in crate::run) async fn prepare_next_life(&mut self, ended: Ended) -> anyhow::Result<()> {
+        match ended {
+            Ended::Stopped => {}
+            Ended::Superseded(refusal) => self.leave_cluster(refusal).await?,
+            Ended::Damaged => self.damaged = true,
+            Ended::Install {
+                staging,
+                info,
+                held,
+            } => {
+                let (directory, info) = (self.config.directory.clone(), checkpoint_info(&info));
+                let applied = info.applied;
+                tokio::task::spawn_blocking(move || {
+                    replicamq_store::install(&directory, &staging, &info, held)
+                })
+                .await?
+                .context("install the downloaded snapshot")?;
+                tracing::info!(%applied, "snapshot installed");
+            }
+        }
+        Ok(())
+    }
+
+    /// Prepares the closed store to join anew, or returns `refusal` if it has ever been used.
+    async fn leave_cluster(&self, refusal: anyhow::Error) -> anyhow::Result<()> {
+        let options = Options::new(&self.config.directory, &self.config.node);
+        if !tokio::task::spawn_blocking(move || leave_cluster_if_unused(&options)).await?? {
+            return Err(refusal);
+        }
+        tracing::warn!(
+            "this node is empty, and other nodes have data: joining their cluster to resynchronize"
+        );
+        Ok(())
+    }
+
+    /// Tells what is missing, and goes on only where somebody can fill it.
+    fn check_whole(&mut self, opened: &Opened) -> anyhow::Result<()> {
+        let directory = self.config.directory.display();
+        let unfilled = opened.recovered.unfilled;
+        if let Some(damage) = &opened.damage {
+            tracing::error!(
+                "the store is damaged: {damage}; this node cannot vote until it has resynchronized from a master"
+            );
+        }
+        if std::mem::take(&mut self.damaged) && !unfilled {
+            return Err(anyhow!(
+                "cannot record the damage in {directory}: check the disk. If the other nodes are in sync, move the directory aside and start the node again; otherwise keep it, and see `replicamq cluster accept-loss --help`"
+            ));
+        }
+        self.check_whose(opened.identity.cluster.as_deref())?;
+        if unfilled && self.config.cluster.is_none() {
+            return Err(anyhow!(
+                "a standalone broker has no master to resynchronize from: restore a backup of {directory}, or continue with the remaining data: replicamq cluster accept-loss --directory {directory}"
+            ));
+        }
+        if self.config.cluster.is_none() {
+            opened.store.set_cluster(ALONE)?;
+        }
+        Ok(())
+    }
+
+    /// A log that goes on alone parts from its cluster, and one that began alone has no
+    /// place in any: either way messages would be lost without a word.
+    fn check_whose(&self, cluster: Option<&str>) -> anyhow::Result<()> {
+        let directory = self.config.directory.display();
+        match (&self.config.cluster, cluster) {
+            (_, None) | (None, Some(ALONE)) => Ok(()),
+            (None, Some(cluster)) => Err(anyhow!(
+                "directory {directory} belongs to cluster {cluster} and cannot be used by a standalone broker: set zk_address, or use another directory"
+            )),
+            (Some(_), Some(ALONE)) => Err(anyhow!(
+                "directory {directory} belongs to a standalone broker and may hold the only copy of its messages: keep it, and give this node another directory. To move the messages, serve the old directory without zk_address and forward them with a client of the protocol that sent them"
+            )),
+            (Some(_), Some(_)) => Ok(()),
+        }
+    }
+
+    async fn open_store(&self, notify: Notify) -> anyhow::Result<Opened> {
+        let config = &self.config;
+        let mut options = Options {
+            incarnation: Some(self.incarnation.clone()),
+            created_unfilled: config.cluster.is_some(),
+            adopts: config.cluster.is_some(),
+            segment_bytes: config.limits.log_segment_bytes,
+            retention_bytes: config.limits.log_retention_bytes,
+            retention_age: config.limits.log_retention_age,
+            scrub: scrub(config.limits.scrub_rate),
+            sync: if sync_mode(config.sync).syncs() {
+                StoreSync::Disk
+            } else {
+                StoreSync::Memory
+            },
+            ..Options::new(&config.directory, &config.node)
+        };
+        if let Some(budget) = disk_budget(&config.directory) {
+            options = budget.apply(options);
+            if config.limits.is_log_retention_default {
+                options.retention_bytes = options.retention_bytes.min(budget.retention_bytes());
+            }
+        }
+        tracing::info!(node = config.node, directory = %config.directory.display(), "opening the store");
+        let opened = tokio::task::spawn_blocking(move || Store::open(options, notify)).await??;
+        // A standalone broker reports its recovered messages instead, once it serves.
+        if config.cluster.is_some() {
+            tracing::info!(
+                log_ends = %opened.recovered.last,
+                applied = %opened.recovered.applied,
+                promised = %opened.recovered.promised,
+                "store opened"
+            );
+        }
+        Ok(opened)
+    }
+}
+
+fn scrub(bytes_per_second: u64) -> Option<Scrub> {
+    let scrub = Scrub {
+        bytes_per_second,
+        every: SCRUB_EVERY,
+    };
+    (bytes_per_second > 0).then_some(scrub)
+}
+
+/// The budget for the volume that holds a directory, or will hold it once it is created.
+fn disk_budget(directory: &Path) -> Option<DiskBudget> {
+    let directory = std::path::absolute(directory).ok()?;
+    let existing = directory.ancestors().find(|path| path.exists())?;
+    DiskBudget::of_volume(disk_bytes(existing).ok()?)
+}
+
+fn checkpoint_info(manifest: &SnapshotManifest) -> CheckpointInfo {
+    let files = manifest.files.iter();
+    CheckpointInfo {
+        applied: manifest.applied,
+        history: manifest.history.clone(),
+        files: files.map(|file| (file.name.clone(), file.bytes)).collect(),
+    }
+}

@@ -1,0 +1,279 @@
+//! Registers a node and its store with ZooKeeper, and opens the replication port.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::num::NonZeroU64;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use anyhow::{Context, anyhow};
+use replicamq_cluster::{
+    Checkpoint, CheckpointSource, KeeperAccess, LinkConfig, Links, Membership, MembershipConfig,
+    MembershipEvent, Past, Standing,
+};
+use replicamq_config::{self as config, Address, Cluster, Secret};
+use replicamq_core::KEYSPACE_FORMAT;
+use replicamq_quorum::{Epoch, NodeId, Position, Recovered};
+use replicamq_store::{BATCH_BYTES_MAX, Store, outgoing_directory, staging_directory, verify};
+use tokio::sync::{RwLock, mpsc};
+use tonic::service::Routes;
+
+use super::checkpoint_info;
+use crate::admin::Board;
+use crate::run::engine::stopped;
+use crate::run::network::{ClusterNetwork, Network};
+use crate::run::{Process, bind};
+
+/// News from ZooKeeper that wait for the node loop.
+const MEMBERSHIP_EVENTS_MAX: usize = 64;
+
+/// A message from a master: the largest batch, and what surrounds it.
+const MESSAGE_BYTES_MAX: usize = BATCH_BYTES_MAX + (1 << 20);
+
+/// The store for those who come over the network, until it is taken back.
+type Lent = Arc<RwLock<Option<Arc<Store>>>>;
+
+/// What joining the cluster came to.
+pub(super) enum Joined {
+    Stopped,
+    Network(Box<Network>),
+}
+
+impl Process {
+    /// Registers with ZooKeeper, waiting for it as long as it takes, and opens
+    /// the replication port.
+    pub(super) async fn join(
+        &mut self,
+        cluster: &Cluster,
+        (store, lent): (&Store, &Lent),
+        recovered: &mut Recovered,
+        board: &mut Board,
+    ) -> anyhow::Result<Joined> {
+        let (sender, mut membership_events) = mpsc::channel(MEMBERSHIP_EVENTS_MAX);
+        let membership =
+            Membership::start(self.membership_config(cluster, store, recovered), sender);
+        let waiting = format!("waiting for ZooKeeper at {}", zk_address(cluster));
+        self.progress.status(&waiting);
+        self.progress.opened();
+        let (id, standing) = loop {
+            // Every arm only waits on a channel.
+            tokio::select! {
+                () = stopped(&mut self.stop) => {
+                    membership.stop().await;
+                    return Ok(Joined::Stopped);
+                }
+                Some(asked) = self.asked.recv() => board.answer_waiting(asked, &waiting),
+                event = membership_events.recv() => match event {
+                    Some(MembershipEvent::Joined { cluster, standing }) => break (cluster, standing),
+                    Some(MembershipEvent::Refused(refused)) => return Err(anyhow!(refused)),
+                    Some(_) => {}
+                    None => return Err(anyhow!("the ZooKeeper session ended")),
+                }
+            }
+        };
+        settle(standing, (store, &self.config.directory), recovered)?;
+        store.set_cluster(&id)?;
+        let earlier = match standing {
+            Standing::Outdated(past) => past.joins,
+            Standing::New | Standing::Known | Standing::Unfilled => 0,
+        };
+        membership.confirm_joins(store.record_join(earlier)?);
+        if !(recovered.unfilled || recovered.filling) {
+            membership.confirm_filled();
+        }
+        let bind = bind::replication(&cluster.replication, cluster.bind_is_default).await?;
+        let config = LinkConfig {
+            cluster: id.clone(),
+            node: NodeId::new(&self.config.node),
+            incarnation: self.incarnation.clone(),
+            token: self.token(),
+            bind,
+            message_bytes_max: MESSAGE_BYTES_MAX,
+            snapshot_rate: NonZeroU64::new(self.config.limits.snapshot_rate),
+        };
+        let outgoing = outgoing_directory(&self.config.directory);
+        let checkpoints = checkpoints(Arc::clone(lent), outgoing.clone())
+            .with_context(|| format!("prepare {}", outgoing.display()))?;
+        let (links, link_events) = Links::start(config, checkpoints, Routes::default())?;
+        tracing::info!(cluster = id, address = %links.address(), "listening for replication");
+        board.cluster(id);
+        Ok(Joined::Network(Box::new(Network::Cluster(Box::new(
+            ClusterNetwork {
+                links,
+                link_events,
+                membership,
+                membership_events,
+                connected: true,
+                session_timeout: Duration::ZERO,
+                staging: staging_directory(&self.config.directory),
+                verify: |staged, manifest| Ok(verify(staged, &checkpoint_info(manifest))?),
+                next: None,
+            },
+        )))))
+    }
+
+    fn membership_config(
+        &self,
+        cluster: &Cluster,
+        store: &Store,
+        recovered: &Recovered,
+    ) -> MembershipConfig {
+        let config = &self.config;
+        let identity = store.identity();
+        let authority = |listen: &Option<config::Listen>| {
+            listen
+                .as_ref()
+                .map_or_else(String::new, |listen| listen.advertised.authority())
+        };
+        MembershipConfig {
+            address: zk_address(cluster),
+            path: cluster.zk_path.clone(),
+            password: cluster.zk_password.as_ref().map(|p| p.reveal().to_owned()),
+            session_timeout: cluster.zk_session_timeout,
+            replicas: cluster.replicas as usize,
+            node: NodeId::new(&config.node),
+            incarnation: self.incarnation.clone(),
+            predecessors: store.predecessors().to_vec(),
+            store: identity.store,
+            past: past(store, recovered),
+            is_filling: recovered.filling,
+            cluster: identity.cluster,
+            weight: cluster.weight,
+            replication_address: cluster.replication.advertised.authority(),
+            client_addresses: config.client_addresses(),
+            admin_address: authority(&config.admin),
+            keyspace_format: KEYSPACE_FORMAT,
+        }
+    }
+
+    fn token(&self) -> Option<String> {
+        let token = self.config.security_token.as_ref();
+        token.map(|token| token.reveal().to_owned())
+    }
+}
+
+/// What ZooKeeper knows of this store decides whether it counts.
+fn settle(
+    standing: Standing,
+    (store, directory): (&Store, &Path),
+    recovered: &mut Recovered,
+) -> anyhow::Result<()> {
+    match standing {
+        // Nobody ever counted on what this node promised: empty is all it should be.
+        Standing::New
+            if recovered.unfilled
+                && recovered.last == Position::default()
+                && recovered.promised == Epoch(0) =>
+        {
+            store.mark_filled()?;
+            recovered.unfilled = false;
+        }
+        // It lost its IDENTITY, or this would have shown before.
+        Standing::New if recovered.unfilled => {
+            return Err(anyhow!(
+                "this node is new to the cluster, but its directory contains entries of unknown origin, up to {}: check zk_path and directory. They may be the only copy of their messages, so keep this directory and give the node another one",
+                recovered.last
+            ));
+        }
+        Standing::Unfilled if !recovered.filling => {
+            tracing::warn!(
+                directory = %directory.display(),
+                "ZooKeeper has a different store registered for this node; it will resynchronize from the master before it votes"
+            );
+            store.mark_unfilled()?;
+            recovered.unfilled = true;
+        }
+        Standing::Outdated(past) if !recovered.filling && !recovered.unfilled => {
+            tracing::error!(
+                directory = %directory.display(),
+                "this data directory is outdated: it has {}, but this node previously had {past}. Was a backup restored? The node will resynchronize from the master before it votes. Keep the directory until then. To restore a backup, restore the whole cluster",
+                self::past(store, recovered)
+            );
+            store.mark_unfilled()?;
+            recovered.unfilled = true;
+        }
+        Standing::New | Standing::Known | Standing::Unfilled | Standing::Outdated(_) => {}
+    }
+    Ok(())
+}
+
+fn past(store: &Store, recovered: &Recovered) -> Past {
+    Past {
+        held: recovered.last,
+        promised: recovered.promised,
+        joins: store.identity().joins,
+    }
+}
+
+/// The parameters for a connection to the cluster's ZooKeeper.
+pub fn keeper_access(cluster: &Cluster, timeout: Duration) -> KeeperAccess {
+    let password = cluster.zk_password.as_ref().map(Secret::reveal);
+    KeeperAccess {
+        address: zk_address(cluster),
+        path: cluster.zk_path.clone(),
+        password: password.map(str::to_owned),
+        timeout,
+    }
+}
+
+/// `host:port,host:port`.
+fn zk_address(cluster: &Cluster) -> String {
+    let servers: Vec<String> = cluster.zk_servers.iter().map(Address::authority).collect();
+    servers.join(",")
+}
+
+/// Makes checkpoints for replicas, each in a directory of its own that goes
+/// when the transfer is over.
+fn checkpoints(lent: Lent, directory: PathBuf) -> io::Result<CheckpointSource> {
+    // A process that ended in mid-transfer may have left some.
+    match std::fs::remove_dir_all(&directory) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+        Ok(()) | Err(_) => {}
+    }
+    std::fs::create_dir(&directory)?;
+    let number = AtomicU64::new(0);
+    let asked = Mutex::new(BTreeMap::new());
+    Ok(Arc::new(move |replica, epoch| {
+        // On a thread that may block, for as long as the store is needed.
+        let store = lent.blocking_read();
+        let store = store.as_ref().ok_or("the node is stopping")?;
+        let before = asked
+            .lock()
+            .expect("nobody panics while holding it")
+            .insert(replica.clone(), epoch);
+        if before == Some(epoch) {
+            // It had no use for the last one. Perhaps that was rotten, as our store is then.
+            store.scrub_now();
+        }
+        let number = number.fetch_add(1, Ordering::Relaxed);
+        let directory = directory.join(number.to_string());
+        let pin = (Outgoing(directory.clone()), store.hold_log(replica));
+        let info = store
+            .checkpoint(&directory)
+            .map_err(|error| error.to_string())?;
+        Ok(Checkpoint {
+            directory,
+            applied: info.applied,
+            history: info.history,
+            pin: Box::new(pin),
+        })
+    }))
+}
+
+/// Removes a checkpoint that nobody reads any more.
+struct Outgoing(PathBuf);
+
+impl Drop for Outgoing {
+    fn drop(&mut self) {
+        if let Err(error) = std::fs::remove_dir_all(&self.0)
+            && !matches!(
+                error.kind(),
+                io::ErrorKind::NotFound | io::ErrorKind::NotADirectory
+            )
+        {
+            tracing::warn!(directory = %self.0.display(), "cannot remove a snapshot: {error}");
+        }
+    }
+}

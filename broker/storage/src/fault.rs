@@ -1,0 +1,74 @@
+//! A backend's error, classified by whether another copy of the store can repair it.
+
+use std::error::Error;
+use std::fmt;
+
+/// Displays as the backend's own error.
+#[derive(Debug)]
+pub struct Fault {
+    error: Box<dyn Error + Send + Sync>,
+    kind: Kind,
+}
+
+#[derive(Debug)]
+enum Kind {
+    Other,
+    Corruption,
+    /// Holds the corruption to report if the read is not tried again.
+    Unreadable(Box<Fault>),
+}
+
+impl Fault {
+    /// A failure after which nothing can be trusted, such as a failed write.
+    pub fn new(error: impl Error + Send + Sync + 'static) -> Self {
+        Self {
+            error: Box::new(error),
+            kind: Kind::Other,
+        }
+    }
+
+    /// Stored data is corrupt.
+    pub fn corruption(error: impl Error + Send + Sync + 'static) -> Self {
+        Self {
+            kind: Kind::Corruption,
+            ..Self::new(error)
+        }
+    }
+
+    /// A read failed, and may succeed after a restart.
+    pub fn unreadable(error: impl Error + Send + Sync + 'static, as_corruption: Self) -> Self {
+        Self {
+            kind: Kind::Unreadable(Box::new(as_corruption)),
+            ..Self::new(error)
+        }
+    }
+
+    pub fn is_corruption(&self) -> bool {
+        matches!(self.kind, Kind::Corruption)
+    }
+
+    pub fn is_unreadable(&self) -> bool {
+        matches!(self.kind, Kind::Unreadable(_))
+    }
+
+    /// Treats a failed read as corruption. Other faults are returned unchanged.
+    #[must_use]
+    pub fn into_corruption(self) -> Self {
+        match self.kind {
+            Kind::Unreadable(corruption) => *corruption,
+            Kind::Other | Kind::Corruption => self,
+        }
+    }
+}
+
+impl fmt::Display for Fault {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.error.fmt(f)
+    }
+}
+
+impl Error for Fault {
+    fn source(&self) -> Option<&(dyn Error + 'static)> {
+        self.error.source()
+    }
+}
