@@ -14,7 +14,7 @@ use crate::admin::{ASKED_MAX, Admin, AdminHandle};
 use crate::run::moderation::Moderation;
 use crate::run::progress::{Progress, State};
 use crate::run::{self, Controls};
-use crate::{Builder, Error};
+use crate::{Builder, Connection, Error};
 
 /// How long a stopped node waits for blocking work, such as the verification of a snapshot.
 const SHUTDOWN_MAX: Duration = Duration::from_secs(2);
@@ -84,6 +84,31 @@ impl Broker {
         })
     }
 
+    /// Opens an in-process connection, the counterpart of ActiveMQ's `vm://` transport. It needs no login.
+    ///
+    /// # Errors
+    /// [`Error::NotMaster`] on a node that does not serve clients, and [`Error::Refused`] at `connections_max`.
+    pub async fn connect(&self) -> Result<Connection, Error> {
+        self.open_connection(None).await
+    }
+
+    /// Like [`connect`](Self::connect) with a client id, which durable subscriptions need. Only one connection at a time
+    /// can have an id.
+    pub async fn connect_as(&self, client_id: &str) -> Result<Connection, Error> {
+        self.open_connection(Some(client_id.to_owned())).await
+    }
+
+    async fn open_connection(&self, client_id: Option<String>) -> Result<Connection, Error> {
+        let connector = {
+            let state = self.state.borrow();
+            if let Some(outcome) = state.outcome.clone() {
+                return outcome.and(Err(Error::Stopped));
+            }
+            state.connector.clone().ok_or(Error::NotMaster)?
+        };
+        Connection::open(&connector, client_id).await
+    }
+
     /// Queries and operations on destinations and on the cluster.
     pub fn admin(&self) -> Admin {
         self.admin.clone()
@@ -121,7 +146,7 @@ impl Broker {
 
     /// Whether this node serves clients. A standalone broker does until it stops.
     pub fn is_master(&self) -> bool {
-        self.state.borrow().is_serving
+        self.state.borrow().connector.is_some()
     }
 
     /// Waits until this node serves clients.
@@ -129,7 +154,8 @@ impl Broker {
     /// # Errors
     /// [`Error::Stopped`], or the error that stopped the broker first.
     pub async fn wait_until_master(&self) -> Result<(), Error> {
-        self.wait_for(|state| state.is_serving.then_some(())).await
+        self.wait_for(|state| state.connector.as_ref().map(drop))
+            .await
     }
 
     /// Waits until `select` returns a value, or the broker has stopped.

@@ -25,11 +25,12 @@ use replicamq_core::{Command, ConnectionId, Effect};
 use replicamq_protocols::session::{Flow, Outputs, Session, SessionConfig};
 use replicamq_protocols::websocket::{Farewell, Origins, Violation, WebSocket};
 use tokio::net::TcpStream;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::watch;
 use tokio::time::timeout;
 
+use crate::local::{Effects, LocalConnection};
 use crate::run::addresses::Addresses;
-use crate::run::inbox::{InboxSender, OUTBOX_GROUPS_MAX, Retired};
+use crate::run::inbox::{InboxSender, Retired};
 use crate::run::memory::Shares;
 use crate::users::Users;
 use ahead::Ahead;
@@ -195,15 +196,13 @@ struct Conversation<'a> {
     stream: Stream,
     /// What lies between the stream and the session of a browser.
     websocket: Option<WebSocket>,
-    connection: ConnectionId,
     address: SocketAddr,
     transport: Transport,
     session: Session,
-    inbox: &'a InboxSender,
-    outbox: mpsc::Receiver<Vec<Effect>>,
+    local: &'a LocalConnection,
+    outbox: Effects,
     ahead: Ahead,
     addresses: watch::Receiver<Addresses>,
-    lease: watch::Receiver<u64>,
     budget: &'a Budget,
     users: Option<&'a Users>,
     room: Room,
@@ -233,10 +232,10 @@ pub(crate) async fn run(accepted: Accepted, settings: &Settings, inbox: &InboxSe
             return;
         }
     };
-    let (sender, outbox) = mpsc::channel(OUTBOX_GROUPS_MAX);
-    if inbox.opened(connection, sender).await.is_err() {
+    let opened = LocalConnection::open(connection, inbox.clone(), settings.lease.clone());
+    let Ok((local, outbox)) = opened.await else {
         return;
-    }
+    };
     let id = format!("{}", connection.0);
     let session = Session::new(Arc::clone(&settings.session), id, opened_ms);
     let mut addresses = settings.addresses.clone();
@@ -245,15 +244,13 @@ pub(crate) async fn run(accepted: Accepted, settings: &Settings, inbox: &InboxSe
     let mut conversation = Conversation {
         stream,
         websocket,
-        connection,
         address,
         transport,
         session,
-        inbox,
+        local: &local,
         outbox,
         ahead: Ahead::default(),
         addresses,
-        lease: settings.lease.clone(),
         budget: &settings.budget,
         users: settings.users.as_deref(),
         room: Room::Own,
@@ -265,8 +262,7 @@ pub(crate) async fn run(accepted: Accepted, settings: &Settings, inbox: &InboxSe
     };
     let end = conversation.run().await;
     conversation.log_end(&end, &peer);
-    // Nobody is left to be told once the node is no longer master.
-    drop(inbox.closed(connection).await);
+    local.close().await;
     let farewell = match end {
         Err(End::Closed) if conversation.session.fault().is_none() => Farewell::Done,
         Err(End::Closed | End::Broken(_)) => Farewell::Refused,
@@ -281,7 +277,7 @@ pub(crate) async fn run(accepted: Accepted, settings: &Settings, inbox: &InboxSe
 
 impl Conversation<'_> {
     fn log_end(&self, end: &Result<(), End>, peer: &Peer) {
-        let connection = self.connection;
+        let connection = self.local.id();
         match (self.session.fault(), end) {
             (Some(fault), _) => {
                 tracing::warn!(connection = connection.0, %peer, "closed a connection: {fault}");
@@ -377,7 +373,7 @@ impl Conversation<'_> {
     async fn take_input(&mut self) -> Result<(), End> {
         loop {
             let (before, from) = (self.input.len(), self.out.write.len());
-            self.session.allow_chunks(self.inbox.may_chunk());
+            self.session.allow_chunks(self.local.may_chunk());
             let mut flow =
                 self.session
                     .receive(&mut self.input, clock::monotonic_ms(), &mut self.out);
@@ -419,7 +415,7 @@ impl Conversation<'_> {
         if self.keeping_alive(users.know(&login)).await? {
             return Ok(false);
         }
-        let connection = self.connection.0;
+        let connection = self.local.id().0;
         tracing::warn!(connection, user = login.user, "denied a login");
         let from = self.out.write.len();
         self.session.deny(login.into(), &mut self.out);
@@ -432,26 +428,17 @@ impl Conversation<'_> {
             return Ok(());
         }
         let commands = std::mem::take(&mut self.out.commands);
-        let accepted = self.inbox.commands(self.connection, commands, bytes);
+        let accepted = self.local.submit(commands, bytes);
         Ok(self.keeping_alive(accepted).await??)
     }
 
     /// A master that stood still must not say what it had on its way: another may lead by now, and others may
     /// have had these messages.
     async fn wait_for_lease(&mut self) -> Result<(), End> {
-        while !self.holds_lease() {
-            let mut lease = self.lease.clone();
-            let renewed = async move {
-                let held = lease.wait_for(|ends_ms| *ends_ms > clock::monotonic_ms());
-                held.await.map(drop).map_err(|_| End::Retired)
-            };
-            self.keeping_alive(renewed).await??;
+        while !self.local.holds_lease() {
+            self.keeping_alive(self.local.lease_renewed()).await??;
         }
         Ok(())
-    }
-
-    fn holds_lease(&self) -> bool {
-        *self.lease.borrow() > clock::monotonic_ms()
     }
 
     async fn write_out(&mut self) -> Result<(), End> {

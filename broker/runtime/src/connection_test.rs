@@ -10,6 +10,7 @@ use replicamq_proto::store::v1::{BodyType, Format, Message};
 use replicamq_protocols::stomp::{self, HeartBeat};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
+use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 

@@ -36,6 +36,9 @@ pub enum Error {
     /// An administrative request found no master. It may succeed later.
     #[error("{0}")]
     Unavailable(String),
+    /// A received message has a body that cannot be decoded. It has been moved to the dead-letter queue.
+    #[error("a message was moved to the dead-letter queue: {0}")]
+    Unreadable(String),
     /// No reply arrived in time.
     #[error("no reply arrived before the timeout")]
     Timeout,

@@ -8,14 +8,13 @@ mod refused;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 
-use replicamq_core::ConnectionId;
 use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::{JoinError, JoinSet};
 
 use crate::connection::{self, Accepted, Settings};
+use crate::local::next_id;
 use crate::run::inbox::InboxSender;
 use refused::Refused;
 use replicamq_config::{Endpoint, Language, Transport};
@@ -54,7 +53,7 @@ impl Places {
 
     /// # Errors
     /// There is none, and why.
-    fn take(&self) -> Result<OwnedSemaphorePermit, &str> {
+    pub(crate) fn take(&self) -> Result<OwnedSemaphorePermit, &str> {
         let free = Arc::clone(&self.free);
         free.try_acquire_owned().map_err(|_| self.full.as_str())
     }
@@ -213,11 +212,6 @@ pub(crate) fn note(ended: Result<(), JoinError>) {
 
 /// After a failed accept, so that the failure does not become a busy loop.
 const ACCEPT_PAUSE: std::time::Duration = std::time::Duration::from_millis(50);
-
-fn next_id() -> ConnectionId {
-    static NEXT: AtomicU64 = AtomicU64::new(1);
-    ConnectionId(NEXT.fetch_add(1, Ordering::Relaxed))
-}
 
 async fn converse(
     accepted: Accepted,

@@ -64,7 +64,7 @@ pub(crate) fn digest_with_content(key: u128, content: u128) -> u128 {
     key & KEY_BITS | half(hash) & !KEY_BITS
 }
 
-/// Hashes what a resend repeats: headers in any order, and the body. The expiry time is left out,
+/// Hashes what a resend repeats: headers in any order, typed properties and the body. The expiry time is left out,
 /// because clients compute it again for each attempt.
 pub(crate) fn content_hash(message: &Message) -> u128 {
     let mut hash = Sha256::new();
@@ -83,6 +83,8 @@ pub(crate) fn content_hash(message: &Message) -> u128 {
     let (length, checksum) = fingerprint(message);
     hash.update(length.to_be_bytes());
     hash.update(checksum.to_be_bytes());
+    // Last, so that messages without typed properties keep the digests that are already stored.
+    hash.update(&message.properties);
     half(hash)
 }
 

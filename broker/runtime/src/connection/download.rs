@@ -6,13 +6,14 @@
 use std::sync::Arc;
 
 use bytes::{Buf, Bytes, BytesMut};
-use replicamq_core::{CHUNK_BYTES, MESSAGE_BYTES_MAX, Transcoder, body_id};
+use replicamq_core::{CHUNK_BYTES, MESSAGE_BYTES_MAX, Transcoder};
 use replicamq_proto::store::v1::{ExternalBody, Message};
 use replicamq_protocols::session::{Conversion, Gap};
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::room::convert;
 use super::{Conversation, End, READ_BYTES, WRITE_STALL};
+use crate::local::chunks;
 use replicamq_transport::clock;
 
 /// A client that needs longer than this for a chunk gives the memory back, and the chunk is read again.
@@ -93,7 +94,7 @@ impl Conversation<'_> {
     }
 
     async fn read_chunk(&mut self, body: &ExternalBody, index: u64) -> Result<Bytes, End> {
-        let read = self.inbox.read_chunk(self.connection, body_id(body), index);
+        let read = self.local.read_chunk(body, index);
         self.keeping_alive(read).await??.ok_or(End::BodyMissing)
     }
 
@@ -145,18 +146,11 @@ impl Conversation<'_> {
         let Some(body) = body.filter(|body| body.length <= MESSAGE_BYTES_MAX as u64) else {
             return Ok(Arc::clone(message));
         };
-        let mut whole = BytesMut::with_capacity(usize::try_from(body.length).unwrap_or(0));
-        for index in 0..chunks(body) {
-            whole.extend_from_slice(&self.read_chunk(body, index).await?);
-        }
+        let whole = self.keeping_alive(self.local.read_body(body)).await??;
         Ok(Arc::new(Message {
-            body: whole.freeze(),
+            body: whole.ok_or(End::BodyMissing)?,
             external_body: None,
             ..(**message).clone()
         }))
     }
-}
-
-fn chunks(body: &ExternalBody) -> u64 {
-    body.length.div_ceil(CHUNK_BYTES as u64)
 }

@@ -69,7 +69,7 @@ impl Conversation<'_> {
         self.schedule_keep_alive();
         if self.wire.is_some() {
             // Inside a frame whose body is being read from the store.
-            return if self.holds_lease() {
+            return if self.local.holds_lease() {
                 self.write_some().map(drop)
             } else {
                 Ok(())
@@ -77,7 +77,7 @@ impl Conversation<'_> {
         }
         let mut front = match self.keep_alive.unfinished_bytes {
             0 => self.heartbeat(),
-            bytes if self.holds_lease() => self.out.write.split_to(bytes),
+            bytes if self.local.holds_lease() => self.out.write.split_to(bytes),
             _ => return Ok(()),
         };
         self.stream.write(&mut front)?;

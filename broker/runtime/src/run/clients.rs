@@ -9,6 +9,7 @@ use replicamq_core::{ConnectionId, Effect};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinError;
 
+use crate::client::InProcess;
 use crate::listener::{ListenError, Open, Places, Reserved};
 use crate::run::inbox::{Input, inbox};
 use crate::run::moderation::Moderation;
@@ -20,6 +21,7 @@ pub(crate) struct Clients {
     inbox_bytes_max: usize,
     may_chunk: Arc<AtomicBool>,
     ports: Ports,
+    in_process: InProcess,
     outboxes: BTreeMap<ConnectionId, Outbox>,
     /// Those with effects to hand over at the end of this turn.
     dirty: Vec<ConnectionId>,
@@ -57,6 +59,7 @@ struct Outbox {
 impl Clients {
     pub(crate) fn new(
         ports: Vec<Reserved>,
+        in_process: InProcess,
         connections_max: usize,
         inbox_bytes_max: usize,
         moderation: Arc<Moderation>,
@@ -66,6 +69,7 @@ impl Clients {
             inbox_bytes_max,
             may_chunk: Arc::default(),
             ports: Ports::Reserved(ports),
+            in_process,
             outboxes: BTreeMap::new(),
             dirty: Vec::new(),
             answered: Vec::new(),
@@ -99,6 +103,7 @@ impl Clients {
             ports.push(port.open(places.clone(), sender.clone())?);
             tracing::info!(%address, "listening for {language} clients");
         }
+        self.in_process.open(places, sender);
         self.ports = Ports::Open {
             ports,
             inputs,
@@ -121,6 +126,7 @@ impl Clients {
             }
         };
         drop(inputs);
+        self.in_process.close().await;
         let connections = self.outboxes.len();
         self.outboxes.clear();
         self.answered.clear();
@@ -161,7 +167,10 @@ impl Clients {
     /// The error of a connection that has panicked.
     pub(crate) fn take_panic(&mut self) -> Option<JoinError> {
         match &mut self.ports {
-            Ports::Open { ports, .. } => ports.iter_mut().find_map(Open::take_panic),
+            Ports::Open { ports, .. } => {
+                let of_port = ports.iter_mut().find_map(Open::take_panic);
+                of_port.or_else(|| self.in_process.take_panic())
+            }
             Ports::Reserved(_) => None,
         }
     }

@@ -394,12 +394,10 @@ impl Engine {
                     self.log_serving(epoch);
                     self.clients.identify(self.node.broker_id());
                     self.clients.open()?;
-                    self.progress.serving(true);
                 }
                 Effect::Retire => {
                     // They hear that there is no answer.
                     self.operators.clear();
-                    self.progress.serving(false);
                     self.decisions.forget();
                     self.clients.close().await?;
                 }

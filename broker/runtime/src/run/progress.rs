@@ -7,6 +7,7 @@ use replicamq_config::Language;
 use tokio::sync::watch;
 
 use crate::Error;
+use crate::client::Connector;
 use crate::host::Observer;
 
 /// The addresses that a node has bound, with the ports that the system chose.
@@ -23,8 +24,8 @@ pub(crate) struct State {
     pub(crate) listeners: Listeners,
     /// The store has been opened.
     pub(crate) is_opened: bool,
-    /// The node is master and accepts clients.
-    pub(crate) is_serving: bool,
+    /// Set while the node is master and accepts clients.
+    pub(crate) connector: Option<Connector>,
     /// Set after the node has released its ports, its store and its runtime.
     pub(crate) outcome: Option<Result<(), Error>>,
 }
@@ -44,14 +45,13 @@ impl Progress {
         self.state.send_modify(|state| state.is_opened = true);
     }
 
-    pub(super) fn serving(&self, is_serving: bool) {
-        self.state
-            .send_modify(|state| state.is_serving = is_serving);
+    pub(crate) fn serving(&self, connector: Option<Connector>) {
+        self.state.send_modify(|state| state.connector = connector);
     }
 
     pub(crate) fn ended(&self, outcome: Result<(), Error>) {
         self.state.send_modify(|state| {
-            state.is_serving = false;
+            state.connector = None;
             state.outcome = Some(outcome);
         });
     }

@@ -34,6 +34,7 @@ use super::rejoin::superseded;
 use super::repeats::Repeats;
 use super::without_master::Reminder;
 use crate::admin::{Board, Decisions};
+use crate::client::InProcess;
 use crate::listener::Reserved;
 
 /// The node does what is due at least so often: a scheduled message comes no later than that.
@@ -88,6 +89,7 @@ impl Process {
         let shares = Shares::of(self.config.limits.connection_bytes_max);
         Clients::new(
             ports,
+            InProcess::new(&self.config, self.lease.subscribe(), self.progress.clone()),
             connections_max,
             shares.inbox,
             Arc::clone(&self.moderation),
@@ -137,7 +139,6 @@ impl Process {
         };
         let ended = engine.run(&mut self.stop, &mut self.asked).await;
         let repairable = self.config.cluster.is_some() && engine.node.quorum().is_filled();
-        self.progress.serving(false);
         let retired = engine.clients.retire().await;
         engine.fetching.shutdown().await;
         engine.network.stop().await;

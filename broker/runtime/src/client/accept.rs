@@ -1,0 +1,112 @@
+//! Accepts in-process connections while the node is master, as a listener does for sockets.
+
+use std::sync::Arc;
+
+use replicamq_config::Config;
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio::task::{JoinError, JoinSet};
+
+use super::driver::Driver;
+use super::mailbox::{Mailbox, Session};
+use crate::Error;
+use crate::listener::{Places, note};
+use crate::local::{LocalConnection, next_id};
+use crate::run::inbox::InboxSender;
+use crate::run::progress::Progress;
+
+/// Connection requests that wait to be accepted.
+const BACKLOG: usize = 64;
+
+type Accepted = oneshot::Sender<Result<Session, Error>>;
+
+/// The application's way to ask for a connection.
+#[derive(Debug, Clone)]
+pub(crate) struct Connector(mpsc::Sender<Accepted>);
+
+impl Connector {
+    pub(super) async fn connect(&self) -> Result<Session, Error> {
+        let (accepted, session) = oneshot::channel();
+        self.0.send(accepted).await.map_err(|_| Error::NotMaster)?;
+        session.await.map_err(|_| Error::NotMaster)?
+    }
+}
+
+/// The node's end of the in-process transport.
+#[derive(Debug)]
+pub(crate) struct InProcess {
+    message_bytes_max: usize,
+    lease: watch::Receiver<u64>,
+    progress: Progress,
+    tasks: JoinSet<()>,
+}
+
+impl InProcess {
+    pub(crate) fn new(config: &Config, lease: watch::Receiver<u64>, progress: Progress) -> Self {
+        Self {
+            message_bytes_max: config.limits.frame_bytes_max,
+            lease,
+            progress,
+            tasks: JoinSet::new(),
+        }
+    }
+
+    pub(crate) fn open(&mut self, slots: Places, inbox: InboxSender) {
+        let (connector, requests) = mpsc::channel(BACKLOG);
+        let acceptor = Acceptor {
+            slots,
+            inbox,
+            lease: self.lease.clone(),
+            message_bytes_max: self.message_bytes_max,
+        };
+        self.tasks.spawn(acceptor.run(requests));
+        self.progress.serving(Some(Connector(connector)));
+    }
+
+    /// Closes all connections.
+    pub(crate) async fn close(&mut self) {
+        self.progress.serving(None);
+        self.tasks.shutdown().await;
+    }
+
+    /// The error of a connection that has panicked.
+    pub(crate) fn take_panic(&mut self) -> Option<JoinError> {
+        self.tasks.try_join_next()?.err()
+    }
+}
+
+struct Acceptor {
+    slots: Places,
+    inbox: InboxSender,
+    lease: watch::Receiver<u64>,
+    message_bytes_max: usize,
+}
+
+impl Acceptor {
+    async fn run(self, mut requests: mpsc::Receiver<Accepted>) {
+        let mut drivers = JoinSet::new();
+        loop {
+            // Both arms only wait.
+            tokio::select! {
+                Some(accepted) = requests.recv() => {
+                    // A session that is not received closes its connection.
+                    drop(accepted.send(self.accept(&mut drivers).await));
+                }
+                Some(ended) = drivers.join_next() => note(ended),
+                else => return,
+            }
+        }
+    }
+
+    async fn accept(&self, drivers: &mut JoinSet<()>) -> Result<Session, Error> {
+        let slot = self
+            .slots
+            .take()
+            .map_err(|full| Error::Refused(full.to_owned()))?;
+        let opened = LocalConnection::open(next_id(), self.inbox.clone(), self.lease.clone());
+        let (local, effects) = opened.await.map_err(|_| Error::NotMaster)?;
+        let mailbox = Arc::new(Mailbox::default());
+        let driver = Driver::new(local, Arc::clone(&mailbox), slot);
+        drivers.spawn(driver.run(effects));
+        Ok(Session::new(mailbox, self.message_bytes_max))
+    }
+}

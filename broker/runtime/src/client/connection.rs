@@ -1,0 +1,204 @@
+//! The application's handle of an in-process connection.
+
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::{Either, select};
+use replicamq_core::{Command, Peer, Send};
+use replicamq_transport::clock;
+
+use super::mailbox::{Request, Session};
+use super::message::milliseconds;
+use super::{Connector, Consumer, Message, Subscription, Transaction};
+use crate::Error;
+
+/// A connection to a broker in the same process, from [`Broker::connect`](crate::Broker::connect).
+///
+/// A destination is written `/queue/NAME` or `/topic/NAME`, or `queue://NAME` or `topic://NAME`. A plain name is a queue.
+///
+/// Clones share one connection and can be used concurrently. It closes when [`close`](Self::close) is called, when all
+/// clones, consumers, deliveries and transactions are dropped, or when the node stops being master. It does not
+/// reconnect. Dropping the future of a call does not withdraw a request that has been made.
+#[derive(Debug, Clone)]
+pub struct Connection {
+    session: Arc<Session>,
+}
+
+impl Connection {
+    pub(crate) async fn open(
+        connector: &Connector,
+        client_id: Option<String>,
+    ) -> Result<Self, Error> {
+        let session = Arc::new(connector.connect().await?);
+        let connect = |receipt| Command::Connect {
+            client_id,
+            // A connection with a name survives refusals.
+            name: Some(unique_name()),
+            peer: Peer::default(),
+            receipt,
+        };
+        session.call(connect).await?;
+        Ok(Self { session })
+    }
+
+    /// Sends a message, and waits until the broker confirms it: for a persistent message, until it is committed.
+    ///
+    /// The call waits while the destination or the store is full. Concurrent sends share commits, and those to one
+    /// destination keep the order in which their futures were first polled.
+    ///
+    /// # Errors
+    /// After [`Error::Closed`] the message may or may not be stored: see [`Message::with_id`].
+    pub async fn send(&self, destination: &str, message: impl Into<Message>) -> Result<(), Error> {
+        send(&self.session, message.into().into_send(destination)?).await
+    }
+
+    /// Starts a consumer.
+    pub async fn subscribe(
+        &self,
+        subscription: impl Into<Subscription>,
+    ) -> Result<Consumer, Error> {
+        Consumer::open(&self.session, subscription.into(), None).await
+    }
+
+    /// Deletes a durable subscription of this connection's client id, with its messages. It must have no consumer.
+    pub async fn delete_durable(&self, name: &str) -> Result<(), Error> {
+        let delete = |receipt| Command::DeleteDurable {
+            name: name.to_owned(),
+            receipt: Some(receipt),
+        };
+        self.session.call(delete).await
+    }
+
+    /// Begins a transaction. Several can be open at once.
+    pub async fn begin(&self) -> Result<Transaction, Error> {
+        Transaction::begin(&self.session).await
+    }
+
+    /// Sends a request with a new temporary queue as its `JMSReplyTo`, and returns the first reply.
+    ///
+    /// ```
+    /// # use std::time::Duration;
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), replicamq::Error> {
+    /// # let broker = replicamq::Broker::builder().memory().start().await?;
+    /// let connection = broker.connect().await?;
+    /// let mut requests = connection.subscribe("shout").await?;
+    /// let serve = async {
+    ///     let request = requests.receive().await?;
+    ///     connection.reply(&request, request.as_text().unwrap_or("").to_uppercase()).await?;
+    ///     request.ack().await
+    /// };
+    /// let ask = connection.request("shout", "hello", Duration::from_secs(30));
+    /// let (reply, ()) = tokio::try_join!(ask, serve)?;
+    /// assert_eq!(reply.as_text(), Some("HELLO"));
+    /// # broker.shutdown().await
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// [`Error::Timeout`] if no reply arrives in time. The request then stays in its queue unless it has a
+    /// [time to live](Message::with_time_to_live), and a later reply is discarded.
+    pub async fn request(
+        &self,
+        destination: &str,
+        message: impl Into<Message>,
+        timeout: Duration,
+    ) -> Result<Message, Error> {
+        let deadline_ms = clock::monotonic_ms() + milliseconds(timeout);
+        let queue = ReplyQueue {
+            session: &self.session,
+            address: format!("/remote-temp-queue/{}", unique_name()),
+        };
+        let create = |receipt| Command::Create {
+            address: queue.address.clone(),
+            receipt: Some(receipt),
+        };
+        self.session.call(create).await?;
+        let subscription = Subscription::new(&queue.address).prefetch(1);
+        let mut replies = Consumer::open(&self.session, subscription, Some(deadline_ms)).await?;
+        let request = message.into().with_reply_to(&queue.address);
+        // The timeout also applies while flow control blocks the send.
+        let reply = match select(
+            pin!(self.send(destination, request)),
+            pin!(replies.receive()),
+        )
+        .await
+        {
+            Either::Left((sent, reply)) => {
+                sent?;
+                reply.await?
+            }
+            Either::Right((reply, _)) => reply?,
+        };
+        let message = reply.to_message();
+        reply.ack_nowait();
+        Ok(message)
+    }
+
+    /// Sends a reply to the `JMSReplyTo` of a request. Unless the reply has a correlation id, it gets the request's
+    /// correlation id or message id.
+    pub async fn reply(&self, request: &Message, reply: impl Into<Message>) -> Result<(), Error> {
+        let no_address = || Error::Refused("the request has no reply-to destination".to_owned());
+        let destination = request.reply_to().ok_or_else(no_address)?;
+        let mut reply = reply.into();
+        if let (None, Some(id)) = (
+            reply.correlation_id(),
+            request.correlation_id().or(request.id()),
+        ) {
+            reply = reply.with_correlation_id(id);
+        }
+        self.send(destination, reply).await
+    }
+
+    /// Whether the connection has closed.
+    pub fn is_closed(&self) -> bool {
+        self.session.is_closed()
+    }
+
+    /// Closes the connection for all clones, after the broker has stored earlier acknowledgements.
+    ///
+    /// Unacknowledged messages are requeued, open transactions are rolled back, and blocked sends fail.
+    pub async fn close(self) -> Result<(), Error> {
+        self.session
+            .request(|_, confirm| Request::Close(Some(confirm)))
+            .await
+    }
+}
+
+/// Submits a send once the connection has memory for it, and waits for its confirmation.
+pub(super) async fn send(session: &Session, mut send: Send) -> Result<(), Error> {
+    let bytes = send.message.body.len() + send.message.properties.len();
+    if bytes > session.message_bytes_max {
+        return Err(Error::Refused(format!(
+            "the message has {bytes} bytes, and the limit is {}: split it, or raise frame_bytes_max",
+            session.message_bytes_max
+        )));
+    }
+    let memory = session.reserve(bytes).await;
+    let request = |receipt, confirm| {
+        send.receipt = Some(receipt);
+        Request::Send(Box::new(send), confirm, memory)
+    };
+    session.request(request).await
+}
+
+/// A name for a connection or a temporary queue, in the form that ActiveMQ's clients can parse.
+fn unique_name() -> String {
+    format!("ID:in-process-{:032x}:1", rand::random::<u128>())
+}
+
+/// Deletes a request's temporary queue, also if the request is cancelled.
+struct ReplyQueue<'a> {
+    session: &'a Session,
+    address: String,
+}
+
+impl Drop for ReplyQueue<'_> {
+    fn drop(&mut self) {
+        self.session.tell(Command::Delete {
+            address: std::mem::take(&mut self.address),
+            receipt: None,
+        });
+    }
+}

@@ -1,0 +1,256 @@
+//! The application's handles of a consumer and of its deliveries.
+
+use std::fmt;
+use std::ops::Deref;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::task::{Context, Poll, ready};
+
+use bytes::Bytes;
+use futures::{FutureExt, Stream, StreamExt};
+use replicamq_core::{
+    self as core, Acknowledge, Command, Disposition, SubscriptionId, TransactionId,
+};
+use replicamq_protocols::local;
+use tokio::sync::{mpsc, oneshot};
+
+use super::mailbox::{NOTHING_TAKEN, Request, Route, Session};
+use super::{Message, Subscription};
+use crate::Error;
+
+/// The capacity of a consumer's channel, which is allocated as it fills. The prefetch is the effective bound.
+const DELIVERIES_MAX: usize = u32::MAX as usize >> 4;
+
+/// The read of a delivery's body from the store.
+type BodyRead = oneshot::Receiver<Option<Bytes>>;
+
+/// A [`Stream`] of the deliveries of one subscription, from [`Connection::subscribe`](crate::Connection::subscribe).
+///
+/// Each delivery must be acknowledged. Closing or dropping the consumer requeues those that were not, after which they
+/// can no longer be acknowledged. If the subscription ends for another reason, the stream yields one error and ends.
+/// Only [`Error::Unreadable`] is followed by further items.
+///
+/// ```
+/// use futures::StreamExt;
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> Result<(), replicamq::Error> {
+/// # let broker = replicamq::Broker::builder().memory().start().await?;
+/// # let connection = broker.connect().await?;
+/// # connection.send("jobs", "stop").await?;
+///
+/// let mut jobs = connection.subscribe("jobs").await?;
+/// while let Some(job) = jobs.next().await {
+///     let job = job?;
+///     let is_last = job.as_text() == Some("stop");
+///     job.ack().await?;
+///     if is_last {
+///         break;
+///     }
+/// }
+/// # broker.shutdown().await
+/// # }
+/// ```
+pub struct Consumer {
+    session: Arc<Session>,
+    id: SubscriptionId,
+    deliveries: mpsc::Receiver<Result<core::Delivery, Error>>,
+    taken: Arc<AtomicU64>,
+    reading: Option<(core::Delivery, BodyRead)>,
+    has_ended: bool,
+}
+
+impl Consumer {
+    pub(super) async fn open(
+        session: &Arc<Session>,
+        Subscription(mut subscribe): Subscription,
+        deadline_ms: Option<u64>,
+    ) -> Result<Self, Error> {
+        let (sender, deliveries) = mpsc::channel(DELIVERIES_MAX);
+        let consumer = Self {
+            session: Arc::clone(session),
+            id: SubscriptionId(session.number()),
+            deliveries,
+            taken: Arc::new(AtomicU64::new(NOTHING_TAKEN)),
+            reading: None,
+            has_ended: false,
+        };
+        let route = Route {
+            deliveries: sender,
+            taken: Arc::clone(&consumer.taken),
+            deadline_ms,
+        };
+        subscribe.subscription = consumer.id;
+        let request = |receipt, confirm| {
+            subscribe.receipt = Some(receipt);
+            Request::Subscribe(Box::new(subscribe), route, confirm)
+        };
+        session.request(request).await?;
+        Ok(consumer)
+    }
+
+    /// Waits for the next delivery. Cancelling the call, for example with a timeout, loses no message.
+    pub async fn receive(&mut self) -> Result<Delivery, Error> {
+        self.next().await.unwrap_or(Err(Error::Closed))
+    }
+
+    /// Ends the subscription, and waits until its unacknowledged messages are requeued. A durable subscription remains.
+    pub async fn close(self) -> Result<(), Error> {
+        let request = |receipt, confirm| Request::Unsubscribe(self.id, Some((receipt, confirm)));
+        self.session.request(request).await
+    }
+
+    fn poll_delivery(&mut self, context: &mut Context<'_>) -> Poll<Result<Delivery, Error>> {
+        loop {
+            // Prefetched messages of a closed connection may have gone to another consumer.
+            if self.session.is_closed() {
+                return Poll::Ready(Err(Error::Closed));
+            }
+            if let Some((_, read)) = &mut self.reading {
+                let body = ready!(read.poll_unpin(context)).map_err(|_| Error::Closed)?;
+                let (delivery, _) = self.reading.take().expect("it was just polled");
+                return Poll::Ready(self.decode(&delivery, body));
+            }
+            let delivery = ready!(self.deliveries.poll_recv(context)).ok_or(Error::Closed)??;
+            let Some(body) = delivery.message.external_body.clone() else {
+                return Poll::Ready(self.decode(&delivery, None));
+            };
+            self.reading = Some((delivery, self.session.read_body(body)));
+        }
+    }
+
+    /// Decodes a delivery for the application. One that cannot be decoded goes to the dead-letter queue.
+    fn decode(&self, delivery: &core::Delivery, body: Option<Bytes>) -> Result<Delivery, Error> {
+        self.taken.store(delivery.delivery.0, Ordering::Release);
+        let acknowledge = Acknowledge::plain(self.id, delivery.delivery, Disposition::Accepted);
+        match local::read(&delivery.message, body) {
+            Ok(parts) => Ok(Delivery {
+                message: Message::received(parts),
+                session: Arc::clone(&self.session),
+                acknowledge,
+                is_redelivered: delivery.redelivered,
+                redeliveries: delivery.redeliveries,
+            }),
+            Err(error) => {
+                self.session.tell(Command::Acknowledge(Acknowledge {
+                    disposition: Disposition::Poisoned,
+                    cause: Some(error.to_string()),
+                    ..acknowledge
+                }));
+                Err(Error::Unreadable(error.to_string()))
+            }
+        }
+    }
+}
+
+impl Stream for Consumer {
+    type Item = Result<Delivery, Error>;
+
+    fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        if self.has_ended {
+            return Poll::Ready(None);
+        }
+        let item = ready!(self.poll_delivery(context));
+        self.has_ended = !matches!(item, Ok(_) | Err(Error::Unreadable(_)));
+        Poll::Ready(Some(item))
+    }
+}
+
+impl Drop for Consumer {
+    fn drop(&mut self) {
+        self.session.post(Request::Unsubscribe(self.id, None));
+    }
+}
+
+impl fmt::Debug for Consumer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Consumer")
+            .field("id", &self.id.0)
+            .finish_non_exhaustive()
+    }
+}
+
+/// A received [`Message`] that has yet to be acknowledged.
+///
+/// A delivery that is dropped stays unacknowledged, and counts toward the prefetch, until its consumer closes.
+#[must_use = "a delivery must be acknowledged"]
+pub struct Delivery {
+    message: Message,
+    pub(super) session: Arc<Session>,
+    acknowledge: Acknowledge,
+    is_redelivered: bool,
+    redeliveries: u32,
+}
+
+impl Delivery {
+    /// Whether the message may have been delivered before.
+    pub fn is_redelivered(&self) -> bool {
+        self.is_redelivered
+    }
+
+    /// The number of earlier deliveries that are known.
+    pub fn redeliveries(&self) -> u32 {
+        self.redeliveries
+    }
+
+    /// A copy of the message for sending it on. The broker gives the copy a new id.
+    pub fn forward(&self) -> Message {
+        self.to_message().without_id()
+    }
+
+    pub(super) fn to_message(&self) -> Message {
+        self.message.clone()
+    }
+
+    /// Acknowledges the message, and waits until that is committed.
+    pub async fn ack(self) -> Result<(), Error> {
+        self.settle(None).await
+    }
+
+    /// Acknowledges the message without waiting, which is much faster on a disk store. If the broker fails in the next
+    /// few milliseconds, the message is delivered again.
+    pub fn ack_nowait(self) {
+        self.session.tell(Command::Acknowledge(self.acknowledge));
+    }
+
+    /// Returns the message for redelivery. After the policy's redelivery limit it goes to the dead-letter queue.
+    pub async fn nack(mut self) -> Result<(), Error> {
+        self.acknowledge.disposition = Disposition::Rejected;
+        self.settle(None).await
+    }
+
+    /// Moves the message to the dead-letter queue at once, with a reason.
+    pub async fn dead_letter(mut self, reason: &str) -> Result<(), Error> {
+        self.acknowledge.disposition = Disposition::Poisoned;
+        self.acknowledge.cause = Some(reason.to_owned());
+        self.settle(None).await
+    }
+
+    pub(super) async fn settle(self, transaction: Option<TransactionId>) -> Result<(), Error> {
+        let acknowledge = |receipt| {
+            Command::Acknowledge(Acknowledge {
+                transaction,
+                receipt: Some(receipt),
+                ..self.acknowledge
+            })
+        };
+        self.session.call(acknowledge).await
+    }
+}
+
+impl Deref for Delivery {
+    type Target = Message;
+
+    fn deref(&self) -> &Message {
+        &self.message
+    }
+}
+
+impl fmt::Debug for Delivery {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Delivery")
+            .field("message", &self.message)
+            .field("redeliveries", &self.redeliveries)
+            .finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,169 @@
+//! The state that the handles of one connection share, and their queue of requests to its driver.
+
+use std::collections::VecDeque;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use bytes::Bytes;
+use replicamq_core::{Command, Delivery, Receipt, Send, Subscribe, SubscriptionId};
+use replicamq_proto::store::v1::ExternalBody;
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
+
+use crate::Error;
+
+/// The memory of one connection's unconfirmed sends. A larger message takes all of it.
+const UNCONFIRMED_BYTES_MAX: usize = 16 << 20;
+
+/// Charged for each send in addition to its encoded size.
+const SEND_OVERHEAD_BYTES: usize = 512;
+
+/// Receives the outcome of a request. It is dropped unanswered if the connection closes first.
+pub(super) type Confirm = oneshot::Sender<Result<(), Error>>;
+
+#[derive(Debug)]
+pub(super) enum Request {
+    /// A command that is submitted at once, and the waiter for its receipt if it has one.
+    Command(Box<Command>, Option<(Receipt, Confirm)>),
+    /// Observes flow control, in order with other sends and with the ends of transactions.
+    Send(Box<Send>, Confirm, OwnedSemaphorePermit),
+    /// A commit or a rollback, which must not overtake the sends of its transaction.
+    EndTransaction(Box<Command>, Option<(Receipt, Confirm)>),
+    /// Starts a subscription.
+    Subscribe(Box<Subscribe>, Route, Confirm),
+    /// Ends a subscription.
+    Unsubscribe(SubscriptionId, Option<(Receipt, Confirm)>),
+    ReadBody(Box<ExternalBody>, oneshot::Sender<Option<Bytes>>),
+    Close(Option<Confirm>),
+}
+
+/// The driver's end of a consumer.
+#[derive(Debug)]
+pub(super) struct Route {
+    pub(super) deliveries: mpsc::Sender<Result<Delivery, Error>>,
+    /// The last delivery that the application has taken, or [`NOTHING_TAKEN`].
+    pub(super) taken: Arc<AtomicU64>,
+    /// The consumer fails with a timeout at this time, by the monotonic clock.
+    pub(super) deadline_ms: Option<u64>,
+}
+
+/// Delivery ids have 63 bits.
+pub(super) const NOTHING_TAKEN: u64 = u64::MAX;
+
+/// Posting never waits, so that handles can post when they are dropped. A semaphore bounds the sends, and every other
+/// request stands for a call, a handle or an outstanding delivery.
+#[derive(Debug, Default)]
+pub(super) struct Mailbox {
+    queue: Mutex<Queue>,
+    posted: Notify,
+}
+
+#[derive(Debug, Default)]
+struct Queue {
+    requests: VecDeque<Request>,
+    is_closed: bool,
+}
+
+impl Mailbox {
+    fn queue(&self) -> MutexGuard<'_, Queue> {
+        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Waits for requests and takes all of them. It loses none if it is cancelled.
+    pub(super) async fn take(&self) -> VecDeque<Request> {
+        loop {
+            let requests = std::mem::take(&mut self.queue().requests);
+            if !requests.is_empty() {
+                return requests;
+            }
+            self.posted.notified().await;
+        }
+    }
+
+    /// Drops all present and future requests.
+    pub(super) fn close(&self) {
+        let mut queue = self.queue();
+        queue.is_closed = true;
+        queue.requests.clear();
+    }
+}
+
+/// The application's end of a connection, which closes when this is dropped.
+#[derive(Debug)]
+pub(super) struct Session {
+    mailbox: Arc<Mailbox>,
+    unconfirmed: Arc<Semaphore>,
+    pub(super) message_bytes_max: usize,
+    last_number: AtomicU64,
+}
+
+impl Session {
+    pub(super) fn new(mailbox: Arc<Mailbox>, message_bytes_max: usize) -> Self {
+        Self {
+            mailbox,
+            unconfirmed: Arc::new(Semaphore::new(UNCONFIRMED_BYTES_MAX)),
+            message_bytes_max,
+            last_number: AtomicU64::new(0),
+        }
+    }
+
+    /// A new number for a receipt, a subscription or a transaction.
+    pub(super) fn number(&self) -> u64 {
+        self.last_number.fetch_add(1, Ordering::Relaxed) + 1
+    }
+
+    pub(super) fn is_closed(&self) -> bool {
+        self.mailbox.queue().is_closed
+    }
+
+    pub(super) fn post(&self, request: Request) {
+        let mut queue = self.mailbox.queue();
+        if !queue.is_closed {
+            queue.requests.push_back(request);
+            drop(queue);
+            self.mailbox.posted.notify_one();
+        }
+    }
+
+    /// Posts a request at once, and returns the wait for its outcome.
+    pub(super) fn request<F: FnOnce(Receipt, Confirm) -> Request>(
+        &self,
+        request: F,
+    ) -> impl Future<Output = Result<(), Error>> + use<F> {
+        let (confirm, outcome) = oneshot::channel();
+        self.post(request(Receipt(self.number()), confirm));
+        async { outcome.await.unwrap_or(Err(Error::Closed)) }
+    }
+
+    /// Submits a command and waits for its receipt.
+    pub(super) async fn call(&self, command: impl FnOnce(Receipt) -> Command) -> Result<(), Error> {
+        let request =
+            |receipt, confirm| Request::Command(command(receipt).into(), Some((receipt, confirm)));
+        self.request(request).await
+    }
+
+    /// Submits a command that has no receipt.
+    pub(super) fn tell(&self, command: Command) {
+        self.post(Request::Command(command.into(), None));
+    }
+
+    /// Waits until the connection may have a further unconfirmed send of this size.
+    pub(super) async fn reserve(&self, bytes: usize) -> OwnedSemaphorePermit {
+        let bytes = (bytes + SEND_OVERHEAD_BYTES).min(UNCONFIRMED_BYTES_MAX);
+        let bytes = u32::try_from(bytes).expect("the limit fits");
+        let permit = Arc::clone(&self.unconfirmed).acquire_many_owned(bytes);
+        permit.await.expect("the semaphore is never closed")
+    }
+
+    /// The result is `None` if the store lacks the body.
+    pub(super) fn read_body(&self, body: Box<ExternalBody>) -> oneshot::Receiver<Option<Bytes>> {
+        let (reply, read) = oneshot::channel();
+        self.post(Request::ReadBody(body, reply));
+        read
+    }
+}
+
+impl Drop for Session {
+    fn drop(&mut self) {
+        self.post(Request::Close(None));
+    }
+}

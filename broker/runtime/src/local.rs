@@ -1,0 +1,103 @@
+//! A connection to the node loop without a socket. Socket sessions and the in-process client are both built on it.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use bytes::{Bytes, BytesMut};
+use replicamq_core::{CHUNK_BYTES, Command, ConnectionId, Effect, body_id};
+use replicamq_proto::store::v1::ExternalBody;
+use replicamq_transport::clock;
+use tokio::sync::{mpsc, watch};
+
+use crate::run::inbox::{InboxSender, OUTBOX_GROUPS_MAX, Retired};
+
+/// The broker's effects for one connection, in order, a group for each turn of the node loop. The channel closes when
+/// the node is no longer master.
+pub(crate) type Effects = mpsc::Receiver<Vec<Effect>>;
+
+/// One client's way to submit commands.
+///
+/// The owner must observe two rules. It passes an effect on to its client only while it
+/// [holds the lease](Self::holds_lease). After [`Effect::Hold`], it submits no sends until [`Effect::Resume`].
+#[derive(Debug, Clone)]
+pub(crate) struct LocalConnection {
+    id: ConnectionId,
+    inbox: InboxSender,
+    /// The end of the master's lease, by [`clock::monotonic_ms`].
+    lease: watch::Receiver<u64>,
+}
+
+/// An id that no other connection of this process has.
+pub(crate) fn next_id() -> ConnectionId {
+    static NEXT: AtomicU64 = AtomicU64::new(1);
+    ConnectionId(NEXT.fetch_add(1, Ordering::Relaxed))
+}
+
+/// The number of chunks in which a body is stored.
+pub(crate) fn chunks(body: &ExternalBody) -> u64 {
+    body.length.div_ceil(CHUNK_BYTES as u64)
+}
+
+impl LocalConnection {
+    /// Registers a connection with the node loop. Its first command must be [`Command::Connect`].
+    pub(crate) async fn open(
+        id: ConnectionId,
+        inbox: InboxSender,
+        lease: watch::Receiver<u64>,
+    ) -> Result<(Self, Effects), Retired> {
+        let (sender, effects) = mpsc::channel(OUTBOX_GROUPS_MAX);
+        inbox.opened(id, sender).await?;
+        Ok((Self { id, inbox, lease }, effects))
+    }
+
+    pub(crate) fn id(&self) -> ConnectionId {
+        self.id
+    }
+
+    /// Queues commands that take about `bytes` of memory. Waits while the node loop's queue is full.
+    pub(crate) async fn submit(&self, commands: Vec<Command>, bytes: usize) -> Result<(), Retired> {
+        self.inbox.commands(self.id, commands, bytes).await
+    }
+
+    /// Whether every node can store a body in chunks.
+    pub(crate) fn may_chunk(&self) -> bool {
+        self.inbox.may_chunk()
+    }
+
+    /// One chunk of a delivered message's body, or `None` if the store lacks it. Only one read may be in progress.
+    pub(crate) async fn read_chunk(
+        &self,
+        body: &ExternalBody,
+        index: u64,
+    ) -> Result<Option<Bytes>, Retired> {
+        self.inbox.read_chunk(self.id, body_id(body), index).await
+    }
+
+    /// Like [`Self::read_chunk`] for a whole body.
+    pub(crate) async fn read_body(&self, body: &ExternalBody) -> Result<Option<Bytes>, Retired> {
+        let mut whole = BytesMut::with_capacity(usize::try_from(body.length).unwrap_or(0));
+        for index in 0..chunks(body) {
+            let Some(chunk) = self.read_chunk(body, index).await? else {
+                return Ok(None);
+            };
+            whole.extend_from_slice(&chunk);
+        }
+        Ok(Some(whole.freeze()))
+    }
+
+    pub(crate) fn holds_lease(&self) -> bool {
+        *self.lease.borrow() > clock::monotonic_ms()
+    }
+
+    /// Waits until the lease is renewed. It may have lapsed again when the caller continues.
+    pub(crate) async fn lease_renewed(&self) -> Result<(), Retired> {
+        let mut lease = self.lease.clone();
+        let held = lease.wait_for(|ends_ms| *ends_ms > clock::monotonic_ms());
+        held.await.map(drop).map_err(|_| Retired)
+    }
+
+    /// Disconnects: unacknowledged deliveries are requeued, and open transactions are rolled back.
+    pub(crate) async fn close(&self) {
+        // A node that is no longer master has dropped the connection already.
+        drop(self.inbox.closed(self.id).await);
+    }
+}
