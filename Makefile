@@ -47,7 +47,7 @@ build-dev: ## build the binary for the demo and the tests, which compiles faster
 	@$(CARGO) build --locked --package replicamq-server
 	echo "Built $(DEV_BIN)"
 
-demo cluster-up drill test test-rust test-clients test-jms test-deploy test-upgrade: BIN = $(DEV_BIN)
+demo cluster-up drill test test-rust test-clients test-memory test-jms test-deploy test-upgrade: BIN = $(DEV_BIN)
 bench nemesis: BIN = $(RELEASE_BIN)
 demo cluster-up bench: DEPS = demo
 test test-long test-jms check: DEPS = lint
@@ -78,7 +78,7 @@ check: deps lint ## lint and the fast tests
 	$(CARGO) test --locked --workspace --lib --bins --test tidy
 
 .PHONY: test
-test: deps test-rust test-clients test-deploy ## the full test suite
+test: deps test-rust test-clients test-memory test-deploy ## the full test suite
 
 .PHONY: test-rust
 test-rust: build-dev ## unit tests, the simulator and cluster tests with real processes
@@ -135,8 +135,13 @@ test-clients: build-dev ## third-party clients in Python, Ruby, PHP, Perl, Java 
 	$(PYTHON) -m pytest -p no:cacheprovider tests/stomp_py
 	$(PYTHON) tests/jms/run --against replicamq
 
+.PHONY: test-memory
+test-memory: build-dev ## the same clients against one standalone broker with the memory store, without the tests that restart it
+	$(PYTHON) -m pytest -p no:cacheprovider tests/stomp_py --store memory
+	$(PYTHON) tests/jms/run --against memory
+
 .PHONY: test-jms
-test-jms: deps $(if $(filter replicamq,$(AGAINST)),build-dev) ## Java programs with ActiveMQ's own client, against ActiveMQ (AGAINST=replicamq: ours; ONLY=class: its tests; ROUNDS=n: kills)
+test-jms: deps $(if $(filter replicamq memory,$(AGAINST)),build-dev) ## Java programs with ActiveMQ's own client, against ActiveMQ (AGAINST=replicamq or memory: ours; ONLY=class: its tests; ROUNDS=n: kills)
 	@$(PYTHON) tests/jms/run $(if $(AGAINST),--against $(AGAINST)) $(if $(ONLY),--only $(ONLY)) $(if $(ROUNDS),--rounds $(ROUNDS))
 
 .PHONY: test-deploy

@@ -6,6 +6,7 @@ from pathlib import Path
 import doors
 from activemq import ActiveMQ
 from cluster_handle import LocalCluster, binary
+from memory_broker import MemoryBroker
 
 HERE = Path(__file__).resolve().parent
 
@@ -55,9 +56,10 @@ class Ours:
     """Three nodes. Each client port takes what clients of either protocol say."""
 
     unjudged = ()
+    new_cluster = LocalCluster
 
     def __init__(self, folder: Path):
-        self.cluster = LocalCluster(folder / "cluster")
+        self.cluster = self.new_cluster(folder / "cluster")
         self.certificates = self.cluster.folder
         self.cluster.run("configure", str(HERE / "policies.toml"))
         doors.add(self.certificates, client_auth="need")
@@ -90,6 +92,12 @@ class Ours:
         self.cluster.complete()
 
 
+class InMemory(Ours):
+    """One standalone broker with the memory store. It loses its messages when it stops, so the drills do not apply."""
+
+    new_cluster = MemoryBroker
+
+
 def for_java(folder: Path) -> None:
     """The certificates of the broker and of a client, and the authority, as Java wants them: broker.p12, orders.p12, ca.p12."""
     for name in ("broker", "orders"):
@@ -100,4 +108,4 @@ def for_java(folder: Path) -> None:
     subprocess.run(command, cwd=folder, check=True, capture_output=True)
 
 
-KINDS = {"activemq": Original, "replicamq": Ours}
+KINDS = {"activemq": Original, "replicamq": Ours, "memory": InMemory}

@@ -1,4 +1,7 @@
-"""One real cluster for all tests here: ZooKeeper and three brokers on free loopback ports."""
+"""One real cluster for all tests here: ZooKeeper and three brokers on free loopback ports.
+
+With `--store memory`, one standalone broker with the memory store replaces the cluster.
+"""
 
 import itertools
 import os
@@ -17,13 +20,41 @@ from cluster_handle import LocalCluster  # noqa: E402
 
 import doors  # noqa: E402
 from client import Client  # noqa: E402
+from memory_broker import MemoryBroker  # noqa: E402
+
+
+def pytest_addoption(parser):
+    parser.addoption("--store", choices=("replicated", "memory"), default="replicated", help="the store of the brokers under test")
+
+
+def pytest_configure(config):
+    config.addinivalue_line("markers", "restarts_broker: restarts, kills or fails over a broker; deselected by --store memory")
+
+
+def pytest_collection_modifyitems(config, items):
+    if config.getoption("store") == "memory":
+        deselected = [item for item in items if item.get_closest_marker("restarts_broker")]
+        config.hook.pytest_deselected(items=deselected)
+        items[:] = [item for item in items if item not in deselected]
 
 
 @pytest.fixture(scope="session")
-def cluster(tmp_path_factory):
+def store(pytestconfig):
+    """The value of `--store` for a standalone broker that a test starts itself."""
+    return pytestconfig.getoption("store")
+
+
+@pytest.fixture(scope="session")
+def new_cluster(store):
+    """Creates an unconfigured cluster in a folder, or the memory broker that replaces it."""
+    return MemoryBroker if store == "memory" else LocalCluster
+
+
+@pytest.fixture(scope="session")
+def cluster(tmp_path_factory, new_cluster):
     """A cluster whose nodes all run; a test that hurts one heals it before it ends."""
     folder = tmp_path_factory.mktemp("cluster")
-    cluster = LocalCluster(folder)
+    cluster = new_cluster(folder)
     cluster.run("configure", str(Path(__file__).with_name("policies.toml")))
     doors.add(folder)
     doors.add_user(folder)

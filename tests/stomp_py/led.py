@@ -1,6 +1,18 @@
 """What clients that are told what to do by `tell` go through, whatever language they are written in."""
 
 
+def sends_and_receives(cluster, led, queue, brokers):
+    """Sends, receives and acknowledges messages without a failover. Returns the response to `open`."""
+    bodies = [f"{number} 发送的消息" for number in range(10)]
+    opened = led.tell("open", *brokers)
+    for body in bodies:
+        assert led.tell("send", queue, body) == "sent"
+    led.tell("subscribe", queue)
+    assert [led.tell("take") for _ in bodies] == bodies
+    cluster.until("an empty queue", lambda _: cluster.depth(queue.rsplit("/", 1)[1]) == (0, 0))
+    return opened
+
+
 def goes_on_with_the_next_master(cluster, led, queue, brokers, count):
     """Half of `count` messages before the master dies, and the rest, with one more, after it. What the first `open` said."""
     name = queue.rsplit("/", 1)[1]

@@ -24,8 +24,9 @@ Connect = Callable[..., Any]
 class Brokers:
     """Standalone brokers, each started when a test first needs it."""
 
-    def __init__(self, folder: Path) -> None:
+    def __init__(self, folder: Path, store: str) -> None:
         self.folder = folder
+        self.store = store
         self.hosts: dict[str, Host] = {}
         self.admins: dict[str, str] = {}
         self.processes: list[subprocess.Popen[bytes]] = []
@@ -44,7 +45,7 @@ class Brokers:
             f'directory = "{self.folder / kind}"\nstomp = "tcp://127.0.0.1:{stomp}"\nopenwire = "none"\n'
             f'admin = "tcp://127.0.0.1:{admin}"\n' + ('compatibility = "activemq"\n' if kind == COMPATIBLE else "")
         )
-        command = [str(binary()), "serve", "--config", str(configuration)]
+        command = [str(binary()), "serve", "--config", str(configuration), "--store", self.store]
         self.processes.append(subprocess.Popen(command, env=clean_environment()))
         wait_for_port(stomp, self.processes[-1])
         return int(stomp)
@@ -61,8 +62,8 @@ class Brokers:
 
 
 @pytest.fixture(scope="module")
-def brokers(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Brokers]:
-    started = Brokers(tmp_path_factory.mktemp("dialect"))
+def brokers(tmp_path_factory: pytest.TempPathFactory, store: str) -> Iterator[Brokers]:
+    started = Brokers(tmp_path_factory.mktemp("dialect"), store)
     yield started
     for process in started.processes:
         process.kill()

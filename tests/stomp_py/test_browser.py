@@ -15,7 +15,7 @@ import pytest
 from lacking import not_tested
 
 from client import WAIT_SECONDS
-from led import goes_on_with_the_next_master
+from led import goes_on_with_the_next_master, sends_and_receives
 
 PAGE = Path(__file__).resolve().parent / "browser/page.html"
 BROWSERS = ("chromium-headless-shell", "chromium", "google-chrome")
@@ -95,6 +95,13 @@ def page(request, tmp_path):
     page.close()
 
 
+def test_a_page_sends_and_receives(cluster, page, queue):
+    page, scheme = page
+    brokers = [f"{scheme}://{doors.of_master(cluster, scheme)}/ws"]
+    assert sends_and_receives(cluster, page, queue, [brokers]) == "v12.stomp"
+
+
+@pytest.mark.restarts_broker
 def test_a_page_goes_on_with_the_next_master(cluster, page, queue):
     page, scheme = page
     brokers = [f"{scheme}://{host}/ws" for host in doors.of(cluster, scheme).values()]

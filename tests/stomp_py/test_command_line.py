@@ -23,15 +23,16 @@ POLICY = '[[policy]]\nqueue = "fragile"\nredeliveries_max = "0"\n'
 class Broker:
     """A standalone broker on ports that it chooses itself, with `folder` as its working directory."""
 
-    def __init__(self, folder: Path) -> None:
+    def __init__(self, folder: Path, store: str) -> None:
         self.folder = folder
+        self.store = store
         self.environment = clean_environment() | {"HOME": str(folder / "home")}
         (folder / "node.toml").write_text(f'directory = "~/data"\n{POLICY}', encoding="utf-8-sig")
         self.process: subprocess.Popen[bytes] | None = None
 
     def start(self, *flags: str) -> None:
         command = [str(binary()), "serve", "--config", "node.toml", "--openwire", "none", *flags]
-        command += ["--stomp", "127.0.0.1:0", "--admin", "127.0.0.1:0"]
+        command += ["--stomp", "127.0.0.1:0", "--admin", "127.0.0.1:0", "--store", self.store]
         with (self.folder / "log").open("wb") as log:
             self.process = subprocess.Popen(command, env=self.environment, cwd=self.folder, stderr=log)
         self.admin = self.logged(r"replicamq status --node ([\d.:]+)")[1]
@@ -69,8 +70,8 @@ class Broker:
 
 
 @pytest.fixture
-def stopped(tmp_path: Path) -> Iterator[Broker]:
-    broker = Broker(tmp_path)
+def stopped(tmp_path: Path, store: str) -> Iterator[Broker]:
+    broker = Broker(tmp_path, store)
     yield broker
     broker.stop()
 
@@ -105,6 +106,7 @@ def test_sighup_is_logged_and_survived(broker: Broker) -> None:
     assert broker.process.returncode == 0
 
 
+@pytest.mark.restarts_broker
 def test_a_standalone_broker_keeps_its_name_when_the_host_changes(stopped: Broker) -> None:
     stopped.start("--hostname", "first")
     stopped.run("send", "orders", "kept")
@@ -117,6 +119,7 @@ def test_a_standalone_broker_keeps_its_name_when_the_host_changes(stopped: Broke
         stopped.start("--node", "other")
 
 
+@pytest.mark.restarts_broker
 def test_a_store_in_a_folder_named_tilde_wins_over_the_home_directory(stopped: Broker) -> None:
     stopped.start()
     stopped.logged(re.escape(f"directory={stopped.folder}/home/data"))

@@ -6,6 +6,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+import pytest
+
 from client import Client
 from cluster_handle import binary, free_ports, wait_for_port
 
@@ -29,6 +31,7 @@ def connected(directory: Path, mode: str) -> Iterator[Client]:
             broker.terminate()
 
 
+@pytest.mark.restarts_broker
 def test_the_mode_selects_the_dialect_and_the_identity_stays(tmp_path: Path) -> None:
     ids = set()
     modes = (("replicamq", 9 * HOUR_MS, [b"last"]), ("activemq", 9 * HOUR_MS // 2, [b"first", b"last"]))

@@ -8,6 +8,8 @@ from stomp_failover import Producer, connect, hosts
 
 from client import Inbox
 
+pytestmark = pytest.mark.restarts_broker
+
 COUNT = 3000
 # A failover takes well under a second; this machine may be busy.
 GAP_SECONDS_MAX = 5.0

@@ -23,7 +23,7 @@ send_fail_if_no_space = true
 class Broker:
     """One that stands alone, and the commands of its operator."""
 
-    def __init__(self, folder):
+    def __init__(self, folder, store):
         stomp, admin = free_ports(2)
         self.host = ("127.0.0.1", stomp)
         self.admin = f"127.0.0.1:{admin}"
@@ -31,7 +31,7 @@ class Broker:
         configuration.write_text(
             f'directory = "{folder / "data"}"\nstomp = "tcp://127.0.0.1:{stomp}"\nopenwire = "none"\nadmin = "tcp://{self.admin}"\n{POLICIES}'
         )
-        command = [str(binary()), "serve", "--config", str(configuration)]
+        command = [str(binary()), "serve", "--config", str(configuration), "--store", store]
         self.process = subprocess.Popen(command, env=clean_environment())
         self.until(lambda: self.call("status").returncode == 0)
 
@@ -59,8 +59,8 @@ class Broker:
 
 
 @pytest.fixture(scope="module")
-def broker(tmp_path_factory):
-    broker = Broker(tmp_path_factory.mktemp("alone"))
+def broker(tmp_path_factory, store):
+    broker = Broker(tmp_path_factory.mktemp("alone"), store)
     yield broker
     broker.stop()
 

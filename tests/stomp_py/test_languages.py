@@ -9,7 +9,7 @@ import pytest
 from lacking import not_tested
 
 from client import WAIT_SECONDS
-from led import goes_on_with_the_next_master
+from led import goes_on_with_the_next_master, sends_and_receives
 
 FOLDER = Path(__file__).resolve().parent / "languages"
 # The command, and what shows that the client is installed.
@@ -56,6 +56,11 @@ def led(request):
     client.close()
 
 
+def test_a_client_of_another_language_sends_and_receives(cluster, led, queue):
+    sends_and_receives(cluster, led, queue, [f"{host}:{port}" for host, port in cluster.clients().values()])
+
+
+@pytest.mark.restarts_broker
 def test_a_client_of_another_language_goes_on_with_the_next_master(cluster, led, queue):
     brokers = [f"{host}:{port}" for host, port in cluster.clients().values()]
     goes_on_with_the_next_master(cluster, led, queue, brokers, count=20)

@@ -16,6 +16,7 @@ def disk_bytes(folder):
     return int(subprocess.run(["du", "-sB1", folder], capture_output=True, text=True).stdout.split()[0])
 
 
+@pytest.mark.restarts_broker
 def test_100_mib_reach_many_virtual_topic_queues_through_a_failover(cluster, client, names):
     topic = f"VirtualTopic.{next(names)}"
     queues = [f"/queue/Consumer.app{number}.{topic}" for number in range(40)]

@@ -2,6 +2,8 @@
 
 import time
 
+import pytest
+
 
 def count(frame):
     return frame.headers.get("JMSXDeliveryCount", "1")
@@ -37,6 +39,7 @@ def test_what_waits_lets_others_pass(client, queue_with):
     one.ack(last)
 
 
+@pytest.mark.restarts_broker
 def test_the_next_master_counts_on(cluster, client, queue_with):
     queue = queue_with("patient")
     one = client()

@@ -5,13 +5,12 @@ import json
 import pytest
 
 from client import tool
-from cluster_handle import LocalCluster
 
 
 @pytest.fixture(scope="module")
-def cluster(tmp_path_factory):
+def cluster(tmp_path_factory, new_cluster):
     """A separate cluster: these tests kill its master and fill its table of destinations."""
-    own = LocalCluster(tmp_path_factory.mktemp("retention"))
+    own = new_cluster(tmp_path_factory.mktemp("retention"))
     own.run("start")
     yield own
     own.run("stop")
@@ -23,6 +22,7 @@ def operate(cluster, *arguments):
     return result.stdout
 
 
+@pytest.mark.restarts_broker
 def test_absent_consumers_get_exactly_their_messages_after_a_failover(cluster, client):
     wildcard = "/queue/Consumer.a.VirtualTopic.shop.>"
     absent = client(headers={"client-id": "absent"})

@@ -1,5 +1,8 @@
 """Selectors: who asks for some messages gets those, and the rest is for others."""
 
+import pytest
+
+
 def test_consumers_of_a_queue_get_what_they_select_and_the_rest_stays(client, queue):
     producer, cheap, rest = client(), client(), client()
     for price in (5, 10, 15, 20):
@@ -43,6 +46,7 @@ def test_subscribers_of_a_topic_get_what_they_select(client, topic):
     assert red.bodies(2) == [b"red", b"red"]
 
 
+@pytest.mark.restarts_broker
 def test_a_durable_subscription_with_a_selector_survives_the_master(client, cluster, topic):
     name = topic.rsplit("/", 1)[1]
     wish = {"activemq.subscriptionName": name, "selector": "colour IN ('red', 'green')"}

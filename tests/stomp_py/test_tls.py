@@ -72,6 +72,7 @@ def test_the_log_names_whose_certificate_a_client_showed(cluster, secured):
     logged(cluster, "(CN=orders,O=Shop)")
 
 
+@pytest.mark.restarts_broker
 def test_our_own_tools_find_the_master_over_tls_and_go_on_with_the_next(cluster, replicamq, queue):
     brokers = f"failover:({','.join(f'ssl://{host}' for host in doors.of(cluster, 'ssl').values())})"
     sent = replicamq("send", "--broker", brokers, queue, "before")
@@ -116,12 +117,12 @@ def test_replicas_keep_every_port_closed(cluster):
                     socket.create_connection(address(host), timeout=5)
 
 
-def standalone(cluster, tmp_path, **files):
+def standalone(cluster, tmp_path, store, **files):
     """A broker alone with one port, which wants certificates; the process and its port."""
     port = free_ports(1)[0]
     files = {"certificate": "broker.pem", "key": "broker.key", "client-ca": "ca.pem"} | files
     command = [str(binary()), "serve", "--stomp", f"ssl://127.0.0.1:{port}", "--openwire", "none", "--admin", "none"]
-    command += ["--directory", str(tmp_path / "data")]
+    command += ["--directory", str(tmp_path / "data"), "--store", store]
     for name, file in files.items():
         command += [f"--tls-{name}", str(cluster.folder / file)]
     with open(tmp_path / "log", "w") as log:
@@ -129,9 +130,9 @@ def standalone(cluster, tmp_path, **files):
     return process, ("127.0.0.1", port)
 
 
-def test_a_client_without_a_certificate_is_refused_where_it_needs_one(cluster, tmp_path, queue):
+def test_a_client_without_a_certificate_is_refused_where_it_needs_one(cluster, tmp_path, store, queue):
     folder = cluster.folder
-    process, host = standalone(cluster, tmp_path)
+    process, host = standalone(cluster, tmp_path, store)
     try:
         deadline = time.monotonic() + WAIT_SECONDS
         while True:
@@ -154,8 +155,8 @@ def test_a_client_without_a_certificate_is_refused_where_it_needs_one(cluster, t
         process.wait(WAIT_SECONDS)
 
 
-def test_a_wrong_file_is_refused_with_its_key_and_the_cure(cluster, tmp_path):
-    process, _ = standalone(cluster, tmp_path, key="ca.key")
+def test_a_wrong_file_is_refused_with_its_key_and_the_cure(cluster, tmp_path, store):
+    process, _ = standalone(cluster, tmp_path, store, key="ca.key")
     assert process.wait(WAIT_SECONDS) == 2
     log = (tmp_path / "log").read_text()
     assert "--tls-key: " in log and "the key does not match the certificate in" in log and "hint: " in log, log

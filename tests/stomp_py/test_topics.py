@@ -43,6 +43,7 @@ def test_a_durable_subscription_waits_for_its_subscriber(client, topic, ack):
     assert third.bodies(1) == [b"d"]
 
 
+@pytest.mark.restarts_broker
 def test_a_durable_subscription_survives_the_master(client, cluster, topic):
     name = topic.rsplit("/", 1)[1]
     one = client(headers={"client-id": name})
