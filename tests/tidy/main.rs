@@ -37,6 +37,18 @@ const MAY_DEPEND: &[(&str, &[&str], &[&str])] = &[
     ("core", &["proto"], &["prost"]),
     ("protocols", &["core", "proto"], &[]),
     ("node", &["core", "quorum", "proto"], &["prost"]),
+    ("config", &["core", "log", "quorum"], &[]),
+    ("transport", &["config"], &["rustix", "tokio", "tracing"]),
+    (
+        "storage",
+        &["core", "proto", "quorum", "store"],
+        &["prost", "tokio"],
+    ),
+    (
+        "tools",
+        &["config", "core", "proto", "protocols", "transport"],
+        &["rand", "rustix", "tokio", "tonic"],
+    ),
     (
         "simulation",
         &["core", "log", "node", "proto", "quorum"],
@@ -112,6 +124,22 @@ fn crates_depend_only_on_what_the_table_allows() {
                 );
             }
         }
+    }
+}
+
+#[test]
+fn the_library_leaves_the_process_to_its_host() {
+    let library = &dependencies()["replicamq"];
+    for name in [
+        "replicamq-server",
+        "replicamq-tools",
+        "sd-notify",
+        "tracing-subscriber",
+    ] {
+        assert!(
+            !library.contains(name),
+            "the library must not depend on {name}"
+        );
     }
 }
 

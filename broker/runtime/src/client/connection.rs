@@ -19,7 +19,7 @@ use crate::Error;
 ///
 /// Clones share one connection and can be used concurrently. It closes when [`close`](Self::close) is called, when all
 /// clones, consumers, deliveries and transactions are dropped, or when the node stops being master. It does not
-/// reconnect. Dropping the future of a call does not withdraw a request that has been made.
+/// reconnect. If the future of a call is dropped, its request may or may not take effect.
 #[derive(Debug, Clone)]
 pub struct Connection {
     session: Arc<Session>,
@@ -137,7 +137,7 @@ impl Connection {
     }
 
     /// Sends a reply to the `JMSReplyTo` of a request. Unless the reply has a correlation id, it gets the request's
-    /// correlation id or message id.
+    /// correlation id or message id. If the requester has given up and deleted its temporary queue, the reply is discarded.
     pub async fn reply(&self, request: &Message, reply: impl Into<Message>) -> Result<(), Error> {
         let no_address = || Error::Refused("the request has no reply-to destination".to_owned());
         let destination = request.reply_to().ok_or_else(no_address)?;
@@ -148,7 +148,10 @@ impl Connection {
         ) {
             reply = reply.with_correlation_id(id);
         }
-        self.send(destination, reply).await
+        match self.send(destination, reply).await {
+            Err(Error::DestinationGone(_)) => Ok(()),
+            sent => sent,
+        }
     }
 
     /// Whether the connection has closed.
@@ -166,7 +169,7 @@ impl Connection {
     }
 }
 
-/// Submits a send once the connection has memory for it, and waits for its confirmation.
+/// Submits a send and waits for its confirmation.
 pub(super) async fn send(session: &Session, mut send: Send) -> Result<(), Error> {
     let bytes = send.message.body.len() + send.message.properties.len();
     if bytes > session.message_bytes_max {
@@ -175,10 +178,9 @@ pub(super) async fn send(session: &Session, mut send: Send) -> Result<(), Error>
             session.message_bytes_max
         )));
     }
-    let memory = session.reserve(bytes).await;
     let request = |receipt, confirm| {
         send.receipt = Some(receipt);
-        Request::Send(Box::new(send), confirm, memory)
+        Request::Send(Box::new(send), confirm)
     };
     session.request(request).await
 }

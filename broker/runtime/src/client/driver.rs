@@ -19,6 +19,9 @@ use crate::run::inbox::Retired;
 /// Sends are submitted in groups of about this size, and effects are handled between two groups.
 const GROUP_BYTES: usize = 64 << 10;
 
+/// An estimate of the memory that a send takes besides its body and properties.
+const SEND_OVERHEAD_BYTES: usize = 512;
+
 /// The application's handles number their receipts from 1.
 const CLOSE_RECEIPT: Receipt = Receipt(0);
 
@@ -32,8 +35,9 @@ pub(super) struct Driver {
     outgoing: VecDeque<Request>,
     /// The broker has asked for no further sends.
     is_held: bool,
-    /// A send keeps its share of the connection's memory until it is confirmed.
-    waiters: BTreeMap<Receipt, (Confirm, Option<OwnedSemaphorePermit>)>,
+    /// The length of `outgoing` at which cancelled sends are next removed from it.
+    sweep_at: usize,
+    waiters: BTreeMap<Receipt, Confirm>,
     routes: BTreeMap<SubscriptionId, Route>,
     deadlines: BTreeSet<(u64, SubscriptionId)>,
     /// Callers of `close`, once the connection is closing.
@@ -55,6 +59,7 @@ impl Driver {
             commands: Vec::new(),
             outgoing: VecDeque::new(),
             is_held: false,
+            sweep_at: 0,
             waiters: BTreeMap::new(),
             routes: BTreeMap::new(),
             deadlines: BTreeSet::new(),
@@ -109,7 +114,7 @@ impl Driver {
             Request::Close(confirm) => self.begin_close(confirm),
             _ if self.closing.is_some() => {}
             Request::Command(command, waiter) => self.push(*command, waiter),
-            Request::Send(..) | Request::EndTransaction(..) => self.outgoing.push_back(request),
+            Request::Send(..) | Request::EndTransaction(..) => self.enqueue(request),
             Request::Subscribe(subscribe, route, confirm) => {
                 let subscription = subscribe.subscription;
                 self.deadlines
@@ -126,9 +131,18 @@ impl Driver {
 
     fn push(&mut self, command: Command, waiter: Option<(Receipt, Confirm)>) {
         self.commands.push(command);
-        if let Some((receipt, confirm)) = waiter {
-            self.waiters.insert(receipt, (confirm, None));
+        self.waiters.extend(waiter);
+    }
+
+    /// Drops cancelled sends now and then, so that a producer that keeps timing out does not fill the memory.
+    fn enqueue(&mut self, request: Request) {
+        if self.is_held && self.outgoing.len() >= self.sweep_at {
+            let is_cancelled =
+                |one: &Request| matches!(one, Request::Send(_, confirm) if confirm.is_closed());
+            self.outgoing.retain(|one| !is_cancelled(one));
+            self.sweep_at = 2 * self.outgoing.len();
         }
+        self.outgoing.push_back(request);
     }
 
     /// Messages that the application has not taken are requeued without counting as delivered.
@@ -199,7 +213,7 @@ impl Driver {
                 }
             }
             Effect::Hold { .. } => self.is_held = true,
-            Effect::Resume { .. } => self.is_held = false,
+            Effect::Resume { .. } => (self.is_held, self.sweep_at) = (false, 0),
             Effect::Replaced { .. } => self.is_done = true,
             Effect::Waits { .. }
             | Effect::ReadOnly { .. }
@@ -215,6 +229,9 @@ impl Driver {
     fn on_refusal(&mut self, receipt: Option<Receipt>, refusal: &Refusal) {
         let error = Error::Refused(refusal.to_string());
         match (receipt, refusal) {
+            (Some(receipt), Refusal::DestinationGone { address }) => {
+                self.answer(receipt, Err(Error::DestinationGone(address.clone())));
+            }
             (Some(receipt), _) => self.answer(receipt, Err(error)),
             (
                 None,
@@ -237,7 +254,7 @@ impl Driver {
 
     fn answer(&mut self, receipt: Receipt, outcome: Result<(), Error>) {
         self.is_done |= receipt == CLOSE_RECEIPT;
-        if let Some((confirm, _)) = self.waiters.remove(&receipt) {
+        if let Some(confirm) = self.waiters.remove(&receipt) {
             drop(confirm.send(outcome));
         }
     }
@@ -250,13 +267,12 @@ impl Driver {
             && let Some(request) = self.outgoing.pop_front()
         {
             match request {
-                Request::Send(mut send, confirm, memory) => {
+                Request::Send(mut send, confirm) => {
                     self.upload(&mut send).await?;
-                    bytes += memory
-                        .num_permits()
-                        .min(send.message.body.len() + GROUP_BYTES);
+                    let message = &send.message;
+                    bytes += message.body.len() + message.properties.len() + SEND_OVERHEAD_BYTES;
                     let receipt = send.receipt.expect("every send is confirmed");
-                    self.waiters.insert(receipt, (confirm, Some(memory)));
+                    self.waiters.insert(receipt, confirm);
                     self.commands.push(Command::Send(send));
                 }
                 Request::EndTransaction(command, waiter) => self.push(*command, waiter),

@@ -7,15 +7,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use bytes::Bytes;
 use replicamq_core::{Command, Delivery, Receipt, Send, Subscribe, SubscriptionId};
 use replicamq_proto::store::v1::ExternalBody;
-use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
+use tokio::sync::{Notify, mpsc, oneshot};
 
 use crate::Error;
-
-/// The memory of one connection's unconfirmed sends. A larger message takes all of it.
-const UNCONFIRMED_BYTES_MAX: usize = 16 << 20;
-
-/// Charged for each send in addition to its encoded size.
-const SEND_OVERHEAD_BYTES: usize = 512;
 
 /// Receives the outcome of a request. It is dropped unanswered if the connection closes first.
 pub(super) type Confirm = oneshot::Sender<Result<(), Error>>;
@@ -25,7 +19,7 @@ pub(super) enum Request {
     /// A command that is submitted at once, and the waiter for its receipt if it has one.
     Command(Box<Command>, Option<(Receipt, Confirm)>),
     /// Observes flow control, in order with other sends and with the ends of transactions.
-    Send(Box<Send>, Confirm, OwnedSemaphorePermit),
+    Send(Box<Send>, Confirm),
     /// A commit or a rollback, which must not overtake the sends of its transaction.
     EndTransaction(Box<Command>, Option<(Receipt, Confirm)>),
     /// Starts a subscription.
@@ -49,8 +43,8 @@ pub(super) struct Route {
 /// Delivery ids have 63 bits.
 pub(super) const NOTHING_TAKEN: u64 = u64::MAX;
 
-/// Posting never waits, so that handles can post when they are dropped. A semaphore bounds the sends, and every other
-/// request stands for a call, a handle or an outstanding delivery.
+/// Posting never waits, so requests keep the order of their calls, and handles can post when they are dropped. Each
+/// request stands for a call in progress, a handle or an outstanding delivery, which bounds their number.
 #[derive(Debug, Default)]
 pub(super) struct Mailbox {
     queue: Mutex<Queue>,
@@ -91,7 +85,6 @@ impl Mailbox {
 #[derive(Debug)]
 pub(super) struct Session {
     mailbox: Arc<Mailbox>,
-    unconfirmed: Arc<Semaphore>,
     pub(super) message_bytes_max: usize,
     last_number: AtomicU64,
 }
@@ -100,7 +93,6 @@ impl Session {
     pub(super) fn new(mailbox: Arc<Mailbox>, message_bytes_max: usize) -> Self {
         Self {
             mailbox,
-            unconfirmed: Arc::new(Semaphore::new(UNCONFIRMED_BYTES_MAX)),
             message_bytes_max,
             last_number: AtomicU64::new(0),
         }
@@ -144,14 +136,6 @@ impl Session {
     /// Submits a command that has no receipt.
     pub(super) fn tell(&self, command: Command) {
         self.post(Request::Command(command.into(), None));
-    }
-
-    /// Waits until the connection may have a further unconfirmed send of this size.
-    pub(super) async fn reserve(&self, bytes: usize) -> OwnedSemaphorePermit {
-        let bytes = (bytes + SEND_OVERHEAD_BYTES).min(UNCONFIRMED_BYTES_MAX);
-        let bytes = u32::try_from(bytes).expect("the limit fits");
-        let permit = Arc::clone(&self.unconfirmed).acquire_many_owned(bytes);
-        permit.await.expect("the semaphore is never closed")
     }
 
     /// The result is `None` if the store lacks the body.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use replicamq_core::{IdKind, Send};
+use replicamq_core::{Address, IdKind, Send};
 use replicamq_protocols::local::{self, Body, Parts, Value};
 use replicamq_transport::clock;
 
@@ -34,10 +34,9 @@ pub struct Message {
 impl Message {
     /// A message with any kind of body.
     pub fn new(body: Body) -> Self {
-        Self::received(Parts {
-            body,
-            ..Parts::default()
-        })
+        let mut message = Self::default();
+        message.parts.body = body;
+        message
     }
 
     /// A text message.
@@ -58,7 +57,9 @@ impl Message {
         Self::new(Body::Map(entries.collect()))
     }
 
-    pub(super) fn received(parts: Parts) -> Self {
+    pub(super) fn received(mut parts: Parts) -> Self {
+        parts.destination = canonical(parts.destination);
+        parts.original_destination = parts.original_destination.map(canonical);
         Self {
             parts,
             time_to_live: Duration::ZERO,
@@ -223,7 +224,7 @@ impl Message {
     /// A send without a transaction or a receipt.
     pub(super) fn into_send(self, destination: &str) -> Result<Send, Error> {
         let mut parts = self.parts;
-        destination.clone_into(&mut parts.destination);
+        parts.destination = canonical(destination.to_owned());
         parts.timestamp_ms = clock::unix_ms();
         if !self.time_to_live.is_zero() {
             parts.expires_ms = parts
@@ -247,6 +248,15 @@ impl Message {
             receipt: None,
         })
     }
+}
+
+/// Rewrites the address of a single queue or topic as `/queue/NAME` or `/topic/NAME`. Others are returned unchanged.
+fn canonical(address: String) -> String {
+    if address.starts_with('/') {
+        return address;
+    }
+    let parsed = Address::parse(&address, usize::MAX).map(|parsed| parsed.to_string());
+    parsed.unwrap_or(address)
 }
 
 /// Rounds up, and stays within the range of a Java `long` when it is added to the present time.

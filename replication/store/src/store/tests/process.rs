@@ -152,3 +152,20 @@ fn a_start_removes_what_is_left_of_a_checkpoint_under_way() {
     open(&path).store.close();
     assert!(!staging.exists());
 }
+
+#[test]
+fn a_panic_on_a_store_thread_is_reported_as_fatal() {
+    let directory = tempfile::tempdir().unwrap();
+    let (sender, events) = mpsc::sync_channel(16);
+    let notify = move |event| match event {
+        StoreEvent::Loaded { .. } => panic!("injected"),
+        event => drop(sender.try_send(event)),
+    };
+    let opened = Store::open(options(directory.path()), Arc::new(notify)).unwrap();
+    opened.store.load(everything());
+    let event = events.recv_timeout(Duration::from_secs(30)).unwrap();
+    let StoreEvent::Fatal(FatalError::Panicked { thread }) = event else {
+        panic!("{event:?}");
+    };
+    assert_eq!(thread, "replicamq-store");
+}
