@@ -94,7 +94,7 @@ test-upgrade: build-dev ## upgrade a running cluster from the previous release, 
 	$(CARGO) test --locked --workspace --test upgrade
 
 .PHONY: test-install
-test-install: dist ## check the results of `make install` and `cargo install --git`
+test-install: dist ## check the results of `make install` and `cargo install --git`, and use the library by git URL
 	$(PYTHON) -m pytest -p no:cacheprovider tests/install_py
 
 .PHONY: reference
@@ -153,6 +153,7 @@ lint: ## rustfmt, clippy, ruff, mypy and shellcheck
 	cargo fmt --all --check
 	$(PYTHON) tests/lint/run.py
 	$(CARGO) clippy --locked --workspace --all-targets -- -D warnings
+	$(CARGO) clippy --locked --package replicamq --no-default-features -- -D warnings
 
 .PHONY: docs
 docs: ## the crates' documentation, warnings denied
@@ -201,6 +202,10 @@ bench-core: ## measure the core's cost per message, queue and consumer (BENCH="s
 .PHONY: bench-codec
 bench-codec: ## measure OpenWire encoding and decoding
 	cargo bench --locked --package replicamq-protocols --bench openwire
+
+.PHONY: bench-embedded
+bench-embedded: ## measure the startup time and the in-process throughput of an embedded memory broker
+	cargo bench --locked --package replicamq --no-default-features --bench embedded
 
 .PHONY: figures
 figures: deps dist ## the STOMP figures of docs/benchmarks.md, against Debian's ActiveMQ (half an hour; needs the package activemq)
