@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use futures::StreamExt;
 use futures::future::try_join_all;
+use futures::{FutureExt, StreamExt};
 use replicamq::{Error, Message, Subscription, Value};
 use replicamq_harness::wait::PATIENCE;
 
@@ -147,7 +147,7 @@ async fn a_durable_subscription_collects_messages_while_it_is_offline() {
 
 #[tokio::test]
 async fn each_request_gets_its_own_reply_and_leaves_no_queue_behind() {
-    let (broker, connection) = start(memory().set("destinations_max", 60)).await;
+    let (broker, connection) = start(memory().set("destinations_max", 600)).await;
     let responder = broker.connect().await.unwrap();
     let mut requests = responder.subscribe("double").await.unwrap();
     let serve = async {
@@ -161,8 +161,8 @@ async fn each_request_gets_its_own_reply_and_leaves_no_queue_behind() {
         }
     };
     let ask = async {
-        for _ in 0..10 {
-            let asked = (0..20).map(|n| connection.request("double", n.to_string(), PATIENCE));
+        for _ in 0..2 {
+            let asked = (0..1_500).map(|n| connection.request("double", n.to_string(), PATIENCE));
             for (n, reply) in try_join_all(asked).await.unwrap().iter().enumerate() {
                 assert_eq!(reply.as_text(), Some(&*format!("{n}{n}")));
                 assert!(reply.correlation_id().is_some());
@@ -175,10 +175,14 @@ async fn each_request_gets_its_own_reply_and_leaves_no_queue_behind() {
 #[tokio::test]
 async fn a_request_times_out_and_its_late_reply_is_discarded() {
     let (_broker, connection) = start(memory()).await;
-    let unanswered = connection.request("idle", "anyone?", Duration::from_millis(30));
-    assert_eq!(soon(unanswered).await, Err(Error::Timeout));
     let mut idle = connection.subscribe("idle").await.unwrap();
-    let request = next(&mut idle).await;
+    // A short timeout may expire before its request is sent.
+    let request = eventually(async || {
+        let unanswered = connection.request("idle", "anyone?", Duration::from_millis(30));
+        assert_eq!(soon(unanswered).await, Err(Error::Timeout));
+        idle.receive().now_or_never().map(Result::unwrap)
+    })
+    .await;
     assert_eq!(connection.reply(&request, "late").await, Ok(()));
     let sent = connection.send(request.reply_to().unwrap(), "late").await;
     assert!(matches!(sent, Err(Error::DestinationGone(_))));
@@ -287,4 +291,18 @@ async fn queues_are_administered_in_process() {
     admin.delete_queue("b").await.unwrap();
     assert_eq!(destination(&broker, "/queue/b").await, None);
     assert!(matches!(admin.purge("b", "").await, Err(Error::Refused(_))));
+}
+
+#[tokio::test]
+async fn a_prefetched_message_that_expires_is_skipped() {
+    let (_broker, connection) = start(memory()).await;
+    let mut consumer = connection.subscribe("q").await.unwrap();
+    let mut dead = connection.subscribe("ActiveMQ.DLQ").await.unwrap();
+    let brief = |text| Message::text(text).with_time_to_live(Duration::from_millis(50));
+    connection.send("q", brief("stale")).await.unwrap();
+    connection.send("q", "fresh").await.unwrap();
+    // The broker expires this one, which shows that the first is past its time too.
+    connection.send("unread", brief("clock")).await.unwrap();
+    while take(&mut dead).await != "clock" {}
+    assert_eq!(take(&mut consumer).await, "fresh");
 }

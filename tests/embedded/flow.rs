@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures::future::try_join_all;
 use replicamq::{Broker, Error, Message};
 
-use crate::{destination, eventually, memory, next, soon, start};
+use crate::{destination, eventually, memory, next, soon, start, take};
 
 const LIMIT: u64 = 1 << 20;
 
@@ -75,4 +75,39 @@ async fn closing_does_not_wait_for_a_blocked_commit() {
     };
     let (committed, closed) = soon(async { tokio::join!(transaction.commit(), close) }).await;
     assert_eq!((committed, closed), (Err(Error::Closed), Ok(())));
+}
+
+#[tokio::test]
+async fn cancelled_sends_are_withdrawn_and_block_nothing() {
+    let policy = "[[policy]]\nqueue = 'q'\nqueue_messages_max = 1";
+    let (broker, connection) = start(memory().toml(policy)).await;
+    connection.send("q", "fills it").await.unwrap();
+    let abandoned = try_join_all((0..400).map(|_| connection.send("q", vec![0; 500_000])));
+    tokio::select! {
+        sent = abandoned => panic!("{sent:?}"),
+        _ = until_blocked(&broker) => {}
+    }
+    soon(connection.send("other", "x")).await.unwrap();
+    let mut consumer = connection.subscribe("q").await.unwrap();
+    assert_eq!(take(&mut consumer).await, "fills it");
+    connection.send("q", "next").await.unwrap();
+    assert!(
+        take(&mut consumer).await == "next",
+        "a cancelled send arrived"
+    );
+}
+
+#[tokio::test]
+async fn a_transaction_cannot_grow_far_beyond_the_limit() {
+    let (_broker, connection) = start(memory().set("store_bytes_max", 8 * LIMIT)).await;
+    let transaction = connection.begin().await.unwrap();
+    let mut accepted = 0;
+    let refusal = loop {
+        match transaction.send("q", vec![0; 1 << 20]).await {
+            Ok(()) => accepted += 1,
+            Err(refusal) => break refusal,
+        }
+    };
+    assert!((8..=17).contains(&accepted), "{accepted}");
+    assert!(refusal.to_string().contains("store_bytes_max"), "{refusal}");
 }

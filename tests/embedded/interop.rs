@@ -22,7 +22,7 @@ fn class_path() -> String {
 
 #[tokio::test]
 async fn java_and_rust_answer_each_other_with_typed_messages() {
-    let (broker, connection) = start(memory().openwire(ANY_PORT)).await;
+    let (broker, connection) = start(memory().stomp(ANY_PORT).openwire(ANY_PORT)).await;
     let mut java = tokio::process::Command::new("java");
     java.args(["-cp", &class_path(), &format!("{TESTS}/embedded/Peer.java")]);
     let mut java = java

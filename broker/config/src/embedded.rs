@@ -18,8 +18,8 @@ const DEFAULTS: &str = "openwire = 'none'\nstomp = 'none'\nadmin = 'none'";
 pub struct Embedded {
     /// Single keys, with their values in the form that flags take.
     pub settings: BTreeMap<String, String>,
-    /// Text in the format of a configuration file.
-    pub toml: String,
+    /// Texts in the format of a configuration file. A later one overrides an earlier one.
+    pub texts: Vec<String>,
     pub file: Option<PathBuf>,
 }
 
@@ -27,11 +27,9 @@ impl Embedded {
     pub fn load(&self) -> Result<Loaded, Refusal> {
         let mut origins = Origins::default();
         let mut keys = file::parse(&self.settings_as_toml(), Path::new("builder"), &mut origins)?;
-        keys = keys.or(file::parse(
-            &self.toml,
-            Path::new("TOML text"),
-            &mut origins,
-        )?);
+        for text in self.texts.iter().rev() {
+            keys = keys.or(file::parse(text, Path::new("TOML text"), &mut origins)?);
+        }
         if let Some(path) = &self.file {
             keys = keys.or(file::read(path, &mut origins)?);
         }
@@ -75,7 +73,7 @@ mod tests {
             .map(|&(key, value)| (key.into(), value.into()));
         let embedded = Embedded {
             settings: settings.collect(),
-            toml: toml.to_owned(),
+            texts: toml.split("---").map(str::to_owned).collect(),
             file: None,
         };
         embedded.load().map_err(|refusal| refusal.to_string())
@@ -92,8 +90,8 @@ mod tests {
     }
 
     #[test]
-    fn settings_override_the_text() {
-        let text = "store = 'memory'\nconnections_max = 7\ndurables_max = 8";
+    fn settings_override_texts_and_later_texts_earlier_ones() {
+        let text = "store = 'memory'\ndurables_max = 7\n[[policy]]\nqueue = 'q'\nprefetch = 1---connections_max = 7\ndurables_max = 8";
         let limits = load(&[("connections_max", "9")], text)
             .unwrap()
             .config

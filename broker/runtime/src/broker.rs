@@ -129,7 +129,7 @@ impl Broker {
         self.state.borrow().listeners.admin
     }
 
-    /// The advertised URLs of all connectors, such as `tcp://127.0.0.1:61616` and `stomp://127.0.0.1:61613`.
+    /// The advertised URLs of all connectors, OpenWire first, such as `tcp://127.0.0.1:61616` and `stomp://127.0.0.1:61613`.
     pub fn client_urls(&self) -> Vec<String> {
         self.state.borrow().listeners.urls.clone()
     }

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use replicamq_config::Embedded;
+use replicamq_config::{Embedded, StoreKind};
 
 use crate::{Broker, Error, host};
 
@@ -83,10 +83,10 @@ impl Builder {
         self
     }
 
-    /// Adds text in the format of a configuration file, for example with `[[policy]]` tables. The texts of several
-    /// calls are joined, and override [`config_file`](Self::config_file).
+    /// Adds text in the format of a configuration file, for example with `[[policy]]` tables. The keys of a later
+    /// call override those of an earlier one, and those of [`config_file`](Self::config_file).
     pub fn toml(mut self, text: &str) -> Self {
-        self.sources.toml.extend([text, "\n"]);
+        self.sources.texts.push(text.to_owned());
         self
     }
 
@@ -115,6 +115,10 @@ impl Builder {
         self.invalid.map_or(Ok(()), Err)?;
         let invalid = |refusal: replicamq_config::Refusal| Error::Config(refusal.to_string());
         let mut loaded = self.sources.load().map_err(invalid)?;
+        if loaded.config.store == StoreKind::Replicated && !cfg!(feature = "rocksdb") {
+            let problem = "this build has only the memory store: call memory(), or enable the `rocksdb` feature of the replicamq crate";
+            return Err(Error::Config(problem.to_owned()));
+        }
         host::prepare(&mut loaded).map_err(invalid)?;
         for warning in &loaded.warnings {
             tracing::warn!("{warning}");

@@ -73,6 +73,8 @@ pub struct DestinationStatus {
     pub dequeued: u64,
     /// The number of messages delivered and not yet acknowledged.
     pub in_flight: u64,
+    /// The number of messages that slow subscribers of a topic have lost.
+    pub dropped: u64,
     /// The number of connections that flow control keeps from sending here.
     pub blocked_producers: u32,
     /// Whether delivery is paused.
@@ -137,6 +139,7 @@ impl Admin {
             enqueued: status.enqueued,
             dequeued: status.dequeued,
             in_flight: status.in_flight,
+            dropped: status.dropped,
             blocked_producers: status.waiting,
             is_paused: status.is_paused,
         };

@@ -4,11 +4,11 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::{Either, select};
+use futures::future::select;
 use replicamq_core::{Command, Peer, Send};
 use replicamq_transport::clock;
 
-use super::mailbox::{Request, Session};
+use super::mailbox::{PostOnDrop, Request, Session};
 use super::message::milliseconds;
 use super::{Connector, Consumer, Message, Subscription, Transaction};
 use crate::Error;
@@ -45,7 +45,8 @@ impl Connection {
     /// Sends a message, and waits until the broker confirms it: for a persistent message, until it is committed.
     ///
     /// The call waits while the destination or the store is full. Concurrent sends share commits, and those to one
-    /// destination keep the order in which their futures were first polled.
+    /// destination keep the order in which their futures were first polled. Cancelling a blocked send withdraws it. If
+    /// many megabytes of blocked sends pile up, the connection's sends to other destinations wait too.
     ///
     /// # Errors
     /// After [`Error::Closed`] the message may or may not be stored: see [`Message::with_id`].
@@ -58,7 +59,7 @@ impl Connection {
         &self,
         subscription: impl Into<Subscription>,
     ) -> Result<Consumer, Error> {
-        Consumer::open(&self.session, subscription.into(), None).await
+        Consumer::open(&self.session, subscription.into()).await
     }
 
     /// Deletes a durable subscription of this connection's client id, with its messages. It must have no consumer.
@@ -75,7 +76,8 @@ impl Connection {
         Transaction::begin(&self.session).await
     }
 
-    /// Sends a request with a new temporary queue as its `JMSReplyTo`, and returns the first reply.
+    /// Sends a request with a new temporary queue as its `JMSReplyTo`, and returns the first reply. At most 500 requests
+    /// of a connection are under way at a time; further ones wait for their turn.
     ///
     /// ```
     /// # use std::time::Duration;
@@ -105,32 +107,38 @@ impl Connection {
         message: impl Into<Message>,
         timeout: Duration,
     ) -> Result<Message, Error> {
-        let deadline_ms = clock::monotonic_ms() + milliseconds(timeout);
-        let queue = ReplyQueue {
-            session: &self.session,
-            address: format!("/remote-temp-queue/{}", unique_name()),
+        let at_ms = clock::monotonic_ms() + milliseconds(timeout);
+        let timer = async {
+            let start = |receipt, confirm| Request::StartTimer(at_ms, receipt, confirm);
+            let stop = |receipt| Some(Request::StopTimer(at_ms, receipt));
+            self.session
+                .cancellable(start, stop)
+                .await
+                .and(Err(Error::Timeout))
         };
+        let exchange = pin!(self.exchange(destination, message.into()));
+        select(exchange, pin!(timer)).await.factor_first().0
+    }
+
+    async fn exchange(&self, destination: &str, request: Message) -> Result<Message, Error> {
+        let _turn = self.session.pending_replies.acquire().await;
+        let address = format!("/remote-temp-queue/{}", unique_name());
+        let delete = Command::Delete {
+            address: address.clone(),
+            receipt: None,
+        };
+        let _queue = PostOnDrop(&self.session, Some(Request::Command(delete.into(), None)));
         let create = |receipt| Command::Create {
-            address: queue.address.clone(),
+            address: address.clone(),
             receipt: Some(receipt),
         };
         self.session.call(create).await?;
-        let subscription = Subscription::new(&queue.address).prefetch(1);
-        let mut replies = Consumer::open(&self.session, subscription, Some(deadline_ms)).await?;
-        let request = message.into().with_reply_to(&queue.address);
-        // The timeout also applies while flow control blocks the send.
-        let reply = match select(
-            pin!(self.send(destination, request)),
-            pin!(replies.receive()),
-        )
-        .await
-        {
-            Either::Left((sent, reply)) => {
-                sent?;
-                reply.await?
-            }
-            Either::Right((reply, _)) => reply?,
-        };
+        let mut replies = self
+            .subscribe(Subscription::new(&address).prefetch(1))
+            .await?;
+        self.send(destination, request.with_reply_to(address))
+            .await?;
+        let reply = replies.receive().await?;
         let message = reply.to_message();
         reply.ack_nowait();
         Ok(message)
@@ -180,27 +188,14 @@ pub(super) async fn send(session: &Session, mut send: Send) -> Result<(), Error>
     }
     let request = |receipt, confirm| {
         send.receipt = Some(receipt);
-        Request::Send(Box::new(send), confirm)
+        Request::Send(Box::new(send), receipt, confirm)
     };
-    session.request(request).await
+    session
+        .cancellable(request, |receipt| Some(Request::Withdraw(receipt)))
+        .await
 }
 
 /// A name for a connection or a temporary queue, in the form that ActiveMQ's clients can parse.
 fn unique_name() -> String {
     format!("ID:in-process-{:032x}:1", rand::random::<u128>())
-}
-
-/// Deletes a request's temporary queue, also if the request is cancelled.
-struct ReplyQueue<'a> {
-    session: &'a Session,
-    address: String,
-}
-
-impl Drop for ReplyQueue<'_> {
-    fn drop(&mut self) {
-        self.session.tell(Command::Delete {
-            address: std::mem::take(&mut self.address),
-            receipt: None,
-        });
-    }
 }

@@ -13,6 +13,7 @@ use replicamq_core::{
     self as core, Acknowledge, Command, Disposition, SubscriptionId, TransactionId,
 };
 use replicamq_protocols::local;
+use replicamq_transport::clock;
 use tokio::sync::{mpsc, oneshot};
 
 use super::mailbox::{NOTHING_TAKEN, Request, Route, Session};
@@ -30,6 +31,9 @@ type BodyRead = oneshot::Receiver<Option<Bytes>>;
 /// Each delivery must be acknowledged. Closing or dropping the consumer requeues those that were not, after which they
 /// can no longer be acknowledged. If the subscription ends for another reason, the stream yields one error and ends.
 /// Only [`Error::Unreadable`] is followed by further items.
+///
+/// Messages that expire before the application takes them are skipped. A topic subscriber that is not
+/// [durable](Subscription::durable) loses its oldest pending messages if it falls too far behind.
 ///
 /// ```
 /// use futures::StreamExt;
@@ -64,7 +68,6 @@ impl Consumer {
     pub(super) async fn open(
         session: &Arc<Session>,
         Subscription(mut subscribe): Subscription,
-        deadline_ms: Option<u64>,
     ) -> Result<Self, Error> {
         let (sender, deliveries) = mpsc::channel(DELIVERIES_MAX);
         let consumer = Self {
@@ -78,7 +81,6 @@ impl Consumer {
         let route = Route {
             deliveries: sender,
             taken: Arc::clone(&consumer.taken),
-            deadline_ms,
         };
         subscribe.subscription = consumer.id;
         let request = |receipt, confirm| {
@@ -112,6 +114,11 @@ impl Consumer {
                 return Poll::Ready(self.decode(&delivery, body));
             }
             let delivery = ready!(self.deliveries.poll_recv(context)).ok_or(Error::Closed)??;
+            if (1..=clock::unix_ms()).contains(&delivery.message.expires_ms) {
+                let expired = Acknowledge::plain(self.id, delivery.delivery, Disposition::Expired);
+                self.session.tell(Command::Acknowledge(expired));
+                continue;
+            }
             let Some(body) = delivery.message.external_body.clone() else {
                 return Poll::Ready(self.decode(&delivery, None));
             };

@@ -1,6 +1,6 @@
 //! The task on the broker's thread that serves one in-process connection.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -30,16 +30,16 @@ pub(super) struct Driver {
     mailbox: Arc<Mailbox>,
     /// The commands for the next submission.
     commands: Vec<Command>,
-    /// Sends and ends of transactions that have not been submitted. Other requests overtake them, so that a consumer
+    /// Sends and ends of transactions that have not been submitted, in call order. Other requests overtake them, so that a consumer
     /// can make the space for which a producer on the same connection waits.
-    outgoing: VecDeque<Request>,
+    outgoing: BTreeMap<Receipt, Request>,
     /// The broker has asked for no further sends.
     is_held: bool,
-    /// The length of `outgoing` at which cancelled sends are next removed from it.
-    sweep_at: usize,
+    /// Cancelled sends, for the next submission.
+    withdrawn: BTreeSet<Receipt>,
     waiters: BTreeMap<Receipt, Confirm>,
     routes: BTreeMap<SubscriptionId, Route>,
-    deadlines: BTreeSet<(u64, SubscriptionId)>,
+    deadlines: BTreeSet<(u64, Receipt)>,
     /// Callers of `close`, once the connection is closing.
     closing: Option<Vec<Confirm>>,
     is_done: bool,
@@ -57,9 +57,9 @@ impl Driver {
             local,
             mailbox,
             commands: Vec::new(),
-            outgoing: VecDeque::new(),
+            outgoing: BTreeMap::new(),
             is_held: false,
-            sweep_at: 0,
+            withdrawn: BTreeSet::new(),
             waiters: BTreeMap::new(),
             routes: BTreeMap::new(),
             deadlines: BTreeSet::new(),
@@ -114,12 +114,24 @@ impl Driver {
             Request::Close(confirm) => self.begin_close(confirm),
             _ if self.closing.is_some() => {}
             Request::Command(command, waiter) => self.push(*command, waiter),
-            Request::Send(..) | Request::EndTransaction(..) => self.enqueue(request),
+            Request::Send(_, receipt, _) | Request::EndTransaction(_, receipt, _) => {
+                self.outgoing.insert(receipt, request);
+            }
+            Request::Withdraw(receipt) => {
+                if self.outgoing.remove(&receipt).is_none() && self.waiters.contains_key(&receipt) {
+                    self.withdrawn.insert(receipt);
+                }
+            }
+            Request::StartTimer(at_ms, receipt, confirm) => {
+                self.deadlines.insert((at_ms, receipt));
+                self.waiters.insert(receipt, confirm);
+            }
+            Request::StopTimer(at_ms, receipt) => {
+                self.deadlines.remove(&(at_ms, receipt));
+                self.waiters.remove(&receipt);
+            }
             Request::Subscribe(subscribe, route, confirm) => {
-                let subscription = subscribe.subscription;
-                self.deadlines
-                    .extend(route.deadline_ms.map(|at_ms| (at_ms, subscription)));
-                self.routes.insert(subscription, route);
+                self.routes.insert(subscribe.subscription, route);
                 let waiter = subscribe.receipt.map(|receipt| (receipt, confirm));
                 self.push(Command::Subscribe(subscribe), waiter);
             }
@@ -134,20 +146,9 @@ impl Driver {
         self.waiters.extend(waiter);
     }
 
-    /// Drops cancelled sends now and then, so that a producer that keeps timing out does not fill the memory.
-    fn enqueue(&mut self, request: Request) {
-        if self.is_held && self.outgoing.len() >= self.sweep_at {
-            let is_cancelled =
-                |one: &Request| matches!(one, Request::Send(_, confirm) if confirm.is_closed());
-            self.outgoing.retain(|one| !is_cancelled(one));
-            self.sweep_at = 2 * self.outgoing.len();
-        }
-        self.outgoing.push_back(request);
-    }
-
     /// Messages that the application has not taken are requeued without counting as delivered.
     fn unsubscribe(&mut self, subscription: SubscriptionId, waiter: Option<(Receipt, Confirm)>) {
-        let Some(route) = self.remove_route(subscription) else {
+        let Some(route) = self.routes.remove(&subscription) else {
             return drop(waiter.map(|(_, confirm)| confirm.send(Ok(()))));
         };
         let seen = match route.taken.load(Ordering::Acquire) {
@@ -160,14 +161,6 @@ impl Driver {
             receipt: waiter.as_ref().map(|(receipt, _)| *receipt),
         };
         self.push(command, waiter);
-    }
-
-    fn remove_route(&mut self, subscription: SubscriptionId) -> Option<Route> {
-        let route = self.routes.remove(&subscription)?;
-        if let Some(at_ms) = route.deadline_ms {
-            self.deadlines.remove(&(at_ms, subscription));
-        }
-        Some(route)
     }
 
     /// Waits for the broker to store earlier acknowledgements, but not for blocked sends.
@@ -186,15 +179,8 @@ impl Driver {
     }
 
     fn time_out(&mut self) {
-        if let Some((_, subscription)) = self.deadlines.pop_first() {
-            self.fail(subscription, Error::Timeout);
-            self.unsubscribe(subscription, None);
-        }
-    }
-
-    fn fail(&self, subscription: SubscriptionId, error: Error) {
-        if let Some(route) = self.routes.get(&subscription) {
-            drop(route.deliveries.try_send(Err(error)));
+        if let Some((_, receipt)) = self.deadlines.pop_first() {
+            self.answer(receipt, Err(Error::Timeout));
         }
     }
 
@@ -213,7 +199,7 @@ impl Driver {
                 }
             }
             Effect::Hold { .. } => self.is_held = true,
-            Effect::Resume { .. } => (self.is_held, self.sweep_at) = (false, 0),
+            Effect::Resume { .. } => self.is_held = false,
             Effect::Replaced { .. } => self.is_done = true,
             Effect::Waits { .. }
             | Effect::ReadOnly { .. }
@@ -227,11 +213,8 @@ impl Driver {
     }
 
     fn on_refusal(&mut self, receipt: Option<Receipt>, refusal: &Refusal) {
-        let error = Error::Refused(refusal.to_string());
+        let error = error_of(refusal);
         match (receipt, refusal) {
-            (Some(receipt), Refusal::DestinationGone { address }) => {
-                self.answer(receipt, Err(Error::DestinationGone(address.clone())));
-            }
             (Some(receipt), _) => self.answer(receipt, Err(error)),
             (
                 None,
@@ -239,8 +222,9 @@ impl Driver {
                 | Refusal::TooSlow { subscription, .. }
                 | Refusal::KeptTooLong { subscription, .. },
             ) => {
-                self.fail(*subscription, error);
-                self.remove_route(*subscription);
+                if let Some(route) = self.routes.remove(subscription) {
+                    drop(route.deliveries.try_send(Err(error)));
+                }
             }
             (None, _) => {
                 let connection = self.local.id().0;
@@ -261,21 +245,26 @@ impl Driver {
 
     /// Submits the pending commands, and the next group of sends unless they are held.
     async fn submit(&mut self) -> Result<(), Retired> {
+        if !self.withdrawn.is_empty() {
+            let receipts = std::mem::take(&mut self.withdrawn);
+            self.commands.push(Command::Withdraw { receipts });
+        }
         let mut bytes = 0;
         while !self.is_held
             && bytes < GROUP_BYTES
-            && let Some(request) = self.outgoing.pop_front()
+            && let Some((_, request)) = self.outgoing.pop_first()
         {
             match request {
-                Request::Send(mut send, confirm) => {
+                Request::Send(mut send, receipt, confirm) => {
                     self.upload(&mut send).await?;
                     let message = &send.message;
                     bytes += message.body.len() + message.properties.len() + SEND_OVERHEAD_BYTES;
-                    let receipt = send.receipt.expect("every send is confirmed");
                     self.waiters.insert(receipt, confirm);
                     self.commands.push(Command::Send(send));
                 }
-                Request::EndTransaction(command, waiter) => self.push(*command, waiter),
+                Request::EndTransaction(command, receipt, confirm) => {
+                    self.push(*command, Some((receipt, confirm)));
+                }
                 _ => unreachable!("only these two kinds are queued"),
             }
         }
@@ -307,6 +296,21 @@ impl Driver {
         message.external_body = Some(Box::default());
         Ok(())
     }
+}
+
+/// Rewords the refusals whose remedy differs for this client.
+fn error_of(refusal: &Refusal) -> Error {
+    Error::Refused(match refusal {
+        Refusal::DestinationGone { address } => return Error::DestinationGone(address.clone()),
+        Refusal::ClientIdMissing => {
+            "a durable subscription needs a client id: connect with connect_as".to_owned()
+        }
+        Refusal::SubscriptionUnknown => {
+            "the consumer was closed or dropped, which requeued its unacknowledged messages"
+                .to_owned()
+        }
+        _ => refusal.to_string(),
+    })
 }
 
 /// The driver is also dropped when its node stops being master. All waiting calls then fail.

@@ -7,9 +7,12 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use bytes::Bytes;
 use replicamq_core::{Command, Delivery, Receipt, Send, Subscribe, SubscriptionId};
 use replicamq_proto::store::v1::ExternalBody;
-use tokio::sync::{Notify, mpsc, oneshot};
+use tokio::sync::{Notify, Semaphore, mpsc, oneshot};
 
 use crate::Error;
+
+/// Requests that wait for a reply at a time. Each has a temporary queue, of which a connection may have 1,000.
+const PENDING_REPLIES_MAX: usize = 500;
 
 /// Receives the outcome of a request. It is dropped unanswered if the connection closes first.
 pub(super) type Confirm = oneshot::Sender<Result<(), Error>>;
@@ -19,9 +22,14 @@ pub(super) enum Request {
     /// A command that is submitted at once, and the waiter for its receipt if it has one.
     Command(Box<Command>, Option<(Receipt, Confirm)>),
     /// Observes flow control, in order with other sends and with the ends of transactions.
-    Send(Box<Send>, Confirm),
+    Send(Box<Send>, Receipt, Confirm),
     /// A commit or a rollback, which must not overtake the sends of its transaction.
-    EndTransaction(Box<Command>, Option<(Receipt, Confirm)>),
+    EndTransaction(Box<Command>, Receipt, Confirm),
+    /// Cancels a send, unless the broker has accepted it.
+    Withdraw(Receipt),
+    /// Fails with a timeout at this time, by the monotonic clock.
+    StartTimer(u64, Receipt, Confirm),
+    StopTimer(u64, Receipt),
     /// Starts a subscription.
     Subscribe(Box<Subscribe>, Route, Confirm),
     /// Ends a subscription.
@@ -36,8 +44,6 @@ pub(super) struct Route {
     pub(super) deliveries: mpsc::Sender<Result<Delivery, Error>>,
     /// The last delivery that the application has taken, or [`NOTHING_TAKEN`].
     pub(super) taken: Arc<AtomicU64>,
-    /// The consumer fails with a timeout at this time, by the monotonic clock.
-    pub(super) deadline_ms: Option<u64>,
 }
 
 /// Delivery ids have 63 bits.
@@ -86,6 +92,7 @@ impl Mailbox {
 pub(super) struct Session {
     mailbox: Arc<Mailbox>,
     pub(super) message_bytes_max: usize,
+    pub(super) pending_replies: Semaphore,
     last_number: AtomicU64,
 }
 
@@ -94,6 +101,7 @@ impl Session {
         Self {
             mailbox,
             message_bytes_max,
+            pending_replies: Semaphore::new(PENDING_REPLIES_MAX),
             last_number: AtomicU64::new(0),
         }
     }
@@ -116,14 +124,27 @@ impl Session {
         }
     }
 
-    /// Posts a request at once, and returns the wait for its outcome.
-    pub(super) fn request<F: FnOnce(Receipt, Confirm) -> Request>(
+    /// Posts a request and waits for its outcome.
+    pub(super) async fn request(
         &self,
-        request: F,
-    ) -> impl Future<Output = Result<(), Error>> + use<F> {
+        request: impl FnOnce(Receipt, Confirm) -> Request,
+    ) -> Result<(), Error> {
+        self.cancellable(request, |_| None).await
+    }
+
+    /// Like [`Self::request`], and posts what `undo` returns if the wait is cancelled.
+    pub(super) async fn cancellable(
+        &self,
+        request: impl FnOnce(Receipt, Confirm) -> Request,
+        undo: impl FnOnce(Receipt) -> Option<Request>,
+    ) -> Result<(), Error> {
         let (confirm, outcome) = oneshot::channel();
-        self.post(request(Receipt(self.number()), confirm));
-        async { outcome.await.unwrap_or(Err(Error::Closed)) }
+        let receipt = Receipt(self.number());
+        self.post(request(receipt, confirm));
+        let mut guard = PostOnDrop(self, undo(receipt));
+        let outcome = outcome.await;
+        guard.1 = None;
+        outcome.unwrap_or(Err(Error::Closed))
     }
 
     /// Submits a command and waits for its receipt.
@@ -149,5 +170,16 @@ impl Session {
 impl Drop for Session {
     fn drop(&mut self) {
         self.post(Request::Close(None));
+    }
+}
+
+/// Cleans up after a call, also if it is cancelled.
+pub(super) struct PostOnDrop<'a>(pub(super) &'a Session, pub(super) Option<Request>);
+
+impl Drop for PostOnDrop<'_> {
+    fn drop(&mut self) {
+        if let Some(request) = self.1.take() {
+            self.0.post(request);
+        }
     }
 }

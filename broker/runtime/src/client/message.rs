@@ -15,7 +15,8 @@ const DELAY: &str = "AMQ_SCHEDULED_DELAY";
 
 /// A message with JMS header fields, typed properties and a body. It is persistent and has priority 4 by default.
 ///
-/// JMS consumers receive it as a `TextMessage`, `BytesMessage` or `MapMessage`, and STOMP consumers as a frame.
+/// JMS consumers receive it as a `TextMessage`, `BytesMessage` or `MapMessage`. STOMP consumers get a map's entries only
+/// if they subscribe with a `transformation`.
 ///
 /// ```
 /// use replicamq::{Message, Value};
@@ -78,13 +79,13 @@ impl Message {
         self
     }
 
-    /// Sets the priority, from 0 to 9. It affects the order in queues whose policy enables priorities.
+    /// Sets the priority, from 0 to 9; a higher number counts as 9. It affects the order in queues whose policy enables priorities.
     pub fn with_priority(mut self, priority: u8) -> Self {
         self.parts.priority = priority;
         self
     }
 
-    /// Lets the message expire this long after it is sent.
+    /// Lets the message expire this long after it is sent. As in JMS, zero means that it never expires.
     pub fn with_time_to_live(mut self, time_to_live: Duration) -> Self {
         self.time_to_live = time_to_live;
         self
@@ -223,6 +224,11 @@ impl Message {
 
     /// A send without a transaction or a receipt.
     pub(super) fn into_send(self, destination: &str) -> Result<Send, Error> {
+        if destination.is_empty() {
+            return Err(Error::Refused(
+                "the destination is empty: use /queue/NAME or /topic/NAME".to_owned(),
+            ));
+        }
         let mut parts = self.parts;
         parts.destination = canonical(destination.to_owned());
         parts.timestamp_ms = clock::unix_ms();

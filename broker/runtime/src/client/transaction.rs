@@ -125,10 +125,7 @@ impl Transaction {
     ) -> Result<(), Error> {
         self.has_ended = true;
         let request = |receipt, confirm| {
-            Request::EndTransaction(
-                command(self.id, Some(receipt)).into(),
-                Some((receipt, confirm)),
-            )
+            Request::EndTransaction(command(self.id, Some(receipt)).into(), receipt, confirm)
         };
         self.session.request(request).await
     }
@@ -144,8 +141,13 @@ fn abort(transaction: TransactionId, receipt: Option<Receipt>) -> Command {
 impl Drop for Transaction {
     fn drop(&mut self) {
         if !self.has_ended {
-            self.session
-                .post(Request::EndTransaction(abort(self.id, None).into(), None));
+            let receipt = Receipt(self.session.number());
+            let (unheard, _) = tokio::sync::oneshot::channel();
+            self.session.post(Request::EndTransaction(
+                abort(self.id, Some(receipt)).into(),
+                receipt,
+                unheard,
+            ));
         }
     }
 }

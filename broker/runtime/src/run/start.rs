@@ -73,9 +73,7 @@ type Opening = anyhow::Result<ControlFlow<Ended, Backend>>;
 #[expect(clippy::unused_async, reason = "these stand in for async methods")]
 impl Process {
     async fn open_replicated(&mut self, _: &mut Board) -> Opening {
-        anyhow::bail!(
-            "this build has only the memory store: call memory(), or enable the `rocksdb` feature of the replicamq crate"
-        )
+        anyhow::bail!("this build has no replicated store")
     }
 
     pub(super) async fn prepare_next_life(&mut self, _: Ended) -> anyhow::Result<()> {
@@ -181,7 +179,13 @@ impl Process {
         let memory = config.limits.memory_bytes_max.of(memory_bytes)?;
         let half = usize::try_from(memory / 2).unwrap_or(usize::MAX);
         let shares = Shares::of(config.limits.connection_bytes_max);
+        let store_bytes_max = config.limits.store_bytes_max.of(capacity)?;
+        let usual_overdraft = CoreLimits::default().overdraft_bytes_max;
         let limits = CoreLimits {
+            overdraft_bytes_max: match config.store {
+                StoreKind::Replicated => usual_overdraft,
+                StoreKind::Memory => usual_overdraft.min(store_bytes_max),
+            },
             connections_max: config.limits.connections_max,
             duplicate_window: config.limits.duplicate_window,
             destinations_max: config.limits.destinations_max,
@@ -199,7 +203,7 @@ impl Process {
             volatile_bytes_max: half,
             volatile_queue_bytes_max: half / 4,
             windows_bytes_max: half,
-            store_bytes_max: config.limits.store_bytes_max.of(capacity)?,
+            store_bytes_max,
             temp_bytes_max: config.limits.temp_bytes_max.of(capacity)?,
             ..CoreLimits::default()
         };

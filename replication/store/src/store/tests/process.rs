@@ -156,7 +156,7 @@ fn a_start_removes_what_is_left_of_a_checkpoint_under_way() {
 #[test]
 fn a_panic_on_a_store_thread_is_reported_as_fatal() {
     let directory = tempfile::tempdir().unwrap();
-    let (sender, events) = mpsc::sync_channel(16);
+    let (sender, events) = sync_channel(16);
     let notify = move |event| match event {
         StoreEvent::Loaded { .. } => panic!("injected"),
         event => drop(sender.try_send(event)),
