@@ -116,7 +116,7 @@ impl Builder {
         let invalid = |refusal: replicamq_config::Refusal| Error::Config(refusal.to_string());
         let mut loaded = self.sources.load().map_err(invalid)?;
         if loaded.config.store == StoreKind::Replicated && !cfg!(feature = "rocksdb") {
-            let problem = "this build has only the memory store: call memory(), or enable the `rocksdb` feature of the replicamq crate";
+            let problem = "a data directory needs the `rocksdb` feature of the replicamq crate: enable it, or call memory()";
             return Err(Error::Config(problem.to_owned()));
         }
         host::prepare(&mut loaded).map_err(invalid)?;

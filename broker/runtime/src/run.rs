@@ -32,7 +32,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use anyhow::Context;
-use replicamq_config::{Address, ClientPort, Config, Language};
+use replicamq_config::{Address, ClientPort, Config};
 use replicamq_transport::tls::Acceptor;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
@@ -98,11 +98,11 @@ pub(crate) async fn serve(
         tasks.spawn(async move { tls.watch().await });
     }
     let mut ports = ports::reserve(&config, tls, (&told, held)).await?;
-    let mut connectors: Vec<&ClientPort> = config.clients.iter().collect();
-    connectors.sort_by_key(|port| port.language != Language::OpenWire);
     controls.progress.listening(Listeners {
         clients: ports.iter().map(Reserved::listener).collect(),
-        urls: connectors.into_iter().map(ClientPort::url).collect(),
+        urls: identity::announced_ports(&config)
+            .map(ClientPort::url)
+            .collect(),
         admin: admin_address,
     });
     let mut process = Process {

@@ -23,7 +23,7 @@ pub enum StoredFormat {
     OpenWire,
     /// No session created the message. Its headers and body are read like those of [`Self::Stomp`].
     Unspecified,
-    /// A number that this build does not know. A new format also raises the keyspace format, so only a
+    /// An unrecognized format number. A new format also raises the keyspace format, so only a
     /// corrupt record has one. Its body is delivered as uninterpreted bytes, and its headers as usual.
     Unknown,
 }

@@ -32,7 +32,7 @@ impl<'a> Blob<'a> {
     }
 }
 
-/// What a client's message says, as headers. Its texts are taken out of it.
+/// Converts a message's header fields to stored headers, moving their strings out of the message.
 pub(super) fn headers(message: &mut Message) -> Vec<Header> {
     let sequence = Some(message.group_sequence).filter(|sequence| *sequence != 0);
     let origin = message.original_destination.as_ref();

@@ -138,10 +138,7 @@ impl Connection {
             .await?;
         self.send(destination, request.with_reply_to(address))
             .await?;
-        let reply = replies.receive().await?;
-        let message = reply.to_message();
-        reply.ack_nowait();
-        Ok(message)
+        Ok(replies.receive().await?.into_acknowledged())
     }
 
     /// Sends a reply to the `JMSReplyTo` of a request. Unless the reply has a correlation id, it gets the request's

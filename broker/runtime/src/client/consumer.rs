@@ -202,11 +202,7 @@ impl Delivery {
 
     /// A copy of the message for sending it on. The broker gives the copy a new id.
     pub fn forward(&self) -> Message {
-        self.to_message().without_id()
-    }
-
-    pub(super) fn to_message(&self) -> Message {
-        self.message.clone()
+        self.message.clone().without_id()
     }
 
     /// Acknowledges the message, and waits until that is committed.
@@ -217,7 +213,13 @@ impl Delivery {
     /// Acknowledges the message without waiting, which is much faster on a disk store. If the broker fails in the next
     /// few milliseconds, the message is delivered again.
     pub fn ack_nowait(self) {
+        drop(self.into_acknowledged());
+    }
+
+    /// Acknowledges without waiting, and returns the message.
+    pub(super) fn into_acknowledged(self) -> Message {
         self.session.tell(Command::Acknowledge(self.acknowledge));
+        self.message
     }
 
     /// Returns the message for redelivery. After the policy's redelivery limit it goes to the dead-letter queue.

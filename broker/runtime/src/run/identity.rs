@@ -19,9 +19,14 @@ pub(super) fn broker_name(config: &Config) -> String {
     }
 }
 
-pub(super) fn identity(config: &Config) -> Identity {
+/// The client ports in the order in which they are announced: OpenWire first.
+pub(super) fn announced_ports(config: &Config) -> impl Iterator<Item = &ClientPort> {
     let mut ports: Vec<&ClientPort> = config.clients.iter().collect();
     ports.sort_by_key(|port| port.language != Language::OpenWire);
+    ports.into_iter()
+}
+
+pub(super) fn identity(config: &Config) -> Identity {
     let connector = |port: &ClientPort| {
         let name = match (port.language, port.transport) {
             (_, Transport::WebSocket) => "ws",
@@ -40,7 +45,7 @@ pub(super) fn identity(config: &Config) -> Identity {
     Identity {
         name: broker_name(config),
         seed: rand::random(),
-        connectors: ports.into_iter().map(connector).collect(),
+        connectors: announced_ports(config).map(connector).collect(),
     }
 }
 

@@ -10,50 +10,37 @@ use crate::run::engine::{Engine, now};
 impl Engine {
     /// An asker that went away needs no answer.
     pub(super) fn on_asked(&mut self, asked: Asked) {
+        if !matches!(asked, Asked::Status(_))
+            && let Some(master) = self.board.master()
+        {
+            return asked.fail(AdminError::NotMaster(master));
+        }
         let is_serving = self.node.writable_format() > 0;
-        match (asked, self.board.master()) {
-            (Asked::Status(answer), _) => {
+        match asked {
+            Asked::Status(answer) => {
                 let usage = self.storage.usage();
                 drop(answer.send(Ok(self.board.status(&self.node, &self.network, usage))));
             }
-            (asked, Some(master)) => asked.fail(AdminError::NotMaster(master)),
-            (asked @ (Asked::Destinations { .. } | Asked::Durables { .. }), None)
-                if !is_serving =>
-            {
+            Asked::Destinations { .. } | Asked::Durables { .. } if !is_serving => {
                 asked.fail(AdminError::no_master());
             }
-            (
-                Asked::Destinations {
-                    last,
-                    limit,
-                    answer,
-                },
-                None,
-            ) => {
-                drop(answer.send(Ok(self.node.destinations(last.as_ref(), limit))));
-            }
-            (
-                Asked::Durables {
-                    last,
-                    limit,
-                    answer,
-                },
-                None,
-            ) => {
-                drop(answer.send(Ok(self.node.durables(last.as_ref(), limit))));
-            }
-            (
-                Asked::Transfer {
-                    to,
-                    dry_run,
-                    answer,
-                },
-                None,
-            ) => {
-                drop(answer.send(self.hand_over(to.as_ref(), dry_run)));
-            }
-            (Asked::Operate { operation, answer }, None) => self.operate(operation, answer),
-            (Asked::Transactions { decided, answer }, None) => {
+            Asked::Destinations {
+                last,
+                limit,
+                answer,
+            } => drop(answer.send(Ok(self.node.destinations(last.as_ref(), limit)))),
+            Asked::Durables {
+                last,
+                limit,
+                answer,
+            } => drop(answer.send(Ok(self.node.durables(last.as_ref(), limit)))),
+            Asked::Transfer {
+                to,
+                dry_run,
+                answer,
+            } => drop(answer.send(self.hand_over(to.as_ref(), dry_run))),
+            Asked::Operate { operation, answer } => self.operate(operation, answer),
+            Asked::Transactions { decided, answer } => {
                 let (node, effects) = (&mut self.node, &mut self.effects);
                 self.decisions
                     .begin(node, now(), (decided, answer), effects);

@@ -22,7 +22,7 @@ pub(crate) struct Listeners {
 #[derive(Debug, Default)]
 pub(crate) struct State {
     pub(crate) listeners: Listeners,
-    /// The store has been opened.
+    /// A cluster node has opened its store and begins to join.
     pub(crate) is_opened: bool,
     /// Set while the node is master and accepts clients.
     pub(crate) connector: Option<Connector>,
@@ -57,7 +57,6 @@ impl Progress {
     }
 
     pub(super) fn ready(&self) {
-        self.opened();
         if let Some(observer) = &self.observer {
             observer.ready();
         }

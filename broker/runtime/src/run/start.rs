@@ -73,7 +73,7 @@ type Opening = anyhow::Result<ControlFlow<Ended, Backend>>;
 #[expect(clippy::unused_async, reason = "these stand in for async methods")]
 impl Process {
     async fn open_replicated(&mut self, _: &mut Board) -> Opening {
-        anyhow::bail!("this build has no replicated store")
+        anyhow::bail!("the `rocksdb` feature is disabled")
     }
 
     pub(super) async fn prepare_next_life(&mut self, _: Ended) -> anyhow::Result<()> {

@@ -88,7 +88,7 @@ impl Process {
         Ok(())
     }
 
-    /// Prepares the closed store to join anew, or returns `refusal` if it has ever been used.
+    /// Prepares the closed store to join a cluster again, or returns `refusal` if it has ever been used.
     async fn leave_cluster(&self, refusal: anyhow::Error) -> anyhow::Result<()> {
         let options = Options::new(&self.config.directory, &self.config.node);
         if !tokio::task::spawn_blocking(move || leave_cluster_if_unused(&options)).await?? {
