@@ -42,9 +42,10 @@ build: ## build the optimized binary
 	@$(CARGO) build --release --locked --package replicamq-server
 	echo "Built $(RELEASE_BIN)"
 
+# `--examples` enables the features that the tests need, so that they reuse the compiled dependencies.
 .PHONY: build-dev
 build-dev: ## build the binary for the demo and the tests, which compiles faster
-	@$(CARGO) build --locked --package replicamq-server
+	@$(CARGO) build --locked --workspace --bins --examples
 	echo "Built $(DEV_BIN)"
 
 demo cluster-up drill test test-rust test-clients test-memory test-jms test-deploy test-upgrade: BIN = $(DEV_BIN)
