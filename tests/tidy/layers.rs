@@ -16,6 +16,7 @@ const LAYERS: &[&str] = &[
     "pattern",
     "selector",
     "keyspace",
+    "access",
     "api",
     "policy",
     "limits",

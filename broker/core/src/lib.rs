@@ -9,6 +9,7 @@
 //! delivered.
 #![warn(missing_docs, clippy::wildcard_enum_match_arm)]
 
+mod access;
 mod api;
 mod broker;
 mod compatibility;
@@ -23,6 +24,8 @@ mod selector;
 mod state;
 mod util;
 
+#[doc(hidden)]
+pub use access::Principal;
 pub use api::address::{Address, DestinationKind};
 #[doc(hidden)]
 pub use api::command::BodyStep;

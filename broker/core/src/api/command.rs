@@ -4,10 +4,12 @@
 //! specific to one protocol.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use replicamq_proto::store::v1::Message;
 
+use crate::access::Principal;
 use crate::api::ids::{DeliveryId, Receipt, SubscriptionId, TransactionId};
 use crate::api::refusal::Refusal;
 use crate::api::schedule::Schedule;
@@ -175,6 +177,9 @@ pub struct Peer {
     pub user: Option<String>,
     /// From where it came.
     pub address: Option<SocketAddr>,
+    /// The verified identity; `None` if the broker does not authenticate clients.
+    #[doc(hidden)]
+    pub principal: Option<Arc<Principal>>,
 }
 
 impl Peer {
@@ -186,7 +191,7 @@ impl Peer {
         let shown = user.map(|user| &user[..user.floor_char_boundary(USER_BYTES_MAX)]);
         Self {
             user: shown.map(str::to_owned),
-            address: None,
+            ..Self::default()
         }
     }
 }

@@ -101,7 +101,7 @@ pub(super) fn durable(status: DurableStatus) -> wire::DurableStatus {
 pub(super) fn waiting(node: &Node) -> Vec<wire::WaitingProducer> {
     let waiting = node.waiting().into_iter();
     let waiting = waiting.map(|status| {
-        let Peer { user, address } = status.peer;
+        let Peer { user, address, .. } = status.peer;
         wire::WaitingProducer {
             connection: status.connection.0,
             client_id: status.client_id.unwrap_or_default(),

@@ -1,0 +1,5 @@
+//! Access control: identities and their rights.
+
+mod principal;
+
+pub use principal::Principal;
