@@ -48,7 +48,7 @@ build-dev: ## build the binary for the demo and the tests, which compiles faster
 	@$(CARGO) build --locked --workspace --bins --examples
 	echo "Built $(DEV_BIN)"
 
-demo cluster-up drill test test-rust test-clients test-memory test-jms test-deploy test-upgrade: BIN = $(DEV_BIN)
+demo cluster-up drill test test-rust test-clients test-memory test-admin test-jms test-deploy test-upgrade: BIN = $(DEV_BIN)
 bench nemesis: BIN = $(RELEASE_BIN)
 demo cluster-up bench: DEPS = demo
 test test-long test-jms check: DEPS = lint
@@ -79,7 +79,7 @@ check: deps lint ## lint and the fast tests
 	$(CARGO) test --locked --workspace --lib --bins --test tidy
 
 .PHONY: test
-test: deps test-rust test-clients test-memory test-deploy ## the full test suite
+test: deps test-rust test-clients test-memory test-admin test-deploy ## the full test suite
 
 .PHONY: test-rust
 test-rust: build-dev ## unit tests, the simulator and cluster tests with real processes
@@ -140,6 +140,10 @@ test-clients: build-dev ## third-party clients in Python, Ruby, PHP, Perl, Java 
 test-memory: build-dev ## the same clients against one standalone broker with the memory store, without the tests that restart it
 	$(PYTHON) -m pytest -p no:cacheprovider tests/stomp_py --store memory
 	$(PYTHON) tests/jms/run --against memory
+
+.PHONY: test-admin
+test-admin: build-dev ## the console in a browser, the HTTP APIs, monitoring and access control
+	$(PYTHON) -m pytest -p no:cacheprovider tests/admin_py
 
 .PHONY: test-jms
 test-jms: deps $(if $(filter replicamq memory,$(AGAINST)),build-dev) ## Java programs with ActiveMQ's own client, against ActiveMQ (AGAINST=replicamq or memory: ours; ONLY=class: its tests; ROUNDS=n: kills)

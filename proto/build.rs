@@ -2,6 +2,8 @@
 
 use std::error::Error;
 
+use tonic_prost_build::Builder;
+
 fn main() -> Result<(), Box<dyn Error>> {
     let messages = [
         "replicamq/store/v1/batch.proto",
@@ -21,9 +23,24 @@ fn main() -> Result<(), Box<dyn Error>> {
         .build_server(false)
         .compile_fds(protox::compile(messages, ["."])?)?;
     if std::env::var_os("CARGO_FEATURE_GRPC").is_some() {
-        tonic_prost_build::configure()
-            .bytes(".")
-            .compile_fds(protox::compile(services, ["."])?)?;
+        let mut builder = tonic_prost_build::configure().bytes(".");
+        if std::env::var_os("CARGO_FEATURE_JSON").is_some() {
+            builder = with_json(builder);
+        }
+        builder.compile_fds(protox::compile(services, ["."])?)?;
     }
     Ok(())
+}
+
+/// Gives the admin messages a JSON form, in which every field is optional and bytes are Base64.
+fn with_json(builder: Builder) -> Builder {
+    const ADMIN: &str = ".replicamq.admin.v1";
+    let derive = "#[derive(serde::Serialize, serde::Deserialize, utoipa::ToSchema)]";
+    builder
+        .message_attribute(ADMIN, derive)
+        .message_attribute(ADMIN, "#[serde(default, deny_unknown_fields)]")
+        .field_attribute(
+            format!("{ADMIN}.Body.data"),
+            r#"#[serde(with = "crate::base64_text")] #[schema(value_type = String, format = Byte)]"#,
+        )
 }

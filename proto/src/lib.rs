@@ -1,6 +1,9 @@
 //! The contracts: what crosses a process boundary or stays on disk, as
 //! generated from the `.proto` files beside this crate. No logic lives here.
 
+#[cfg(feature = "json")]
+mod base64_text;
+
 /// Store operations and stored messages: what stays on disk.
 pub mod store {
     pub mod v1 {

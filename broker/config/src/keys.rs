@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use serde::{Deserialize, Serialize};
 
 use super::address::{Address, Connector, HostName, NodeName, ZkAddress, ZkPath};
+use super::admin::Names;
 use super::broker_name::BrokerName;
 use super::clients::{ClientAuth, WebOrigins};
 use super::compatibility::Mode;
@@ -73,7 +74,7 @@ keys! {
         openwire: List<ClientConnector>, "REPLICAMQ_OPENWIRE", "URI,…";
         /// Listen addresses for STOMP clients, comma-separated, or none; the schemes are tcp://, ssl:// (TLS), ws:// and wss:// (WebSocket) [default: tcp://127.0.0.1:61613]
         stomp: List<ClientConnector>, "REPLICAMQ_STOMP", "URI,…";
-        /// Listen address of the gRPC admin API, which `replicamq status` and the other admin commands use, or none [default: tcp://127.0.0.1:8161]
+        /// Listen address of the web console, the HTTP APIs and the gRPC API that the admin commands use, or none [default: tcp://127.0.0.1:8161]
         admin: Connector, "REPLICAMQ_ADMIN", "URI";
         /// Addresses advertised to OpenWire clients, one for each address in openwire and in the same order [default: openwire, with hostname in place of 0.0.0.0]
         advertise_openwire: List<Endpoint>, "REPLICAMQ_ADVERTISE_OPENWIRE", "URI,…";
@@ -97,6 +98,22 @@ keys! {
         users_file: PathBuf, "REPLICAMQ_USERS_FILE", "FILE";
         /// Whether clients without a user name and password may connect when users_file is set: true or false [default: false with users_file]
         anonymous_access: bool, "REPLICAMQ_ANONYMOUS_ACCESS", "BOOL";
+    }
+    "Administration" {
+        /// Groups whose members may do everything on the admin port, comma-separated
+        admin_groups: Names, "REPLICAMQ_ADMIN_GROUPS", "GROUP,…";
+        /// Groups whose members may read, send, move and delete messages and close connections on the admin port, comma-separated
+        operator_groups: Names, "REPLICAMQ_OPERATOR_GROUPS", "GROUP,…";
+        /// Groups whose members may view the broker on the admin port, without message bodies, comma-separated
+        monitor_groups: Names, "REPLICAMQ_MONITOR_GROUPS", "GROUP,…";
+        /// Whether gRPC admin calls need a login even if there is no security token: true or false [default: true with roles or permission rules]
+        admin_login: bool, "REPLICAMQ_ADMIN_LOGIN", "BOOL";
+        /// Host names under which HTTP clients may reach the admin port besides hostname and IP addresses, comma-separated; * allows any name [default: *, or none if admin is a loopback address]
+        admin_hosts: Names, "REPLICAMQ_ADMIN_HOSTS", "NAME,…";
+        /// Origins of other web pages that may call the HTTP APIs, comma-separated, such as `https://hawtio.example.com`
+        admin_origins: WebOrigins, "REPLICAMQ_ADMIN_ORIGINS", "ORIGIN,…";
+        /// Maximum number of concurrent connections to the admin port, 16 to 100000 [default: 1000]
+        admin_connections_max: u32, "REPLICAMQ_ADMIN_CONNECTIONS_MAX", "COUNT";
     }
     "Cluster" {
         /// ZooKeeper servers, comma-separated; if unset, the broker runs standalone

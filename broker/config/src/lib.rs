@@ -5,6 +5,7 @@
 #![doc(hidden)]
 
 mod address;
+mod admin;
 mod broker_name;
 mod clients;
 mod compatibility;
@@ -41,6 +42,7 @@ use clap::ArgMatches;
 use replicamq_core::{Compatibility, Policies};
 
 pub use address::Address;
+pub use admin::{AdminAccess, Roles};
 pub use clients::ANY_ORIGIN;
 pub use embedded::Embedded;
 pub use endpoint::{Endpoint, Transport};
@@ -86,6 +88,7 @@ pub struct Config {
     pub logins: Option<Logins>,
     /// Where operators' tools connect.
     pub admin: Option<Listen>,
+    pub admin_access: AdminAccess,
     pub intervals: Intervals,
     pub limits: Limits,
     /// What is so for some destinations.

@@ -1,5 +1,6 @@
 //! Defaults, and what cannot go together.
 
+mod admin;
 mod clients;
 mod limits;
 mod paths;
@@ -100,6 +101,7 @@ impl Resolver {
             .get_or_insert_with(|| loopback(8161))
             .clone();
         let admin = self.listen("advertise_admin", &admin, &hostname)?;
+        let admin_access = self.admin_access(admin.as_ref(), &hostname)?;
         let sync = *self.keys.sync.get_or_insert(SyncMode::QUORUM_DISK);
         let security_token = self.secret("security_token", "security_token_file")?;
         self.check_token(security_token.as_ref())?;
@@ -127,6 +129,7 @@ impl Resolver {
             web_origins,
             logins,
             admin,
+            admin_access,
             intervals,
             limits,
             policies,

@@ -1,1 +1,48 @@
-//! HTTP on the admin port.
+//! HTTP on the admin port: the console, the JSON API, health and metrics, and ActiveMQ's routes.
+//!
+//! Handlers only convert. They reach the broker through an [`AdminHandle`] that acts for the request's user, and the
+//! handle checks roles, writes the audit log and forwards to the master.
+
+mod api;
+mod console;
+mod error;
+mod guard;
+mod legacy;
+mod monitoring;
+
+use std::sync::Arc;
+
+use axum::extract::DefaultBodyLimit;
+use axum::{Router, middleware};
+use replicamq::host::AdminHandle;
+
+use crate::error::HttpError;
+use crate::guard::Sessions;
+
+/// The default limit for a request body. Routes that take a message have their own.
+const BODY_BYTES_MAX: usize = 1 << 20;
+
+/// The state that all routes share.
+#[derive(Debug, Clone)]
+struct App {
+    /// Has every right, so handlers use the handle of [`guard::Auth`] instead.
+    system: AdminHandle,
+    sessions: Arc<Sessions>,
+}
+
+/// All routes. Call it on the runtime that will serve them.
+pub fn routes(admin: AdminHandle) -> Router {
+    let app = App {
+        sessions: Arc::new(Sessions::new(admin.clone())),
+        system: admin,
+    };
+    Router::new()
+        .merge(api::routes())
+        .merge(console::routes())
+        .merge(legacy::routes())
+        .merge(monitoring::routes())
+        .fallback(async || HttpError::not_found("no such path: the console is at /admin/"))
+        .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
+        .layer(middleware::from_fn_with_state(app.clone(), guard::protect))
+        .with_state(app)
+}

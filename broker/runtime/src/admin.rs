@@ -3,15 +3,23 @@
 //! [`AdminHandle`] holds the logic and forwards to the master. `grpc` and `library` only convert requests, results
 //! and errors.
 
+mod audit;
 mod board;
+mod caller;
+mod calls;
 mod convert;
 #[cfg(feature = "rocksdb")]
 mod directory;
 mod grpc;
+mod guard;
 mod handle;
+mod health;
+mod inspect;
 pub(crate) mod library;
 mod operate;
 mod query;
+mod reload;
+mod server;
 mod transactions;
 
 use replicamq_core::{Decision, DestinationStatus, DurableStatus, Operation, Progress, Xid};
@@ -19,11 +27,16 @@ use replicamq_proto::admin::v1 as wire;
 use replicamq_quorum::NodeId;
 use tokio::sync::oneshot;
 
+use crate::run::engine::Engine;
+
 pub(crate) use self::board::Board;
+pub use self::caller::{Caller, Role};
 pub(crate) use self::convert::role_name;
-pub(crate) use self::grpc::listen;
-pub(crate) use self::handle::{AdminError, AdminHandle};
+pub use self::guard::{Source, parse_authorization};
+pub use self::handle::{AdminError, AdminHandle};
 pub(crate) use self::library::Admin;
+pub(crate) use self::server::listen;
+pub use self::server::{HttpRoutes, PeerInfo};
 pub(crate) use self::transactions::Decisions;
 
 /// Questions that wait for the node loop.
@@ -64,6 +77,18 @@ pub(crate) enum Asked {
         decided: Option<(Xid, Decision)>,
         answer: Reply<wire::TransactionsResponse>,
     },
+    Run(Job),
+}
+
+/// A short piece of work on the node's thread. It is given an error instead if the node has not started.
+pub(crate) struct Job(pub(crate) Box<Work>);
+
+type Work = dyn FnOnce(Result<&mut Engine, AdminError>) + Send;
+
+impl std::fmt::Debug for Job {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Job")
+    }
 }
 
 impl Asked {
@@ -75,6 +100,7 @@ impl Asked {
             Self::Transfer { answer, .. } => drop(answer.send(Err(error))),
             Self::Operate { answer, .. } => drop(answer.send(Err(error))),
             Self::Transactions { answer, .. } => drop(answer.send(Err(error))),
+            Self::Run(job) => job.0(Err(error)),
         }
     }
 }

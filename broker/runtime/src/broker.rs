@@ -7,10 +7,12 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use replicamq_config::{Config, Language};
+use replicamq_core::{Peer, Principal};
 use tokio::runtime::Runtime;
 use tokio::sync::{mpsc, watch};
 
-use crate::admin::{ASKED_MAX, Admin, AdminHandle};
+use crate::admin::{ASKED_MAX, Admin, AdminHandle, HttpRoutes};
+use crate::auth::Authenticator;
 use crate::run::moderation::Moderation;
 use crate::run::progress::{Progress, State};
 use crate::run::{self, Controls};
@@ -45,6 +47,7 @@ impl Broker {
     pub(crate) fn launch(
         config: Config,
         observer: Option<Arc<dyn crate::host::Observer>>,
+        http: Option<HttpRoutes>,
     ) -> Result<Self, Error> {
         let failed = |error| Error::Failed(format!("start the broker's thread: {error}"));
         let moderation = Arc::new(Moderation::default());
@@ -56,7 +59,8 @@ impl Broker {
         let (stop, stopped) = watch::channel(false);
         let (state_sender, state) = watch::channel(State::default());
         let (asking, asked) = mpsc::channel(ASKED_MAX);
-        let admin = AdminHandle::new(asking, &config);
+        let authenticator = Arc::new(Authenticator::new(&config).map_err(Error::of_node)?);
+        let admin = AdminHandle::new(asking, &config, state.clone(), authenticator);
         let progress = Progress {
             state: state_sender,
             observer,
@@ -64,6 +68,7 @@ impl Broker {
         let controls = Controls {
             stop: stopped,
             admin: admin.clone(),
+            http,
             asked,
             progress: progress.clone(),
         };
@@ -99,14 +104,12 @@ impl Broker {
     }
 
     async fn open_connection(&self, client_id: Option<String>) -> Result<Connection, Error> {
-        let connector = {
-            let state = self.state.borrow();
-            if let Some(outcome) = state.outcome.clone() {
-                return outcome.and(Err(Error::Stopped));
-            }
-            state.connector.clone().ok_or(Error::NotMaster)?
+        let connector = self.state.borrow().connector()?;
+        let peer = Peer {
+            principal: Some(Arc::new(Principal::system("system"))),
+            ..Peer::default()
         };
-        Connection::open(&connector, client_id).await
+        Connection::open(&connector, client_id, peer).await
     }
 
     /// Queries and operations on destinations and on the cluster.

@@ -124,7 +124,7 @@ impl Builder {
             tracing::warn!("{warning}");
         }
         let is_standalone = loaded.config.cluster.is_none();
-        let broker = Broker::launch(loaded.config, None)?;
+        let broker = Broker::launch(loaded.config, None, None)?;
         if is_standalone {
             broker.wait_until_master().await?;
         } else {

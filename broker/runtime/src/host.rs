@@ -6,6 +6,10 @@ use std::sync::Arc;
 use replicamq_config::{Config, Loaded, Refusal};
 use replicamq_transport::tls;
 
+pub use crate::admin::{
+    AdminError, AdminHandle, Caller, HttpRoutes, PeerInfo, Role, Source, parse_authorization,
+};
+pub use crate::auth::LoginError;
 #[cfg(feature = "rocksdb")]
 pub use crate::run::start::replicated::{ALONE, keeper_access};
 use crate::{Broker, Error, users};
@@ -34,6 +38,10 @@ pub fn prepare(loaded: &mut Loaded) -> Result<(), Refusal> {
 }
 
 /// Starts a broker without waiting for it to open its store.
-pub fn launch(config: Config, observer: Arc<dyn Observer>) -> Result<Broker, Error> {
-    Broker::launch(config, Some(observer))
+pub fn launch(
+    config: Config,
+    observer: Arc<dyn Observer>,
+    http: HttpRoutes,
+) -> Result<Broker, Error> {
+    Broker::launch(config, Some(observer), Some(http))
 }

@@ -45,6 +45,7 @@
 )]
 
 mod admin;
+mod auth;
 mod broker;
 mod builder;
 mod client;

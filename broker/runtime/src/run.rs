@@ -37,7 +37,7 @@ use replicamq_transport::tls::Acceptor;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
-use crate::admin::{self, AdminHandle, Asked};
+use crate::admin::{self, AdminHandle, Asked, HttpRoutes};
 use crate::listener::Reserved;
 use addresses::Addresses;
 use engine::Ended;
@@ -48,6 +48,7 @@ use progress::{Listeners, Progress};
 pub(crate) struct Controls {
     pub(crate) stop: watch::Receiver<bool>,
     pub(crate) admin: AdminHandle,
+    pub(crate) http: Option<HttpRoutes>,
     pub(crate) asked: mpsc::Receiver<Asked>,
     pub(crate) progress: Progress,
 }
@@ -80,7 +81,11 @@ pub(crate) async fn serve(
     let mut admin_address = None;
     if let Some(listen) = &config.admin {
         let address = *admin_address.insert(resolve(&listen.bind).await?);
-        tasks.spawn(admin::listen(address, controls.admin)?);
+        tasks.spawn(admin::listen(
+            address,
+            controls.admin.clone(),
+            controls.http,
+        )?);
         let reachable = if address.ip().is_unspecified() {
             listen.advertised.authority()
         } else {
@@ -88,7 +93,7 @@ pub(crate) async fn serve(
         };
         tracing::info!(%address, "admin listening on {address}; query it with `replicamq status --node {reachable}`");
     }
-    let incarnation = format!("{:016x}", rand::random::<u64>());
+    let incarnation = controls.admin.incarnation().to_owned();
     let (addresses, told) = watch::channel(Addresses::default());
     let addresses = config.update_cluster_clients.then_some(addresses);
     let (lease, held) = watch::channel(0);

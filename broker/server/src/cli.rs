@@ -158,7 +158,7 @@ fn serve(args: ServeArgs, matches: &ArgMatches) -> anyhow::Result<ExitCode> {
     open_files::leave_files(&mut loaded.config);
     on_one_thread(async {
         let told_to_stop = signals::until_told_to_stop()?;
-        let broker = host::launch(loaded.config, Arc::new(Systemd))?;
+        let broker = host::launch(loaded.config, Arc::new(Systemd), replicamq_http::routes)?;
         // Both arms only wait.
         tokio::select! {
             failed = broker.stopped() => Ok(failed?),

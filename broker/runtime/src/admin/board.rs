@@ -142,6 +142,7 @@ impl Board {
             no_master: without_master::reason(quorum),
             writable_format: node.writable_format(),
             discarded: convert::discarded(node),
+            ..Default::default()
         };
         let master = self.master();
         Answer { status, master }
@@ -177,7 +178,10 @@ impl Board {
             Asked::Transfer { .. } | Asked::Transactions { .. } => {
                 asked.fail(AdminError::Refused(reason.to_owned()));
             }
-            Asked::Destinations { .. } | Asked::Durables { .. } | Asked::Operate { .. } => {
+            Asked::Destinations { .. }
+            | Asked::Durables { .. }
+            | Asked::Operate { .. }
+            | Asked::Run(_) => {
                 asked.fail(AdminError::no_master());
             }
         }

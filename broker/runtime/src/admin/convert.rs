@@ -83,6 +83,7 @@ pub(super) fn destination(status: DestinationStatus) -> wire::DestinationStatus 
         waiting: status.waiting,
         is_paused: status.is_paused,
         dropped: status.dropped,
+        ..Default::default()
     }
 }
 
@@ -95,6 +96,7 @@ pub(super) fn durable(status: DurableStatus) -> wire::DurableStatus {
         depth: status.depth,
         consumers: status.consumers,
         left_ms: status.left_ms,
+        ..Default::default()
     }
 }
 

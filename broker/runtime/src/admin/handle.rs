@@ -1,32 +1,52 @@
 //! Passes administrative requests to the node loop, or to the master if another node has that role.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use replicamq_config::{Config, Secret};
+use prost::Message;
+use replicamq_config::Config;
+use replicamq_core::{Peer, Principal};
 use replicamq_proto::admin::v1 as wire;
 use replicamq_proto::admin::v1::admin_client::AdminClient;
 use replicamq_quorum::NodeId;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot, watch};
+use tonic::metadata::MetadataValue;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Response, Status};
 
-use super::{Asked, Reply, transactions};
+use super::audit::Steps;
+use super::grpc::{CALLER, TOKEN};
+use super::guard::{Guard, Source};
+use super::{Asked, Caller, Job, Reply, Role, transactions};
+use crate::auth::{Authenticator, LoginError};
+use crate::run::engine::Engine;
+use crate::run::progress::State;
+use crate::{Connection, Error};
 
 /// How long a replica waits for the master's answer.
 const MASTER_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The same for calls that read messages or wait for a commit.
+const SLOW_CALL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The largest answer: tens of thousands of destinations.
 const ANSWER_BYTES_MAX: usize = 64 << 20;
 
 /// Why an administrative request failed.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum AdminError {
+pub enum AdminError {
     /// The request is malformed.
     #[error("{0}")]
     Invalid(String),
     /// The request cannot be carried out in the broker's present state.
     #[error("{0}")]
     Refused(String),
+    /// The object of the request does not exist.
+    #[error("{0}")]
+    NotFound(String),
+    /// The caller lacks the right.
+    #[error("{0}")]
+    Denied(String),
     /// The request may succeed later.
     #[error("{0}")]
     Unavailable(String),
@@ -55,35 +75,147 @@ impl From<Status> for AdminError {
         match status.code() {
             Code::InvalidArgument => Self::Invalid(message),
             Code::FailedPrecondition => Self::Refused(message),
+            Code::NotFound => Self::NotFound(message),
+            Code::PermissionDenied => Self::Denied(message),
             Code::Unavailable => Self::Unavailable(message),
             _ => Self::Forwarding(Box::new(status)),
         }
     }
 }
 
-/// The queries and operations of a node. It works on every node, and must be used on the node's runtime.
+/// The queries and operations of a node, on behalf of one caller. It works on every node, and needs a tokio runtime.
 ///
-/// A request with `local` set is never forwarded. Forwarded requests have it set, so they cannot loop.
+/// Each method checks the caller's role and writes the audit line. A request with `local` set is never forwarded.
+/// Forwarded requests have it set, or name the forwarding node, so they cannot loop.
 #[derive(Debug, Clone)]
-pub(crate) struct AdminHandle {
+pub struct AdminHandle {
+    pub(super) shared: Arc<Shared>,
+    pub(super) caller: Arc<Caller>,
+}
+
+#[derive(Debug)]
+pub(super) struct Shared {
     asked: mpsc::Sender<Asked>,
-    pub(super) token: Option<Secret>,
+    config: Config,
+    state: watch::Receiver<State>,
+    /// The random id of this process, which other nodes learn from ZooKeeper.
+    incarnation: String,
+    pub(super) guard: Guard,
+    pub(super) steps: Steps,
     #[cfg(feature = "rocksdb")]
     pub(super) directory: Option<super::directory::DataDirectory>,
 }
 
 impl AdminHandle {
-    pub(crate) fn new(asked: mpsc::Sender<Asked>, config: &Config) -> Self {
-        Self {
+    /// A handle with every right, for the broker itself and the program that embeds it.
+    pub(crate) fn new(
+        asked: mpsc::Sender<Asked>,
+        config: &Config,
+        state: watch::Receiver<State>,
+        authenticator: Arc<Authenticator>,
+    ) -> Self {
+        let shared = Shared {
             asked,
-            token: config.security_token.clone(),
+            config: config.clone(),
+            state,
+            incarnation: format!("{:016x}", rand::random::<u64>()),
+            guard: Guard::new(config, authenticator),
+            steps: Steps::default(),
             #[cfg(feature = "rocksdb")]
             directory: super::directory::DataDirectory::of(config),
+        };
+        Self {
+            shared: Arc::new(shared),
+            caller: Arc::new(Caller::system("system", None)),
         }
     }
 
+    /// A handle with the rights of `caller`.
+    #[must_use]
+    pub fn acting_for(&self, caller: Caller) -> Self {
+        Self {
+            shared: Arc::clone(&self.shared),
+            caller: Arc::new(caller),
+        }
+    }
+
+    /// The identity for which this handle acts.
+    pub fn caller(&self) -> &Caller {
+        &self.caller
+    }
+
+    /// The configuration with which the node started.
+    pub fn config(&self) -> &Config {
+        &self.shared.config
+    }
+
+    /// The advertised URLs of this node's client connectors.
+    pub fn client_urls(&self) -> Vec<String> {
+        self.shared.state.borrow().listeners.urls.clone()
+    }
+
+    pub(crate) fn incarnation(&self) -> &str {
+        &self.shared.incarnation
+    }
+
+    /// Applies the roles and tokens of a reloaded configuration.
+    pub fn reconfigure(&self, config: &Config) {
+        self.shared.guard.reconfigure(config);
+    }
+
+    /// Verifies a user's password, or the built-in user's.
+    pub async fn login(
+        &self,
+        user: &str,
+        password: &str,
+        source: Source,
+    ) -> Result<Caller, LoginError> {
+        self.shared.guard.login(user, password, source).await
+    }
+
+    /// The key that signs console sessions. Nodes with the same token have the same key.
+    pub fn session_key(&self) -> [u8; 32] {
+        self.shared.guard.session_key()
+    }
+
+    /// The present rights of a user who logged in earlier, and a fingerprint that changes with the user's password.
+    /// `None` if the user can no longer log in from this source.
+    pub async fn resume(&self, principal: Principal, source: Source) -> Option<(Caller, [u8; 32])> {
+        self.shared.guard.resume(principal, source).await
+    }
+
+    /// Opens a messaging connection as the caller, to which permission rules apply. Only the master accepts it.
+    pub async fn connect(&self, client_id: Option<String>) -> Result<Connection, Error> {
+        let peer = Peer {
+            address: self.caller.address,
+            principal: Some(Arc::clone(&self.caller.principal)),
+            ..Peer::of(Some(&self.caller.principal.name))
+        };
+        let connector = self.shared.state.borrow().connector()?;
+        Connection::open(&connector, client_id, peer).await
+    }
+
     /// Begins to hand the master role over.
-    pub(crate) async fn transfer(
+    pub async fn transfer(
+        &self,
+        request: wire::TransferRequest,
+    ) -> Result<wire::TransferResponse, AdminError> {
+        if request.dry_run {
+            self.require_role()?;
+            return self.begin_transfer(request).await;
+        }
+        let to = if request.to.is_empty() {
+            "any replica"
+        } else {
+            &request.to
+        };
+        let change = self.authorize(Role::Admin, "transfer master", to.to_owned())?;
+        let answer = self.begin_transfer(request).await;
+        change.record(answer.as_ref().map(|_| 1));
+        answer
+    }
+
+    async fn begin_transfer(
         &self,
         mut request: wire::TransferRequest,
     ) -> Result<wire::TransferResponse, AdminError> {
@@ -103,7 +235,22 @@ impl AdminHandle {
     }
 
     /// Lists the prepared transactions, after completing one of them if the request says so.
-    pub(crate) async fn transactions(
+    pub async fn transactions(
+        &self,
+        request: wire::TransactionsRequest,
+    ) -> Result<wire::TransactionsResponse, AdminError> {
+        if request.xid.is_empty() {
+            self.require_role()?;
+            return self.decide_and_list(request).await;
+        }
+        let target = format!("{} {}", request.decision, request.xid);
+        let change = self.authorize(Role::Admin, "complete transaction", target)?;
+        let answer = self.decide_and_list(request).await;
+        change.record(answer.as_ref().map(|_| 1));
+        answer
+    }
+
+    async fn decide_and_list(
         &self,
         mut request: wire::TransactionsRequest,
     ) -> Result<wire::TransactionsResponse, AdminError> {
@@ -129,30 +276,76 @@ impl AdminHandle {
         let stopping =
             || AdminError::Unavailable("this node is starting or stopping: try again".to_owned());
         let (answer, answered) = oneshot::channel();
-        let sent = self.asked.send(asked(answer)).await;
+        let sent = self.shared.asked.send(asked(answer)).await;
         sent.map_err(|_| stopping())?;
         answered.await.map_err(|_| stopping())?
     }
 
-    /// Connects to the master, and adds the security token to the request.
+    /// Runs `work` on the node's thread. It must be short, because clients wait meanwhile.
+    pub(crate) async fn on_node<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&mut Engine) -> Result<T, AdminError> + Send + 'static,
+    ) -> Result<T, AdminError> {
+        let job =
+            |answer: Reply<T>| Job(Box::new(|engine| drop(answer.send(engine.and_then(work)))));
+        self.ask(|answer| Asked::Run(job(answer))).await
+    }
+
+    /// Like [`Self::on_node`], but fails with [`AdminError::NotMaster`] on a replica.
+    #[expect(dead_code, reason = "no call is answered yet")]
+    pub(crate) async fn on_master<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&mut Engine) -> Result<T, AdminError> + Send + 'static,
+    ) -> Result<T, AdminError> {
+        self.on_node(|engine| engine.require_master().and_then(|()| work(engine)))
+            .await
+    }
+
+    /// Connects to the master, and adds the security token and the caller to the request.
     pub(super) async fn to_master<T>(
         &self,
         address: &str,
         request: T,
     ) -> Result<(AdminClient<Channel>, Request<T>), AdminError> {
+        self.to_node(address, request, MASTER_TIMEOUT).await
+    }
+
+    pub(super) async fn to_master_patiently<T>(
+        &self,
+        address: &str,
+        request: T,
+    ) -> Result<(AdminClient<Channel>, Request<T>), AdminError> {
+        self.to_node(address, request, SLOW_CALL_TIMEOUT).await
+    }
+
+    pub(super) async fn to_node<T>(
+        &self,
+        address: &str,
+        request: T,
+        timeout: Duration,
+    ) -> Result<(AdminClient<Channel>, Request<T>), AdminError> {
         let channel = Endpoint::from_shared(format!("http://{address}"))
             .map_err(|error| no_answer(address, &error))?
             .connect_timeout(MASTER_TIMEOUT)
-            .timeout(MASTER_TIMEOUT)
+            .timeout(timeout)
             .connect()
             .await
             .map_err(|error| no_answer(address, &error))?;
         let mut request = Request::new(request);
-        if let Some(token) = &self.token {
+        if let Some(token) = self.shared.guard.token() {
             let value = token.reveal().parse();
             let value = value.map_err(|error| no_answer(address, &error))?;
-            request.metadata_mut().insert("replicamq-token", value);
+            request.metadata_mut().insert(TOKEN, value);
         }
+        let caller = wire::ForwardedCaller {
+            user: self.caller.principal.name.clone(),
+            role: self.caller.role.map_or("", Role::name).to_owned(),
+            address: self.caller.origin(),
+            node: self.config().node.clone(),
+            process: self.incarnation().to_owned(),
+        };
+        let caller = MetadataValue::from_bytes(&caller.encode_to_vec());
+        request.metadata_mut().insert_bin(CALLER, caller);
         let client = AdminClient::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX);
         Ok((client, request))
     }

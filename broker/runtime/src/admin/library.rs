@@ -250,7 +250,10 @@ impl Admin {
         answer
             .map_err(|_| Error::Stopped)?
             .map_err(|error| match error {
-                AdminError::Invalid(reason) | AdminError::Refused(reason) => Error::Refused(reason),
+                AdminError::Invalid(reason)
+                | AdminError::Refused(reason)
+                | AdminError::NotFound(reason)
+                | AdminError::Denied(reason) => Error::Refused(reason),
                 AdminError::Unavailable(_)
                 | AdminError::NotMaster(_)
                 | AdminError::Forwarding(_) => Error::Unavailable(error.to_string()),

@@ -4,11 +4,53 @@ use replicamq_core::{Action, Operation, Progress};
 use replicamq_proto::admin::v1 as wire;
 
 use super::handle::forwarded;
-use super::{AdminError, AdminHandle, Asked};
+use super::{AdminError, AdminHandle, Asked, Role};
 
 impl AdminHandle {
     /// Performs one step of an operation on a queue. The response says where the next step begins.
-    pub(crate) async fn operate(
+    pub async fn operate(
+        &self,
+        request: wire::OperateRequest,
+    ) -> Result<wire::OperateResponse, AdminError> {
+        if request.dry_run {
+            self.require_role()?;
+            return self.step(request).await;
+        }
+        let (role, action) = required(&request);
+        let change = self.authorize(role, action, target(&request))?;
+        let limit = request.messages_max;
+        let answer = self.step(request).await;
+        let step = answer.as_ref();
+        let step = step.map(|step| (step.done, step.is_done || step.done >= limit));
+        self.shared.steps.record(change, step);
+        answer
+    }
+
+    /// Repeats [`Self::operate`] until the operation is complete, and adds up the counts. A `messages_max` of 0 means all.
+    pub async fn operate_to_end(
+        &self,
+        mut request: wire::OperateRequest,
+    ) -> Result<wire::OperateResponse, AdminError> {
+        if request.messages_max == 0 {
+            request.messages_max = u64::MAX;
+        }
+        let mut total = wire::OperateResponse::default();
+        while !total.is_done {
+            let step = self.operate(request.clone()).await?;
+            request.messages_max = request.messages_max.saturating_sub(step.done);
+            (request.next, request.end) = (step.next, step.end);
+            total = wire::OperateResponse {
+                done: total.done + step.done,
+                in_flight: total.in_flight + step.in_flight,
+                homeless: total.homeless + step.homeless,
+                is_done: step.is_done || request.messages_max == 0,
+                ..step
+            };
+        }
+        Ok(total)
+    }
+
+    async fn step(
         &self,
         mut request: wire::OperateRequest,
     ) -> Result<wire::OperateResponse, AdminError> {
@@ -26,6 +68,36 @@ impl AdminHandle {
             progress => progress.map(response),
         }
     }
+}
+
+/// The role that an operation needs, and its name in the audit log.
+fn required(request: &wire::OperateRequest) -> (Role, &'static str) {
+    match request.action() {
+        wire::QueueAction::DeleteMessages => (Role::Operator, "delete messages"),
+        wire::QueueAction::Move => (Role::Operator, "move messages"),
+        wire::QueueAction::Copy => (Role::Operator, "copy messages"),
+        wire::QueueAction::Retry => (Role::Operator, "retry messages"),
+        wire::QueueAction::Pause => (Role::Operator, "pause queue"),
+        wire::QueueAction::Resume => (Role::Operator, "resume queue"),
+        wire::QueueAction::Delete => (Role::Admin, "delete destination"),
+        wire::QueueAction::DeleteDurable => (Role::Admin, "delete durable subscription"),
+        wire::QueueAction::Unspecified => (Role::Admin, "unknown operation"),
+    }
+}
+
+fn target(request: &wire::OperateRequest) -> String {
+    let mut target = request.queue.clone();
+    let details = [
+        (" of ", &request.client_id),
+        (" to ", &request.to),
+        (" where ", &request.selector),
+    ];
+    for (word, detail) in details {
+        if !detail.is_empty() {
+            target.extend([word, detail]);
+        }
+    }
+    target
 }
 
 fn operation(request: &wire::OperateRequest) -> Result<Operation, AdminError> {

@@ -12,10 +12,11 @@ const PAGE_MAX: usize = 500;
 
 impl AdminHandle {
     /// Answers on any node. If the master cannot be asked, the reason is in `incomplete`.
-    pub(crate) async fn status(
+    pub async fn status(
         &self,
         request: wire::StatusRequest,
     ) -> Result<wire::StatusResponse, AdminError> {
+        self.require_role()?;
         let Answer { mut status, master } = self.ask(Asked::Status).await?;
         // Only a serving master has these lists.
         if !request.without_destinations {
@@ -25,7 +26,7 @@ impl AdminHandle {
             status.durables = self.all_durables(true).await.unwrap_or_default();
         }
         #[cfg(feature = "rocksdb")]
-        if let Some(directory) = &self.directory {
+        if let Some(directory) = &self.shared.directory {
             directory.add_to(&mut status).await;
         }
         if let Some(master) = master.filter(|_| !request.local) {
@@ -52,6 +53,7 @@ impl AdminHandle {
         &self,
         mut request: wire::DestinationsRequest,
     ) -> Result<Vec<wire::DestinationStatus>, AdminError> {
+        self.require_role()?;
         let limit = page_size(request.limit);
         let last = request.after.as_ref().map(destination_cursor).transpose()?;
         let asked = |answer| Asked::Destinations {
@@ -82,6 +84,7 @@ impl AdminHandle {
         &self,
         mut request: wire::DurablesRequest,
     ) -> Result<Vec<wire::DurableStatus>, AdminError> {
+        self.require_role()?;
         let limit = page_size(request.limit);
         let last = request.after.as_ref().map(durable_cursor);
         let asked = |answer| Asked::Durables {

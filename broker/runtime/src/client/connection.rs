@@ -29,13 +29,14 @@ impl Connection {
     pub(crate) async fn open(
         connector: &Connector,
         client_id: Option<String>,
+        peer: Peer,
     ) -> Result<Self, Error> {
         let session = Arc::new(connector.connect().await?);
         let connect = |receipt| Command::Connect {
             client_id,
             // A connection with a name survives refusals.
             name: Some(unique_name()),
-            peer: Peer::default(),
+            peer,
             receipt,
         };
         session.call(connect).await?;

@@ -7,13 +7,14 @@ use std::time::Duration;
 use anyhow::Context as _;
 use futures::future::BoxFuture;
 use replicamq_cluster::{
-    LinkEvent, LinkEvents, Links, MemberInfo, Membership, MembershipEvent, RefusedMembership,
-    SnapshotManifest,
+    LinkEvent, LinkEvents, Links, MemberInfo, Membership, MembershipEvent, Named,
+    RefusedMembership, SnapshotManifest,
 };
 use replicamq_quorum::{
     Epoch, EpochRecord, Event as QuorumEvent, Hello, Keeper, Member, Message, NodeId, Position,
     Quorum,
 };
+use subtle::ConstantTimeEq;
 use tokio::sync::mpsc;
 use tokio::task::JoinError;
 
@@ -47,6 +48,8 @@ pub(crate) struct ClusterNetwork {
     pub(crate) membership: Membership,
     pub(crate) membership_events: mpsc::Receiver<MembershipEvent>,
     pub(crate) connected: bool,
+    /// The last known process of each node.
+    pub(crate) processes: BTreeMap<NodeId, Named>,
     /// What `ZooKeeper` granted; zero before it was read for the first time.
     pub(crate) session_timeout: Duration,
     /// Where a fetched checkpoint is put together.
@@ -179,6 +182,14 @@ impl Network {
         Some(snapshots.forget(cluster.staging.clone()))
     }
 
+    pub(crate) fn is_member(&self, node: &NodeId, process: &str) -> bool {
+        let Self::Cluster(cluster) = self else {
+            return false;
+        };
+        let named = cluster.processes.get(node);
+        named.is_some_and(|named| named.process.as_bytes().ct_eq(process.as_bytes()).into())
+    }
+
     /// For operators: how this node stands to ZooKeeper.
     pub(crate) fn keeper_state(&self) -> &'static str {
         match self {
@@ -255,6 +266,7 @@ impl ClusterNetwork {
                 self.connected = true;
                 self.session_timeout = session_timeout;
                 self.links.addresses(&voters);
+                self.processes.clone_from(&processes);
                 self.links.processes(Some(processes));
                 self.next = Some(Happened::Quorum(QuorumEvent::Keeper(keeper)));
                 Some(Happened::Members(members))

@@ -10,13 +10,14 @@ use crate::run::engine::{Engine, now};
 impl Engine {
     /// An asker that went away needs no answer.
     pub(super) fn on_asked(&mut self, asked: Asked) {
-        if !matches!(asked, Asked::Status(_))
+        if !matches!(asked, Asked::Status(_) | Asked::Run(_))
             && let Some(master) = self.board.master()
         {
             return asked.fail(AdminError::NotMaster(master));
         }
-        let is_serving = self.node.writable_format() > 0;
+        let is_serving = self.is_serving();
         match asked {
+            Asked::Run(job) => job.0(Ok(self)),
             Asked::Status(answer) => {
                 let usage = self.storage.usage();
                 drop(answer.send(Ok(self.board.status(&self.node, &self.network, usage))));
@@ -46,6 +47,23 @@ impl Engine {
                     .begin(node, now(), (decided, answer), effects);
             }
         }
+    }
+
+    fn is_serving(&self) -> bool {
+        self.node.writable_format() > 0
+    }
+
+    /// Fails unless this node serves clients.
+    pub(crate) fn require_master(&self) -> Result<(), AdminError> {
+        match self.board.master() {
+            Some(master) => Err(AdminError::NotMaster(master)),
+            None if self.is_serving() => Ok(()),
+            None => Err(AdminError::no_master()),
+        }
+    }
+
+    pub(crate) fn is_member(&self, node: &NodeId, process: &str) -> bool {
+        self.network.is_member(node, process)
     }
 
     fn operate(&mut self, mut operation: Operation, answer: Reply<Progress>) {

@@ -30,6 +30,15 @@ pub(crate) struct State {
     pub(crate) outcome: Option<Result<(), Error>>,
 }
 
+impl State {
+    pub(crate) fn connector(&self) -> Result<Connector, Error> {
+        if let Some(outcome) = self.outcome.clone() {
+            return outcome.and(Err(Error::Stopped));
+        }
+        self.connector.clone().ok_or(Error::NotMaster)
+    }
+}
+
 #[derive(Debug, Clone)]
 pub(crate) struct Progress {
     pub(crate) state: watch::Sender<State>,

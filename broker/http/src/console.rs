@@ -1,0 +1,9 @@
+//! The web console at `/admin/`.
+
+use axum::Router;
+
+use crate::App;
+
+pub(crate) fn routes() -> Router<App> {
+    Router::new()
+}

@@ -1,0 +1,158 @@
+//! Console sessions. A session is a signed cookie, so it is valid on every node that has the same token.
+
+use std::collections::BTreeSet;
+use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, SystemTime};
+
+use axum::http::{HeaderMap, HeaderValue, header};
+use base64::Engine;
+use base64::prelude::BASE64_URL_SAFE_NO_PAD as BASE64;
+use cookie::{Cookie, SameSite};
+use hmac::{Hmac, Mac};
+use replicamq::host::{AdminHandle, Caller, LoginError};
+use replicamq_core::Principal;
+use serde::{Deserialize, Serialize};
+use sha2::Sha256;
+
+use super::Visit;
+use crate::error::HttpError;
+
+const LIFETIME: Duration = Duration::from_hours(12);
+
+/// Sessions that are remembered as ended. Beyond that, the one that expires first is dropped.
+const ENDED_MAX: usize = 100_000;
+
+#[derive(Debug)]
+pub(crate) struct Sessions {
+    system: AdminHandle,
+    /// The expiry and the id of each session that was ended on this node.
+    ended: Mutex<BTreeSet<(u64, u64)>>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+struct Claims {
+    user: String,
+    groups: BTreeSet<String>,
+    is_system: bool,
+    /// Seconds since the Unix epoch.
+    expires: u64,
+    id: u64,
+}
+
+impl Sessions {
+    pub(crate) fn new(system: AdminHandle) -> Self {
+        Self {
+            system,
+            ended: Mutex::default(),
+        }
+    }
+
+    /// Returns the value of `Set-Cookie`. A user without a role gets 403.
+    pub(crate) async fn login(
+        &self,
+        visit: &Visit,
+        user: &str,
+        password: &str,
+    ) -> Result<HeaderValue, HttpError> {
+        let caller = self.system.login(user, password, visit.source).await?;
+        let claims = Claims {
+            user: caller.principal.name.clone(),
+            groups: caller.principal.groups.clone(),
+            is_system: caller.principal.is_system,
+            expires: now() + LIFETIME.as_secs(),
+            id: rand::random(),
+        };
+        self.system.acting_for(caller).require_role()?;
+        let resumed = self.system.resume(claims.principal(), visit.source).await;
+        let (_, fingerprint) = resumed.ok_or(LoginError::Denied)?;
+        let payload = BASE64.encode(serde_json::to_vec(&claims).expect("claims are plain values"));
+        let signature = self.mac(&payload).chain_update(fingerprint).finalize();
+        let signature = BASE64.encode(signature.into_bytes());
+        let proof = BASE64.encode(self.mac(&payload).finalize().into_bytes());
+        visit.peer.admit();
+        Ok(header_value(
+            &self.cookie(format!("{payload}.{proof}.{signature}"), visit),
+        ))
+    }
+
+    /// Ends the request's session, and returns the value of `Set-Cookie` that removes it.
+    pub(crate) fn logout(&self, headers: &HeaderMap, visit: &Visit) -> HeaderValue {
+        if let Some((claims, ..)) = self.read(headers) {
+            let mut ended = self.ended.lock().unwrap_or_else(PoisonError::into_inner);
+            *ended = ended.split_off(&(now(), 0));
+            ended.insert((claims.expires, claims.id));
+            if ended.len() > ENDED_MAX {
+                ended.pop_first();
+            }
+        }
+        let mut cookie = self.cookie(String::new(), visit);
+        cookie.make_removal();
+        header_value(&cookie)
+    }
+
+    pub(super) async fn resume(&self, headers: &HeaderMap, visit: &Visit) -> Option<Caller> {
+        let (claims, mac, signature) = self.read(headers)?;
+        let resumed = self.system.resume(claims.principal(), visit.source);
+        let (caller, fingerprint) = resumed.await?;
+        mac.chain_update(fingerprint)
+            .verify_slice(&signature)
+            .ok()?;
+        Some(caller)
+    }
+
+    /// The claims of a current session that this cluster issued, and the signature that ties it to the user's password.
+    /// The claims have their own signature, so that a forged cookie causes no lookup of a user.
+    fn read(&self, headers: &HeaderMap) -> Option<(Claims, Hmac<Sha256>, Vec<u8>)> {
+        let name = self.cookie_name();
+        let lines = headers.get_all(header::COOKIE).into_iter();
+        let lines = lines.map(|line| String::from_utf8_lossy(line.as_bytes()));
+        let mut cookies = lines.flat_map(Cookie::split_parse).flatten();
+        let cookie = cookies.find(|cookie| cookie.name() == name)?;
+        let (payload, signatures) = cookie.value().split_once('.')?;
+        let (proof, signature) = signatures.split_once('.')?;
+        let mac = self.mac(payload);
+        mac.clone().verify_slice(&BASE64.decode(proof).ok()?).ok()?;
+        let claims: Claims = serde_json::from_slice(&BASE64.decode(payload).ok()?).ok()?;
+        let ended = self.ended.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_current = claims.expires > now() && !ended.contains(&(claims.expires, claims.id));
+        is_current.then_some((claims, mac, BASE64.decode(signature).ok()?))
+    }
+
+    fn mac(&self, payload: &str) -> Hmac<Sha256> {
+        let mac = Hmac::<Sha256>::new_from_slice(&self.system.session_key());
+        mac.expect("HMAC takes any key").chain_update(payload)
+    }
+
+    /// Browsers share cookies between the ports of a host, so the name depends on the key.
+    fn cookie_name(&self) -> String {
+        let digest = self.mac("cookie name").finalize().into_bytes();
+        format!("replicamq-{}", BASE64.encode(&digest[..3]))
+    }
+
+    fn cookie(&self, value: String, visit: &Visit) -> Cookie<'static> {
+        Cookie::build((self.cookie_name(), value))
+            .path("/")
+            .http_only(true)
+            .same_site(SameSite::Lax)
+            .secure(visit.is_secure)
+            .build()
+    }
+}
+
+impl Claims {
+    fn principal(&self) -> Principal {
+        Principal {
+            is_system: self.is_system,
+            ..Principal::user(&self.user, &self.groups)
+        }
+    }
+}
+
+fn header_value(cookie: &Cookie<'_>) -> HeaderValue {
+    HeaderValue::try_from(cookie.to_string()).expect("the cookie is ASCII")
+}
+
+fn now() -> u64 {
+    let elapsed = SystemTime::UNIX_EPOCH.elapsed();
+    elapsed.map_or(0, |elapsed| elapsed.as_secs())
+}

@@ -1,0 +1,117 @@
+//! The table of administrative calls: the role that each needs, its audit line, and whether the master answers it.
+//!
+//! The first calls of the service have a `local` field and their own methods in `handle`, `query` and `operate`.
+
+use replicamq_proto::admin::v1 as wire;
+
+use super::audit::Change;
+use super::handle::forwarded;
+use super::{AdminError, AdminHandle, Role};
+
+/// Passes the table to the macro `$then`. A row is the method, the method that answers on the master, the request, the
+/// response, and for a change its role, action, target and count.
+macro_rules! master_calls {
+    ($then:ident) => {
+        $then! {
+            list_destinations, own_list_destinations, ListDestinationsRequest, ListDestinationsResponse;
+            get_destination, own_get_destination, DestinationRequest, DestinationDetail;
+            totals, own_totals, TotalsRequest, BrokerTotals;
+            list_connections, own_list_connections, ListConnectionsRequest, ListConnectionsResponse;
+            list_consumers, own_list_consumers, ListConsumersRequest, ListConsumersResponse;
+            list_durables, own_list_durables, ListDurablesRequest, ListDurablesResponse;
+            browse, browse_as_caller, BrowseRequest, BrowseResponse;
+            dead_letters, own_dead_letters, DeadLettersRequest, DeadLettersResponse;
+            list_scheduled, own_list_scheduled, ListScheduledRequest, ListScheduledResponse;
+            send, own_send, SendRequest, SendResponse,
+                Operator "send" |one| format!("/{}/{}", one.kind, one.name), |_| 1;
+            create_destination, own_create_destination, DestinationRequest, Affected,
+                Operator "create destination" |one| format!("/{}/{}", one.kind, one.name), |done| done.count;
+            delete_destination, own_delete_destination, DestinationRequest, Affected,
+                Admin "delete destination" |one| format!("/{}/{}", one.kind, one.name), |done| done.count;
+            close_connection, own_close_connection, CloseConnectionRequest, Affected,
+                Operator "close connection" |one| one.id.to_string(), |done| done.count;
+            create_durable, own_create_durable, CreateDurableRequest, Affected,
+                Operator "create durable subscription" |one| format!("{}:{}", one.client_id, one.name), |done| done.count;
+            delete_scheduled, own_delete_scheduled, DeleteScheduledRequest, Affected,
+                Operator "delete scheduled" |one| if one.all { "all".to_owned() } else { one.id.clone() }, |done| done.count;
+        }
+    };
+}
+pub(super) use master_calls;
+
+macro_rules! methods {
+    ($($name:ident, $own:ident, $request:ident, $response:ident
+        $(, $role:ident $action:literal |$one:ident| $target:expr, |$done:pat_param| $count:expr)?;)+) => {
+        impl AdminHandle {$(
+            /// The call of this name in `admin.proto`.
+            pub async fn $name(&self, request: wire::$request) -> Result<wire::$response, AdminError> {
+                let change: &[Change] = &[$({
+                    let $one = &request;
+                    self.authorize(Role::$role, $action, $target)?
+                })?];
+                self.require_role()?;
+                let answer = match self.$own(&request).await {
+                    Err(AdminError::NotMaster(_)) if self.caller.via.is_some() => Err(AdminError::no_master()),
+                    Err(AdminError::NotMaster(master)) => match self.to_master_patiently(&master, request).await {
+                        Ok((mut client, request)) => forwarded(client.$name(request).await),
+                        Err(error) => Err(error),
+                    },
+                    answer => answer,
+                };
+                let count = None::<fn(&wire::$response) -> u64>$(.or(Some(|$done| $count)))?;
+                if let ([change], Some(count)) = (change, count) {
+                    change.record(answer.as_ref().map(count));
+                }
+                answer
+            }
+        )+}
+    };
+}
+master_calls!(methods);
+
+impl AdminHandle {
+    /// Leaves the bodies out for a monitor.
+    async fn browse_as_caller(
+        &self,
+        request: &wire::BrowseRequest,
+    ) -> Result<wire::BrowseResponse, AdminError> {
+        let mut request = request.clone();
+        if !self.caller.has(Role::Operator) {
+            request.body_bytes_max = 0;
+        }
+        self.own_browse(&request).await
+    }
+
+    /// The call of this name in `admin.proto`. It needs no role.
+    pub async fn health(&self) -> Result<wire::HealthResponse, AdminError> {
+        self.own_health().await
+    }
+
+    /// The call of this name in `admin.proto`.
+    pub async fn history(
+        &self,
+        request: wire::HistoryRequest,
+    ) -> Result<wire::HistoryResponse, AdminError> {
+        self.require_role()?;
+        self.own_history(&request).await
+    }
+
+    /// The call of this name in `admin.proto`.
+    pub async fn reload(
+        &self,
+        request: wire::ReloadRequest,
+    ) -> Result<wire::ReloadResponse, AdminError> {
+        let scope = if request.local {
+            "this node"
+        } else {
+            "all nodes"
+        };
+        let change = self.authorize(Role::Admin, "reload", scope.to_owned())?;
+        let answer = self.own_reload(&request).await;
+        change.record(answer.as_ref().map(|done| {
+            let reloaded = done.nodes.iter().filter(|node| node.error.is_empty());
+            reloaded.count() as u64
+        }));
+        answer
+    }
+}

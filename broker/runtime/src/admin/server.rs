@@ -1,0 +1,213 @@
+//! The admin port: gRPC and HTTP on a thread of their own, so that rendering and scraping do not delay the node.
+
+use std::convert::Infallible;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread::{self, JoinHandle};
+use std::time::{Duration, Instant};
+
+use anyhow::Context;
+use axum::Router;
+use axum::body::Body;
+use axum::http::{Request, header};
+use hyper::body::Incoming;
+use hyper::service::service_fn;
+use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyper_util::server::conn::auto;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpListener;
+use tokio::sync::{Semaphore, oneshot};
+use tokio::time::{sleep, timeout};
+use tower::ServiceExt;
+
+use super::{AdminHandle, grpc};
+
+/// A connection without an authenticated request is closed after this time, to free its slot.
+const ADMISSION_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The time for such a connection's last request to finish.
+const CLOSING_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The limit for an idle HTTP/1 connection and its next request head, and the interval of HTTP/2 pings.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(75);
+
+/// The limit for a request line with its headers.
+const HEAD_BYTES_MAX: u32 = 128 << 10;
+
+/// Concurrent requests on one HTTP/2 connection.
+const STREAMS_MAX: u32 = 64;
+
+/// The pause after `accept` fails, which it does while no file can be opened.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+
+const WARN_EVERY: Duration = Duration::from_secs(60);
+
+/// Builds the HTTP routes. It is called on the admin port's runtime.
+pub type HttpRoutes = fn(AdminHandle) -> Router;
+
+/// The connection of a request, in the request's extensions.
+#[derive(Debug, Clone)]
+pub struct PeerInfo {
+    /// The client's address.
+    pub address: SocketAddr,
+    /// Whether the connection uses TLS.
+    pub is_tls: bool,
+    is_admitted: Arc<AtomicBool>,
+}
+
+impl PeerInfo {
+    /// Lets the connection stay open, after a request on it was authenticated.
+    pub fn admit(&self) {
+        self.is_admitted.store(true, Ordering::Relaxed);
+    }
+}
+
+/// Closes the port and its connections when it is dropped.
+#[derive(Debug)]
+struct Server {
+    stop: Option<oneshot::Sender<()>>,
+    thread: Option<JoinHandle<()>>,
+}
+
+impl Drop for Server {
+    fn drop(&mut self) {
+        self.stop = None;
+        drop(self.thread.take().map(JoinHandle::join));
+    }
+}
+
+/// Listens, and returns a future that keeps the port open. The future panics if the port's thread does.
+pub(crate) fn listen(
+    address: SocketAddr,
+    admin: AdminHandle,
+    http: Option<HttpRoutes>,
+) -> anyhow::Result<impl Future<Output = ()> + Send> {
+    let listener = std::net::TcpListener::bind(address).with_context(|| {
+        format!(
+            "listen on {address} for admin requests; choose another address with the key `admin`"
+        )
+    })?;
+    listener.set_nonblocking(true)?;
+    let (stop, stopped) = oneshot::channel::<()>();
+    let (alive, ended) = oneshot::channel::<()>();
+    let run = move || {
+        let _alive = alive;
+        let mut builder = tokio::runtime::Builder::new_current_thread();
+        let runtime = builder.enable_all().thread_name("replicamq-pool").build();
+        let runtime = runtime.expect("start the admin port's runtime");
+        runtime.block_on(async {
+            let listener = TcpListener::from_std(listener).expect("register the admin port");
+            tokio::select! {
+                _ = stopped => {}
+                () = admin.shared.steps.watch() => {}
+                () = accept(listener, &admin, http) => {}
+            }
+        });
+        runtime.shutdown_background();
+    };
+    let thread = thread::Builder::new().name("replicamq-admin".to_owned());
+    let server = Server {
+        stop: Some(stop),
+        thread: Some(thread.spawn(run).context("start the admin port's thread")?),
+    };
+    Ok(async move {
+        let _server = server;
+        drop(ended.await);
+        panic!("the admin port's thread has stopped");
+    })
+}
+
+#[derive(Clone)]
+struct Services {
+    grpc: Router,
+    http: Router,
+}
+
+async fn accept(listener: TcpListener, admin: &AdminHandle, http: Option<HttpRoutes>) {
+    let services = Services {
+        grpc: grpc::routes(admin.clone()),
+        http: http.map_or_else(Router::new, |routes| routes(admin.clone())),
+    };
+    let limit = admin.config().admin_access.connections_max;
+    let slots = Arc::new(Semaphore::new(limit));
+    let mut warned: Option<Instant> = None;
+    let mut warn = |problem: &str| {
+        if warned.is_none_or(|at| at.elapsed() >= WARN_EVERY) {
+            warned = Some(Instant::now());
+            tracing::warn!(limit, "{problem}");
+        }
+    };
+    loop {
+        let (stream, address) = match listener.accept().await {
+            Ok(accepted) => accepted,
+            Err(error) => {
+                warn(&format!("cannot accept an admin connection: {error}"));
+                sleep(ACCEPT_PAUSE).await;
+                continue;
+            }
+        };
+        let Ok(slot) = Arc::clone(&slots).try_acquire_owned() else {
+            warn("too many connections to the admin port: closed the newest");
+            continue;
+        };
+        let peer = PeerInfo {
+            address: SocketAddr::new(address.ip().to_canonical(), address.port()),
+            is_tls: false,
+            is_admitted: Arc::default(),
+        };
+        let services = services.clone();
+        tokio::spawn(async move {
+            if stream.set_nodelay(true).is_ok() {
+                serve(stream, peer, services).await;
+            }
+            drop(slot);
+        });
+    }
+}
+
+async fn serve<S>(stream: S, peer: PeerInfo, services: Services)
+where
+    S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
+{
+    let is_admitted = Arc::clone(&peer.is_admitted);
+    let service = service_fn(move |request: Request<Incoming>| {
+        let mut request = request.map(Body::new);
+        request.extensions_mut().insert(peer.clone());
+        let content_type = request.headers().get(header::CONTENT_TYPE);
+        let is_grpc =
+            content_type.is_some_and(|one| one.as_bytes().starts_with(b"application/grpc"));
+        // Browsers cannot send this content type to another site without asking it first.
+        let router = if is_grpc {
+            &services.grpc
+        } else {
+            &services.http
+        };
+        let response = router.clone().oneshot(request);
+        async move { Ok::<_, Infallible>(response.await.unwrap_or_else(|never| match never {})) }
+    });
+    let mut builder = auto::Builder::new(TokioExecutor::new());
+    builder
+        .http1()
+        .timer(TokioTimer::new())
+        .header_read_timeout(IDLE_TIMEOUT)
+        .max_buf_size(HEAD_BYTES_MAX as usize);
+    builder
+        .http2()
+        .timer(TokioTimer::new())
+        .keep_alive_interval(IDLE_TIMEOUT)
+        .max_concurrent_streams(STREAMS_MAX)
+        .max_header_list_size(HEAD_BYTES_MAX);
+    let mut connection = std::pin::pin!(builder.serve_connection(TokioIo::new(stream), service));
+    if timeout(ADMISSION_TIMEOUT, &mut connection).await.is_ok() {
+        return;
+    }
+    if !is_admitted.load(Ordering::Relaxed) {
+        connection.as_mut().graceful_shutdown();
+        let is_closed = timeout(CLOSING_TIMEOUT, &mut connection).await.is_ok();
+        if is_closed || !is_admitted.load(Ordering::Relaxed) {
+            return;
+        }
+    }
+    drop(connection.await);
+}

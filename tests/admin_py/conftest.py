@@ -1,0 +1,48 @@
+"""Brokers for the tests of the admin port and of access control."""
+
+import itertools
+import sys
+from pathlib import Path
+
+import pytest
+
+ROOT = Path(__file__).resolve().parents[2]
+sys.path += [str(ROOT / folder) for folder in ("deploy", "tests/admin_py", "tests/support", "tests/stomp_py")]
+
+from brokers import Cluster, Standalone  # noqa: E402
+
+NUMBERS = itertools.count(1)
+
+
+@pytest.fixture(scope="session")
+def broker(tmp_path_factory):
+    """A shared standalone broker without users or a token, so the login is admin/admin."""
+    with Standalone(tmp_path_factory.mktemp("broker")) as shared:
+        yield shared
+
+
+@pytest.fixture
+def start_broker(tmp_path):
+    """Starts a standalone broker with further lines of configuration, and stops it after the test."""
+    started = []
+
+    def start(configuration=""):
+        started.append(Standalone(tmp_path / f"broker-{len(started)}", configuration))
+        return started[-1].start()
+
+    yield start
+    for one in started:
+        one.stop()
+
+
+@pytest.fixture(scope="session")
+def cluster(tmp_path_factory):
+    """A shared cluster of three with a token. A test that stops a node starts it again and calls `complete`."""
+    with Cluster(tmp_path_factory.mktemp("cluster")) as shared:
+        yield shared
+
+
+@pytest.fixture
+def name(request):
+    """A destination name that no other test uses."""
+    return f"{request.node.originalname}.{next(NUMBERS)}"
