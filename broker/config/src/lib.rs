@@ -12,6 +12,7 @@ mod compatibility;
 mod connector;
 mod embedded;
 mod endpoint;
+mod exposure;
 mod file;
 mod filter;
 #[cfg(any(test, fuzzing))]

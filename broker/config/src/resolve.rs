@@ -139,6 +139,9 @@ impl Resolver {
             log_format: *self.keys.log_format.get_or_insert(LogFormat::Text),
         };
         self.check_ports(&config)?;
+        let exposures = config.exposures().into_iter();
+        self.warnings
+            .extend(exposures.map(|(risk, remedy)| format!("{risk}; {remedy}")));
         self.warn_of_what_is_unusual(&config);
         Ok(config)
     }
@@ -487,12 +490,6 @@ impl Resolver {
             ));
         }
         let beyond = !cluster.replication.bind.is_loopback();
-        if beyond && config.security_token.is_none() {
-            warn(format!(
-                "replication listens on {} without a security_token: anyone who can reach it can read and write every message",
-                cluster.replication.bind
-            ));
-        }
         if beyond && cluster.replication.advertised.host == "localhost" {
             warn(
                 "hostname is localhost: other machines cannot reach this node by that name"

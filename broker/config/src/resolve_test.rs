@@ -87,7 +87,7 @@ fn without_a_word_it_is_a_standalone_broker_on_loopback() {
 
 #[test]
 fn with_zookeeper_it_is_a_node_of_three() {
-    let loaded = resolved("zk_address = \"zk1,zk2\"\nstomp = \"0.0.0.0:61613\"\nadmin = \"0.0.0.0:8161\"\nnode = \"b-1\"\nhostname = \"one.example\"\nsecurity_token = \"x\"").unwrap();
+    let loaded = resolved("zk_address = \"zk1,zk2\"\nstomp = \"0.0.0.0:61613\"\nadmin = \"0.0.0.0:8161\"\nnode = \"b-1\"\nhostname = \"one.example\"\nsecurity_token = \"x\"\nusers_file = \"/users\"").unwrap();
     let config = loaded.config;
     let cluster = config.cluster.as_ref().unwrap();
     assert_eq!((cluster.replicas, cluster.weight), (3, 1));

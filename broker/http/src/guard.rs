@@ -20,7 +20,7 @@ use crate::App;
 use crate::error::HttpError;
 
 /// The time to read a request and to begin the response. It exceeds the longest poll of REST and Ajax.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
+const REQUEST_TIMEOUT: Duration = Duration::from_mins(1);
 
 const SECURITY_HEADERS: [(HeaderName, &str); 5] = [
     (
@@ -48,7 +48,8 @@ pub(crate) async fn protect(State(app): State<App>, request: Request, next: Next
             let handled = next.run(Request::from_parts(parts, body));
             let handled = tokio::time::timeout(REQUEST_TIMEOUT, handled).await;
             handled.unwrap_or_else(|_| {
-                let message = "the request took longer than 60 s";
+                let message =
+                    "the request took longer than 60 s; an operation that has begun continues";
                 HttpError::new(StatusCode::REQUEST_TIMEOUT, message).into_response()
             })
         }

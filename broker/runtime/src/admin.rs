@@ -17,6 +17,7 @@ mod health;
 mod inspect;
 pub(crate) mod library;
 mod operate;
+mod password;
 mod query;
 mod reload;
 mod server;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::{Mutex, PoisonError};
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use axum::http::{HeaderMap, HeaderValue, header};
 use base64::Engine;
@@ -11,6 +11,7 @@ use cookie::{Cookie, SameSite};
 use hmac::{Hmac, Mac};
 use replicamq::host::{AdminHandle, Caller, LoginError};
 use replicamq_core::Principal;
+use replicamq_transport::clock;
 use serde::{Deserialize, Serialize};
 use sha2::Sha256;
 
@@ -153,6 +154,5 @@ fn header_value(cookie: &Cookie<'_>) -> HeaderValue {
 }
 
 fn now() -> u64 {
-    let elapsed = SystemTime::UNIX_EPOCH.elapsed();
-    elapsed.map_or(0, |elapsed| elapsed.as_secs())
+    clock::unix_ms() / 1_000
 }

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use replicamq_transport::clock;
+
 use super::{AdminError, AdminHandle, Caller, Role};
 
 /// An operation whose next step has not come by then counts as abandoned.
@@ -70,7 +72,7 @@ impl Steps {
                 let tally = Tally {
                     change,
                     count: before + count,
-                    last_step: Instant::now(),
+                    last_step: clock::now(),
                 };
                 unfinished.insert(key, tally);
             }

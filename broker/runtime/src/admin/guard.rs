@@ -1,7 +1,7 @@
 //! Authenticates the users of the admin port.
 
 use std::net::SocketAddr;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, OnceLock, PoisonError, RwLock};
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
@@ -10,6 +10,7 @@ use replicamq_core::Principal;
 use sha2::{Digest, Sha256};
 use subtle::ConstantTimeEq;
 
+use super::password::{self, Hashed};
 use super::{Caller, Role};
 use crate::auth::{Authenticator, Credentials, LoginError};
 
@@ -31,6 +32,7 @@ pub(super) struct Guard {
     settings: RwLock<Arc<Settings>>,
     /// Signs sessions if there is no token.
     random: Secret,
+    generated: OnceLock<Hashed>,
 }
 
 /// The part of the configuration that a reload replaces.
@@ -59,6 +61,7 @@ impl Guard {
             random: format!("{:032x}", rand::random::<u128>())
                 .parse()
                 .expect("hex is a valid secret"),
+            generated: OnceLock::new(),
             settings: RwLock::new(Settings::of(config)),
         }
     }
@@ -90,15 +93,56 @@ impl Guard {
         self.settings().tokens.iter().any(matches)
     }
 
+    /// Whether neither a token nor users are configured.
+    fn is_unconfigured(&self) -> bool {
+        self.token().is_none() && !self.authenticator.has_users()
+    }
+
+    /// Gives `admin` a password if the port would otherwise have no login beyond loopback. It blocks.
+    pub(super) fn generate_password(&self, config: &Config) {
+        let is_exposed = config
+            .admin
+            .as_ref()
+            .is_some_and(|admin| !admin.bind.is_loopback());
+        if is_exposed && self.is_unconfigured() {
+            self.generated
+                .get_or_init(|| password::load_or_generate(config));
+        }
+    }
+
+    fn is_built_in_password(&self, given: &str, source: Source) -> bool {
+        if !self.is_unconfigured() {
+            return self.is_token(given.as_bytes());
+        }
+        let is_given = |hashed: &Hashed| hashed.ct_eq(&password::hash(given.as_bytes())).into();
+        source.is_local && given == ADMIN || self.generated.get().is_some_and(is_given)
+    }
+
+    pub(super) fn login_hint(&self) -> &'static str {
+        match (self.token().is_some(), self.authenticator.has_users()) {
+            (true, true) => {
+                "Use your own account, or the user admin with the security token as the password."
+            }
+            (true, false) => "The user is admin, and the password is the security token.",
+            (false, true) => {
+                "Use an account whose group has a role in admin_groups, operator_groups or monitor_groups."
+            }
+            (false, false) if self.generated.get().is_some() => {
+                "The user is admin, and the password is in the log of this node's first start."
+            }
+            (false, false) => {
+                "On the broker's own machine, the user is admin and the password is admin."
+            }
+        }
+    }
+
     pub(super) async fn login(
         &self,
         user: &str,
         password: &str,
         source: Source,
     ) -> Result<Caller, LoginError> {
-        let has_default = self.token().is_none() && !self.authenticator.has_users();
-        let is_default = has_default && source.is_local && password == ADMIN;
-        if user == ADMIN && (is_default || self.is_token(password.as_bytes())) {
+        if user == ADMIN && self.is_built_in_password(password, source) {
             return Ok(Caller::system(ADMIN, Some(source.address)));
         }
         let credentials = Credentials {

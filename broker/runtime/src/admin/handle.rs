@@ -173,6 +173,20 @@ impl AdminHandle {
         self.shared.guard.login(user, password, source).await
     }
 
+    /// A sentence for the login page about the credentials that this node accepts.
+    pub fn login_hint(&self) -> &'static str {
+        self.shared.guard.login_hint()
+    }
+
+    /// Generates the console's password if one is needed, as soon as this process has locked its data directory.
+    pub(super) async fn prepare_password(self) {
+        let mut state = self.shared.state.clone();
+        let is_open = state.wait_for(|state| state.is_opened || state.connector.is_some());
+        if is_open.await.is_ok() {
+            tokio::task::spawn_blocking(move || self.shared.guard.generate_password(self.config()));
+        }
+    }
+
     /// The key that signs console sessions. Nodes with the same token have the same key.
     pub fn session_key(&self) -> [u8; 32] {
         self.shared.guard.session_key()

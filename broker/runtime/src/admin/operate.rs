@@ -27,7 +27,23 @@ impl AdminHandle {
     }
 
     /// Repeats [`Self::operate`] until the operation is complete, and adds up the counts. A `messages_max` of 0 means all.
+    ///
+    /// The operation continues if the future is dropped.
     pub async fn operate_to_end(
+        &self,
+        request: wire::OperateRequest,
+    ) -> Result<wire::OperateResponse, AdminError> {
+        let admin = self.clone();
+        #[expect(
+            clippy::disallowed_methods,
+            reason = "the task outlives a request that times out"
+        )]
+        let task = tokio::spawn(async move { admin.all_steps(request).await });
+        let stopped = |_| AdminError::Unavailable("this node is stopping".to_owned());
+        task.await.map_err(stopped)?
+    }
+
+    async fn all_steps(
         &self,
         mut request: wire::OperateRequest,
     ) -> Result<wire::OperateResponse, AdminError> {

@@ -15,9 +15,11 @@ use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
+use replicamq_transport::clock;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpListener;
 use tokio::sync::{Semaphore, oneshot};
+use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tower::ServiceExt;
 
@@ -41,7 +43,7 @@ const STREAMS_MAX: u32 = 64;
 /// The pause after `accept` fails, which it does while no file can be opened.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-const WARN_EVERY: Duration = Duration::from_secs(60);
+const WARN_EVERY: Duration = Duration::from_mins(1);
 
 /// Builds the HTTP routes. It is called on the admin port's runtime.
 pub type HttpRoutes = fn(AdminHandle) -> Router;
@@ -125,6 +127,10 @@ struct Services {
 }
 
 async fn accept(listener: TcpListener, admin: &AdminHandle, http: Option<HttpRoutes>) {
+    let mut tasks = JoinSet::new();
+    if http.is_some() {
+        tasks.spawn(admin.clone().prepare_password());
+    }
     let services = Services {
         grpc: grpc::routes(admin.clone()),
         http: http.map_or_else(Router::new, |routes| routes(admin.clone())),
@@ -134,7 +140,7 @@ async fn accept(listener: TcpListener, admin: &AdminHandle, http: Option<HttpRou
     let mut warned: Option<Instant> = None;
     let mut warn = |problem: &str| {
         if warned.is_none_or(|at| at.elapsed() >= WARN_EVERY) {
-            warned = Some(Instant::now());
+            warned = Some(clock::now());
             tracing::warn!(limit, "{problem}");
         }
     };
@@ -157,7 +163,8 @@ async fn accept(listener: TcpListener, admin: &AdminHandle, http: Option<HttpRou
             is_admitted: Arc::default(),
         };
         let services = services.clone();
-        tokio::spawn(async move {
+        while tasks.try_join_next().is_some() {}
+        tasks.spawn(async move {
             if stream.set_nodelay(true).is_ok() {
                 serve(stream, peer, services).await;
             }

@@ -112,6 +112,6 @@ mod tests {
         gone.forget(2);
         assert!(gone.contains(2));
         gone.forget(3);
-        assert_eq!(known(&gone), []);
+        assert!(known(&gone).is_empty());
     }
 }

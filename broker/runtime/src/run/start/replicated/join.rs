@@ -101,7 +101,7 @@ impl Process {
         board.cluster(id);
         Ok(Joined::Network(Box::new(Network::Cluster(Box::new(
             ClusterNetwork {
-                processes: std::collections::BTreeMap::new(),
+                processes: BTreeMap::new(),
                 links,
                 link_events,
                 membership,
