@@ -74,8 +74,8 @@ const WORLDLY: &[&str] = &[
 const LINES_MAX: usize = 650;
 
 fn root() -> PathBuf {
-    let tests = Path::new(env!("CARGO_MANIFEST_DIR"));
-    tests.parent().expect("tests/ has a parent").to_owned()
+    let mut ancestors = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors();
+    ancestors.nth(2).expect("this is tests/tidy").to_owned()
 }
 
 fn dependencies() -> BTreeMap<String, BTreeSet<String>> {
