@@ -9,6 +9,7 @@ use toml::de::{DeTable, DeValue};
 use super::hints::{key_for, misplaced_character, same_name};
 use super::keys::{KEYS, Keys};
 use super::origin::{Line, Origin, Origins};
+use super::permission::{self, PERMISSION};
 use super::policy::{ACTIVEMQ_NAMES, POLICY, SETTINGS};
 use super::refusal::Refusal;
 use super::text::{BOM, read_text};
@@ -57,7 +58,12 @@ pub(super) fn parse(text: &str, path: &Path, origins: &mut Origins) -> Result<Ke
     for (key, value) in table.get_ref() {
         let name: &str = key.get_ref();
         if name == POLICY {
-            check_policies(value, place, origins)?;
+            check_tables(POLICY, SETTINGS, value, place, |at| origins.note_policy(at))?;
+            continue;
+        }
+        if name == PERMISSION {
+            let note = |at| origins.note_permission(at);
+            check_tables(PERMISSION, permission::SETTINGS, value, place, note)?;
             continue;
         }
         match KEYS.iter().find(|(known, _)| *known == name) {
@@ -88,48 +94,55 @@ fn setting_for(name: &str) -> Option<&'static str> {
     })
 }
 
-/// Notes where each `[[policy]]` stands, and refuses what none can say.
-fn check_policies(
+/// Notes the position of each `[[kind]]` table, and refuses unknown settings.
+fn check_tables(
+    kind: &str,
+    known: &[&'static str],
     value: &Spanned<DeValue<'_>>,
     place: impl Fn(Range<usize>) -> Origin,
-    origins: &mut Origins,
+    mut note: impl FnMut(Origin),
 ) -> Result<(), Refusal> {
     let no_table = |span| {
-        Refusal::at(&place(span), "policy must be an array of tables".to_owned())
-            .cure("write [[policy]], with two brackets, above the settings of each policy")
+        Refusal::at(&place(span), format!("{kind} must be an array of tables")).cure(&format!(
+            "write [[{kind}]], with two brackets, above the settings of each {kind}"
+        ))
     };
-    let DeValue::Array(policies) = value.get_ref() else {
+    let DeValue::Array(tables) = value.get_ref() else {
         return Err(no_table(value.span()));
     };
-    for policy in policies {
-        let DeValue::Table(settings) = policy.get_ref() else {
-            return Err(no_table(policy.span()));
+    for table in tables {
+        let DeValue::Table(settings) = table.get_ref() else {
+            return Err(no_table(table.span()));
         };
         for key in settings.keys() {
             let name: &str = key.get_ref();
-            if !SETTINGS.contains(&name) {
-                return Err(unknown_setting(name, &place(key.span())));
+            if !known.contains(&name) {
+                return Err(unknown_setting(kind, known, name, &place(key.span())));
             }
         }
-        origins.note_policy(place(policy.span()));
+        note(place(table.span()));
     }
     Ok(())
 }
 
-fn unknown_setting(name: &str, place: &Origin) -> Refusal {
+fn unknown_setting(kind: &str, known: &[&'static str], name: &str, place: &Origin) -> Refusal {
     let is_key = KEYS.iter().any(|(key, _)| *key == name);
-    let cure = match setting_for(name).or_else(|| closest(name, SETTINGS)) {
+    let alias = setting_for(name).filter(|setting| known.contains(setting));
+    let cure = match alias.or_else(|| closest(name, known)) {
         _ if is_key => {
-            format!("`{name}` is a top-level key: move it above the first [[policy]]")
+            format!("`{name}` is a top-level key: move it above the first [[{kind}]]")
         }
         Some(near) => format!("did you mean `{near}`?"),
-        None => format!("use {}", SETTINGS.join(", ")),
+        None => format!("use {}", known.join(", ")),
     };
-    Refusal::at(place, format!("unknown policy setting `{name}`")).cure(&cure)
+    Refusal::at(place, format!("unknown {kind} setting `{name}`")).cure(&cure)
 }
 
 fn unknown(name: &str, value: &DeValue<'_>, place: &Origin) -> Refusal {
-    let names = KEYS.iter().map(|(name, _)| *name).chain([POLICY]);
+    let names = KEYS
+        .iter()
+        .map(|(name, _)| *name)
+        .chain([POLICY, PERMISSION]);
     let names: Vec<&str> = names.collect();
     // A dotted name, such as wireFormat.maxFrameSize, is a table with one key.
     let dotted = value.as_table().filter(|table| table.len() == 1);
@@ -146,7 +159,7 @@ fn unknown(name: &str, value: &DeValue<'_>, place: &Origin) -> Refusal {
     let cure = match (known.or_else(|| closest(name, &names)), value) {
         (Some(near), _) => format!("did you mean `{near}`?"),
         (None, DeValue::Table(_)) => {
-            "only [[policy]] sections are supported: put all other keys at the top level".to_owned()
+            "only [[policy]] and [[permission]] sections are supported: put all other keys at the top level".to_owned()
         }
         (None, _) => "see `replicamq serve --help` for the keys".to_owned(),
     };
@@ -219,7 +232,10 @@ mod tests {
             "node.toml:2: unknown key `wieght`\n  2 | wieght = 5\n    | ^^^^^^\n  hint: did you mean `weight`?"
         );
         assert!(refused("zkAddress = \"a:1\"").contains("did you mean `zk_address`?"));
-        assert!(refused("[broker]\nx = 1").contains("only [[policy]] sections are supported"));
+        assert!(
+            refused("[broker]\nx = 1")
+                .contains("only [[policy]] and [[permission]] sections are supported")
+        );
         assert!(refused("colour = 1").contains("see `replicamq serve --help`"));
     }
 

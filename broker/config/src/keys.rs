@@ -33,6 +33,10 @@ macro_rules! keys {
             #[arg(skip)]
             #[serde(default, skip_serializing)]
             pub policy: Vec<Table>,
+            /// Permission rules. Only a file has them.
+            #[arg(skip)]
+            #[serde(default, skip_serializing)]
+            pub permission: Vec<super::permission::Table>,
         }
 
         /// Every key's name and variable, in the order of the table.
@@ -44,6 +48,7 @@ macro_rules! keys {
                 Self {
                     $( $( $name: self.$name.or(other.$name), )+ )+
                     policy: [self.policy, other.policy].concat(),
+                    permission: [self.permission, other.permission].concat(),
                 }
             }
         }
@@ -68,6 +73,8 @@ keys! {
         log_format: LogFormat, "REPLICAMQ_LOG_FORMAT", "FORMAT";
         /// Whose behaviour applies where ReplicaMQ and ActiveMQ Classic differ: replicamq or activemq; use the same value on every node [default: replicamq]
         compatibility: Mode, "REPLICAMQ_COMPATIBILITY", "MODE";
+        /// Whether each message gets the authenticated user name of its sender as JMSXUserID: true or false [default: false]
+        populate_jmsx_user_id: bool, "REPLICAMQ_POPULATE_JMSX_USER_ID", "BOOL";
     }
     "Connectors" {
         /// Listen addresses for JMS and other OpenWire clients, comma-separated, or none; the schemes are tcp:// and ssl:// (TLS) [default: tcp://127.0.0.1:61616]

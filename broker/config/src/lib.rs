@@ -21,6 +21,7 @@ mod hints;
 mod keys;
 mod origin;
 mod paths;
+mod permission;
 mod policy;
 mod quoted;
 mod refusal;
@@ -40,7 +41,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::ArgMatches;
-use replicamq_core::{Compatibility, Policies};
+use replicamq_core::{Compatibility, Permissions, Policies};
 
 pub use address::Address;
 pub use admin::{AdminAccess, Roles};
@@ -94,6 +95,10 @@ pub struct Config {
     pub limits: Limits,
     /// What is so for some destinations.
     pub policies: Policies,
+    /// Empty: every client may do everything.
+    pub permissions: Permissions,
+    /// Messages get the verified name of their sender as `JMSXUserID`.
+    pub populate_jmsx_user_id: bool,
     pub compatibility: Compatibility,
     /// `None` unless it is configured; the default depends on `cluster` and `node`.
     pub broker_name: Option<String>,

@@ -94,6 +94,8 @@ pub(crate) struct Origins {
     keys: BTreeMap<&'static str, Origin>,
     /// Of each `[[policy]]`, in their order.
     policies: Vec<Origin>,
+    /// The same for `[[permission]]`.
+    permissions: Vec<Origin>,
 }
 
 impl Origins {
@@ -113,7 +115,7 @@ impl Origins {
         }
         Self {
             keys,
-            policies: Vec::new(),
+            ..Self::default()
         }
     }
 
@@ -125,6 +127,14 @@ impl Origins {
 
     pub(super) fn note_policy(&mut self, origin: Origin) {
         self.policies.push(origin);
+    }
+
+    pub(super) fn note_permission(&mut self, origin: Origin) {
+        self.permissions.push(origin);
+    }
+
+    pub(crate) fn of_permission(&self, index: usize) -> &Origin {
+        self.permissions.get(index).unwrap_or(&Origin::Default)
     }
 
     pub(crate) fn of(&self, key: &str) -> &Origin {

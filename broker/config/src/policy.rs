@@ -204,7 +204,7 @@ impl From<Interval> for u64 {
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Names {
     text: String,
-    pattern: Pattern,
+    pub(super) pattern: Pattern,
 }
 
 /// How clients write a destination, which is not its name.

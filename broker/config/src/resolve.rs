@@ -4,6 +4,7 @@ mod admin;
 mod clients;
 mod limits;
 mod paths;
+mod permissions;
 mod store;
 
 use std::fs;
@@ -133,6 +134,8 @@ impl Resolver {
             intervals,
             limits,
             policies,
+            permissions: self.permissions()?,
+            populate_jmsx_user_id: *self.keys.populate_jmsx_user_id.get_or_insert(false),
             broker_name: self.keys.broker_name.clone().map(|name| name.0),
             compatibility: self.keys.compatibility.get_or_insert_default().0,
             log,
@@ -143,6 +146,7 @@ impl Resolver {
         self.warnings
             .extend(exposures.map(|(risk, remedy)| format!("{risk}; {remedy}")));
         self.warn_of_what_is_unusual(&config);
+        self.warn_of_permissions(&config);
         Ok(config)
     }
 

@@ -6,7 +6,8 @@ use serde_json::Value;
 
 use super::keys::{KEYS, Keys};
 use super::origin::{Origin, Origins};
-use super::policy::SETTINGS;
+use super::permission::{self, PERMISSION};
+use super::policy::{POLICY, SETTINGS};
 
 /// Where the remarks begin, if the value before is not longer.
 const REMARK_COLUMN: usize = 44;
@@ -20,16 +21,31 @@ pub(super) fn to_toml(keys: &Keys, origins: &Origins) -> String {
         }
     }
     for (index, policy) in keys.policy.iter().enumerate() {
-        text.push('\n');
-        line(&mut text, "[[policy]]", origins.of_policy(index));
         let values = serde_json::to_value(policy).expect("settings are text and numbers");
-        for name in SETTINGS {
-            if let Some(shown) = assignment(name, &values[*name]) {
-                line(&mut text, &shown, &Origin::Default);
-            }
-        }
+        table(
+            &mut text,
+            POLICY,
+            SETTINGS,
+            &values,
+            origins.of_policy(index),
+        );
+    }
+    for (index, rule) in keys.permission.iter().enumerate() {
+        let values = serde_json::to_value(rule).expect("settings are text and lists");
+        let origin = origins.of_permission(index);
+        table(&mut text, PERMISSION, permission::SETTINGS, &values, origin);
     }
     text
+}
+
+fn table(text: &mut String, name: &str, settings: &[&str], values: &Value, origin: &Origin) {
+    text.push('\n');
+    line(text, &format!("[[{name}]]"), origin);
+    for name in settings {
+        if let Some(shown) = assignment(name, &values[*name]) {
+            line(text, &shown, &Origin::Default);
+        }
+    }
 }
 
 /// `None`: nothing is set.

@@ -1,6 +1,7 @@
 //! The types that cross the boundary of the core: commands in, effects out.
 
 pub(crate) mod address;
+pub(crate) mod audit;
 pub(crate) mod command;
 pub(crate) mod cron;
 pub(crate) mod effect;

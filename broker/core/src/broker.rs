@@ -36,6 +36,7 @@ use outbound::sweep::Sweep;
 use subscriptions::several::Listeners;
 use transactions::staging::Staging;
 
+mod access;
 mod admin;
 mod body;
 mod boot;
@@ -44,6 +45,7 @@ mod destinations;
 mod identity;
 mod inbound;
 mod outbound;
+mod reconfigure;
 mod subscriptions;
 mod transactions;
 mod upgrade;
@@ -194,6 +196,10 @@ impl Broker {
         {
             self.perform(connection, command, effects);
         }
+        self.finish_step(effects);
+    }
+
+    fn finish_step(&mut self, effects: &mut Vec<Effect>) {
         self.end_gathering(effects);
         self.wake_starved(effects);
         self.admit(effects);
@@ -243,6 +249,7 @@ impl Broker {
         (receipt, refusal): (Option<Receipt>, Refusal),
         effects: &mut Vec<Effect>,
     ) {
+        self.audit_refusal(id, &refusal, effects);
         effects.push(Effect::Refused {
             connection: id,
             receipt,
@@ -261,7 +268,10 @@ impl Broker {
         command: Command,
         effects: &mut Vec<Effect>,
     ) -> Result<Safe, Refusal> {
-        let is_last = matches!(command, Command::Disconnect | Command::Written { .. });
+        let is_last = matches!(
+            command,
+            Command::Disconnect | Command::Written { .. } | Command::SetPrincipal(_)
+        );
         let connection = match self.clients.by_id.get(&id).copied() {
             Some(connection) if self.clients.connections[connection].is_over && !is_last => {
                 self.count_unprocessed(&command);
@@ -303,12 +313,15 @@ impl Broker {
         command: Command,
         effects: &mut Vec<Effect>,
     ) -> Result<Safe, Refusal> {
+        self.authorize(connection, &command)?;
         self.check_name_syntax(&command)?;
         Ok(match command {
             Command::Connect { .. } => return Err(Refusal::AlreadyConnected),
             Command::Disconnect => self.disconnect(connection, effects),
             Command::Send(send) => self.send(connection, send, effects)?,
-            Command::Subscribe(subscribe) => self.subscribe(connection, &subscribe, effects)?,
+            Command::Subscribe(subscribe) => {
+                self.subscribe_as_owner(connection, &subscribe, effects)?
+            }
             Command::Unsubscribe {
                 subscription, seen, ..
             } => self.unsubscribe(connection, (subscription, seen), effects)?,
@@ -326,7 +339,9 @@ impl Broker {
                 ..
             } => self.produce(connection, producer, destination.as_deref())?,
             Command::Finish { producer, .. } => self.finish(connection, &producer),
-            Command::DeleteDurable { name, .. } => self.delete_durable(connection, name)?,
+            Command::DeleteDurable { name, .. } => {
+                self.delete_durable(connection, name, effects)?
+            }
             Command::Acknowledge(acknowledge) => {
                 self.acknowledge(connection, &acknowledge, effects)?
             }
@@ -344,9 +359,13 @@ impl Broker {
             Command::Body(_) => unreachable!("`transfer` takes it"),
             Command::Xa(xa) => self.xa(connection, &xa, effects)?,
             Command::Recover { receipt } => {
-                let id = self.clients.connections[connection].id;
-                effects.push(self.recover(id, receipt));
+                effects.push(self.recover(connection, receipt));
                 Safe::Later
+            }
+            Command::SetPrincipal(principal) => {
+                self.clients.connections[connection].peer.principal = principal;
+                self.recheck(&[connection], effects);
+                Safe::Now
             }
             Command::Flush { .. } => {
                 Safe::Committed(self.clients.connections[connection].last_batch)
@@ -364,6 +383,10 @@ impl Broker {
             .as_ref()
             .and_then(|name| self.clients.by_name.get(name));
         let before = before.copied();
+        let rights = self.limits.permissions.rights_of(peer.principal.as_ref());
+        if let (Some(before), Some(rights)) = (before, &rights) {
+            self.authorize_replacement(before, (id, &peer), rights, effects)?;
+        }
         let others = self.clients.connections.len() - usize::from(before.is_some());
         if others >= self.limits.connections_max {
             return Err(Refusal::LimitReached {
@@ -391,6 +414,7 @@ impl Broker {
         }
         let origin = Origin::new(self.epoch, id, self.limits.compatibility);
         let key = self.clients.connect(id, (client_id, name, peer), origin);
+        self.clients.connections[key].rights = rights;
         self.tell_connection(key, Change::Made);
         Ok(Safe::Now)
     }
@@ -489,6 +513,7 @@ fn is_patient(command: &Command) -> bool {
         | Command::Xa(_)
         | Command::Recover { .. }
         | Command::Body(_)
+        | Command::SetPrincipal(_)
         | Command::Flush { .. } => false,
     }
 }
@@ -518,6 +543,7 @@ fn transaction_of(command: &Command) -> Option<TransactionId> {
         | Command::Xa(_)
         | Command::Recover { .. }
         | Command::Body(_)
+        | Command::SetPrincipal(_)
         | Command::Flush { .. } => None,
     }
 }
@@ -547,6 +573,7 @@ pub(crate) fn owed(command: &Command) -> Option<Receipt> {
         Command::Disconnect
         | Command::Written { .. }
         | Command::Withdraw { .. }
+        | Command::SetPrincipal(_)
         | Command::Body(_) => None,
     }
 }

@@ -28,6 +28,8 @@ mod util;
 pub use access::Principal;
 pub use api::address::{Address, DestinationKind};
 #[doc(hidden)]
+pub use api::audit::{Actor, AuditEvent, AuditOutcome, ClientAction, Denial};
+#[doc(hidden)]
 pub use api::command::BodyStep;
 pub use api::command::{
     Absent, Acknowledge, AcknowledgeMode, Command, Credit, Decision, Disposition, IdKind, Peer,
@@ -68,6 +70,8 @@ pub use message::view::{BodyKind, Content, MessageView, StoredFormat};
 pub use message::xid::{InvalidXid, Xid};
 pub use pattern::{Pattern, RestInside};
 pub use policy::letters::DeadLetterQueue;
+#[doc(hidden)]
+pub use policy::permission::{Permission, Permissions, Scope};
 pub use policy::{Policies, Policy, Rule, Settings};
 pub use selector::limits::{SELECTOR_BYTES_MAX, SELECTOR_DEPTH_MAX, SELECTOR_RUN_CHARACTERS_MAX};
 pub use selector::{

@@ -5,6 +5,7 @@ pub(crate) mod identity;
 use crate::compatibility::Compatibility;
 use crate::limits::identity::Identity;
 use crate::policy::Policies;
+use crate::policy::permission::Permissions;
 use crate::util::time_zone::TimeZone;
 
 /// A message, encoded, without an external body. It must fit into the largest batch of the store.
@@ -156,6 +157,12 @@ pub struct Limits {
     pub schedule_retry_ms: u64,
     /// What is so for some destinations only.
     pub policies: Policies,
+    /// The rights of users.
+    #[doc(hidden)]
+    pub permissions: Permissions,
+    /// Whether a message gets the name of its sender's principal as `JMSXUserID`.
+    #[doc(hidden)]
+    pub populates_user_id: bool,
     /// Whose behaviour applies where ReplicaMQ and ActiveMQ differ.
     pub compatibility: Compatibility,
     /// Without one, the broker stores no id and does not name itself in advisories.
@@ -230,6 +237,8 @@ impl Default for Limits {
             schedule_errands_max: 100,
             schedule_retry_ms: 1_000,
             policies: Policies::default(),
+            permissions: Permissions::default(),
+            populates_user_id: false,
             compatibility: Compatibility::default(),
             identity: None,
             time_zone: None,

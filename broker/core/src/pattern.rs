@@ -43,11 +43,28 @@ impl Pattern {
 
     /// Whether a destination with this name belongs to it.
     pub fn matches(&self, name: &str) -> bool {
+        self.matches_by(name, |part, name| part == PART || part == name)
+    }
+
+    /// Whether it matches every name that `other`, a name or the text of a pattern, matches.
+    pub(crate) fn covers(&self, other: &str) -> bool {
+        self.matches_by(other, |part, name| {
+            name != REST && (part == PART || part == name)
+        })
+    }
+
+    /// Like [`matches`](Self::matches), but a `*` in `other` matches any part. ActiveMQ selects the
+    /// rules for a wildcard subscription in this way.
+    pub(crate) fn admits(&self, other: &str) -> bool {
+        self.matches_by(other, |part, name| {
+            part == PART || name == PART || part == name
+        })
+    }
+
+    fn matches_by(&self, name: &str, is_match: impl Fn(&str, &str) -> bool) -> bool {
         let mut names = name.split('.');
-        let all = self.parts.iter().all(|part| {
-            let name = names.next();
-            name.is_some_and(|name| **part == *PART || **part == *name)
-        });
+        let mut parts = self.parts.iter();
+        let all = parts.all(|part| names.next().is_some_and(|name| is_match(part, name)));
         all && (self.is_open || names.next().is_none())
     }
 
@@ -78,6 +95,27 @@ pub(crate) fn is_wild(name: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_rule_covers_or_only_admits_another_pattern() {
+        for (rule, other, covers, admits) in [
+            ("a.>", "a.>", true, true),
+            ("a.>", "a.*.c", true, true),
+            ("a.*", "a.*", true, true),
+            (">", "*.b.>", true, true),
+            ("a.b", "a.*", false, true),
+            ("a.b.>", "*.b", false, true),
+            ("a.*", "a.>", false, true),
+            ("a.*.>", "a.>", false, true),
+            ("a.b", "a.>", false, false),
+            ("a.>", ">", false, false),
+            ("a.>", "b.*", false, false),
+        ] {
+            let rule = Pattern::parse(rule).unwrap();
+            let found = (rule.covers(other), rule.admits(other));
+            assert_eq!(found, (covers, admits), "{rule:?} and {other}");
+        }
+    }
 
     #[test]
     fn a_pattern_matches_as_in_activemq() {

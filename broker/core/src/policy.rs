@@ -2,6 +2,7 @@
 
 pub(crate) mod letters;
 pub(crate) mod pending_max;
+pub(crate) mod permission;
 pub(crate) mod virtual_topic;
 
 use std::sync::Arc;
@@ -10,6 +11,7 @@ use crate::api::address::{ADVISORIES, Address, DestinationKind};
 use crate::pattern::{Pattern, is_wild};
 use crate::policy::letters::DeadLetterQueue;
 use crate::policy::pending_max::PendingMax;
+use crate::policy::permission::Permissions;
 
 /// As in ActiveMQ.
 const GATHERING_MS: u64 = 1_000;
@@ -161,6 +163,7 @@ pub struct Rule {
 pub struct Policies {
     rules: Vec<Rule>,
     usual: Arc<Policy>,
+    permissions: Permissions,
 }
 
 impl Policies {
@@ -168,8 +171,14 @@ impl Policies {
     pub fn new(rules: Vec<Rule>) -> Self {
         Self {
             rules,
-            usual: Arc::default(),
+            ..Self::default()
         }
+    }
+
+    /// Keeps unused destinations by default where these rules would stop some of their users from
+    /// creating them again.
+    pub(crate) fn adapt_to(&mut self, permissions: &Permissions) {
+        self.permissions = permissions.clone();
     }
 
     /// The same for every destination.
@@ -229,6 +238,9 @@ impl Policies {
                 let is_advisory = address.name.starts_with(ADVISORIES);
                 settings.pending_messages_max = is_advisory.then_some(u32::MAX);
             }
+        }
+        if self.permissions.has_users_without_admin(address) {
+            settings.forget_after_ms = Some(0);
         }
         settings
     }

@@ -2,6 +2,7 @@
 
 mod disk;
 mod format;
+mod reconfigure;
 #[cfg(test)]
 mod tests;
 
@@ -74,6 +75,7 @@ enum Deferred {
     Command(ConnectionId, Box<Command>),
     Committed(Sequence),
     Loaded(Page),
+    Reconfigure,
 }
 
 /// The answer to a read of the store.
@@ -447,6 +449,7 @@ impl Node {
                     deferred: VecDeque::new(),
                 }));
                 self.apply_cluster_format();
+                self.defer_reconfiguration();
                 self.set_disk_shortage(self.disk_shortage);
                 effects.push(Effect::Serve { epoch });
             }
@@ -505,6 +508,11 @@ impl Node {
             match deferred {
                 Deferred::Command(connection, command) => {
                     open.broker.step(connection, *command, now.unix_ms, out);
+                }
+                Deferred::Reconfigure => {
+                    let limits = &self.config.limits;
+                    let (policies, rules) = (limits.policies.clone(), limits.permissions.clone());
+                    open.broker.reconfigure(policies, rules, now.unix_ms, out);
                 }
                 Deferred::Committed(sequence) => {
                     open.broker.committed(sequence.0, now.unix_ms, out);

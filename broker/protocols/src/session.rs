@@ -27,6 +27,7 @@ mod large;
 mod login;
 mod opening;
 mod owed;
+mod refusals;
 
 use std::sync::Arc;
 
@@ -44,6 +45,8 @@ pub use heartbeat::HeartBeat;
 #[doc(hidden)]
 pub use large::Gap;
 pub use login::{Denied, Login};
+#[doc(hidden)]
+pub use refusals::Refusals;
 
 pub(crate) use heartbeat::{GRACE_PERCENT, Pulse};
 pub(crate) use intake::Intake;
@@ -294,6 +297,16 @@ impl Session {
             Speaking::Nothing(opening) => opening.fault().is_some(),
             Speaking::Stomp(session) => session.is_closing(),
             Speaking::OpenWire(session) => session.is_closing(),
+        }
+    }
+
+    /// The requests refused since the last call, except denials, which the audit log has.
+    #[doc(hidden)]
+    pub fn take_refusals(&mut self) -> Refusals {
+        match &mut self.0 {
+            Speaking::Nothing(_) => Refusals::default(),
+            Speaking::Stomp(session) => std::mem::take(&mut session.refusals),
+            Speaking::OpenWire(session) => std::mem::take(&mut session.refusals),
         }
     }
 

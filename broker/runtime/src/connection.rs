@@ -10,6 +10,7 @@ mod ahead;
 mod download;
 mod entry;
 mod keep_alive;
+mod refusals;
 mod room;
 mod slow;
 mod socket;
@@ -36,6 +37,7 @@ use crate::users::Users;
 use ahead::Ahead;
 use entry::{Entered, Rejected, enter};
 use keep_alive::KeepAlive;
+use refusals::RefusalLog;
 use replicamq_config::Transport;
 use replicamq_transport::clock;
 use replicamq_transport::stream::Stream;
@@ -211,6 +213,7 @@ struct Conversation<'a> {
     /// The output while a frame with an external body is being written.
     wire: Option<BytesMut>,
     keep_alive: KeepAlive,
+    refusals: RefusalLog,
     /// What the session made of the last input.
     flow: Flow,
 }
@@ -258,6 +261,7 @@ pub(crate) async fn run(accepted: Accepted, settings: &Settings, inbox: &InboxSe
         out: Outputs::default(),
         wire: None,
         keep_alive: KeepAlive::default(),
+        refusals: RefusalLog::new(connection, address),
         flow: Flow::Read,
     };
     let end = conversation.run().await;
@@ -312,6 +316,7 @@ impl Conversation<'_> {
                 self.read()?;
             }
             self.take_input().await?;
+            self.refusals.write(self.session.take_refusals());
             let from = self.out.write.len();
             self.session
                 .tick(clock::monotonic_ms(), &mut self.out.write);
@@ -381,6 +386,7 @@ impl Conversation<'_> {
             if self.denies().await? {
                 flow = Flow::Full;
             }
+            self.refusals.note_user(&self.out.commands);
             let whole = !self.out.commands.is_empty();
             self.hand_over(before.saturating_sub(self.input.len()))
                 .await?;

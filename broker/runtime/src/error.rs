@@ -33,6 +33,9 @@ pub enum Error {
     /// The broker rejected the request, and nothing of it has taken effect.
     #[error("{0}")]
     Refused(String),
+    /// The permission rules forbid the request, and nothing of it has taken effect.
+    #[error("{0}")]
+    Denied(String),
     /// The message was not sent, because its temporary destination has been deleted.
     #[error("temporary destination {0} does not exist: its connection has closed or deleted it")]
     DestinationGone(String),

@@ -6,6 +6,7 @@
 pub(crate) mod addresses;
 mod attempts;
 mod bind;
+mod client_audit;
 mod clients;
 mod damage;
 mod discards;

@@ -160,6 +160,10 @@ pub enum Command {
         /// Owed when done.
         receipt: Option<Receipt>,
     },
+    /// Replaces the connection's [`Peer::principal`], and closes the subscriptions and producers that
+    /// the new one may not have. It has no answer, and is ignored before `Connect`.
+    #[doc(hidden)]
+    SetPrincipal(Option<Arc<Principal>>),
     /// Nothing but an answer once everything this connection asked before is done.
     Flush {
         /// The answer.

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use replicamq_proto::store::v1::Message;
 use thiserror::Error;
 
+use crate::api::audit::AuditEvent;
 use crate::api::command::Peer;
 use crate::api::ids::{ConnectionId, DeliveryId, Receipt, SubscriptionId};
 use crate::api::operation::Operated;
@@ -136,6 +137,10 @@ pub enum Note {
         /// Its name.
         name: String,
     },
+    /// A client was denied something, or deleted something.
+    #[doc(hidden)]
+    #[error("{0:?}")]
+    Audit(Box<AuditEvent>),
 }
 
 /// One message on its way to a consumer.

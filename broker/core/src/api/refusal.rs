@@ -2,6 +2,7 @@
 
 use thiserror::Error;
 
+use crate::api::audit::Denial;
 use crate::api::ids::SubscriptionId;
 use crate::message::xid::Xid;
 use crate::selector::SelectorError;
@@ -196,6 +197,17 @@ pub enum Refusal {
         destination: String,
         /// What the policy allows.
         after_ms: u64,
+    },
+    /// The permission rules forbid it.
+    #[error("{0}")]
+    Denied(Box<Denial>),
+    /// A subscription was closed because its user lost the right to it.
+    #[error("{denial}")]
+    Revoked {
+        /// The subscription that ended.
+        subscription: SubscriptionId,
+        /// The right that is missing.
+        denial: Box<Denial>,
     },
     /// A named limit would be passed.
     #[error("{what} would exceed the limit of {limit}: {cure}")]

@@ -208,7 +208,7 @@ impl Records {
 impl Broker {
     fn new(epoch: u64, boot: Boot) -> Result<Self, BootError> {
         let Boot {
-            limits,
+            mut limits,
             format,
             is_empty,
             mut records,
@@ -216,6 +216,7 @@ impl Broker {
         } = boot;
         duplicates.restore_slots(std::mem::take(&mut records.slots));
         records.lift_topics();
+        limits.policies.adapt_to(&limits.permissions);
         let mut broker = Self {
             epoch,
             id: records.id.take(),

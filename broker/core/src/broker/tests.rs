@@ -1,6 +1,7 @@
 //! The broker under test: scenarios by behaviour, and random interleavings
 //! against a simple model.
 
+mod access;
 mod acknowledge;
 mod advisory;
 mod body;

@@ -96,6 +96,7 @@ fn pairs(store: &Store) -> Vec<(Bytes, Bytes)> {
 
 fn durable_record(input: &mut Input<'_>) -> durable::Record {
     durable::Record {
+        owner: String::new(),
         client_id: "c".to_owned(),
         name: name(input),
         topic: input.number_u32(),
@@ -113,6 +114,7 @@ fn durable_record(input: &mut Input<'_>) -> durable::Record {
 
 fn collection_record(input: &mut Input<'_>) -> collection::Record {
     collection::Record {
+        owner: String::new(),
         client_id: "c".to_owned(),
         name: name(input),
         topics: input

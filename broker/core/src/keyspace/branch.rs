@@ -30,6 +30,9 @@ pub(crate) struct Record {
     /// The number of its staged sends' record, if it has any.
     #[prost(uint64, optional, tag = "6")]
     pub(crate) staged: Option<u64>,
+    /// The user who started it, if permission rules applied. Release 0.1.0 ignores this field.
+    #[prost(string, tag = "21")]
+    pub(crate) owner: String,
 }
 
 impl Record {
@@ -41,6 +44,7 @@ impl Record {
             prepared_ms,
             decided,
             staged: None,
+            owner: String::new(),
         }
     }
 

@@ -30,6 +30,9 @@ pub(crate) struct Record {
     /// The selector is in ActiveMQ's dialect. Format 6.
     #[prost(bool, tag = "20")]
     pub(crate) activemq_selector: bool,
+    /// The user who created it, if permission rules applied. Release 0.1.0 ignores this field.
+    #[prost(string, tag = "21")]
+    pub(crate) owner: String,
 }
 
 pub(crate) fn key(collection: u32) -> NumberKey {
@@ -59,7 +62,7 @@ mod tests {
             shared: bool,
             left_ms: u64,
         ) {
-            let record = Record { client_id, name, topics, selector, no_local, shared, left_ms, activemq_selector: shared };
+            let record = Record { client_id, name, topics, selector, no_local, shared, left_ms, activemq_selector: shared, owner: "u".to_owned() };
             let value = Bytes::from(record.encode_to_vec());
             prop_assert_eq!(parse(&key(collection), value), Ok((collection, record)));
         }

@@ -45,6 +45,9 @@ pub(crate) struct Record {
     /// and it is valid only while the topic's record has `messages`.
     #[prost(uint64, optional, tag = "11")]
     pub(crate) pending: Option<u64>,
+    /// The user who created it, if permission rules applied. Release 0.1.0 ignores this field.
+    #[prost(string, tag = "21")]
+    pub(crate) owner: String,
 }
 
 pub(crate) fn key(durable: u32) -> NumberKey {
@@ -84,7 +87,7 @@ mod tests {
             let (acknowledged, dispatched) = (acknowledged.into(), dispatched.into());
             let record = Record {
                 client_id, name, topic, acknowledged, dispatched, selector, no_local, shared, left_ms,
-                collection, activemq_selector: shared, pending: Some(acknowledged),
+                collection, activemq_selector: shared, pending: Some(acknowledged), owner: "u".to_owned(),
             };
             let value = Bytes::from(record.encode_to_vec());
             prop_assert_eq!(parse(&key(durable), value), Ok((durable, record)));

@@ -59,6 +59,17 @@ impl<'a> Text<'a> {
             None => Cow::Owned(from_java(self.0)),
         }
     }
+
+    /// Whether Java reads it as this ASCII text. Java accepts overlong encodings of a character.
+    #[doc(hidden)]
+    pub fn is_in_java(self, ascii: &str) -> bool {
+        let rest = ascii.bytes().try_fold(self.0, |rest, byte| {
+            let (high, low) = (byte >> 6, 0x80 | byte & 0x3f);
+            let forms: [&[u8]; 3] = [&[byte], &[0xc0 | high, low], &[0xe0, 0x80 | high, low]];
+            forms.into_iter().find_map(|form| rest.strip_prefix(form))
+        });
+        rest.is_some_and(<[u8]>::is_empty)
+    }
 }
 
 impl PartialEq<str> for Text<'_> {

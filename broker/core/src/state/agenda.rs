@@ -5,9 +5,12 @@
 //! So what is read is there, and nothing is delivered twice.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
-use crate::api::ids::{ConnectionId, Receipt};
+use crate::api::audit::Actor;
+use crate::api::ids::Receipt;
 use crate::keyspace::schedule::{Place, Totals};
+use crate::policy::permission::Rights;
 use crate::state::transaction::Copied;
 
 /// What is read of the store.
@@ -33,8 +36,12 @@ pub(crate) struct Errand {
     /// …and begins once this batch is committed, which has the last of them.
     pub(crate) after: u64,
     /// Who is told of its end.
-    pub(crate) client: ConnectionId,
+    pub(crate) client: Actor,
     pub(crate) receipt: Option<Receipt>,
+    /// The client's rights when it asked; `None` if it may see and remove every job.
+    pub(crate) rights: Option<Arc<Rights>>,
+    /// The jobs that it has listed or removed so far.
+    pub(crate) count: u64,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -43,6 +50,8 @@ pub(crate) enum ErrandKind {
     Browse(String),
     /// One job goes, by its number.
     Remove(u64),
+    /// The job of a `Remove` is at `from`, and is read to check the client's right to its destination.
+    RemoveChecked,
     RemoveAll,
 }
 
@@ -135,7 +144,10 @@ impl Agenda {
             Some(next_ms) => (next_ms <= now_ms).then_some(Reading::Due),
         };
         // Neither keeps the other waiting.
+        let is_checking = |errand: &Errand| errand.kind == ErrandKind::RemoveChecked;
         self.reading = match self.last {
+            // A delivery in between could move a repeating job.
+            _ if self.errands.front().is_some_and(is_checking) => errand,
             Reading::Errand => delivery.or(errand),
             Reading::Due | Reading::Next => errand.or(delivery),
         };

@@ -9,6 +9,7 @@ use crate::api::address::{ADVISORIES, Address};
 use crate::api::command::{AcknowledgeMode, Credit, Peer, Subscribe};
 use crate::api::ids::{ConnectionId, DeliveryId, Receipt, SubscriptionId, TransactionId};
 use crate::policy::pending_max::PendingMax;
+use crate::policy::permission::Rights;
 use crate::selector::{Selector, wants};
 use crate::state::connection::bundle::Bundle;
 use crate::state::connection::flow::Waiting;
@@ -47,6 +48,8 @@ pub(crate) struct Connection {
     /// Its own name, if it has one.
     pub(crate) name: Option<String>,
     pub(crate) peer: Peer,
+    /// `None` if no permission rules restrict it.
+    pub(crate) rights: Option<Arc<Rights>>,
     pub(crate) origin: Origin,
     pub(crate) subscriptions: BTreeMap<SubscriptionId, Key<Subscription>>,
     pub(crate) transactions: BTreeMap<TransactionId, Key<Transaction>>,
@@ -66,7 +69,7 @@ pub(crate) struct Connection {
     starved: Option<Turn>,
     /// The last batch with something that it asked for.
     pub(crate) last_batch: u64,
-    /// Where its last send went: most producers have one destination.
+    /// Where its last send went: most producers have one destination. It has the right to write there.
     pub(crate) last_target: Option<(String, Target)>,
     /// What waits since sends of it found no room.
     pub(crate) waiting: Vec<Waiting>,
@@ -341,6 +344,7 @@ impl Clients {
             client_id,
             name: name.clone(),
             peer,
+            rights: None,
             origin,
             subscriptions: BTreeMap::new(),
             transactions: BTreeMap::new(),

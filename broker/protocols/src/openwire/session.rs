@@ -28,7 +28,9 @@ use self::exception::Exception;
 use self::replay::Replay;
 use self::transactions::Transactions;
 use super::{BaseCommand, Decoder, Encoder, ProducerId, Structure};
-use crate::session::{Flow, Gap, HeartBeat, Intake, Login, Outputs, Owed, Pulse, SessionConfig};
+use crate::session::{
+    Flow, Gap, HeartBeat, Intake, Login, Outputs, Owed, Pulse, Refusals, SessionConfig,
+};
 
 pub use self::fault::Fault;
 
@@ -109,6 +111,7 @@ pub struct Session {
     fault: Option<Fault>,
     /// Where the last delivery lacks its body.
     gap: Option<Gap>,
+    pub(crate) refusals: Refusals,
 }
 
 impl Session {
@@ -137,6 +140,7 @@ impl Session {
             login: None,
             fault: None,
             gap: None,
+            refusals: Refusals::default(),
         }
     }
 

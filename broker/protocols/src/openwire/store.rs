@@ -5,7 +5,7 @@ use std::fmt::Write;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use replicamq_core::header::USER_ID;
-use replicamq_core::{Malformed, PrimitiveMap, Schedule};
+use replicamq_core::{Malformed, PrimitiveMap, Schedule, Text};
 use replicamq_proto::store::v1::{self as store, BodyType, Format};
 use thiserror::Error;
 
@@ -149,10 +149,10 @@ pub(crate) fn schedule(properties: Bytes) -> Result<(Option<Schedule>, Bytes), U
     }
     for property in all {
         let (name, value) = property?;
+        has_user_id |= name.is_in_java(USER_ID);
         let Some(name) = name.as_str() else {
             continue;
         };
-        has_user_id |= name == USER_ID;
         if let Some(place) = words.place(name) {
             *place = plain::text(&value).map(String::from);
             is_scheduled = true;
@@ -166,18 +166,18 @@ pub(crate) fn schedule(properties: Bytes) -> Result<(Option<Schedule>, Bytes), U
     }
     let mut schedule = words.schedule()?;
     if let Some(schedule) = &mut schedule {
-        schedule.properties = without(&properties, |name| !name.starts_with(PREFIX));
+        schedule.properties = without(&properties, |name| !name.read().starts_with(PREFIX));
     }
     Ok((
         schedule,
         without(&properties, |name| {
-            name == USER_ID || words.place(name).is_some()
+            name.is_in_java(USER_ID) || words.place(&name.read()).is_some()
         }),
     ))
 }
 
 /// A map without some of its entries.
-fn without(map: &[u8], mut is_left_out: impl FnMut(&str) -> bool) -> Bytes {
+fn without(map: &[u8], mut is_left_out: impl FnMut(Text<'_>) -> bool) -> Bytes {
     let mut kept = BytesMut::with_capacity(map.len());
     let mut count = 0_u32;
     kept.put_u32(count);
@@ -186,7 +186,7 @@ fn without(map: &[u8], mut is_left_out: impl FnMut(&str) -> bool) -> Bytes {
     while let Some(Ok((name, _))) = entries.next() {
         let (entry, rest) = left.split_at(left.len() - entries.rest().len());
         left = rest;
-        if !is_left_out(&name.read()) {
+        if !is_left_out(name) {
             kept.put_slice(entry);
             count += 1;
         }

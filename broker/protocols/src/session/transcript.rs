@@ -59,6 +59,7 @@ pub(crate) fn show(command: &Command) -> String {
         | Command::Spoil { .. } => show_transaction(command),
         Command::Body(step) => format!("{step:?}"),
         Command::Xa(xa) => show_xa(xa),
+        Command::SetPrincipal(principal) => format!("{principal:?}"),
         Command::Withdraw { receipts } => {
             let numbers: Vec<u64> = receipts.iter().map(|receipt| receipt.0).collect();
             format!("withdraw {numbers:?}")

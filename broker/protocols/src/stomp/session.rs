@@ -25,7 +25,7 @@ use super::write::Writer;
 use super::{Decoder, Frame, HeartBeat, Limits, Verb, Version};
 use crate::plain::Body;
 use crate::session::{
-    Flow, Gap, Intake, Login, Outputs, Pulse, SessionConfig, UNCONNECTED_BYTES_MAX,
+    Flow, Gap, Intake, Login, Outputs, Pulse, Refusals, SessionConfig, UNCONNECTED_BYTES_MAX,
 };
 use crate::transform::{Conversion, is_laborious};
 
@@ -71,6 +71,7 @@ pub struct Session {
     last_transaction: u64,
     has_client_id: bool,
     recovery: Recovery,
+    pub(crate) refusals: Refusals,
     /// The receipt for DISCONNECT, once all before it is done.
     farewell: Option<String>,
     /// Who wants to connect, until somebody asks.
@@ -103,6 +104,7 @@ impl Session {
             last_transaction: 0,
             has_client_id: false,
             recovery: Recovery::default(),
+            refusals: Refusals::default(),
             farewell: None,
             login: None,
             fault: None,

@@ -219,6 +219,7 @@ impl Driver {
             (
                 None,
                 Refusal::DestinationDeleted { subscription, .. }
+                | Refusal::Revoked { subscription, .. }
                 | Refusal::TooSlow { subscription, .. }
                 | Refusal::KeptTooLong { subscription, .. },
             ) => {
@@ -302,6 +303,7 @@ impl Driver {
 fn error_of(refusal: &Refusal) -> Error {
     Error::Refused(match refusal {
         Refusal::DestinationGone { address } => return Error::DestinationGone(address.clone()),
+        Refusal::Denied(_) | Refusal::Revoked { .. } => return Error::Denied(refusal.to_string()),
         Refusal::ClientIdMissing => {
             "a durable subscription needs a client id: connect with connect_as".to_owned()
         }

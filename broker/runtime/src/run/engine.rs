@@ -27,6 +27,7 @@ use tokio::time::{Interval, timeout};
 use crate::admin::{self, Asked, Board, Decisions, Reply};
 use crate::run::addresses::Addresses;
 use crate::run::attempts::Attempts;
+use crate::run::client_audit::ClientAudit;
 use crate::run::clients::Clients;
 use crate::run::discards::DiscardLog;
 use crate::run::disk::DiskWatch;
@@ -90,6 +91,7 @@ pub(crate) struct Engine {
     pub(super) attempts: Attempts,
     pub(super) disk: DiskWatch,
     pub(super) discards: DiscardLog,
+    pub(super) client_audit: ClientAudit,
     pub(super) reminder: Reminder,
     pub(super) repeats: Repeats,
     /// What a scrub found, while the others cannot do without this copy.
@@ -180,6 +182,7 @@ impl Engine {
         // The store gets all that is committed: it needs the log no more for that.
         self.on_quorum(QuorumEvent::Tick);
         self.discards.update(self.node.discarded(), u64::MAX);
+        self.client_audit.summarize(u64::MAX);
         self.carry_out().await
     }
 
@@ -255,6 +258,7 @@ impl Engine {
         self.on_quorum(QuorumEvent::Tick);
         self.advertise();
         self.tend_disk();
+        self.client_audit.summarize(clock::monotonic_ms());
         self.discards
             .update(self.node.discarded(), clock::monotonic_ms());
         let quorum = self.node.quorum();

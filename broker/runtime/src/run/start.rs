@@ -22,6 +22,7 @@ use tokio::task::JoinSet;
 
 use super::Process;
 use super::attempts::Attempts;
+use super::client_audit::ClientAudit;
 use super::clients::Clients;
 use super::discards::DiscardLog;
 use super::disk::DiskWatch;
@@ -129,6 +130,7 @@ impl Process {
             discards: DiscardLog::default(),
             reminder: Reminder::default(),
             repeats: Repeats::default(),
+            client_audit: ClientAudit::default(),
             rotten: None,
             fatal: None,
             operators: BTreeMap::new(),
@@ -191,6 +193,8 @@ impl Process {
             destinations_max: config.limits.destinations_max,
             durables_max: config.limits.durables_max,
             policies: config.policies.clone(),
+            permissions: config.permissions.clone(),
+            populates_user_id: config.populate_jmsx_user_id,
             compatibility: config.compatibility,
             selector_bytes_max: config.limits.selector_bytes_max,
             transaction_sends_max: config.limits.transaction_messages_max,

@@ -14,7 +14,7 @@ use crate::api::command::Command;
 use crate::api::effect::Effect;
 use crate::broker::Broker;
 use crate::broker::inbound::produce::Aim;
-use crate::pattern::Pattern;
+use crate::pattern::{Pattern, is_wild};
 use crate::state::connection::{Connection, Source, Subscription};
 use crate::state::queue::feed::Owner;
 use crate::state::topic::Topic;
@@ -49,6 +49,18 @@ pub(in crate::broker) enum Fate {
 }
 
 impl Fate {
+    /// One of each variant.
+    fn all() -> [Self; 5] {
+        let discarded = Self::Discarded(Key::nothing());
+        [
+            Self::Delivered,
+            Self::Consumed,
+            Self::Dead,
+            discarded,
+            Self::Expired,
+        ]
+    }
+
     fn as_str(self) -> &'static str {
         match self {
             Self::Delivered => "MessageDelivered",
@@ -441,6 +453,25 @@ fn is_for_advisories(pattern: &Pattern) -> bool {
 /// Whether who listens to this pattern is to hear of the topic.
 pub(in crate::broker) fn is_meant(pattern: &Pattern, topic: &str) -> bool {
     pattern.matches(topic) && (!topic.starts_with(ADVISORIES) || is_for_advisories(pattern))
+}
+
+/// The destination whose messages an advisory topic quotes, with their headers and properties.
+pub(in crate::broker) fn message_source(topic: Address<'_>) -> Option<Address<'_>> {
+    let (subject, source) = topic.name.strip_prefix(ADVISORIES)?.split_once('.')?;
+    let (kind, name) = match source.split_once('.')? {
+        ("Queue", name) => (DestinationKind::Queue, name),
+        ("Topic", name) => (DestinationKind::Topic, name),
+        _ => return None,
+    };
+    let is_quoted = Fate::all().iter().any(|fate| fate.as_str() == subject);
+    (is_quoted && topic.kind == DestinationKind::Topic).then_some(Address { kind, name })
+}
+
+/// Whether a subscription to this topic pattern can get advisories that quote messages.
+pub(in crate::broker) fn may_match_message_advisories(pattern: &str) -> bool {
+    let subject = pattern.split('.').nth(2).unwrap_or(">");
+    let is_quoted = Fate::all().iter().any(|fate| fate.as_str() == subject);
+    pattern.starts_with("ActiveMQ.") && (is_quoted || is_wild(subject))
 }
 
 /// Whether an advisory topic tells of every single message.

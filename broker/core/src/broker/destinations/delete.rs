@@ -2,9 +2,11 @@
 //! do it.
 
 use crate::api::address::DestinationKind;
+use crate::api::audit::ClientAction;
 use crate::api::effect::Effect;
 use crate::api::refusal::Refusal;
 use crate::broker::Broker;
+use crate::broker::access::url;
 use crate::broker::destinations::temporary::Written;
 use crate::state::connection::Connection;
 use crate::state::discard::DiscardReason;
@@ -54,20 +56,22 @@ impl Broker {
                 reason: "its policy does not allow clients to create or delete it (create_destinations)",
             });
         }
-        let is_deleted = match address.kind {
+        let deleted = match address.kind {
             DestinationKind::Queue => {
                 let known = self.queues_by_name.get(address.name);
-                known.is_none_or(|queue| self.delete_queue(queue, false).is_ok())
+                known.map(|queue| self.delete_queue(queue, false).ok())
             }
             DestinationKind::Topic => {
                 let known = self.topics_by_name.get(address.name);
-                known.is_none_or(|topic| self.delete_topic(topic))
+                known.map(|topic| self.delete_topic(topic).then_some(0))
             }
         };
-        if !is_deleted {
-            return Err(Refusal::DestinationInUse {
+        if let Some(messages) = deleted {
+            let messages = messages.ok_or_else(|| Refusal::DestinationInUse {
                 address: address.to_string(),
-            });
+            })?;
+            let actor = self.actor(connection);
+            effects.push(actor.deleted(ClientAction::Delete, url(address), messages));
         }
         Ok(self.outbox.everything())
     }

@@ -97,8 +97,16 @@ impl Broker {
         };
         let key = self.add_topic(number, record);
         self.welcome_topic(key, name);
+        self.store_lasting_topic(key);
         self.tell_destination(Target::Topic(key), Change::Made);
         key
+    }
+
+    /// Under permission rules a lasting topic must survive a failover: its users may be unable to create it.
+    pub(in crate::broker) fn store_lasting_topic(&mut self, key: Key<Topic>) {
+        if !self.limits.permissions.is_empty() && self.topics[key].policy.is_lasting() {
+            self.outbox.touch_topic(key, &mut self.topics);
+        }
     }
 
     /// Refuses the address of a queue that does not exist.

@@ -12,10 +12,12 @@ use std::collections::BTreeMap;
 use replicamq_proto::store::v1::Message;
 
 use crate::api::address::DestinationKind;
+use crate::api::audit::ClientAction;
 use crate::api::command::Subscribe;
 use crate::api::effect::Effect;
 use crate::api::refusal::Refusal;
 use crate::broker::Broker;
+use crate::broker::access::authorize_temporary;
 use crate::broker::admin::advisory::Change;
 use crate::broker::inbound::route::Route;
 use crate::keyspace::message::Log;
@@ -64,6 +66,10 @@ impl<'a> Written<'a> {
             let (name, is_own) = of_own.or_else(|| of_others().map(|name| (name, false)))?;
             Some(Self { kind, name, is_own })
         })
+    }
+
+    pub(in crate::broker) fn url(self) -> String {
+        jms_address(self)
     }
 }
 
@@ -188,9 +194,17 @@ impl Broker {
         let unique = format!("{}:{name}", self.connection_name(connection));
         let address = others_address(kind, &unique);
         let known = self.temporaries.by_address.get(&address);
-        if known.is_none_or(|known| known.owner.is_none()) {
-            let owners = format!("/temp-{}/{name}", kind.as_str());
-            self.make_temporary(connection, (kind, unique), owners)?;
+        match known.and_then(|known| known.owner) {
+            None => {
+                let owners = format!("/temp-{}/{name}", kind.as_str());
+                self.make_temporary(connection, (kind, unique), owners)?;
+            }
+            // A connection that guessed the name would get this one's replies.
+            Some(owner) if owner != connection => {
+                let reason = "another connection created it";
+                return Err(Refusal::WrongKind { address, reason });
+            }
+            Some(_) => {}
         }
         Ok(address)
     }
@@ -271,6 +285,10 @@ impl Broker {
         (kind, name): (DestinationKind, String),
         address: String,
     ) -> Result<(), Refusal> {
+        if let Some(rights) = &self.clients.connections[connection].rights {
+            let (name, is_own) = (name.as_str(), true);
+            authorize_temporary(rights, ClientAction::Create, Written { kind, name, is_own })?;
+        }
         let others = others_address(kind, &name);
         let owned = &mut self.clients.connections[connection].temporaries;
         let limit = self.limits.connection_temporaries_max;

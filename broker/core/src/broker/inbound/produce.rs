@@ -10,6 +10,7 @@ use crate::broker::Broker;
 use crate::broker::admin::advisory::Change;
 use crate::broker::admin::statistics::is_statistics;
 use crate::broker::inbound::route::is_list;
+use crate::broker::inbound::schedule::is_errand_address;
 use crate::state::connection::Connection;
 use crate::state::outbox::Safe;
 use crate::state::transaction::Target;
@@ -40,6 +41,15 @@ impl Producers {
     pub(in crate::broker) fn of(&self, aim: &Aim) -> impl ExactSizeIterator<Item = &Producer> {
         static NONE: BTreeSet<Producer> = BTreeSet::new();
         self.by_aim.get(aim).unwrap_or(&NONE).iter()
+    }
+
+    /// The producers of a connection that send to one destination, by name.
+    pub(in crate::broker) fn of_connection(
+        &self,
+        connection: Key<Connection>,
+    ) -> impl Iterator<Item = (&String, &Aim)> {
+        let own = self.by_connection.get(&connection).into_iter().flatten();
+        own.filter_map(|(name, aim)| Some((name, aim.as_ref()?)))
     }
 
     /// Where anybody sends to.
@@ -86,6 +96,10 @@ impl Broker {
     fn aim(&mut self, text: &str) -> Result<Option<Aim>, Refusal> {
         if is_statistics(text) {
             // A query may contain wildcards, and creates no destination.
+            return Ok(None);
+        }
+        if is_errand_address(text) && !self.limits.permissions.is_empty() {
+            // Its producers need no right to create it.
             return Ok(None);
         }
         let route = self.find_route(text)?;

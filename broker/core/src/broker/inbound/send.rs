@@ -66,6 +66,7 @@ impl Broker {
         let key = send.duplicate_key.as_ref();
         let digest = key.map(|key| self.digest(&message.destination, key));
         self.complete(&mut message);
+        self.set_user_id(connection, &mut message);
         let mut targets = std::iter::once(&route.target).chain(&route.others);
         let is_for_topics = targets.any(|target| matches!(target, Target::Topic(_)));
         let origin = self.clients.connections[connection].origin_of(&message, is_for_topics);

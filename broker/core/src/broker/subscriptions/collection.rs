@@ -88,6 +88,7 @@ impl Broker {
             no_local: terms.no_local,
             shared: terms.shared,
             left_ms: 0,
+            owner: String::new(),
         };
         self.note_format(format::COLLECTIONS);
         if record.activemq_selector {
@@ -139,14 +140,14 @@ impl Broker {
     }
 
     /// Policies are for names: they take an address with a wildcard for one. The longest counts.
-    fn forget_collection_after(&self, addresses: &[Address<'_>]) -> u64 {
+    pub(in crate::broker) fn forget_collection_after(&self, addresses: &[Address<'_>]) -> u64 {
         let policies = addresses.iter().map(|one| self.limits.policies.of(*one));
         let after_ms = policies.map(|policy| policy.forget_durable_after_ms);
         let longest = after_ms.max_by_key(|after_ms| after_ms.wrapping_sub(1));
         longest.unwrap_or_default()
     }
 
-    fn put_collection(&mut self, key: Key<Collection>) {
+    pub(in crate::broker) fn put_collection(&mut self, key: Key<Collection>) {
         let collection = &self.collections[key];
         let (number, record) = (collection.number, &collection.record);
         let encoder = &mut self.outbox.encoder;

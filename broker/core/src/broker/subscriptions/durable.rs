@@ -320,6 +320,7 @@ impl Broker {
         &mut self,
         connection: Key<Connection>,
         name: String,
+        effects: &mut Vec<Effect>,
     ) -> Result<Safe, Refusal> {
         let key = self.durable_name(connection, &name, true)?;
         let Some(known) = self.durables_by_name.get(&key).copied() else {
@@ -328,6 +329,7 @@ impl Broker {
         if self.is_in_use(known) {
             return Err(Refusal::DurableInUse { name });
         }
+        effects.push(self.deletion(connection, known, &name));
         self.remove_named(known);
         Ok(self.outbox.this_batch())
     }

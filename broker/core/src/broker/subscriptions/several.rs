@@ -86,6 +86,7 @@ impl Broker {
             return self.subscribe_to_collection(connection, wants, (name, addresses), effects);
         }
         let mut named = self.named(addresses)?;
+        self.keep_readable(connection, &mut named);
         let count = named.queues.len() + named.topics.len();
         self.check_joins(count)?;
         let wildcards = self.wildcard_queues(if subscribe.browse { &[] } else { addresses })?;
@@ -145,22 +146,10 @@ impl Broker {
         for address in addresses {
             if address.is_wild() {
                 let pattern = Pattern::parse(address.name).expect("an address was checked");
-                match address.kind {
-                    DestinationKind::Queue => {
-                        let queues = matching(&self.queues_by_name, &pattern).into_iter();
-                        let name = |queue: &Key<Feed>| self.address(Target::Queue(*queue)).name;
-                        named
-                            .queues
-                            .extend(queues.filter(|queue| !is_wild(name(queue))));
-                    }
-                    DestinationKind::Topic => {
-                        self.make_present(&pattern);
-                        let topics = matching(&self.topics_by_name, &pattern).into_iter();
-                        let name = |topic: &Key<Topic>| &self.topics[*topic].record.name;
-                        let meant = topics.filter(|topic| is_meant(&pattern, name(topic)));
-                        named.topics.extend(meant);
-                    }
+                if address.kind == DestinationKind::Topic {
+                    self.make_present(&pattern);
                 }
+                self.add_matching(address.kind, &pattern, &mut named);
                 named.patterns.push((address.kind, pattern));
                 continue;
             }
@@ -181,6 +170,55 @@ impl Broker {
         Ok(named)
     }
 
+    fn add_matching(&self, kind: DestinationKind, pattern: &Pattern, named: &mut Named) {
+        match kind {
+            DestinationKind::Queue => {
+                let queues = matching(&self.queues_by_name, pattern).into_iter();
+                let name = |queue: &Key<Feed>| self.address(Target::Queue(*queue)).name;
+                named
+                    .queues
+                    .extend(queues.filter(|queue| !is_wild(name(queue))));
+            }
+            DestinationKind::Topic => {
+                let topics = matching(&self.topics_by_name, pattern).into_iter();
+                let name = |topic: &Key<Topic>| &self.topics[*topic].record.name;
+                let meant = topics.filter(|topic| is_meant(pattern, name(topic)));
+                named.topics.extend(meant);
+            }
+        }
+    }
+
+    fn keep_readable(&self, connection: Key<Connection>, named: &mut Named) {
+        let may_receive = |target| self.may_receive(connection, target);
+        named.queues.retain(|key| may_receive(Target::Queue(*key)));
+        named.topics.retain(|key| may_receive(Target::Topic(*key)));
+    }
+
+    /// Joins the destinations that match a subscription's wildcards and that its user could not read before.
+    pub(in crate::broker) fn join_readable(
+        &mut self,
+        head: Key<Subscription>,
+        effects: &mut Vec<Effect>,
+    ) {
+        let subscription = &self.clients.subscriptions[head];
+        let Some(bundle) = &subscription.bundle else {
+            return;
+        };
+        let mut named = Named::default();
+        for (kind, pattern) in &bundle.patterns {
+            self.add_matching(*kind, pattern, &mut named);
+        }
+        named.queues.retain(|key| !bundle.members.contains_key(key));
+        named.topics.retain(|key| !bundle.topics.contains(key));
+        self.keep_readable(subscription.connection, &mut named);
+        let count = named.queues.len() + named.topics.len();
+        if count > 0 && self.check_joins(count).is_ok() {
+            self.join_all(head, named.topics, named.queues);
+            self.refill(head, effects);
+            self.shed(head, effects);
+        }
+    }
+
     fn bundle_up(&mut self, head: Key<Subscription>, named: Named) {
         self.clients.bundle_up(head);
         for (kind, pattern) in &named.patterns {
@@ -192,11 +230,20 @@ impl Broker {
         let bundle = self.clients.bundle(head);
         bundle.patterns = named.patterns;
         bundle.named = named.sources;
-        for topic in named.topics {
+        self.join_all(head, named.topics, named.queues);
+    }
+
+    fn join_all(
+        &mut self,
+        head: Key<Subscription>,
+        topics: BTreeSet<Key<Topic>>,
+        queues: BTreeSet<Key<Feed>>,
+    ) {
+        for topic in topics {
             self.join_topic(head, topic);
             self.tell_present(head, topic);
         }
-        for queue in named.queues {
+        for queue in queues {
             let member = self.join_feed(head, queue);
             // Each begins with one message.
             self.clients.line_up(member);
@@ -242,13 +289,18 @@ impl Broker {
             let mut topics = patterns.filter(|(kind, _)| *kind == DestinationKind::Topic);
             topics.any(|(_, pattern)| is_meant(pattern, name))
         });
+        let kind = DestinationKind::Topic;
+        heads.retain(|head| self.may_join(*head, Address { kind, name }));
         heads
     }
 
     /// Whoever listens to names like this one gets what comes to the new queue.
     pub(in crate::broker) fn welcome_queue(&mut self, queue: Key<Feed>, name: &str) {
+        let kind = DestinationKind::Queue;
         for head in self.listeners.queues.find(name) {
-            self.join_feed(head, queue);
+            if self.may_join(head, Address { kind, name }) {
+                self.join_feed(head, queue);
+            }
         }
     }
 

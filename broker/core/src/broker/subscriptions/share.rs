@@ -64,6 +64,7 @@ impl Broker {
             topic,
             selector: selector.cloned(),
             is_slow: false,
+            user: String::new(),
         });
         let number = self.topics[topic].number;
         let policy = Arc::clone(&self.topics[topic].policy);

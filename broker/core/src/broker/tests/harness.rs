@@ -76,6 +76,7 @@ pub(super) struct Harness {
     /// Connections whose places others took.
     pub(super) replaced: Vec<ConnectionId>,
     pub(super) notes: Vec<Note>,
+    pub(super) audits: Vec<crate::AuditEvent>,
     pub(super) batches: u64,
     pub(super) now_ms: u64,
     epoch: u64,
@@ -103,6 +104,7 @@ impl Harness {
             waiting: BTreeMap::new(),
             replaced: Vec::new(),
             notes: Vec::new(),
+            audits: Vec::new(),
             batches: 0,
             now_ms: 1_000,
             epoch: 1,
@@ -349,6 +351,7 @@ impl Harness {
                     assert!(self.waiting.remove(&connection).is_some(), "it waited");
                 }
                 Effect::Replaced { connection } => self.replaced.push(connection),
+                Effect::Note(Note::Audit(event)) => self.audits.push(*event),
                 Effect::Note(note) => self.notes.push(note),
                 Effect::Load(request) => {
                     // Every other one is quick, and its answer slow.

@@ -103,6 +103,7 @@ impl Broker {
                 stage: Stage::Active(connection),
                 number: 0,
                 prepared_ms: 0,
+                owner: self.new_owner(connection),
             };
             self.branches.by_xid.insert(xid.clone(), branch);
         }
@@ -207,6 +208,7 @@ impl Broker {
         };
         let record = Record {
             staged: transaction.staged.as_ref().map(|staged| staged.number),
+            owner: branch.owner.clone(),
             ..Record::new(xid, self.now_ms, None)
         };
         let (key, value) = (branch::key(number), record.encode_to_vec());
@@ -308,16 +310,24 @@ impl Broker {
     }
 
     /// The prepared branches, and those that an operator decided about.
-    pub(in crate::broker) fn recover(&self, connection: ConnectionId, receipt: Receipt) -> Effect {
+    pub(in crate::broker) fn recover(
+        &self,
+        connection: Key<Connection>,
+        receipt: Receipt,
+    ) -> Effect {
         let committed = self.outbox.committed();
-        let branches = self.branches.by_xid.iter();
+        let Connection { id, rights, .. } = &self.clients.connections[connection];
+        let branches = self.branches.by_xid.iter().filter(|(_, branch)| {
+            let rights = rights.as_ref();
+            rights.is_none_or(|rights| rights.may_act_for(&branch.owner))
+        });
         let known = branches.filter(|(_, branch)| match branch.stage {
             Stage::Active(_) => false,
             Stage::Prepared { batch } => batch <= committed,
             Stage::Decided { .. } => true,
         });
         Effect::Branches {
-            connection,
+            connection: *id,
             receipt,
             xids: known.map(|(xid, _)| xid.clone()).collect(),
         }
@@ -378,7 +388,9 @@ impl Broker {
             stage,
             number,
             prepared_ms,
+            ref owner,
         } = self.branch(xid)?;
+        let owner = owner.clone();
         if let Stage::Active(_) = stage {
             return Err(refusal(xid, BranchFault::NotPrepared));
         }
@@ -393,7 +405,10 @@ impl Broker {
             self.roll_back_branch(xid, effects)?;
         }
         // Its transaction manager may come back all the same, and is told then.
-        let record = Record::new(xid, prepared_ms, Some(is_commit));
+        let record = Record {
+            owner: owner.clone(),
+            ..Record::new(xid, prepared_ms, Some(is_commit))
+        };
         let encoder = &mut self.outbox.encoder;
         encoder.put(&branch::key(number), &record.encode_to_vec());
         let branch = Branch {
@@ -401,6 +416,7 @@ impl Broker {
             stage: Stage::Decided { is_commit },
             number,
             prepared_ms,
+            owner,
         };
         self.branches.by_xid.insert(xid.clone(), branch);
         self.branches.stored += 1;

@@ -5,9 +5,15 @@ use crate::limits::Limits;
 use crate::state::connection::bundle::Bundle;
 use crate::state::entry::Memory;
 use crate::state::queue::feed::{Feed, Lane};
+use crate::state::topic::collection::Collection;
 use crate::util::slab::Key;
 
 impl Subscription {
+    /// The durable subscription to several topics that it consumes, if any.
+    pub(crate) fn collection(&self) -> Option<Key<Collection>> {
+        self.bundle.as_ref()?.collection
+    }
+
     /// What its client named in full, and counts on to be there as long as it is. What a member
     /// reads, its head tells.
     pub(crate) fn named(&self) -> Vec<Source> {

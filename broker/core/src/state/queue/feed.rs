@@ -95,6 +95,8 @@ pub(crate) struct Shared {
     pub(crate) selector: Option<Arc<Selector>>,
     /// Its consumers lose messages, and have not caught up since.
     pub(crate) is_slow: bool,
+    /// The user who created it; empty if no permission rules applied.
+    pub(crate) user: String,
 }
 
 /// A client id, if its consumers have one, and a name.

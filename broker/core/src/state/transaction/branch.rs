@@ -26,6 +26,8 @@ pub(crate) struct Branch {
     /// Its number in the store, once it is there.
     pub(crate) number: u64,
     pub(crate) prepared_ms: u64,
+    /// The user who started it; empty if no permission rules applied.
+    pub(crate) owner: String,
 }
 
 /// All of them.

@@ -1,10 +1,12 @@
 //! What the core owes to a client's commands, and how it is told.
 
 use bytes::BytesMut;
-use replicamq_core::{Command, Receipt, Refusal, SubscriptionId, TransactionId, Xa, XaStep, Xid};
+use replicamq_core::{
+    ClientAction, Command, Receipt, Refusal, SubscriptionId, TransactionId, Xa, XaStep, Xid,
+};
 
 use super::consumers::Local;
-use super::exception::Exception;
+use super::exception::{Class, Exception};
 use super::{Phase, Session, wanted};
 use crate::openwire::{
     BaseCommand, ConnectionError, DataArrayResponse, Encode, ExceptionResponse, IntegerResponse,
@@ -76,6 +78,7 @@ impl Session {
     ) {
         if let Refusal::TooSlow { subscription, .. }
         | Refusal::KeptTooLong { subscription, .. }
+        | Refusal::Revoked { subscription, .. }
         | Refusal::DestinationDeleted { subscription, .. } = refusal
         {
             // Programs that hear of an error may give up their whole connection.
@@ -142,7 +145,8 @@ impl Session {
         refusal: &Refusal,
         write: &mut BytesMut,
     ) {
-        let exception = if matches!(refusal, Refusal::Branch { .. }) {
+        let is_foreign = matches!(refusal, Refusal::Denied(denial) if denial.action == ClientAction::UseTransaction);
+        let exception = if is_foreign || matches!(refusal, Refusal::Branch { .. }) {
             Exception::from(refusal)
         } else {
             let receipt = self.owed.push(Answer::Done(None));
@@ -202,6 +206,9 @@ impl Session {
         exception: &Exception,
         write: &mut BytesMut,
     ) {
+        if exception.class != Class::Security {
+            self.refusals.add(&exception.message);
+        }
         let exception = Some(Box::new(exception.throwable()));
         match command {
             Some(correlation_id) => self.say(

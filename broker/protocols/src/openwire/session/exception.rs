@@ -107,6 +107,7 @@ fn class(refusal: &Refusal) -> Class {
         Refusal::ClientIdInUse { .. } | Refusal::ClientIdMissing => Class::InvalidClientId,
         Refusal::Full { .. } | Refusal::LimitReached { .. } => Class::ResourceAllocation,
         Refusal::Branch { .. } => Class::Xa,
+        Refusal::Denied(_) | Refusal::Revoked { .. } => Class::Security,
         Refusal::NotConnected
         | Refusal::AlreadyConnected
         | Refusal::DurableInUse { .. }

@@ -236,6 +236,7 @@ fn refusal_title(refusal: &Refusal) -> &'static str {
         Refusal::TransactionExists => "transaction exists",
         Refusal::LimitReached { .. } => "limit reached",
         Refusal::TooSlow { .. } | Refusal::KeptTooLong { .. } => "too slow",
+        Refusal::Denied(_) | Refusal::Revoked { .. } => "not authorized",
         // The body has the core's own words.
         _ => "refused",
     }

@@ -56,6 +56,7 @@ impl Session {
             return self.fail(fault, receipt, &mut out.write);
         }
         self.write_error(&fault, receipt, &mut out.write);
+        self.refusals.add(&fault);
         // The client may have sent its COMMIT already, and a part of a transaction never commits.
         if matches!(frame.verb, Verb::Send | Verb::Ack | Verb::Nack)
             && let Ok(Some(transaction)) = self.transaction_of(frame.header("transaction"))
@@ -90,6 +91,9 @@ impl Session {
             return self.fail(fault, id, write);
         }
         self.write_error(&fault, id, write);
+        if !matches!(refusal, Refusal::Denied(_)) {
+            self.refusals.add(&fault);
+        }
         match answer {
             Some(Answer::Tracked(Request::Subscribe(subscription), _)) => {
                 // It has had no deliveries, so there is nothing to report.
@@ -131,7 +135,7 @@ fn closes_in_activemq(fault: &Fault) -> bool {
         // STOMP has no other way to tell a client that one of its subscriptions has ended.
         Fault::Refused(refusal) => matches!(
             refusal,
-            Refusal::TooSlow { .. } | Refusal::KeptTooLong { .. }
+            Refusal::TooSlow { .. } | Refusal::KeptTooLong { .. } | Refusal::Revoked { .. }
         ),
         Fault::NotConnected { verb } => *verb == Verb::Disconnect,
         Fault::AlreadyConnected { .. }

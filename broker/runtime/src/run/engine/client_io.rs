@@ -1,6 +1,6 @@
 //! Passes commands from connections to the node, and the broker's effects back to connections and operators.
 
-use replicamq_core::{BodyStep, Command, ConnectionId, Effect as ClientEffect, Refusal};
+use replicamq_core::{BodyStep, Command, ConnectionId, Effect as ClientEffect, Note, Refusal};
 use replicamq_node::Event;
 
 use super::{Engine, now};
@@ -64,6 +64,10 @@ impl Engine {
             | ClientEffect::Hold { connection }
             | ClientEffect::Resume { connection } => *connection,
             ClientEffect::Deliver(delivery) => delivery.connection,
+            ClientEffect::Note(Note::Audit(event)) => {
+                self.client_audit.record(event, clock::monotonic_ms());
+                return;
+            }
             ClientEffect::Note(note) => {
                 tracing::warn!("{note}");
                 return;

@@ -41,6 +41,7 @@ pub(super) fn passes(command: &Command) -> bool {
         | Command::Disconnect
         | Command::Written { .. }
         | Command::Withdraw { .. }
+        | Command::SetPrincipal(_)
         | Command::Recover { .. } => true,
         Command::Acknowledge(acknowledge) => acknowledge.transaction.is_none(),
         Command::Send(_)
@@ -86,6 +87,7 @@ pub(in crate::broker) fn bytes(command: &Command) -> usize {
         | Command::Recover { .. }
         | Command::Body(_)
         | Command::Withdraw { .. }
+        | Command::SetPrincipal(_)
         | Command::Flush { .. } => cost(0),
     }
 }

@@ -6,14 +6,17 @@ use bytes::Bytes;
 use replicamq_proto::store::v1::{Header, Message};
 
 use super::{JOB_ID, job_id, name_job, read};
+use crate::api::audit::ClientAction;
 use crate::api::command::Send;
 use crate::api::effect::Effect;
 use crate::api::refusal::Refusal;
 use crate::broker::Broker;
+use crate::broker::access::{denied, has_right_to_all};
 use crate::broker::outbound::dead_letter::ORIGIN;
 use crate::keyspace::schedule::{FOREVER, Job, Place, Record};
 use crate::message::header::header;
 use crate::message::primitive::PrimitiveMap;
+use crate::policy::permission::Right;
 use crate::selector::{Value, property};
 use crate::state::agenda::{Errand, ErrandKind};
 use crate::state::connection::Connection;
@@ -33,7 +36,11 @@ const TIME: &str = "scheduledTime";
 
 /// Whether a message is for the schedule itself.
 pub(in crate::broker) fn is_errand(message: &Message) -> bool {
-    let kind = message.destination.strip_suffix(PLACE);
+    is_errand_address(&message.destination)
+}
+
+pub(in crate::broker) fn is_errand_address(address: &str) -> bool {
+    let kind = address.strip_suffix(PLACE);
     let kinds = ["/topic/", "topic://", "/queue/", "queue://", ""];
     kind.is_some_and(|kind| kinds.contains(&kind))
 }
@@ -70,8 +77,10 @@ impl Broker {
             to_ms: time(message, END)?.unwrap_or(u64::MAX),
             jobs_end: self.agenda.totals.next_job,
             after,
-            client: self.clients.connections[connection].id,
+            client: self.actor(connection),
             receipt: send.receipt,
+            rights: self.clients.connections[connection].rights.clone(),
+            count: 0,
         });
         self.attend(effects);
         Ok(Safe::Later)
@@ -89,6 +98,9 @@ impl Broker {
         let pairs_max = match errand.kind {
             ErrandKind::Browse(_) => limits.schedule_browse_messages,
             ErrandKind::RemoveAll => limits.schedule_page_messages,
+            ErrandKind::RemoveChecked => {
+                return (errand.from.key_bytes(), after(errand.from).key_bytes(), 1);
+            }
             ErrandKind::Remove(job) => {
                 let range = [job, job + 1].map(|job| Bytes::copy_from_slice(&Job::key(job)));
                 let [from, to] = range;
@@ -106,43 +118,103 @@ impl Broker {
     ) {
         let errand = self.agenda.errands.pop_front();
         let mut errand = errand.expect("its errand is there as long as a read is");
-        match &errand.kind {
+        let is_unfinished = match errand.kind.clone() {
             ErrandKind::Browse(reply_to) => {
-                for (place, _, record) in read(pairs) {
-                    if !self.show(reply_to, place, record, effects) {
-                        break;
-                    }
-                }
+                self.list_jobs(&mut errand, &reply_to, pairs, effects) && more
             }
-            ErrandKind::Remove(job) => {
-                for (_, value) in pairs {
-                    let found = Job::parse(&value).expect("a job is stored whole");
-                    let (due_ms, job) = (found.due_ms, *job);
-                    self.discards
-                        .add(DiscardReason::ScheduleRemoved, 1, &job_id(job));
-                    self.take_job(Place { due_ms, job }, found.bytes);
+            ErrandKind::Remove(job) => self.remove_job(&mut errand, job, &pairs),
+            ErrandKind::RemoveChecked => {
+                let (job, found) = (errand.from.job, !pairs.is_empty());
+                self.remove_jobs(&mut errand, pairs);
+                if let Some(rights) = &errand.rights
+                    && found
+                    && errand.count == 0
+                {
+                    let refusal = denied(rights, ClientAction::DeleteScheduled, job_id(job));
+                    return self.refuse(
+                        errand.client.connection,
+                        (errand.receipt, refusal),
+                        effects,
+                    );
                 }
+                false
             }
             ErrandKind::RemoveAll => {
-                for (place, bytes, _) in read(pairs) {
-                    errand.from = Place {
-                        job: place.job + 1,
-                        ..place
-                    };
-                    if place.job < errand.jobs_end {
-                        self.discards
-                            .add(DiscardReason::ScheduleRemoved, 1, &job_id(place.job));
-                        self.take_job(place, bytes);
-                    }
-                }
-                if more {
-                    self.agenda.errands.push_front(errand);
-                    return;
-                }
+                self.remove_jobs(&mut errand, pairs);
+                more
             }
+        };
+        if is_unfinished {
+            self.agenda.errands.push_front(errand);
+            return;
+        }
+        let connection = errand.client.connection;
+        if errand.count > 0 && !matches!(errand.kind, ErrandKind::Browse(_)) {
+            let (action, target) = (ClientAction::DeleteScheduled, PLACE.to_owned());
+            effects.push(errand.client.deleted(action, target, errand.count));
         }
         let safe = self.outbox.everything();
-        self.answer(errand.client, errand.receipt, safe, effects);
+        self.answer(connection, errand.receipt, safe, effects);
+    }
+
+    /// Lists the jobs whose destinations the client may read. True if the next page is to replace
+    /// jobs that were left out.
+    fn list_jobs(
+        &mut self,
+        errand: &mut Errand,
+        reply_to: &str,
+        pairs: Vec<(Bytes, Bytes)>,
+        effects: &mut Vec<Effect>,
+    ) -> bool {
+        let mut has_left_out = false;
+        for (place, _, record) in read(pairs) {
+            errand.from = after(place);
+            if !is_allowed(errand, Right::Read, &record) {
+                has_left_out = true;
+                continue;
+            }
+            errand.count += 1;
+            if errand.count > self.limits.schedule_browse_messages as u64
+                || !self.show(reply_to, place, record, effects)
+            {
+                return false;
+            }
+        }
+        has_left_out
+    }
+
+    /// True if the job has to be read first.
+    fn remove_job(&mut self, errand: &mut Errand, job: u64, pairs: &[(Bytes, Bytes)]) -> bool {
+        let Some((_, value)) = pairs.first() else {
+            return false;
+        };
+        let found = Job::parse(value).expect("a job is stored whole");
+        let due_ms = found.due_ms;
+        if errand.rights.is_some() {
+            errand.kind = ErrandKind::RemoveChecked;
+            errand.from = Place { due_ms, job };
+            errand.jobs_end = u64::MAX;
+            return true;
+        }
+        self.discard_job(errand, Place { due_ms, job }, found.bytes);
+        false
+    }
+
+    /// Removes the jobs whose destinations the client may write to.
+    fn remove_jobs(&mut self, errand: &mut Errand, pairs: Vec<(Bytes, Bytes)>) {
+        for (place, bytes, record) in read(pairs) {
+            errand.from = after(place);
+            if place.job < errand.jobs_end && is_allowed(errand, Right::Write, &record) {
+                self.discard_job(errand, place, bytes);
+            }
+        }
+    }
+
+    fn discard_job(&mut self, errand: &mut Errand, place: Place, bytes: u64) {
+        self.discards
+            .add(DiscardReason::ScheduleRemoved, 1, &job_id(place.job));
+        self.take_job(place, bytes);
+        errand.count += 1;
     }
 
     /// A copy for who asked. False if there is no room for it.
@@ -178,6 +250,20 @@ impl Broker {
         self.publish(prepared, effects);
         true
     }
+}
+
+fn after(place: Place) -> Place {
+    Place {
+        job: place.job + 1,
+        ..place
+    }
+}
+
+fn is_allowed(errand: &Errand, right: Right, record: &Record) -> bool {
+    errand.rights.as_ref().is_none_or(|rights| {
+        let message = record.message.as_ref();
+        message.is_some_and(|message| has_right_to_all(rights, right, &message.destination))
+    })
 }
 
 /// The entries of two primitive maps as one map.

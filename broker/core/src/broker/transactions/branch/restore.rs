@@ -104,6 +104,7 @@ impl Broker {
                 stage,
                 number,
                 prepared_ms: record.prepared_ms,
+                owner: record.owner,
             };
             self.branches.by_xid.insert(xid, branch);
         }

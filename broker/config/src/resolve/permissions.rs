@@ -1,0 +1,43 @@
+//! Collects the permission rules, and warns about those that cannot work as they are meant.
+
+use replicamq_core::Permissions;
+
+use super::Resolver;
+use crate::refusal::Refusal;
+use crate::{Config, Language};
+
+/// ActiveMQ's JMS clients subscribe to these topics when they connect.
+const CLIENT_ADVISORIES: [&str; 2] = ["ActiveMQ.Advisory.TempQueue", "ActiveMQ.Advisory.TempTopic"];
+
+impl Resolver {
+    pub(super) fn permissions(&self) -> Result<Permissions, Refusal> {
+        let mut rules = Vec::new();
+        for (index, table) in self.keys.permission.iter().enumerate() {
+            rules.extend(table.rules(self.origins.of_permission(index))?);
+        }
+        Ok(Permissions::new(rules))
+    }
+
+    pub(super) fn warn_of_permissions(&mut self, config: &Config) {
+        let has_rules = !config.permissions.is_empty();
+        if !config.clients.is_empty() && config.logins.is_none() {
+            if has_rules {
+                self.warnings.push("there are [[permission]] rules, but no users are configured: every client is the user anonymous, in the group anonymous (set users_file)".to_owned());
+            }
+            if config.populate_jmsx_user_id {
+                self.warnings.push("populate_jmsx_user_id is set, but no users are configured: clients' messages get no JMSXUserID (set users_file)".to_owned());
+            }
+        }
+        let mut ports = config.clients.iter();
+        let has_openwire = ports.any(|port| port.language == Language::OpenWire);
+        let is_unreadable = |topic: &&str| !config.permissions.has_readers(topic);
+        if let Some(topic) = CLIENT_ADVISORIES.into_iter().find(is_unreadable)
+            && has_rules
+            && has_openwire
+        {
+            self.warnings.push(format!(
+                "no [[permission]] grants read on the topic {topic}: JMS clients cannot connect unless they set jms.watchTopicAdvisories=false (add topic = \"ActiveMQ.Advisory.>\" with read = \"*\")"
+            ));
+        }
+    }
+}

@@ -1,0 +1,212 @@
+//! Protects a user's durable and shared subscriptions, XA branches and connection ids from other users.
+//!
+//! Owners are recorded only while there are permission rules. A durable subscription without an owner
+//! belongs to the first user who attaches to it.
+
+use super::{denied, may_subscribe, url};
+use crate::api::address::Address;
+use crate::api::audit::{Actor, ClientAction};
+use crate::api::command::{Peer, Subscribe};
+use crate::api::effect::Effect;
+use crate::api::ids::ConnectionId;
+use crate::api::refusal::Refusal;
+use crate::broker::Broker;
+use crate::message::xid::Xid;
+use crate::policy::permission::Rights;
+use crate::state::connection::{Connection, Source, Subscription};
+use crate::state::outbox::Safe;
+use crate::state::queue::feed::Owner;
+use crate::state::topic::collection::DurableKey;
+use crate::util::slab::Key;
+
+impl Broker {
+    /// The owner to record for something that this connection creates.
+    pub(in crate::broker) fn new_owner(&self, connection: Key<Connection>) -> String {
+        if self.limits.permissions.is_empty() {
+            return String::new();
+        }
+        let peer = &self.clients.connections[connection].peer;
+        peer.verified_name().to_owned()
+    }
+
+    pub(super) fn authorize_branch(&self, rights: &Rights, xid: &Xid) -> Result<(), Refusal> {
+        let branch = self.branches.by_xid.get(xid);
+        if branch.is_none_or(|branch| rights.may_act_for(&branch.owner)) {
+            return Ok(());
+        }
+        Err(denied(
+            rights,
+            ClientAction::UseTransaction,
+            xid.to_string(),
+        ))
+    }
+
+    /// Connection ids are no secret: message ids and advisories contain them.
+    pub(in crate::broker) fn authorize_replacement(
+        &self,
+        before: Key<Connection>,
+        (id, peer): (ConnectionId, &Peer),
+        rights: &Rights,
+        effects: &mut Vec<Effect>,
+    ) -> Result<(), Refusal> {
+        if self.clients.connections[before].peer.verified_name() == rights.user() {
+            return Ok(());
+        }
+        let name = self.connection_name(before);
+        let refusal = denied(rights, ClientAction::ReplaceConnection, name);
+        // The refusal itself is audited only for a connection that was accepted.
+        Actor::new(id, peer).audit_refusal(&refusal, effects);
+        Err(refusal)
+    }
+
+    pub(super) fn authorize_attach(
+        &self,
+        connection: &Connection,
+        rights: &Rights,
+        subscribe: &Subscribe,
+    ) -> Result<(), Refusal> {
+        let action = ClientAction::UseSubscription;
+        if let Some(name) = &subscribe.durable {
+            return self.authorize_durable(connection, rights, name, action);
+        }
+        let Some(name) = &subscribe.shared else {
+            return Ok(());
+        };
+        let key = (connection.client_id.clone(), name.clone());
+        let feed = self.shared_by_name.get(&key).map(|feed| &self.feeds[*feed]);
+        match feed.map(|feed| &feed.owner) {
+            Some(Owner::Shared(shared)) if !rights.may_act_for(&shared.user) => {
+                Err(denied(rights, action, label(connection, name)))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    pub(super) fn authorize_durable(
+        &self,
+        connection: &Connection,
+        rights: &Rights,
+        name: &str,
+        action: ClientAction,
+    ) -> Result<(), Refusal> {
+        let Some(key) = self.durable_of(connection, name) else {
+            return Ok(());
+        };
+        match self.durable_owner(key) {
+            "" => match self.unreadable_topic(rights, key) {
+                Some(topic) => Err(denied(rights, ClientAction::Read, topic)),
+                None => Ok(()),
+            },
+            owner if rights.may_act_for(owner) => Ok(()),
+            _ => Err(denied(rights, action, label(connection, name))),
+        }
+    }
+
+    /// The first topic or wildcard of a durable subscription that the user may not read.
+    pub(super) fn unreadable_topic(&self, rights: &Rights, key: DurableKey) -> Option<String> {
+        let addresses = match key {
+            DurableKey::ToOne(feed) => vec![self.address(self.target_of(Source::Feed(feed))?)],
+            DurableKey::ToSeveral(key) => {
+                Address::parse_all(&self.collections[key].record.topics, usize::MAX)
+                    .expect("the topics were parsed when the subscription was loaded")
+            }
+        };
+        let is_unreadable = |address: &Address<'_>| !may_subscribe(rights, *address, true);
+        addresses.into_iter().find(is_unreadable).map(url)
+    }
+
+    fn durable_of(&self, connection: &Connection, name: &str) -> Option<DurableKey> {
+        let client_id = connection.client_id.clone().unwrap_or_default();
+        let key = (client_id, name.to_owned());
+        self.durables_by_name.get(&key).copied()
+    }
+
+    pub(super) fn durable_owner(&self, key: DurableKey) -> &str {
+        match key {
+            DurableKey::ToSeveral(key) => &self.collections[key].record.owner,
+            DurableKey::ToOne(key) => match &self.feeds[key].owner {
+                Owner::Durable(durable) => &durable.record.owner,
+                Owner::Queue(_) | Owner::Shared(_) => "",
+            },
+        }
+    }
+
+    /// Subscribes, records the owner, and audits the replacement of a durable subscription.
+    pub(in crate::broker) fn subscribe_as_owner(
+        &mut self,
+        connection: Key<Connection>,
+        subscribe: &Subscribe,
+        effects: &mut Vec<Effect>,
+    ) -> Result<Safe, Refusal> {
+        let find = |broker: &Self| {
+            let name = subscribe.durable.as_deref()?;
+            let key = broker.durable_of(&broker.clients.connections[connection], name)?;
+            Some((key, name))
+        };
+        let before = find(self).map(|(key, name)| (key, self.deletion(connection, key, name)));
+        let safe = self.subscribe(connection, subscribe, effects)?;
+        if let Some((key, deletion)) = before
+            && find(self).is_some_and(|(current, _)| current != key)
+        {
+            effects.push(deletion);
+        }
+        let subscriptions = &self.clients.connections[connection].subscriptions;
+        if let Some(subscription) = subscriptions.get(&subscribe.subscription).copied() {
+            self.claim(subscription);
+        }
+        Ok(safe)
+    }
+
+    /// Makes a consumer's user the owner of its durable or shared subscription, if that has none.
+    pub(super) fn claim(&mut self, key: Key<Subscription>) {
+        let subscription = &self.clients.subscriptions[key];
+        let user = self.new_owner(subscription.connection);
+        if user.is_empty() {
+            return;
+        }
+        if let Some(key) = subscription.collection() {
+            let owner = &mut self.collections[key].record.owner;
+            if owner.is_empty() {
+                *owner = user;
+                self.put_collection(key);
+            }
+        } else if let Source::Feed(key) = subscription.source {
+            let feed = &mut self.feeds[key];
+            match &mut feed.owner {
+                Owner::Durable(durable) if durable.record.owner.is_empty() => {
+                    durable.record.owner = user;
+                    self.outbox.touch_feed(key, feed);
+                }
+                Owner::Shared(shared) if shared.user.is_empty() => shared.user = user,
+                Owner::Queue(_) | Owner::Durable(_) | Owner::Shared(_) => {}
+            }
+        }
+    }
+
+    /// The audit event for a durable subscription that is about to be deleted.
+    pub(in crate::broker) fn deletion(
+        &self,
+        connection: Key<Connection>,
+        key: DurableKey,
+        name: &str,
+    ) -> Effect {
+        let messages = match key {
+            DurableKey::ToOne(feed) => self.depth_of(feed),
+            DurableKey::ToSeveral(key) => {
+                let parts = self.collections[key].parts.values();
+                parts.map(|feed| self.depth_of(*feed)).sum()
+            }
+        };
+        let target = label(&self.clients.connections[connection], name);
+        let actor = self.actor(connection);
+        actor.deleted(ClientAction::DeleteSubscription, target, messages)
+    }
+}
+
+/// `CLIENT_ID:NAME`, or the name alone.
+pub(super) fn label(connection: &Connection, name: &str) -> String {
+    match &connection.client_id {
+        Some(client_id) => format!("{client_id}:{name}"),
+        None => name.to_owned(),
+    }
+}

@@ -1,0 +1,174 @@
+//! Permission rules, and the rights that they give to one user.
+//!
+//! Rules only grant: a user has the union of the rights of all rules that match, as in ActiveMQ.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use crate::access::Principal;
+use crate::api::address::{ADVISORIES, Address, DestinationKind};
+use crate::pattern::Pattern;
+
+/// The group that every user is in.
+const EVERYONE: &str = "*";
+
+/// The name and the only group of a client without a principal.
+pub(crate) const ANONYMOUS: &str = "anonymous";
+
+/// The objects that a rule applies to.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Scope {
+    /// The queues or topics whose names match.
+    Destinations(DestinationKind, Pattern),
+    /// All temporary destinations. Without such a rule, every user has every right to them.
+    Temporary,
+    /// The subscriptions and XA branches of other users. Only `admin` has an effect.
+    OtherUsers,
+}
+
+/// One rule, with the groups that have each right.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Permission {
+    /// The objects.
+    pub scope: Scope,
+    /// May consume and browse.
+    pub read: BTreeSet<String>,
+    /// May send.
+    pub write: BTreeSet<String>,
+    /// May create and delete.
+    pub admin: BTreeSet<String>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Right {
+    Read,
+    Write,
+    Admin,
+}
+
+impl Permission {
+    fn groups(&self, right: Right) -> &BTreeSet<String> {
+        match right {
+            Right::Read => &self.read,
+            Right::Write => &self.write,
+            Right::Admin => &self.admin,
+        }
+    }
+
+    fn pattern(&self, wanted: DestinationKind) -> Option<&Pattern> {
+        match &self.scope {
+            Scope::Destinations(kind, pattern) => (*kind == wanted).then_some(pattern),
+            Scope::Temporary | Scope::OtherUsers => None,
+        }
+    }
+}
+
+/// All rules. If there are none, everything is allowed.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Permissions(Arc<[Permission]>);
+
+impl Permissions {
+    /// The order of the rules has no effect.
+    pub fn new(rules: Vec<Permission>) -> Self {
+        Self(rules.into())
+    }
+
+    /// Whether there are no rules.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Whether any group may read the topic.
+    pub fn has_readers(&self, topic: &str) -> bool {
+        let kind = DestinationKind::Topic;
+        let mut rules = self.matching(Address { kind, name: topic });
+        rules.any(|rule| !rule.read.is_empty())
+    }
+
+    fn matching(&self, address: Address<'_>) -> impl Iterator<Item = &Permission> {
+        self.0.iter().filter(move |rule| {
+            let pattern = rule.pattern(address.kind);
+            pattern.is_some_and(|pattern| pattern.matches(address.name))
+        })
+    }
+
+    /// Whether a group may use a destination but could not create it again after its deletion.
+    pub(crate) fn has_users_without_admin(&self, address: Address<'_>) -> bool {
+        if address.name.starts_with(ADVISORIES) {
+            return false;
+        }
+        let admins = self.matching(address).flat_map(|rule| &rule.admin);
+        let admins: BTreeSet<&str> = admins.map(String::as_str).collect();
+        let rules = self.matching(address);
+        let mut users = rules.flat_map(|rule| rule.read.iter().chain(&rule.write));
+        !admins.contains(EVERYONE) && users.any(|group| !admins.contains(group.as_str()))
+    }
+
+    /// `None` if the rules do not restrict this principal.
+    pub(crate) fn rights_of(&self, principal: Option<&Arc<Principal>>) -> Option<Arc<Rights>> {
+        if self.is_empty() || principal.is_some_and(|principal| principal.is_system) {
+            return None;
+        }
+        let anonymous = || Arc::new(Principal::user(ANONYMOUS, [ANONYMOUS]));
+        let principal = principal.map_or_else(anonymous, Arc::clone);
+        let granted = [Right::Read, Right::Write, Right::Admin].map(|right| {
+            let granting = (0..self.0.len()).filter(|index| {
+                let groups = self.0[*index].groups(right);
+                groups.contains(EVERYONE) || !groups.is_disjoint(&principal.groups)
+            });
+            granting.collect()
+        });
+        Some(Arc::new(Rights {
+            restricts_temporary: self.0.iter().any(|rule| rule.scope == Scope::Temporary),
+            rules: Arc::clone(&self.0),
+            granted,
+            principal,
+        }))
+    }
+}
+
+/// The rules that concern one user, so that a check does not depend on the rules for others.
+#[derive(Debug)]
+pub(crate) struct Rights {
+    principal: Arc<Principal>,
+    rules: Arc<[Permission]>,
+    /// For each [`Right`], the indexes of the rules that grant it.
+    granted: [Box<[usize]>; 3],
+    restricts_temporary: bool,
+}
+
+impl Rights {
+    pub(crate) fn user(&self) -> &str {
+        &self.principal.name
+    }
+
+    fn granting(&self, right: Right) -> impl Iterator<Item = &Permission> {
+        let indexes = self.granted[right as usize].iter();
+        indexes.map(|index| &self.rules[*index])
+    }
+
+    /// Whether the user has the right to a destination, or by one rule to all that match a wildcard.
+    pub(crate) fn has(&self, right: Right, address: Address<'_>) -> bool {
+        self.granting(right)
+            .filter_map(|rule| rule.pattern(address.kind))
+            .any(|pattern| pattern.covers(address.name))
+    }
+
+    /// Whether the user may subscribe to a wildcard. Each matching destination needs its own check.
+    pub(crate) fn may_read_some(&self, wildcard: Address<'_>) -> bool {
+        self.granting(Right::Read)
+            .filter_map(|rule| rule.pattern(wildcard.kind))
+            .any(|pattern| pattern.admits(wildcard.name))
+    }
+
+    pub(crate) fn has_for_temporary(&self, right: Right) -> bool {
+        let is_temporary = |rule: &Permission| rule.scope == Scope::Temporary;
+        !self.restricts_temporary || self.granting(right).any(is_temporary)
+    }
+
+    /// Whether the user may use a subscription or branch of `owner`. An empty owner is unknown.
+    pub(crate) fn may_act_for(&self, owner: &str) -> bool {
+        let is_for_others = |rule: &Permission| rule.scope == Scope::OtherUsers;
+        owner.is_empty() || owner == self.user() || self.granting(Right::Admin).any(is_for_others)
+    }
+}

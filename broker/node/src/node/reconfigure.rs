@@ -1,0 +1,32 @@
+//! Replaces the policies and permission rules of a running node.
+
+use replicamq_core::{Permissions, Policies};
+
+use super::{Deferred, Node, Service};
+use crate::event::{Effect, Now};
+
+impl Node {
+    /// Applies to the open broker, as soon as the lease is held, and to every later mastership.
+    /// Subscriptions and producers that lose their right are closed.
+    #[doc(hidden)]
+    pub fn reconfigure(
+        &mut self,
+        policies: Policies,
+        permissions: Permissions,
+        now: Now,
+        effects: &mut Vec<Effect>,
+    ) {
+        self.config.limits.policies = policies;
+        self.config.limits.permissions = permissions;
+        self.defer_reconfiguration();
+        self.catch_up(now);
+        self.pass_on(effects);
+    }
+
+    /// Also needed after a boot, which began with the rules of its time.
+    pub(super) fn defer_reconfiguration(&mut self) {
+        if let Service::Open(open) = &mut self.service {
+            open.deferred.push_front(Deferred::Reconfigure);
+        }
+    }
+}
