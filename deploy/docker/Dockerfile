@@ -15,9 +15,9 @@ EXPOSE 61613 61616 61619 8161
 VOLUME /var/lib/replicamq
 USER replicamq
 STOPSIGNAL SIGTERM
-# Healthy means: it answers. Whether it leads is for `replicamq status` to say.
+# Healthy means ready: this node is in sync, in a cluster that has a master.
 HEALTHCHECK --interval=5s --timeout=5s --start-period=30s --retries=3 \
-    CMD ["replicamq", "status", "--node", "127.0.0.1:8161", "--json"]
+    CMD ["replicamq", "check", "ready", "--node", "127.0.0.1:8161"]
 ENTRYPOINT ["replicamq"]
 CMD ["serve"]
 

@@ -120,7 +120,9 @@ def test_every_subcommand_shows_an_example(replicamq):
 def test_the_handbook_names_every_status_field(root):
     handbook = (root / "docs/monitoring.md").read_text()
     contract = (root / "proto/replicamq/admin/v1/admin.proto").read_text()
-    answers = contract[contract.index("message StatusResponse") :]
+    messages = dict(re.findall(r"^message (\w+) \{\n(.*?)^\}", contract, re.MULTILINE | re.DOTALL))
+    parts = re.findall(r"repeated (\w+)", messages["StatusResponse"])
+    answers = "".join(messages[name] for name in ("StatusResponse", *parts))
     fields = re.findall(r"^\s+(?:repeated )?\w+ (\w+) = \d+;", answers, re.MULTILINE)
     missing = [field for field in fields if f"`{field}`" not in handbook]
     assert set(missing) <= {"members", "destinations"}

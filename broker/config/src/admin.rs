@@ -19,6 +19,8 @@ pub struct AdminAccess {
     /// Foreign origins whose pages may call the APIs.
     pub origins: Vec<String>,
     pub connections_max: usize,
+    /// The number of destinations that `/metrics` reports one by one.
+    pub metrics_destinations_max: usize,
 }
 
 /// The groups that have each role.

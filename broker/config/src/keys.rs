@@ -121,6 +121,8 @@ keys! {
         admin_origins: WebOrigins, "REPLICAMQ_ADMIN_ORIGINS", "ORIGIN,…";
         /// Maximum number of concurrent connections to the admin port, 16 to 100000 [default: 1000]
         admin_connections_max: u32, "REPLICAMQ_ADMIN_CONNECTIONS_MAX", "COUNT";
+        /// Maximum number of destinations that have their own series in /metrics; the others are summed [default: 500]
+        metrics_destinations_max: u32, "REPLICAMQ_METRICS_DESTINATIONS_MAX", "COUNT";
     }
     "Cluster" {
         /// ZooKeeper servers, comma-separated; if unset, the broker runs standalone

@@ -1,9 +1,65 @@
 //! Health checks and Prometheus metrics.
 
-use axum::Router;
+mod destinations;
+mod exposition;
 
+use std::sync::{Arc, Mutex, PoisonError};
+
+use axum::Router;
+use axum::extract::State;
+use axum::http::{StatusCode, header};
+use axum::response::IntoResponse;
+use axum::routing::get;
+use replicamq_proto::admin::v1::HealthResponse;
+
+use self::destinations::Labels;
 use crate::App;
+use crate::error::HttpError;
+use crate::guard::Auth;
+
+const TEXT_FORMAT: &str = "text/plain; version=0.0.4; charset=utf-8";
 
 pub(crate) fn routes() -> Router<App> {
+    let check = |passes: fn(&HealthResponse) -> bool| {
+        get(async move |State(app): State<App>| {
+            let health = app.system.local_health();
+            verdict(passes(&health), &health)
+        })
+    };
+    let labels = Arc::new(Mutex::new(Labels::default()));
     Router::new()
+        .route("/health", check(|health| health.is_ready))
+        .route("/health/live", check(|health| health.is_live))
+        .route("/health/ready", check(|health| health.is_ready))
+        .route("/health/master", check(|health| health.is_master))
+        .route("/metrics", get(move |auth| metrics(auth, labels)))
+}
+
+fn verdict(passes: bool, health: &HealthResponse) -> (StatusCode, String) {
+    if passes {
+        return (StatusCode::OK, "ok\n".to_owned());
+    }
+    let reason = match health.not_ready_reason.as_str() {
+        "" => "the node is a replica",
+        reason => reason,
+    };
+    (StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n"))
+}
+
+async fn metrics(
+    Auth(admin): Auth,
+    labels: Arc<Mutex<Labels>>,
+) -> Result<impl IntoResponse, HttpError> {
+    let mut node = admin.metrics().await?;
+    let limit = admin.config().admin_access.metrics_destinations_max;
+    let destinations = match (&mut node.status, &node.totals) {
+        (Some(status), Some(totals)) => {
+            let all = std::mem::take(&mut status.destinations);
+            let mut labels = labels.lock().unwrap_or_else(PoisonError::into_inner);
+            labels.bound(totals.epoch, all, limit)
+        }
+        _ => Vec::new(),
+    };
+    let text = exposition::render(node, destinations);
+    Ok(([(header::CONTENT_TYPE, TEXT_FORMAT)], text))
 }

@@ -9,6 +9,7 @@ use replicamq_transport::tls;
 pub use crate::admin::{
     AdminError, AdminHandle, Caller, HttpRoutes, PeerInfo, Role, Source, parse_authorization,
 };
+pub use crate::admin::{DiskSpace, HistogramSnapshot, NodeMetrics, increase};
 pub use crate::auth::LoginError;
 #[cfg(feature = "rocksdb")]
 pub use crate::run::start::replicated::{ALONE, keeper_access};

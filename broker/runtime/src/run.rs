@@ -15,12 +15,13 @@ pub(crate) mod engine;
 pub(crate) mod formats;
 mod free_ports;
 mod group_commit;
-mod identity;
+pub(crate) mod identity;
 pub(crate) mod inbox;
 mod machine;
 pub(crate) mod memory;
 pub(crate) mod moderation;
 pub(crate) mod network;
+mod observe;
 mod operators;
 mod ports;
 pub(crate) mod progress;
@@ -38,7 +39,7 @@ use replicamq_transport::tls::Acceptor;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
-use crate::admin::{self, AdminHandle, Asked, HttpRoutes};
+use crate::admin::{self, AdminHandle, Asked, HttpRoutes, Monitor};
 use crate::listener::Reserved;
 use addresses::Addresses;
 use engine::Ended;
@@ -66,6 +67,7 @@ struct Process {
     stop: watch::Receiver<bool>,
     asked: mpsc::Receiver<Asked>,
     moderation: Arc<Moderation>,
+    monitor: Arc<Monitor>,
     progress: Progress,
     /// The life before this one ended because its store was damaged.
     damaged: bool,
@@ -87,6 +89,7 @@ pub(crate) async fn serve(
             controls.admin.clone(),
             controls.http,
         )?);
+        tasks.spawn(Arc::clone(controls.admin.monitor()).pulse());
         let reachable = if address.ip().is_unspecified() {
             listen.advertised.authority()
         } else {
@@ -119,6 +122,7 @@ pub(crate) async fn serve(
         stop: controls.stop,
         asked: controls.asked,
         moderation,
+        monitor: Arc::clone(controls.admin.monitor()),
         progress: controls.progress,
         damaged: false,
     };

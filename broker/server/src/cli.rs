@@ -15,7 +15,9 @@ use tokio::runtime::Builder;
 
 use replicamq::host;
 use replicamq_config as config;
-use replicamq_tools::{bench, client, drill, durable, queue, status, terminal, transactions};
+use replicamq_tools::{
+    bench, check, client, drill, durable, queue, status, terminal, transactions,
+};
 
 use crate::systemd::Systemd;
 use crate::{cluster, hash_password, logging, open_files, signals};
@@ -45,6 +47,7 @@ enum Command {
     Receive(client::ReceiveArgs),
     Browse(client::BrowseArgs),
     Status(status::StatusArgs),
+    Check(check::CheckArgs),
     Queue(queue::QueueArgs),
     Durable(durable::DurableArgs),
     Transactions(transactions::TransactionsArgs),
@@ -105,6 +108,7 @@ pub(crate) fn dispatch() -> anyhow::Result<ExitCode> {
         Command::Receive(args) => on_one_thread(client::receive(args)),
         Command::Browse(args) => on_one_thread(client::browse(args)),
         Command::Status(args) => on_one_thread(status::status(args)),
+        Command::Check(args) => on_one_thread(check::check(args)),
         Command::Queue(args) => on_one_thread(queue::queue(args)),
         Command::Durable(args) => on_one_thread(durable::durable(args)),
         Command::Transactions(args) => on_one_thread(transactions::transactions(args)),

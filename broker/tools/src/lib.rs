@@ -4,6 +4,7 @@
 #![doc(hidden)]
 
 pub mod bench;
+pub mod check;
 pub mod client;
 pub mod drill;
 pub mod durable;

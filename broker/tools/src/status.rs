@@ -1,6 +1,7 @@
 //! `replicamq status`: what any node knows of its cluster.
 
 mod ask;
+mod events;
 mod report;
 
 use std::io;
@@ -10,7 +11,9 @@ use std::time::Duration;
 use clap::Args;
 use tokio::time::sleep;
 
+pub(crate) use ask::health;
 pub use ask::{Access, AskError, ask, durables, operate, transactions, transfer};
+pub use events::{Election, Problem};
 pub use report::{Destination, Report, role_label};
 
 use crate::terminal;
@@ -18,8 +21,9 @@ use replicamq_config::{self as config, Address, Interval};
 
 /// Show the status of the cluster.
 ///
-/// Shows the master and its epoch, the lag of each replica, and the depth of each destination. Any node can be queried;
-/// a replica gets the missing details from the master.
+/// Shows the master and its epoch, the lag of each replica, the depth of each destination, recent elections and current
+/// problems. Any node can be queried; a replica gets the missing details from the master. The exit code is 0 whenever the
+/// node answers: use `replicamq check` to test its health.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:

@@ -34,6 +34,12 @@ pub struct ReplicaStatus {
     pub lag_ms: u64,
     /// It takes a checkpoint.
     pub filling: bool,
+    /// It can vote, and has answered within the lease.
+    #[doc(hidden)]
+    pub is_available: bool,
+    /// It has everything that was committed a moment ago.
+    #[doc(hidden)]
+    pub is_caught_up: bool,
 }
 
 /// Leading an epoch.
@@ -420,6 +426,8 @@ impl Quorum {
                     _ => self.now_ms.saturating_sub(progress.level_ms),
                 },
                 filling: progress.snapshot,
+                is_available: progress.filled && self.is_ready(master, node),
+                is_caught_up: self.is_level(master, progress),
             }
         };
         master.replicas.iter().map(status).collect()

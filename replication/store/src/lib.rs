@@ -48,7 +48,7 @@ pub use holds::LogHold;
 pub use identity::Identity;
 pub use install::{give_up, install, leave_cluster_if_unused, verify};
 pub use look::{Seen, look};
-pub use options::{COMMANDS_MAX, Options, Scrub, SyncMode};
+pub use options::{COMMANDS_MAX, Options, Scrub, SyncMode, SyncObserver};
 pub use readable::copy_readable;
 pub use replicamq_log::{BATCH_BYTES_MAX, DiskError, Fill, LogError};
 pub use salvage::{check_tables, salvage};

@@ -1,6 +1,8 @@
 //! What can be set, and the bounds that cannot.
 
+use std::fmt::Debug;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use crate::DiskBudget;
@@ -36,6 +38,13 @@ pub struct Scrub {
     pub bytes_per_second: u64,
     /// From the end of one pass to the beginning of the next.
     pub every: Duration,
+}
+
+/// Receives the duration of each sync of the log, on the log's thread.
+#[doc(hidden)]
+pub trait SyncObserver: Debug + Send + Sync {
+    /// Must not block.
+    fn synced(&self, duration: Duration);
 }
 
 /// How a store is opened.
@@ -76,6 +85,8 @@ pub struct Options {
     /// Set by [`DiskBudget::apply`]. Without one, the store does not watch the free space.
     #[doc(hidden)]
     pub budget: Option<DiskBudget>,
+    #[doc(hidden)]
+    pub sync_observer: Option<Arc<dyn SyncObserver>>,
 }
 
 impl Options {
@@ -96,6 +107,7 @@ impl Options {
             write_buffer_bytes: 8 << 20,
             scrub: None,
             budget: None,
+            sync_observer: None,
         }
     }
 

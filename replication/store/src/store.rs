@@ -194,6 +194,7 @@ impl Store {
             retention_bytes: self.options.retention_bytes,
             log,
             sync: self.options.sync,
+            sync_observer: self.options.sync_observer.clone(),
             directory: Arc::clone(&self.directory),
             progress: Arc::clone(&self.progress),
             notify: Arc::clone(&notify),

@@ -12,7 +12,7 @@ use replicamq_quorum::{Entry, Epoch, Position, Sequence};
 use crate::directory::Directory;
 use crate::options::GROUP_BYTES_MAX;
 use crate::store::{Notify, Progress};
-use crate::{FatalError, Pressure, StoreEvent, SyncMode};
+use crate::{FatalError, Pressure, StoreEvent, SyncMode, SyncObserver};
 use replicamq_log::pace::{self, Pace};
 
 /// The mark is synced, and in memory mode the log, at least so often.
@@ -32,6 +32,7 @@ pub(crate) struct Writer {
     /// The retention while there is enough free space.
     pub(crate) retention_bytes: u64,
     pub(crate) sync: SyncMode,
+    pub(crate) sync_observer: Option<Arc<dyn SyncObserver>>,
     pub(crate) directory: Arc<Directory>,
     pub(crate) progress: Arc<Progress>,
     pub(crate) notify: Notify,
@@ -115,7 +116,7 @@ impl Writer {
         }
         self.log.write()?;
         if self.sync == SyncMode::Disk {
-            self.log.sync()?;
+            self.timed_sync()?;
         }
         self.logged();
         self.log.mark()?;
@@ -176,8 +177,17 @@ impl Writer {
     /// In memory mode there may be something to sync.
     fn sync(&mut self) -> Result<(), FatalError> {
         if self.log.synced() != self.log.last() {
-            self.log.sync()?;
+            self.timed_sync()?;
             self.logged();
+        }
+        Ok(())
+    }
+
+    fn timed_sync(&mut self) -> Result<(), FatalError> {
+        let began = pace::now();
+        self.log.sync()?;
+        if let Some(observer) = &self.sync_observer {
+            observer.synced(pace::now() - began);
         }
         Ok(())
     }

@@ -49,6 +49,8 @@ impl Resolver {
             hosts: admin.and_then(|admin| self.admin_hosts(admin, hostname)),
             origins,
             connections_max: connections_max as usize,
+            metrics_destinations_max: *self.keys.metrics_destinations_max.get_or_insert(500)
+                as usize,
         })
     }
 

@@ -3,8 +3,9 @@
 use axum::Json;
 use replicamq::host::Role;
 use replicamq_proto::admin::v1::{
-    BrokerTotals, HealthResponse, HistoryRequest, HistoryResponse, ReloadRequest, ReloadResponse,
-    StatusRequest, StatusResponse, TotalsRequest, TransferRequest, TransferResponse,
+    BrokerTotals, HealthRequest, HealthResponse, HistoryRequest, HistoryResponse, ReloadRequest,
+    ReloadResponse, StatusRequest, StatusResponse, TotalsRequest, TransferRequest,
+    TransferResponse,
 };
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -58,7 +59,7 @@ async fn get_status(Auth(admin): Auth) -> Answer<StatusResponse> {
 /// Whether this node is ready, is master, and can be stopped without losing the quorum.
 #[utoipa::path(get, path = "/health", tag = "cluster", responses((status = OK, description = "The node's health", body = HealthResponse)))]
 async fn get_health(Auth(admin): Auth) -> Answer<HealthResponse> {
-    Ok(Json(admin.health().await?))
+    Ok(Json(admin.health(HealthRequest::default()).await?))
 }
 
 /// Sums over all destinations and connections.

@@ -83,17 +83,21 @@ impl AdminHandle {
     }
 
     /// The call of this name in `admin.proto`. It needs no role.
-    pub async fn health(&self) -> Result<wire::HealthResponse, AdminError> {
-        self.own_health().await
+    pub async fn health(
+        &self,
+        request: wire::HealthRequest,
+    ) -> Result<wire::HealthResponse, AdminError> {
+        Ok(self.own_health(request).await)
     }
 
     /// The call of this name in `admin.proto`.
+    #[expect(clippy::unused_async, reason = "all calls have the same form")]
     pub async fn history(
         &self,
         request: wire::HistoryRequest,
     ) -> Result<wire::HistoryResponse, AdminError> {
         self.require_role()?;
-        self.own_history(&request).await
+        self.own_history(request)
     }
 
     /// The call of this name in `admin.proto`.

@@ -7,6 +7,7 @@ use replicamq_quorum::{NodeId, Role};
 use replicamq_storage::Usage;
 
 use super::ABSENT;
+use super::monitor::LAG_MS_MAX;
 
 pub(super) fn name(node: &NodeId) -> String {
     node.as_str().to_owned()
@@ -24,6 +25,7 @@ pub(super) fn fill_own(own: &mut wire::MemberStatus, node: &Node, sizes: Usage) 
     let (last, durable, committed, applied) = node.quorum().positions();
     role_name(node).clone_into(&mut own.role);
     own.connected = true;
+    own.is_in_sync = node.quorum().is_filled() && node.quorum().serving_master().is_some();
     own.format = replicamq_core::KEYSPACE_FORMAT;
     own.appended = last.sequence.0;
     own.durable = durable.sequence.0;
@@ -49,6 +51,8 @@ pub(super) fn fill_replica(
     replica: &replicamq_quorum::ReplicaStatus,
     committed: u64,
 ) {
+    member.is_in_sync =
+        replica.is_available && (replica.is_caught_up || replica.lag_ms < LAG_MS_MAX);
     (if replica.filling {
         "unfilled"
     } else {

@@ -1,6 +1,6 @@
 //! Adds the sizes of the data directory's other contents to a status.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,6 +8,8 @@ use replicamq_config::{Config, StoreKind};
 use replicamq_proto::admin::v1 as wire;
 use replicamq_store::Aside;
 use tokio::sync::Semaphore;
+
+use super::DiskSpace;
 
 /// How long a disk has to tell what lies on it; less than a tool waits for an answer.
 const LOOK_TIMEOUT: Duration = Duration::from_secs(1);
@@ -37,14 +39,32 @@ impl DataDirectory {
 
     /// What lies in the directory beside log and store.
     async fn aside(&self) -> Result<Aside, String> {
+        let look = |directory: &Path| Aside::of(directory).map_err(|error| error.to_string());
+        self.inspect(look).await
+    }
+
+    pub(super) async fn space(&self) -> Option<DiskSpace> {
+        let look =
+            |directory: &Path| rustix::fs::statvfs(directory).map_err(|error| error.to_string());
+        let disk = self.inspect(look).await.ok()?;
+        Some(DiskSpace {
+            size_bytes: disk.f_blocks.saturating_mul(disk.f_frsize),
+            free_bytes: disk.f_bavail.saturating_mul(disk.f_frsize),
+        })
+    }
+
+    async fn inspect<T: Send + 'static>(
+        &self,
+        look: fn(&Path) -> Result<T, String>,
+    ) -> Result<T, String> {
         let looked = async {
             let looking = Arc::clone(&self.looking).acquire_owned().await;
             let looking = looking.map_err(|closed| closed.to_string())?;
             let directory = self.directory.clone();
             let look = move || {
-                let aside = Aside::of(&directory);
+                let found = look(&directory);
                 drop(looking);
-                aside.map_err(|error| error.to_string())
+                found
             };
             let looked = tokio::task::spawn_blocking(look).await;
             looked.map_err(|error| error.to_string())?

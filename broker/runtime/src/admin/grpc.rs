@@ -35,7 +35,9 @@ macro_rules! service {
             transfer TransferRequest TransferResponse
             operate OperateRequest OperateResponse
             transactions TransactionsRequest TransactionsResponse
+            health HealthRequest HealthResponse
             history HistoryRequest HistoryResponse
+            copy_history CopyHistoryRequest CopyHistoryResponse
             reload ReloadRequest ReloadResponse
         }
     };
@@ -57,10 +59,6 @@ macro_rules! service {
                 let (admin, request) = open(request);
                 let durables = admin.durables(request).await?;
                 Ok(Response::new(wire::DurablesResponse { durables }))
-            }
-
-            async fn health(&self, request: Request<wire::HealthRequest>) -> Answer<wire::HealthResponse> {
-                Ok(Response::new(open(request).0.health().await?))
             }
         }
     };

@@ -17,7 +17,7 @@ use tonic::{Code, Request, Response, Status};
 use super::audit::Steps;
 use super::grpc::{CALLER, TOKEN};
 use super::guard::{Guard, Source};
-use super::{Asked, Caller, Job, Reply, Role, transactions};
+use super::{Asked, Caller, Job, Monitor, Reply, Role, transactions};
 use crate::auth::{Authenticator, LoginError};
 use crate::run::engine::Engine;
 use crate::run::progress::State;
@@ -102,6 +102,7 @@ pub(super) struct Shared {
     incarnation: String,
     pub(super) guard: Guard,
     pub(super) steps: Steps,
+    monitor: Arc<Monitor>,
     #[cfg(feature = "rocksdb")]
     pub(super) directory: Option<super::directory::DataDirectory>,
 }
@@ -121,6 +122,7 @@ impl AdminHandle {
             incarnation: format!("{:016x}", rand::random::<u64>()),
             guard: Guard::new(config, authenticator),
             steps: Steps::default(),
+            monitor: Arc::new(Monitor::new()),
             #[cfg(feature = "rocksdb")]
             directory: super::directory::DataDirectory::of(config),
         };
@@ -152,6 +154,10 @@ impl AdminHandle {
     /// The advertised URLs of this node's client connectors.
     pub fn client_urls(&self) -> Vec<String> {
         self.shared.state.borrow().listeners.urls.clone()
+    }
+
+    pub(crate) fn monitor(&self) -> &Arc<Monitor> {
+        &self.shared.monitor
     }
 
     pub(crate) fn incarnation(&self) -> &str {
@@ -306,7 +312,6 @@ impl AdminHandle {
     }
 
     /// Like [`Self::on_node`], but fails with [`AdminError::NotMaster`] on a replica.
-    #[expect(dead_code, reason = "no call is answered yet")]
     pub(crate) async fn on_master<T: Send + 'static>(
         &self,
         work: impl FnOnce(&mut Engine) -> Result<T, AdminError> + Send + 'static,

@@ -1,19 +1,117 @@
-//! Readiness and chart history.
-#![expect(clippy::unused_async, reason = "no call is answered yet")]
+//! Whether a node is live, ready or master, and whether it can be stopped.
+
+use std::time::Duration;
 
 use replicamq_proto::admin::v1 as wire;
+use replicamq_quorum::majority;
+use replicamq_transport::clock;
+use tokio::time::timeout;
 
-use super::{AdminError, AdminHandle};
+use super::AdminHandle;
+
+/// Less than the time that `replicamq check` waits.
+const STATUS_TIMEOUT: Duration = Duration::from_secs(4);
 
 impl AdminHandle {
-    pub(super) async fn own_health(&self) -> Result<wire::HealthResponse, AdminError> {
-        Err(AdminError::Refused("this call is not available".to_owned()))
+    /// Never waits, and reveals no names. The fields about stopping are not set.
+    pub fn local_health(&self) -> wire::HealthResponse {
+        self.monitor().vitals().health(clock::monotonic_ms())
     }
 
-    pub(super) async fn own_history(
-        &self,
-        _request: &wire::HistoryRequest,
-    ) -> Result<wire::HistoryResponse, AdminError> {
-        Err(AdminError::Refused("this call is not available".to_owned()))
+    /// A caller without a role gets only [`Self::local_health`].
+    pub(super) async fn own_health(&self, request: wire::HealthRequest) -> wire::HealthResponse {
+        let mut health = self.local_health();
+        if self.caller.role.is_none() {
+            "this check needs a login: pass the security token or --config"
+                .clone_into(&mut health.cannot_stop_reason);
+            return health;
+        }
+        health.node.clone_from(&self.config().node);
+        if request.local {
+            return health;
+        }
+        let request = wire::StatusRequest {
+            without_destinations: true,
+            ..Default::default()
+        };
+        let obstacle = match timeout(STATUS_TIMEOUT, self.status(request)).await {
+            Ok(Ok(status)) => obstacle_to_stop(&status),
+            Ok(Err(error)) => Some(error.to_string()),
+            Err(_) => Some("the node is not responding".to_owned()),
+        };
+        health.can_stop = obstacle.is_none();
+        health.cannot_stop_reason = obstacle.unwrap_or_default();
+        health
+    }
+}
+
+/// Why stopping the answering node would interrupt the service, or why that cannot be ruled out.
+fn obstacle_to_stop(status: &wire::StatusResponse) -> Option<String> {
+    if status.replicas == 1 {
+        return Some("it is the only node".to_owned());
+    }
+    if status.master.is_empty() {
+        return Some(format!("there is no master: {}", status.no_master));
+    }
+    let is_master = status.master == status.node;
+    if !is_master && !status.incomplete.is_empty() {
+        return Some(format!(
+            "the state of the other nodes is not known: {}",
+            status.incomplete
+        ));
+    }
+    if is_master && status.zookeeper != "connected" {
+        return Some("ZooKeeper is unreachable, so no other master can be elected".to_owned());
+    }
+    let others = status.members.iter().filter(|one| one.node != status.node);
+    let (in_sync, missing): (Vec<_>, Vec<_>) = others.partition(|one| one.is_in_sync);
+    let quorum = majority(status.replicas as usize);
+    (in_sync.len() < quorum).then(|| {
+        let count = in_sync.len();
+        let names: Vec<&str> = missing.iter().map(|one| one.node.as_str()).collect();
+        let names = if names.is_empty() {
+            String::new()
+        } else {
+            format!("; not in sync: {}", names.join(", "))
+        };
+        format!("the quorum is {quorum} nodes, and {count} would remain{names}")
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The status of `node` in a cluster whose master is `a`. `c` is not in sync.
+    fn status(node: &str, members: &str) -> wire::StatusResponse {
+        let member = |name: char| wire::MemberStatus {
+            node: name.to_string(),
+            is_in_sync: name != 'c',
+            ..Default::default()
+        };
+        wire::StatusResponse {
+            node: node.to_owned(),
+            master: "a".to_owned(),
+            zookeeper: "connected".to_owned(),
+            replicas: u32::try_from(members.len()).unwrap(),
+            members: members.chars().map(member).collect(),
+            ..Default::default()
+        }
+    }
+
+    #[test]
+    fn a_node_can_stop_if_the_others_in_sync_are_a_quorum() {
+        let can_stop = |node, members| obstacle_to_stop(&status(node, members)).is_none();
+        assert!(can_stop("a", "abd") && can_stop("c", "abc") && can_stop("b", "abcde"));
+        assert!(!can_stop("a", "abc") && !can_stop("b", "abc") && !can_stop("b", "ab"));
+    }
+
+    #[test]
+    fn without_zookeeper_only_a_replica_can_stop() {
+        for (node, can_stop) in [("a", false), ("b", true)] {
+            let mut status = status(node, "abd");
+            status.zookeeper = "disconnected".to_owned();
+            assert_eq!(obstacle_to_stop(&status).is_none(), can_stop);
+        }
     }
 }

@@ -5,6 +5,7 @@ use replicamq_proto::admin::v1 as wire;
 
 use super::convert::{destination, durable};
 use super::handle::{forwarded, no_answer};
+use super::monitor::{Elections, LAG_MS_MAX};
 use super::{AdminError, AdminHandle, Answer, Asked};
 
 /// The most entries that the node loop lists in one turn.
@@ -16,8 +17,18 @@ impl AdminHandle {
         &self,
         request: wire::StatusRequest,
     ) -> Result<wire::StatusResponse, AdminError> {
+        Ok(self.status_with_totals(request).await?.0)
+    }
+
+    /// Only the master has totals.
+    pub(super) async fn status_with_totals(
+        &self,
+        request: wire::StatusRequest,
+    ) -> Result<(wire::StatusResponse, Option<wire::BrokerTotals>), AdminError> {
         self.require_role()?;
         let Answer { mut status, master } = self.ask(Asked::Status).await?;
+        self.add_process_fields(&mut status);
+        let totals = self.own_totals(&wire::TotalsRequest {}).await.ok();
         // Only a serving master has these lists.
         if !request.without_destinations {
             status.destinations = self.all_destinations(true).await.unwrap_or_default();
@@ -29,14 +40,19 @@ impl AdminHandle {
         if let Some(directory) = &self.shared.directory {
             directory.add_to(&mut status).await;
         }
+        let mut masters_problems = None;
         if let Some(master) = master.filter(|_| !request.local) {
             match self.status_of_master(&master, request).await {
-                Ok(told) if told.node == status.master => complete(&mut status, told),
+                Ok(mut told) if told.node == status.master => {
+                    masters_problems = Some(std::mem::take(&mut told.problems));
+                    complete(&mut status, told);
+                }
                 Ok(other) => status.incomplete = mistaken(&status.master, &master, &other.node),
                 Err(error) => status.incomplete = error.to_string(),
             }
         }
-        Ok(status)
+        self.add_problems(&mut status, totals.as_ref(), masters_problems);
+        Ok((status, totals))
     }
 
     async fn status_of_master(
@@ -224,7 +240,13 @@ fn mistaken(master: &str, address: &str, answered: &str) -> String {
 
 /// Adds what the master told to a replica's own view; of itself, the replica knows best.
 fn complete(status: &mut wire::StatusResponse, told: wire::StatusResponse) {
+    // Release 0.1.0 sets neither of these fields.
+    let is_old_release = told.started_ms == 0;
     for mut member in told.members {
+        member.is_in_sync |= is_old_release
+            && member.connected
+            && member.role != "unfilled"
+            && member.lag_ms < LAG_MS_MAX;
         match status
             .members
             .iter_mut()
@@ -235,6 +257,7 @@ fn complete(status: &mut wire::StatusResponse, told: wire::StatusResponse) {
                 own.lag_bytes = member.lag_bytes;
                 own.lag_ms = member.lag_ms;
                 own.connected = member.connected;
+                own.is_in_sync = member.is_in_sync;
             }
             Some(own) => {
                 // A master of release 0.1.0 reports no formats.
@@ -244,6 +267,7 @@ fn complete(status: &mut wire::StatusResponse, told: wire::StatusResponse) {
             None => status.members.push(member),
         }
     }
+    Elections::merge(&mut status.recent_elections, told.recent_elections);
     status.destinations = told.destinations;
     status.durables = told.durables;
     status.waiting = told.waiting;

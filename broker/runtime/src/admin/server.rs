@@ -103,6 +103,7 @@ pub(crate) fn listen(
             tokio::select! {
                 _ = stopped => {}
                 () = admin.shared.steps.watch() => {}
+                () = admin.keep_history() => {}
                 () = accept(listener, &admin, http) => {}
             }
         });

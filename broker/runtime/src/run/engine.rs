@@ -33,6 +33,7 @@ use crate::run::discards::DiscardLog;
 use crate::run::disk::DiskWatch;
 use crate::run::group_commit::GroupCommit;
 use crate::run::network::{Happened, Network};
+use crate::run::observe::Probe;
 use crate::run::progress::Progress;
 use crate::run::repeats::Repeats;
 use crate::run::without_master::{self, Reminder};
@@ -77,6 +78,7 @@ pub(crate) struct Engine {
     pub(crate) clients: Clients,
     pub(super) group_commit: GroupCommit,
     pub(crate) board: Board,
+    pub(super) probe: Probe,
     pub(super) progress: Progress,
     /// For clients, if they are told.
     pub(super) addresses: Option<watch::Sender<Addresses>>,
@@ -257,6 +259,7 @@ impl Engine {
     fn on_tick(&mut self) {
         self.on_quorum(QuorumEvent::Tick);
         self.advertise();
+        self.observe_state();
         self.tend_disk();
         self.client_audit.summarize(clock::monotonic_ms());
         self.discards
@@ -317,7 +320,7 @@ impl Engine {
                     self.update_format(&BTreeMap::new());
                     self.update_member_disks(&BTreeMap::new());
                 }
-                self.on_quorum(event);
+                self.on_observed(event);
             }
             Happened::Members(members) => {
                 self.update_format(&members);
@@ -414,6 +417,7 @@ impl Engine {
     }
 
     fn for_quorum(&mut self, effect: QuorumEffect) -> anyhow::Result<()> {
+        self.observe_effect(&effect);
         match effect {
             QuorumEffect::Append(entries) => self.storage.append(entries),
             QuorumEffect::Truncate { keep } => self.replica()?.truncate(keep),
@@ -510,7 +514,7 @@ impl Engine {
     }
 
     /// A standalone broker elects itself, which is of no interest to its operator.
-    fn is_standalone(&self) -> bool {
+    pub(super) fn is_standalone(&self) -> bool {
         matches!(self.network, Network::Standalone { .. })
     }
 

@@ -11,7 +11,7 @@ const ZONE_DIRECTORY: &str = "/usr/share/zoneinfo";
 const LOCAL_ZONE: &str = "/etc/localtime";
 
 /// By default all nodes of a cluster are named after its path in ZooKeeper, as in `brokers.orders`.
-pub(super) fn broker_name(config: &Config) -> String {
+pub(crate) fn broker_name(config: &Config) -> String {
     match (&config.broker_name, &config.cluster) {
         (Some(name), _) => name.clone(),
         (None, Some(cluster)) => cluster.zk_path.trim_matches('/').replace('/', "."),

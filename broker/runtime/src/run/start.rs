@@ -31,6 +31,7 @@ use super::group_commit::GroupCommit;
 use super::machine::{disk_bytes, memory_bytes};
 use super::memory::Shares;
 use super::network::Network;
+use super::observe::Probe;
 use super::rejoin::superseded;
 use super::repeats::Repeats;
 use super::without_master::Reminder;
@@ -118,6 +119,7 @@ impl Process {
             clients: self.clients(std::mem::take(ports)),
             group_commit: GroupCommit::new().context("create a timer")?,
             board,
+            probe: Probe::new(Arc::clone(&self.monitor)),
             progress: self.progress.clone(),
             addresses: self.addresses.clone(),
             lease: self.lease.clone(),
@@ -138,6 +140,7 @@ impl Process {
             effects: Vec::new(),
         };
         let ended = engine.run(&mut self.stop, &mut self.asked).await;
+        drop(engine.probe);
         let repairable = self.config.cluster.is_some() && engine.node.quorum().is_filled();
         let retired = engine.clients.retire().await;
         engine.fetching.shutdown().await;

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use replicamq_proto::admin::v1::admin_client::AdminClient;
 use replicamq_proto::admin::v1::{
-    OperateRequest, OperateResponse, StatusRequest, StatusResponse, TransactionsRequest,
-    TransactionsResponse, TransferRequest, TransferResponse,
+    HealthRequest, HealthResponse, OperateRequest, OperateResponse, StatusRequest, StatusResponse,
+    TransactionsRequest, TransactionsResponse, TransferRequest, TransferResponse,
 };
 use thiserror::Error;
 use tonic::metadata::AsciiMetadataValue;
@@ -88,6 +88,21 @@ pub async fn ask(access: &Access, local: bool) -> Result<StatusResponse, AskErro
     };
     let (mut client, request) = connect(access, request).await?;
     answer(access, client.status(request).await)
+}
+
+/// Asks a node for its health. With `local`, it does not find out whether it can be stopped.
+pub(crate) async fn health(access: &Access, local: bool) -> Result<HealthResponse, AskError> {
+    let (mut client, request) = connect(access, HealthRequest { local }).await?;
+    match client.health(request).await {
+        Err(status) if status.code() == Code::Unimplemented && ask(access, true).await.is_ok() => {
+            let reason =
+                "this node's release has no health checks: upgrade it, or use `replicamq status`";
+            Err(AskError::Refused {
+                reason: reason.to_owned(),
+            })
+        }
+        answered => answer(access, answered),
+    }
 }
 
 /// Asks for the durable subscriptions, and why they are not known.

@@ -7,6 +7,7 @@ use replicamq_proto::admin::v1::{
 };
 use serde::{Deserialize, Serialize};
 
+use super::events::{Election, Problem};
 use crate::terminal::{bytes, table};
 
 /// A cluster as one node sees it. The names are part of the interface of `--json`.
@@ -41,6 +42,17 @@ pub struct Report {
     /// Messages that the master has discarded, by reason.
     #[serde(default)]
     pub discarded: BTreeMap<String, u64>,
+    #[serde(default)]
+    pub broker_name: String,
+    /// When the node's process started, in milliseconds since the Unix epoch.
+    #[serde(default)]
+    pub started_ms: u64,
+    /// The most severe first.
+    #[serde(default)]
+    pub problems: Vec<Problem>,
+    /// Newest first.
+    #[serde(default)]
+    pub recent_elections: Vec<Election>,
 }
 
 /// One node.
@@ -78,6 +90,9 @@ pub struct Member {
     /// Its disk has too little free space to store more messages.
     #[serde(default)]
     pub is_short_of_space: bool,
+    /// It is the master, or keeps up with the master's log.
+    #[serde(default)]
+    pub is_in_sync: bool,
 }
 
 /// A queue or a topic.
@@ -141,6 +156,14 @@ impl From<StatusResponse> for Report {
             destinations,
             waiting: answer.waiting.into_iter().map(Waiting::from).collect(),
             discarded: discarded.map(|one| (one.reason, one.count)).collect(),
+            broker_name: answer.broker_name,
+            started_ms: answer.started_ms,
+            problems: answer.problems.into_iter().map(Problem::from).collect(),
+            recent_elections: answer
+                .recent_elections
+                .into_iter()
+                .map(Election::from)
+                .collect(),
         }
     }
 }
@@ -171,6 +194,7 @@ impl From<MemberStatus> for Member {
             no_checkpoint: member.no_checkpoint,
             format: member.format,
             is_short_of_space: member.is_short_of_space,
+            is_in_sync: member.is_in_sync,
         }
     }
 }
@@ -268,14 +292,28 @@ impl Report {
         lines.extend(short.map(|one| format!("{} is short of disk space", one.node)));
         lines.push(String::new());
         if self.destinations.is_empty() {
-            lines.push("no destinations".to_owned());
+            lines.push(self.without_destinations().to_owned());
         } else {
             let rows: Vec<Vec<String>> = self.destinations.iter().map(Destination::cells).collect();
             lines.extend(table(&Destination::HEADINGS, &rows));
         }
         lines.extend(self.discarded_line());
         lines.extend(self.waiting.iter().map(Waiting::line));
+        lines.extend(Election::lines(&self.recent_elections));
+        lines.extend(Problem::lines(&self.problems));
         lines
+    }
+
+    fn without_destinations(&self) -> &'static str {
+        let is_from_master = self.master == self.node || self.writable_format > 0;
+        let is_old_release = self.started_ms == 0;
+        if self.master.is_empty() {
+            "destinations are not known without a master"
+        } else if is_from_master || is_old_release && self.incomplete.is_empty() {
+            "no destinations"
+        } else {
+            "destinations are not known without an answer from the master"
+        }
     }
 
     fn discarded_line(&self) -> Option<String> {

@@ -119,6 +119,7 @@ fn told(sync: SyncMode) -> (Vec<StoreEvent>, Fill) {
         retention_bytes: u64::MAX,
         log,
         sync,
+        sync_observer: None,
         directory: Arc::clone(&opened),
         progress: Arc::new(Progress {
             submitted: AtomicU64::new(0),

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::http::request::Parts;
 use axum::middleware::Next;
@@ -28,6 +29,14 @@ pub(super) async fn authenticate(
 ) -> Response {
     let (mut parts, body) = request.into_parts();
     let peer: PeerInfo = parts.extensions.remove().expect("the server adds it");
+    if is_anonymous_health_check(&admin, &parts) {
+        let principal = Arc::new(Principal::user("anonymous", [""; 0]));
+        let caller = Caller::new(principal, None, Some(peer.address));
+        parts.extensions.insert(admin.acting_for(caller));
+        // An empty message stands in for the body, which is not read without a login.
+        let request = Request::from_parts(parts, Body::from(&[0; 5][..]));
+        return next.run(request).await;
+    }
     match caller(&admin, &parts, &peer).await {
         Ok(caller) => {
             peer.admit();
@@ -36,6 +45,13 @@ pub(super) async fn authenticate(
         }
         Err(status) => status.into_http(),
     }
+}
+
+/// Such a call learns as much as `/health` tells.
+fn is_anonymous_health_check(admin: &AdminHandle, parts: &Parts) -> bool {
+    let has = |name| parts.headers.contains_key(name);
+    parts.uri.path() == "/replicamq.admin.v1.Admin/Health"
+        && !(admin.shared.guard.is_open() || has(TOKEN) || has("authorization"))
 }
 
 async fn caller(admin: &AdminHandle, parts: &Parts, peer: &PeerInfo) -> Result<Caller, Status> {

@@ -151,6 +151,7 @@ impl Process {
             segment_bytes: config.limits.log_segment_bytes,
             retention_bytes: config.limits.log_retention_bytes,
             retention_age: config.limits.log_retention_age,
+            sync_observer: Some(Arc::clone(&self.monitor.syncs) as _),
             scrub: scrub(config.limits.scrub_rate),
             sync: if sync_mode(config.sync).syncs() {
                 StoreSync::Disk

@@ -1,0 +1,193 @@
+//! Bounds the number of destinations that have their own series.
+//!
+//! A destination keeps its series for as long as it exists, because series that come and go break rates and alerts.
+
+use std::cmp::Reverse;
+
+use replicamq::host::increase;
+use replicamq_proto::admin::v1::DestinationStatus;
+
+/// The label of the sum of all other destinations: the wildcard that matches any name.
+const OTHERS: &str = ">";
+
+const KINDS: [&str; 2] = ["queue", "topic"];
+
+#[derive(Debug, Default)]
+pub(super) struct Labels {
+    epoch: u64,
+    /// The destinations of the last scrape, sorted by kind and name, and whether each had its own series.
+    previous: Vec<(DestinationStatus, bool)>,
+    /// For each kind, once it has had a destination without its own series. The counters never decrease.
+    others: [Option<DestinationStatus>; KINDS.len()],
+}
+
+impl Labels {
+    /// Returns at most `limit` of `all`, which is sorted by kind and name, and the sums of the others.
+    pub(super) fn bound(
+        &mut self,
+        epoch: u64,
+        all: Vec<DestinationStatus>,
+        limit: usize,
+    ) -> Vec<DestinationStatus> {
+        if epoch != self.epoch {
+            *self = Self {
+                epoch,
+                ..Self::default()
+            };
+        }
+        let previous = std::mem::take(&mut self.previous);
+        let mut earlier = previous.iter().peekable();
+        let mut rows = Vec::with_capacity(all.len());
+        for one in all {
+            while earlier.next_if(|(old, _)| key(old) < key(&one)).is_some() {}
+            let before = earlier.next_if(|(old, _)| key(old) == key(&one));
+            rows.push(Row {
+                is_labelled: before.is_some_and(|(_, is_labelled)| *is_labelled),
+                before: before.map(|(old, _)| old),
+                now: one,
+            });
+        }
+        assign(&mut rows, limit);
+        self.sum_others(&rows);
+        let labelled = rows
+            .iter()
+            .filter(|row| row.is_labelled)
+            .map(|row| &row.now);
+        let shown = labelled
+            .chain(self.others.iter().flatten())
+            .cloned()
+            .collect();
+        self.previous = rows
+            .into_iter()
+            .map(|row| (row.now, row.is_labelled))
+            .collect();
+        shown
+    }
+
+    fn sum_others(&mut self, rows: &[Row<'_>]) {
+        for (kind, sum) in KINDS.iter().zip(&mut self.others) {
+            let counters = |old: Option<DestinationStatus>| {
+                let old = old.unwrap_or_default();
+                DestinationStatus {
+                    kind: (*kind).to_owned(),
+                    name: OTHERS.to_owned(),
+                    enqueued: old.enqueued,
+                    dequeued: old.dequeued,
+                    expired: old.expired,
+                    dropped: old.dropped,
+                    ..Default::default()
+                }
+            };
+            *sum = sum.take().map(|old| counters(Some(old)));
+            for row in rows
+                .iter()
+                .filter(|row| !row.is_labelled && row.now.kind == *kind)
+            {
+                row.add_to(sum.get_or_insert_with(|| counters(None)));
+            }
+        }
+    }
+}
+
+struct Row<'a> {
+    now: DestinationStatus,
+    before: Option<&'a DestinationStatus>,
+    is_labelled: bool,
+}
+
+impl Row<'_> {
+    fn add_to(&self, sum: &mut DestinationStatus) {
+        let now = &self.now;
+        let growth = |counter: fn(&DestinationStatus) -> u64| {
+            increase(self.before.map_or(0, counter), counter(now))
+        };
+        sum.enqueued += growth(|one| one.enqueued);
+        sum.dequeued += growth(|one| one.dequeued);
+        sum.expired += growth(|one| one.expired);
+        sum.dropped += growth(|one| one.dropped);
+        sum.depth += now.depth;
+        sum.bytes += now.bytes;
+        sum.in_flight += now.in_flight;
+        sum.consumers += now.consumers;
+        sum.producers += now.producers;
+        sum.waiting += now.waiting;
+        sum.oldest_age_ms = sum.oldest_age_ms.max(now.oldest_age_ms);
+    }
+}
+
+fn key(destination: &DestinationStatus) -> (&str, &str) {
+    (&destination.kind, &destination.name)
+}
+
+/// Gives the free series to dead-letter queues, then to the deepest and the busiest destinations.
+fn assign(rows: &mut [Row<'_>], limit: usize) {
+    let free = limit.saturating_sub(rows.iter().filter(|row| row.is_labelled).count());
+    if free == 0 {
+        return;
+    }
+    let may_have_one = |row: &&mut Row<'_>| {
+        !row.is_labelled && row.now.name != OTHERS && !row.now.name.starts_with(ADVISORIES)
+    };
+    let mut candidates: Vec<_> = rows.iter_mut().filter(may_have_one).collect();
+    candidates.sort_by_key(|row| {
+        Reverse((
+            row.now.is_dead_letter_queue,
+            row.now.depth,
+            row.now.enqueued,
+        ))
+    });
+    for row in candidates.into_iter().take(free) {
+        row.is_labelled = true;
+    }
+}
+
+/// These topics are named after other destinations, temporary ones included.
+const ADVISORIES: &str = "ActiveMQ.Advisory.";
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Takes and returns the name, the depth and the enqueued count of each queue.
+    fn scrape(labels: &mut Labels, queues: &[(&str, u64, u64)]) -> String {
+        let queue = |(name, depth, enqueued): &(&str, u64, u64)| DestinationStatus {
+            kind: "queue".to_owned(),
+            name: (*name).to_owned(),
+            depth: *depth,
+            enqueued: *enqueued,
+            ..Default::default()
+        };
+        let shown = labels.bound(1, queues.iter().map(queue).collect(), 1);
+        let shown = shown
+            .iter()
+            .map(|one| format!("{} {} {}", one.name, one.depth, one.enqueued));
+        shown.collect::<Vec<_>>().join(", ")
+    }
+
+    #[test]
+    fn series_are_kept_and_the_counters_of_the_others_never_decrease() {
+        let labels = &mut Labels::default();
+        assert_eq!(
+            scrape(labels, &[("a", 1, 10), ("b", 5, 20), ("c", 2, 30)]),
+            "b 5 20, > 3 40"
+        );
+        assert_eq!(
+            scrape(labels, &[("a", 9, 18), ("b", 0, 20), ("c", 2, 30)]),
+            "b 0 20, > 11 48"
+        );
+        // `b` is deleted, `a` takes its series, and `c` was deleted and created again.
+        assert_eq!(
+            scrape(labels, &[("a", 9, 18), ("c", 1, 1)]),
+            "a 9 18, > 1 49"
+        );
+        assert_eq!(scrape(labels, &[("a", 9, 18)]), "a 9 18, > 0 49");
+    }
+
+    #[test]
+    fn no_destination_takes_the_label_of_the_sum() {
+        assert_eq!(
+            scrape(&mut Labels::default(), &[(">", 7, 7), ("a", 1, 1)]),
+            "a 1 1, > 7 7"
+        );
+    }
+}

@@ -1,0 +1,255 @@
+//! The names, labels and help texts of the metrics, in Prometheus's text format.
+//!
+//! A node reports only itself. The master adds the broker and the replication links, so sums over nodes are correct.
+
+use std::fmt;
+use std::time::Duration;
+
+use prometheus_client::collector::Collector;
+use prometheus_client::encoding::{DescriptorEncoder, NoLabelSet, prometheus_text};
+use prometheus_client::metrics::MetricType::{self, Counter, Gauge};
+use prometheus_client::registry::Registry;
+use replicamq::host::{HistogramSnapshot, NodeMetrics};
+use replicamq_proto::admin::v1::{BrokerTotals, DestinationStatus, MemberStatus, StatusResponse};
+
+const ROLES: [&str; 5] = ["master", "replica", "candidate", "electing", "resyncing"];
+const SEVERITIES: [&str; 3] = ["critical", "warning", "info"];
+
+/// A metric without labels of its own: its name, type and help, and how to read it from a `T`.
+type Column<T> = (&'static str, MetricType, &'static str, fn(&T) -> Value);
+
+#[derive(Debug, Clone, Copy)]
+enum Value {
+    Count(u64),
+    Milliseconds(u64),
+}
+use Value::{Count, Milliseconds};
+
+fn flag(is_set: bool) -> Value {
+    Count(is_set.into())
+}
+
+#[rustfmt::skip]
+const PROCESS: &[Column<NodeMetrics>] = &[
+    ("live", Gauge, "Whether the node's thread is running.", |node| flag(node.health.is_live)),
+    ("ready", Gauge, "Whether the node is in sync, in a cluster that has a master.", |node| flag(node.health.is_ready)),
+    ("master", Gauge, "Whether the node serves clients.", |node| flag(node.health.is_master)),
+    ("elections", Counter, "Elections that the node has seen end.", |node| Count(node.elections)),
+];
+
+#[rustfmt::skip]
+const NODE: &[Column<StatusResponse>] = &[
+    ("start_time_seconds", Gauge, "When the process started, since the Unix epoch.", |node| Milliseconds(node.started_ms)),
+    ("epoch", Gauge, "The highest epoch that the node knows.", |node| Count(node.epoch)),
+    ("cluster_nodes", Gauge, "The configured number of nodes.", |node| Count(node.replicas.into())),
+];
+
+#[rustfmt::skip]
+const STORE: &[Column<MemberStatus>] = &[
+    ("log_appended_position", Gauge, "The last entry in the node's log.", |own| Count(own.appended)),
+    ("log_committed_position", Gauge, "The last entry that the node knows to be committed.", |own| Count(own.committed)),
+    ("log_applied_position", Gauge, "The last entry that is applied to the node's store.", |own| Count(own.applied)),
+    ("disk_log_bytes", Gauge, "Space that the log takes.", |own| Count(own.log_bytes)),
+    ("disk_store_bytes", Gauge, "Space that the store takes.", |own| Count(own.store_bytes)),
+    ("disk_short", Gauge, "Whether free space is too low to store more messages.", |own| flag(own.is_short_of_space)),
+];
+
+#[rustfmt::skip]
+const REPLICA: &[Column<MemberStatus>] = &[
+    ("replica_connected", Gauge, "Whether the replica has a stream to the master.", |one| flag(one.connected)),
+    ("replica_in_sync", Gauge, "Whether the replica answers the master and keeps up with its log.", |one| flag(one.is_in_sync)),
+    ("replica_lag_entries", Gauge, "Log entries that a connected replica lacks.", |one| Count(one.lag_entries)),
+    ("replica_lag_bytes", Gauge, "The size of the log entries that a connected replica lacks.", |one| Count(one.lag_bytes)),
+    ("replica_lag_seconds", Gauge, "The time since a connected replica last had the whole log.", |one| Milliseconds(one.lag_ms)),
+];
+
+#[rustfmt::skip]
+const BROKER: &[Column<BrokerTotals>] = &[
+    ("queues", Gauge, "Queues.", |all| Count(all.queues)),
+    ("topics", Gauge, "Topics.", |all| Count(all.topics)),
+    ("durable_subscriptions", Gauge, "Durable subscriptions.", |all| Count(all.durables)),
+    ("connections", Gauge, "Open client connections.", |all| Count(all.connections)),
+    ("connections_opened", Counter, "Client connections that were opened.", |all| Count(all.connections_opened)),
+    ("consumers", Gauge, "Connected consumers.", |all| Count(all.consumers)),
+    ("producers", Gauge, "Registered JMS producers.", |all| Count(all.producers)),
+    ("blocked_producers", Gauge, "Connections that flow control keeps from sending.", |all| Count(all.blocked_producers)),
+    ("messages", Gauge, "Stored messages, including those in flight.", |all| Count(all.depth)),
+    ("in_flight_messages", Gauge, "Messages that are delivered and not acknowledged.", |all| Count(all.in_flight)),
+    ("scheduled_messages", Gauge, "Messages that wait for their delivery time.", |all| Count(all.scheduled)),
+    ("dead_letters", Gauge, "Messages in dead-letter queues.", |all| Count(all.dead_letters)),
+    ("enqueued", Counter, "Messages received.", |all| Count(all.enqueued)),
+    ("dequeued", Counter, "Messages acknowledged.", |all| Count(all.dequeued)),
+    ("memory_usage_bytes", Gauge, "The size of the messages in memory.", |all| Count(all.memory_bytes)),
+    ("memory_limit_bytes", Gauge, "The limit for messages in memory.", |all| Count(all.memory_bytes_max)),
+    ("store_usage_bytes", Gauge, "The size of the stored messages.", |all| Count(all.store_bytes)),
+    ("store_limit_bytes", Gauge, "The limit for stored messages; 0 means none.", |all| Count(all.store_bytes_max)),
+];
+
+#[rustfmt::skip]
+const DESTINATION: &[Column<DestinationStatus>] = &[
+    ("destination_messages", Gauge, "Stored messages, including those in flight.", |one| Count(one.depth)),
+    ("destination_bytes", Gauge, "The size of the stored messages.", |one| Count(one.bytes)),
+    ("destination_in_flight_messages", Gauge, "Messages that are delivered and not acknowledged.", |one| Count(one.in_flight)),
+    ("destination_oldest_message_age_seconds", Gauge, "How long the oldest message has been waiting.", |one| Milliseconds(one.oldest_age_ms)),
+    ("destination_consumers", Gauge, "Connected consumers.", |one| Count(one.consumers.into())),
+    ("destination_producers", Gauge, "Registered JMS producers.", |one| Count(one.producers.into())),
+    ("destination_blocked_producers", Gauge, "Connections that flow control keeps from sending here.", |one| Count(one.waiting.into())),
+    ("destination_paused", Gauge, "Whether delivery is paused.", |one| flag(one.is_paused)),
+    ("destination_dead_letter_queue", Gauge, "Whether a policy sends dead letters here.", |one| flag(one.is_dead_letter_queue)),
+    ("destination_enqueued", Counter, "Messages received.", |one| Count(one.enqueued)),
+    ("destination_dequeued", Counter, "Messages acknowledged.", |one| Count(one.dequeued)),
+    ("destination_expired", Counter, "Messages that expired.", |one| Count(one.expired)),
+    ("destination_dropped", Counter, "Messages that slow subscribers lost.", |one| Count(one.dropped)),
+];
+
+pub(super) fn render(node: NodeMetrics, destinations: Vec<DestinationStatus>) -> String {
+    let mut registry = Registry::with_prefix("replicamq");
+    registry.register_collector(Box::new(Scrape { node, destinations }));
+    let mut text = String::new();
+    prometheus_text::encode(&mut text, &registry).expect("writing to a string cannot fail");
+    text
+}
+
+#[derive(Debug)]
+struct Scrape {
+    node: NodeMetrics,
+    destinations: Vec<DestinationStatus>,
+}
+
+impl Collector for Scrape {
+    fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
+        let (out, node) = (&mut Writer(encoder), &self.node);
+        out.table(PROCESS, &[([], node)])?;
+        let help = "The time from proposing a log entry to its commit.";
+        out.histogram("commit_duration_seconds", help, &node.commits)?;
+        out.histogram(
+            "fsync_duration_seconds",
+            "The time to sync the log.",
+            &node.syncs,
+        )?;
+        if let Some(disk) = node.disk {
+            let help = "The size of the data directory's file system.";
+            out.gauge("disk_size_bytes", help, Count(disk.size_bytes))?;
+            let help = "Free space on the data directory's file system.";
+            out.gauge("disk_free_bytes", help, Count(disk.free_bytes))?;
+        }
+        let Some(status) = &node.status else {
+            return Ok(());
+        };
+        out.node(status)?;
+        if let Some(totals) = &node.totals {
+            out.master(status, totals)?;
+        }
+        let rows = self.destinations.iter();
+        let rows = rows.map(|one| ([("kind", &*one.kind), ("destination", &*one.name)], one));
+        out.table(DESTINATION, &rows.collect::<Vec<_>>())
+    }
+}
+
+type Labels<'a, const N: usize> = [(&'static str, &'a str); N];
+
+struct Writer<'a>(DescriptorEncoder<'a>);
+
+impl Writer<'_> {
+    fn node(&mut self, status: &StatusResponse) -> fmt::Result {
+        let identity = [
+            ("broker", &*status.broker_name),
+            ("node", &*status.node),
+            ("version", &*status.version),
+        ];
+        let help = "The node's name and release.";
+        self.family(("node_info", Gauge, help), [(identity, Count(1))])?;
+        self.table(NODE, &[([], status)])?;
+        if status.zookeeper != "standalone" {
+            let help = "Whether the node has a session with ZooKeeper.";
+            self.gauge(
+                "zookeeper_connected",
+                help,
+                flag(status.zookeeper == "connected"),
+            )?;
+        }
+        let problems = SEVERITIES.map(|level| {
+            let count = status
+                .problems
+                .iter()
+                .filter(|one| one.severity == level)
+                .count();
+            ([("level", level)], Count(count as u64))
+        });
+        self.family(
+            ("problems", Gauge, "Problems in the node's own status."),
+            problems,
+        )?;
+        let Some(own) = status.members.iter().find(|one| one.node == status.node) else {
+            return Ok(());
+        };
+        let role = if own.role == "unfilled" {
+            "resyncing"
+        } else {
+            &own.role
+        };
+        let roles = ROLES.map(|one| ([("role", one)], flag(one == role)));
+        self.family(("role", Gauge, "Whether the node has this role."), roles)?;
+        self.table(STORE, &[([], own)])
+    }
+
+    fn master(&mut self, status: &StatusResponse, totals: &BrokerTotals) -> fmt::Result {
+        let in_sync = status.members.iter().filter(|one| one.is_in_sync).count();
+        let help = "Nodes that are in sync, including the master.";
+        self.gauge("nodes_in_sync", help, Count(in_sync as u64))?;
+        let replicas = status.members.iter().filter(|one| one.node != status.node);
+        let replicas = replicas.map(|one| ([("replica", &*one.node)], one));
+        self.table(REPLICA, &replicas.collect::<Vec<_>>())?;
+        self.table(BROKER, &[([], totals)])?;
+        let discarded = status.discarded.iter();
+        let discarded = discarded.map(|one| ([("reason", &*one.reason)], Count(one.count)));
+        let help = "Messages that were neither acknowledged nor moved to a dead-letter queue.";
+        self.family(("discarded", Counter, help), discarded)
+    }
+
+    fn table<T, const N: usize>(
+        &mut self,
+        columns: &[Column<T>],
+        rows: &[(Labels<'_, N>, &T)],
+    ) -> fmt::Result {
+        for (name, kind, help, read) in columns.iter().filter(|_| !rows.is_empty()) {
+            let series = rows.iter().map(|(labels, row)| (*labels, read(row)));
+            self.family((name, *kind, help), series)?;
+        }
+        Ok(())
+    }
+
+    fn gauge(&mut self, name: &str, help: &str, value: Value) -> fmt::Result {
+        self.family((name, Gauge, help), [([], value)])
+    }
+
+    fn family<'a, const N: usize>(
+        &mut self,
+        (name, kind, help): (&str, MetricType, &str),
+        series: impl IntoIterator<Item = (Labels<'a, N>, Value)>,
+    ) -> fmt::Result {
+        let mut family = self.0.encode_descriptor(name, help, None, kind)?;
+        for (labels, value) in series {
+            let mut metric = family.encode_family(&labels)?;
+            match (value, kind) {
+                (Count(count), Counter) => {
+                    metric.encode_counter::<NoLabelSet, _, u64>(&count, None)
+                }
+                (Count(count), _) => metric.encode_gauge(&i64::try_from(count).unwrap_or(i64::MAX)),
+                (Milliseconds(ms), _) => {
+                    metric.encode_gauge(&Duration::from_millis(ms).as_secs_f64())
+                }
+            }?;
+        }
+        Ok(())
+    }
+
+    fn histogram(&mut self, name: &str, help: &str, histogram: &HistogramSnapshot) -> fmt::Result {
+        let count = histogram.buckets.iter().map(|(_, count)| count).sum();
+        let mut metric = self
+            .0
+            .encode_descriptor(name, help, None, MetricType::Histogram)?;
+        let sum = histogram.sum.as_secs_f64();
+        metric.encode_histogram::<NoLabelSet>(sum, count, &histogram.buckets, None)
+    }
+}

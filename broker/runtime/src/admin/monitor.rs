@@ -1,0 +1,73 @@
+//! The measurements of a process, which outlive the reopening of its store.
+//!
+//! The node loop and the log thread write them, and the admin port reads them without waiting for either.
+
+mod charts;
+mod elections;
+mod histogram;
+mod history;
+mod metrics;
+mod problems;
+mod vitals;
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use replicamq_transport::clock;
+
+use self::charts::Charts;
+pub use self::charts::increase;
+pub(crate) use self::elections::{Elections, Outlook};
+use self::histogram::Histogram;
+pub use self::histogram::HistogramSnapshot;
+pub use self::metrics::{DiskSpace, NodeMetrics};
+pub(super) use self::problems::LAG_MS_MAX;
+pub(crate) use self::vitals::{Readiness, Vitals};
+
+#[derive(Debug)]
+pub(crate) struct Monitor {
+    started_ms: u64,
+    /// From proposing a log entry to its commit.
+    pub(crate) commits: Histogram,
+    /// Syncs of the log.
+    pub(crate) syncs: Arc<Histogram>,
+    vitals: Mutex<Vitals>,
+    elections: Mutex<Elections>,
+    charts: Mutex<Charts>,
+}
+
+impl Monitor {
+    pub(super) fn new() -> Self {
+        Self {
+            started_ms: clock::unix_ms(),
+            commits: Histogram::default(),
+            syncs: Arc::default(),
+            vitals: Mutex::new(Vitals::new(clock::monotonic_ms())),
+            elections: Mutex::default(),
+            charts: Mutex::default(),
+        }
+    }
+
+    pub(crate) fn vitals(&self) -> MutexGuard<'_, Vitals> {
+        lock(&self.vitals)
+    }
+
+    pub(crate) fn elections(&self) -> MutexGuard<'_, Elections> {
+        lock(&self.elections)
+    }
+
+    fn charts(&self) -> MutexGuard<'_, Charts> {
+        lock(&self.charts)
+    }
+
+    /// Shows that the node's thread runs while there is no node loop. Never returns.
+    pub(crate) async fn pulse(self: Arc<Self>) {
+        loop {
+            self.vitals().pulse(clock::monotonic_ms());
+            tokio::time::sleep(vitals::PULSE_INTERVAL).await;
+        }
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,0 +1,243 @@
+//! The elections that a node has seen, with their causes.
+
+use std::collections::VecDeque;
+
+use replicamq_proto::admin::v1 as wire;
+use replicamq_quorum::NodeId;
+
+const RECENT_MAX: usize = 20;
+
+/// The cause if a node did not see the previous master fail. Another node's record may say more.
+const AT_START: &str = "there was no master when a node started";
+
+/// A node's knowledge of the master at one moment.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Outlook<'a> {
+    pub(crate) own: &'a NodeId,
+    pub(crate) master: Option<&'a NodeId>,
+    /// The highest known epoch; `None` until ZooKeeper has been read.
+    pub(crate) epoch: Option<u64>,
+    /// This node has the master's role, with or without a quorum.
+    pub(crate) is_leading: bool,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Cause {
+    text: String,
+    /// The time that passed before the failure was noticed.
+    unnoticed_ms: u64,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Elections {
+    /// Newest first.
+    recent: VecDeque<wire::Election>,
+    completed: u64,
+    /// Set while there is no master. It is dropped if the master of the same epoch returns.
+    pending: Option<wire::Election>,
+    /// The last master that was seen since the store was opened.
+    master: Option<NodeId>,
+    /// Epochs up to this one are recorded, or began before this process.
+    settled_epoch: Option<u64>,
+    cause: Option<Cause>,
+}
+
+impl Elections {
+    /// The node sees nothing of its cluster until it has opened its store again.
+    pub(crate) fn interrupt(&mut self) {
+        self.master = None;
+        self.cause = None;
+    }
+
+    /// Takes a note of the quorum, which precedes the change of role that it explains.
+    pub(crate) fn note(&mut self, own: &NodeId, note: &str) {
+        if note.ends_with("this node stays master") {
+            self.cause = None;
+        } else if let Some(cause) = explain(own, note) {
+            self.cause = Some(cause);
+        }
+    }
+
+    pub(crate) fn observe(&mut self, outlook: Outlook<'_>, now_ms: u64) {
+        let epoch = outlook.epoch.unwrap_or_default();
+        self.settled_epoch = self.settled_epoch.or(outlook.epoch);
+        let is_new_epoch = self.settled_epoch.is_some_and(|settled| epoch > settled);
+        if self.pending.is_none() && (outlook.master.is_none() || is_new_epoch) {
+            self.begin(outlook, now_ms);
+        }
+        let Some(master) = outlook.master else {
+            return;
+        };
+        let Some(mut election) = self.pending.take() else {
+            return;
+        };
+        self.master = Some(master.clone());
+        self.cause = None;
+        if is_new_epoch {
+            election.epoch = epoch;
+            election.master = master.to_string();
+            election.duration_ms = now_ms.saturating_sub(election.started_ms);
+            self.settled_epoch = Some(epoch);
+            self.completed += 1;
+            self.recent.push_front(election);
+            self.recent.truncate(RECENT_MAX);
+        }
+    }
+
+    fn begin(&mut self, outlook: Outlook<'_>, now_ms: u64) {
+        let text = match &self.master {
+            None => AT_START.to_owned(),
+            Some(master) if outlook.is_leading && master == outlook.own => without_quorum(master),
+            Some(master) => format!("another node lost contact with the master {master}"),
+        };
+        let unnoticed_ms = 0;
+        let cause = self.cause.take().filter(|_| self.master.is_some());
+        let cause = cause.unwrap_or(Cause { text, unnoticed_ms });
+        self.pending = Some(wire::Election {
+            started_ms: now_ms.saturating_sub(cause.unnoticed_ms),
+            cause: cause.text,
+            ..Default::default()
+        });
+    }
+
+    /// The number of elections that ended since the process started.
+    pub(super) fn completed(&self) -> u64 {
+        self.completed
+    }
+
+    /// Newest first, beginning with the one in progress.
+    pub(crate) fn list(&self, now_ms: u64) -> Vec<wire::Election> {
+        let pending = self.pending.iter().map(|one| wire::Election {
+            epoch: self.settled_epoch.unwrap_or_default() + 1,
+            duration_ms: now_ms.saturating_sub(one.started_ms),
+            ..one.clone()
+        });
+        pending.chain(self.recent.iter().cloned()).collect()
+    }
+
+    /// Adds the master's list to a replica's. The winner of an election knows its cause best, unless it had just started.
+    pub(crate) fn merge(own: &mut Vec<wire::Election>, masters: Vec<wire::Election>) {
+        for election in masters {
+            match own.iter_mut().find(|one| one.epoch == election.epoch) {
+                Some(known) if election.cause == AT_START && !known.master.is_empty() => {}
+                Some(known) => *known = election,
+                None => own.push(election),
+            }
+        }
+        own.sort_by_key(|one| std::cmp::Reverse(one.epoch));
+        own.truncate(RECENT_MAX);
+    }
+}
+
+fn without_quorum(master: &NodeId) -> String {
+    format!("the master {master} lost contact with a quorum of nodes")
+}
+
+/// Rewords a note that ends a master's term, so that it reads the same on every node.
+fn explain(own: &NodeId, note: &str) -> Option<Cause> {
+    let handover = |from: &str| format!("{from} handed over the master role");
+    let mut unnoticed_ms = 0;
+    let text = if let Some(master) = note.strip_prefix("lost the connection to master ") {
+        format!("the master {master} stopped, or the connection to it broke")
+    } else if let Some(rest) = note.strip_prefix("no heartbeat from ") {
+        let (master, silence) = rest.rsplit_once(" for ")?;
+        unnoticed_ms = silence.strip_suffix(" ms")?.parse().ok()?;
+        format!("the master {master} stopped responding")
+    } else if let Some(master) = note.strip_suffix(" is handing over the master role") {
+        handover(master)
+    } else if note.starts_with("handing over the master role") {
+        handover(own.as_str())
+    } else if note.starts_with("no quorum answered") {
+        without_quorum(own)
+    } else if note.contains(": stepping down as master") {
+        format!("the disk or the store of the master {own} stopped responding")
+    } else {
+        return None;
+    };
+    Some(Cause { text, unnoticed_ms })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Node `a` sees this master, or none if the name is empty.
+    fn see(elections: &mut Elections, master: &str, epoch: u64, now_ms: u64) {
+        let node = NodeId::new(master);
+        let outlook = Outlook {
+            own: &NodeId::new("a"),
+            master: (!master.is_empty()).then_some(&node),
+            epoch: Some(epoch),
+            is_leading: master == "a",
+        };
+        elections.observe(outlook, now_ms);
+    }
+
+    fn replica_of_b() -> Elections {
+        let mut elections = Elections::default();
+        see(&mut elections, "", 4, 0);
+        see(&mut elections, "b", 4, 10);
+        elections
+    }
+
+    #[test]
+    fn joining_a_master_or_reconnecting_to_it_is_no_election() {
+        let mut elections = replica_of_b();
+        elections.note(&NodeId::new("a"), "lost the connection to master b");
+        see(&mut elections, "", 4, 1_000);
+        assert_eq!(elections.list(1_200)[0].duration_ms, 200);
+        see(&mut elections, "b", 4, 1_300);
+        assert_eq!((elections.list(2_000), elections.completed()), (vec![], 0));
+    }
+
+    #[test]
+    fn an_election_keeps_its_first_cause_and_counts_the_silence_before_it() {
+        let mut elections = replica_of_b();
+        elections.note(&NodeId::new("a"), "no heartbeat from b for 800 ms");
+        see(&mut elections, "", 4, 1_000);
+        elections.note(&NodeId::new("a"), "lost the connection to master c");
+        see(&mut elections, "", 5, 1_100);
+        elections.interrupt();
+        see(&mut elections, "c", 6, 1_500);
+        let expected = wire::Election {
+            epoch: 6,
+            master: "c".to_owned(),
+            started_ms: 200,
+            duration_ms: 1_300,
+            cause: "the master b stopped responding".to_owned(),
+        };
+        assert_eq!(elections.list(9_000), [expected]);
+    }
+
+    #[test]
+    fn the_list_is_bounded_and_the_count_is_not() {
+        let mut elections = replica_of_b();
+        for epoch in 5..55 {
+            see(&mut elections, "c", epoch, epoch * 100);
+        }
+        assert_eq!(elections.list(9_000).len(), RECENT_MAX);
+        assert_eq!(
+            (elections.list(0)[0].epoch, elections.completed()),
+            (54, 50)
+        );
+    }
+
+    #[test]
+    fn the_masters_record_wins_unless_it_had_just_started() {
+        let election = |epoch, cause: &str| wire::Election {
+            epoch,
+            master: "b".to_owned(),
+            cause: cause.to_owned(),
+            ..Default::default()
+        };
+        let mut own = vec![election(3, "guess"), election(2, "seen")];
+        let masters = vec![
+            election(3, "fact"),
+            election(2, AT_START),
+            election(1, "old"),
+        ];
+        Elections::merge(&mut own, masters);
+        let causes: Vec<_> = own.iter().map(|one| one.cause.as_str()).collect();
+        assert_eq!(causes, ["fact", "seen", "old"]);
+    }
+}

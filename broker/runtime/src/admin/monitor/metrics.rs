@@ -1,0 +1,71 @@
+//! Gathers the numbers that a node reports about itself to a metrics system.
+
+use std::time::Duration;
+
+use replicamq_proto::admin::v1 as wire;
+use tokio::time::timeout;
+
+use super::HistogramSnapshot;
+use crate::admin::{AdminError, AdminHandle};
+
+/// A node loop that takes longer is left out, so that the scrape can still report its health.
+const NODE_TIMEOUT: Duration = Duration::from_secs(4);
+
+/// One scrape of a node. No other node is queried for it.
+#[derive(Debug)]
+pub struct NodeMetrics {
+    /// Without the fields about stopping.
+    pub health: wire::HealthResponse,
+    /// The node's own view, with destinations on the master. `None` if the node loop does not answer.
+    pub status: Option<wire::StatusResponse>,
+    /// Only on the master.
+    pub totals: Option<wire::BrokerTotals>,
+    /// `None` for the memory store, or if the disk does not answer.
+    pub disk: Option<DiskSpace>,
+    /// The elections that ended since the process started.
+    pub elections: u64,
+    /// The times from proposing a log entry to its commit.
+    pub commits: HistogramSnapshot,
+    /// The durations of syncs of the log.
+    pub syncs: HistogramSnapshot,
+}
+
+/// The file system that holds the data directory.
+#[derive(Debug, Clone, Copy)]
+pub struct DiskSpace {
+    /// Its size.
+    pub size_bytes: u64,
+    /// The space that the broker may still use.
+    pub free_bytes: u64,
+}
+
+impl AdminHandle {
+    /// This node's metrics.
+    pub async fn metrics(&self) -> Result<NodeMetrics, AdminError> {
+        self.require_role()?;
+        let request = wire::StatusRequest {
+            local: true,
+            ..Default::default()
+        };
+        let answer = timeout(NODE_TIMEOUT, self.status_with_totals(request)).await;
+        let (status, totals) = answer.ok().and_then(Result::ok).unzip();
+        #[cfg(feature = "rocksdb")]
+        let disk = match &self.shared.directory {
+            Some(directory) => directory.space().await,
+            None => None,
+        };
+        #[cfg(not(feature = "rocksdb"))]
+        let disk = None;
+        let monitor = self.monitor();
+        let elections = monitor.elections().completed();
+        Ok(NodeMetrics {
+            health: self.local_health(),
+            status,
+            totals: totals.flatten(),
+            disk,
+            elections,
+            commits: monitor.commits.snapshot(),
+            syncs: monitor.syncs.snapshot(),
+        })
+    }
+}

@@ -1,0 +1,344 @@
+//! Derives the conditions that need an operator's attention from a status.
+
+use bytesize::ByteSize;
+use replicamq_proto::admin::v1 as wire;
+use replicamq_quorum::majority;
+use replicamq_transport::clock;
+
+use crate::admin::{ABSENT, AdminHandle};
+use crate::run::identity::broker_name;
+
+/// A replica that is behind for longer is reported as lagging.
+pub(in crate::admin) const LAG_MS_MAX: u64 = 5_000;
+
+const NEARLY_FULL_PERCENT: u128 = 90;
+
+/// So many elections within the window are too many. A rolling restart of three nodes causes at most three.
+const ELECTIONS_FREQUENT: usize = 4;
+const ELECTIONS_WINDOW_MINUTES: u64 = 10;
+
+/// The problems that every node derives itself, so a replica does not copy them from the master.
+const DERIVED: [&str; 11] = [
+    "no_master",
+    "master_unreachable",
+    "no_spare_node",
+    "node_absent",
+    "node_disconnected",
+    "node_resynchronizing",
+    "replica_lagging",
+    "disk_short",
+    "producers_blocked",
+    "mixed_versions",
+    "frequent_elections",
+];
+
+const CRITICAL: &str = "critical";
+const WARNING: &str = "warning";
+const INFO: &str = "info";
+
+#[derive(Debug, Default)]
+struct Problems(Vec<wire::Problem>);
+
+impl AdminHandle {
+    /// Adds the fields that come from the process rather than from the node loop.
+    pub(in crate::admin) fn add_process_fields(&self, status: &mut wire::StatusResponse) {
+        let monitor = self.monitor();
+        status.broker_name = broker_name(self.config());
+        status.started_ms = monitor.started_ms;
+        status.recent_elections = monitor.elections().list(clock::unix_ms());
+    }
+
+    /// Completes `status.problems`. `masters` are the master's, if this is a replica and the master has answered.
+    pub(in crate::admin) fn add_problems(
+        &self,
+        status: &mut wire::StatusResponse,
+        totals: Option<&wire::BrokerTotals>,
+        masters: Option<Vec<wire::Problem>>,
+    ) {
+        let mut problems = Problems(std::mem::take(&mut status.problems));
+        problems.of_cluster(status, masters.is_some() || status.master == status.node);
+        problems.of_elections(&status.recent_elections, clock::unix_ms());
+        problems.of_node(status);
+        if let Some(totals) = totals {
+            problems.of_usage(totals);
+        }
+        for (summary, remedy) in self.config().exposures() {
+            problems.add(
+                WARNING,
+                "port_unguarded",
+                sentence(&summary),
+                &sentence(remedy),
+            );
+        }
+        problems.of_master(&status.master, masters.unwrap_or_default());
+        status.problems = problems.sorted();
+    }
+}
+
+fn sentence(phrase: &str) -> String {
+    let mut sentence = format!("{phrase}.");
+    if let Some(first) = sentence.get_mut(..1) {
+        first.make_ascii_uppercase();
+    }
+    sentence
+}
+
+impl Problems {
+    fn add(&mut self, severity: &str, code: &str, summary: String, remedy: &str) {
+        self.0.push(wire::Problem {
+            code: code.to_owned(),
+            severity: severity.to_owned(),
+            summary,
+            remedy: remedy.to_owned(),
+        });
+    }
+
+    fn sorted(mut self) -> Vec<wire::Problem> {
+        let rank = |one: &wire::Problem| (one.severity != CRITICAL, one.severity != WARNING);
+        self.0.sort_by_key(rank);
+        self.0
+    }
+
+    fn of_master(&mut self, master: &str, masters: Vec<wire::Problem>) {
+        for mut problem in masters {
+            if DERIVED.contains(&problem.code.as_str()) || self.0.contains(&problem) {
+                continue;
+            }
+            if problem.code == "port_unguarded" {
+                problem.summary = format!("On {master}: {}", problem.summary);
+            }
+            self.0.push(problem);
+        }
+    }
+
+    /// Only the master knows the state of the replication links, so those need `has_masters_view`.
+    fn of_cluster(&mut self, status: &wire::StatusResponse, has_masters_view: bool) {
+        if status.master.is_empty() {
+            let summary = "There is no master, so clients are not served.".to_owned();
+            self.add(CRITICAL, "no_master", summary, &status.no_master);
+        } else if has_masters_view {
+            self.of_quorum(status);
+        } else if !status.incomplete.is_empty() {
+            let summary = format!("This node cannot query the master {}.", status.master);
+            self.add(WARNING, "master_unreachable", summary, &status.incomplete);
+        }
+        for member in &status.members {
+            self.of_member(member, has_masters_view && !status.master.is_empty());
+        }
+        let vacant = (status.replicas as usize).saturating_sub(status.members.len());
+        if vacant > 0 && status.zookeeper == "connected" {
+            let summary = format!("{vacant} of {} nodes never joined.", status.replicas);
+            let remedy = "Start the remaining nodes with the same zk_address and zk_path.";
+            self.add(WARNING, "node_absent", summary, remedy);
+        }
+        let formats = status.members.iter().filter(|one| one.format > 0);
+        let newest = formats.clone().map(|one| one.format).max();
+        let older = formats.filter(|one| Some(one.format) < newest);
+        let older: Vec<&str> = older.map(|one| one.node.as_str()).collect();
+        if !older.is_empty() {
+            let summary = format!("An older release runs on {}.", older.join(", "));
+            let remedy = "Finish the upgrade. Features that need the newer store format are refused until then.";
+            self.add(INFO, "mixed_versions", summary, remedy);
+        }
+        if let Some(longest) = status.waiting.iter().max_by_key(|one| one.waited_ms) {
+            let summary = format!(
+                "Flow control blocks {} producer(s), the longest for {} s.",
+                status.waiting.len(),
+                longest.waited_ms / 1_000
+            );
+            self.add(WARNING, "producers_blocked", summary, &longest.reason);
+        }
+    }
+
+    fn of_quorum(&mut self, status: &wire::StatusResponse) {
+        let (replicas, quorum) = (status.replicas as usize, majority(status.replicas as usize));
+        let in_sync = status.members.iter().filter(|one| one.is_in_sync).count();
+        if in_sync <= quorum && replicas > quorum {
+            let summary = format!(
+                "Only {in_sync} of {replicas} nodes are in sync, so one more failure stops the cluster."
+            );
+            let remedy = "Bring the other nodes back before you stop or restart any node.";
+            self.add(WARNING, "no_spare_node", summary, remedy);
+        }
+    }
+
+    fn of_member(&mut self, member: &wire::MemberStatus, knows_links: bool) {
+        let node = &member.node;
+        if member.role == ABSENT {
+            let remedy = "Start the node, or check its connection to ZooKeeper.";
+            self.add(WARNING, "node_absent", format!("{node} is absent."), remedy);
+        } else if member.role == "unfilled" {
+            let summary =
+                format!("{node} is resynchronizing and does not count toward the quorum.");
+            let remedy = "Keep the other nodes running until it has caught up.";
+            self.add(WARNING, "node_resynchronizing", summary, remedy);
+        } else if knows_links && !member.is_in_sync {
+            if member.connected && member.lag_ms >= LAG_MS_MAX {
+                let summary = format!(
+                    "{node} has been behind the master for {} s, and lacks {}.",
+                    member.lag_ms / 1_000,
+                    ByteSize(member.lag_bytes)
+                );
+                let remedy = "Check the node's disk and its network link to the master.";
+                self.add(WARNING, "replica_lagging", summary, remedy);
+            } else {
+                let summary = format!("{node} is not replicating from the master.");
+                let remedy = "Check that the node runs, can reach the master's replication address, and has the same security_token.";
+                self.add(WARNING, "node_disconnected", summary, remedy);
+            }
+        }
+        if member.is_short_of_space {
+            let summary = format!("{node} is short of disk space.");
+            let remedy = "Consume or purge messages, or free space on its file system. Never delete files in the data directory.";
+            self.add(CRITICAL, "disk_short", summary, remedy);
+        }
+    }
+
+    fn of_elections(&mut self, elections: &[wire::Election], now_ms: u64) {
+        let since_ms = now_ms.saturating_sub(ELECTIONS_WINDOW_MINUTES * 60_000);
+        let is_recent =
+            |one: &&wire::Election| !one.master.is_empty() && one.started_ms >= since_ms;
+        let count = elections.iter().filter(is_recent).count();
+        if count >= ELECTIONS_FREQUENT {
+            let summary = format!(
+                "There were {count} elections in the last {ELECTIONS_WINDOW_MINUTES} minutes."
+            );
+            let remedy = "See their causes. If no node was restarted, check for overloaded machines, slow disks and packet loss, or raise `lease` and `suspicion`.";
+            self.add(WARNING, "frequent_elections", summary, remedy);
+        }
+    }
+
+    /// The conditions that only the node itself knows.
+    fn of_node(&mut self, status: &wire::StatusResponse) {
+        let node = &status.node;
+        if status.zookeeper == "disconnected" {
+            let summary = format!("{node} cannot reach ZooKeeper, so it cannot be elected.");
+            let remedy = "Start ZooKeeper, or correct zk_address. A master with a quorum keeps serving meanwhile.";
+            self.add(CRITICAL, "zookeeper_unreachable", summary, remedy);
+        }
+        let Some(own) = status.members.iter().find(|one| one.node == *node) else {
+            return;
+        };
+        if !own.no_checkpoint.is_empty() {
+            let summary = format!("{node} cannot download a snapshot from the master.");
+            self.add(CRITICAL, "snapshot_failed", summary, &own.no_checkpoint);
+        }
+        if own.damaged_bytes > 0 {
+            let summary = format!(
+                "{node} has set aside {} of corrupt files.",
+                ByteSize(own.damaged_bytes)
+            );
+            let remedy = "Check its disk. Then delete the files, or restart the node.";
+            self.add(WARNING, "damaged_files", summary, remedy);
+        }
+    }
+
+    fn of_usage(&mut self, totals: &wire::BrokerTotals) {
+        let mut check = |what: &str, used: u64, limit: u64| {
+            if limit > 0 && u128::from(used) * 100 >= u128::from(limit) * NEARLY_FULL_PERCENT {
+                let (used, limit) = (ByteSize(used), ByteSize(limit));
+                let summary = format!("Messages take {used} of the {what} limit of {limit}.");
+                let remedy = format!(
+                    "Consume or purge messages, or raise {what}_bytes_max. Producers block at the limit."
+                );
+                self.add(WARNING, &format!("{what}_near_limit"), summary, &remedy);
+            }
+        };
+        check("store", totals.store_bytes, totals.store_bytes_max);
+        check("memory", totals.memory_bytes, totals.memory_bytes_max);
+        if totals.dead_letters > 0 {
+            let summary = format!(
+                "{} message(s) wait in dead-letter queues.",
+                totals.dead_letters
+            );
+            let remedy = "See why they failed, then retry or delete them.";
+            self.add(WARNING, "dead_letters", summary, remedy);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The problems of a cluster of three, after a change to its third node.
+    fn codes(has_masters_view: bool, change: fn(&mut wire::MemberStatus)) -> Vec<String> {
+        let member = |node: &str, role: &str| wire::MemberStatus {
+            node: node.to_owned(),
+            role: role.to_owned(),
+            connected: true,
+            is_in_sync: true,
+            format: 6,
+            ..Default::default()
+        };
+        let mut status = wire::StatusResponse {
+            replicas: 3,
+            master: "a".to_owned(),
+            members: vec![
+                member("a", "master"),
+                member("b", "replica"),
+                member("c", "replica"),
+            ],
+            ..Default::default()
+        };
+        change(&mut status.members[2]);
+        let mut problems = Problems::default();
+        problems.of_cluster(&status, has_masters_view);
+        let codes: Vec<_> = problems.sorted().into_iter().map(|one| one.code).collect();
+        assert!(codes.iter().all(|code| DERIVED.contains(&code.as_str())));
+        codes
+    }
+
+    #[test]
+    fn each_state_of_a_replica_has_its_problem() {
+        let none: [&str; 0] = [];
+        assert_eq!(codes(true, |_| {}), none);
+        assert_eq!(
+            codes(true, |one| one.lag_ms = 60_000),
+            none,
+            "busy, but in sync"
+        );
+        let lagging = codes(true, |one| {
+            (one.is_in_sync, one.lag_ms) = (false, LAG_MS_MAX);
+        });
+        assert_eq!(lagging, ["no_spare_node", "replica_lagging"]);
+        let unfilled = codes(true, |one| {
+            (one.is_in_sync, one.role) = (false, "unfilled".into());
+        });
+        assert_eq!(unfilled, ["no_spare_node", "node_resynchronizing"]);
+        let both = codes(true, |one| (one.format, one.is_short_of_space) = (5, true));
+        assert_eq!(both, ["disk_short", "mixed_versions"]);
+        assert_eq!(
+            codes(false, |one| one.is_in_sync = false),
+            none,
+            "a replica cannot tell"
+        );
+    }
+
+    #[test]
+    fn only_recent_elections_are_frequent() {
+        let count = |now_ms| {
+            let election = wire::Election {
+                master: "a".to_owned(),
+                ..Default::default()
+            };
+            let mut problems = Problems::default();
+            problems.of_elections(&vec![election; ELECTIONS_FREQUENT], now_ms);
+            problems.0.len()
+        };
+        assert_eq!((count(600_000), count(600_001)), (1, 0));
+    }
+
+    #[test]
+    fn a_limit_of_zero_is_no_limit() {
+        let mut problems = Problems::default();
+        problems.of_usage(&wire::BrokerTotals {
+            store_bytes: 1 << 40,
+            memory_bytes: 90,
+            memory_bytes_max: 100,
+            ..Default::default()
+        });
+        let codes: Vec<_> = problems.0.iter().map(|one| &one.code).collect();
+        assert_eq!(codes, ["memory_near_limit"]);
+    }
+}

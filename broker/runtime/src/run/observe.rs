@@ -1,0 +1,173 @@
+//! Reports the node loop's state and its commit times to the [`Monitor`].
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
+
+use replicamq_quorum::{Effect, Event, Message, Role, Sequence};
+use replicamq_transport::clock;
+
+use super::engine::{Engine, now};
+use crate::admin::{Monitor, Outlook, Readiness};
+
+/// Uncommitted entries whose time is measured. Further ones are not counted.
+const TIMED_MAX: usize = 4_096;
+
+/// A replica is not ready if it lacks entries that were committed this long ago.
+const BEHIND_MS_MAX: u64 = 5_000;
+
+#[derive(Debug)]
+pub(super) struct Probe {
+    monitor: Arc<Monitor>,
+    /// On the master: its uncommitted entries, and when they were proposed.
+    proposed: VecDeque<(Sequence, u64)>,
+    catch_up: CatchUp,
+}
+
+/// Follows whether a replica keeps up with the commits that its master announces.
+#[derive(Debug, Default)]
+struct CatchUp {
+    announced: Option<Sequence>,
+    /// The next position to reach.
+    target: Option<Sequence>,
+    reached_ms: Option<u64>,
+}
+
+impl CatchUp {
+    fn keeps_up(&mut self, last: Sequence, now_ms: u64) -> bool {
+        self.target = self.target.or(self.announced);
+        if self.target.is_some_and(|target| last >= target) {
+            self.target = self.announced;
+            self.reached_ms = Some(now_ms);
+        }
+        self.reached_ms
+            .is_some_and(|at_ms| now_ms - at_ms < BEHIND_MS_MAX)
+    }
+}
+
+impl Probe {
+    pub(super) fn new(monitor: Arc<Monitor>) -> Self {
+        Self {
+            monitor,
+            proposed: VecDeque::new(),
+            catch_up: CatchUp::default(),
+        }
+    }
+}
+
+impl Drop for Probe {
+    fn drop(&mut self) {
+        let now_ms = clock::monotonic_ms();
+        self.monitor.vitals().report(Readiness::Starting, now_ms);
+        self.monitor.elections().interrupt();
+    }
+}
+
+impl Engine {
+    /// Passes an event from the network to the quorum.
+    pub(super) fn on_observed(&mut self, event: Event) {
+        if let Event::Received {
+            message: Message::Entries(entries),
+            ..
+        } = &event
+            // The pieces of a large entry announce no commit.
+            && entries.committed > Sequence(0)
+        {
+            self.probe.catch_up.announced = Some(entries.committed);
+        }
+        let is_from_zookeeper = matches!(event, Event::Keeper(_));
+        self.on_quorum(event);
+        // The first epoch that is read tells an election from joining a master.
+        if is_from_zookeeper {
+            self.observe_state();
+        }
+    }
+
+    pub(super) fn observe_effect(&mut self, effect: &Effect) {
+        let probe = &mut self.probe;
+        match effect {
+            Effect::Append(entries) if matches!(self.node.quorum().role(), Role::Master { .. }) => {
+                if let Some(last) = entries.last()
+                    && probe.proposed.len() < TIMED_MAX
+                {
+                    let timed = (last.position.sequence, clock::monotonic_ns());
+                    probe.proposed.push_back(timed);
+                }
+            }
+            Effect::Committed { sequence } => {
+                while let Some((_, at_ns)) = probe.proposed.pop_front_if(|one| one.0 <= *sequence) {
+                    let duration = Duration::from_nanos(clock::monotonic_ns() - at_ns);
+                    probe.monitor.commits.observe(duration);
+                }
+            }
+            Effect::Note(note) => probe.monitor.elections().note(self.board.node(), note),
+            Effect::Role(_) => {
+                probe.proposed.clear();
+                probe.catch_up = CatchUp::default();
+                self.observe_state();
+            }
+            _ => {}
+        }
+    }
+
+    pub(super) fn observe_state(&mut self) {
+        let (now, quorum) = (now(), self.node.quorum());
+        let master = quorum.serving_master();
+        let readiness = match quorum.role() {
+            _ if !quorum.is_filled() => Readiness::Resynchronizing,
+            Role::Rising { .. } => Readiness::Recovering,
+            _ if master.is_none() => Readiness::NoMaster,
+            Role::Master { .. } if !quorum.lease_held(now.monotonic_ms) => Readiness::NoMaster,
+            Role::Master { .. } if self.require_master().is_ok() => Readiness::Master,
+            Role::Master { .. } => Readiness::Recovering,
+            _ => {
+                let last = quorum.positions().0.sequence;
+                if self.probe.catch_up.keeps_up(last, now.monotonic_ms) {
+                    Readiness::Replica
+                } else {
+                    Readiness::CatchingUp
+                }
+            }
+        };
+        let monitor = &self.probe.monitor;
+        monitor.vitals().report(readiness, now.monotonic_ms);
+        if self.is_standalone() {
+            return;
+        }
+        let epoch = match quorum.role() {
+            Role::Master { epoch } | Role::Replica { epoch, .. } if master.is_some() => {
+                Some(*epoch)
+            }
+            _ => quorum.voters().next().map(|_| quorum.known_epoch().0),
+        };
+        let outlook = Outlook {
+            own: self.board.node(),
+            master: master.as_ref(),
+            epoch: epoch.map(|epoch| epoch.0),
+            is_leading: matches!(quorum.role(), Role::Master { .. }),
+        };
+        monitor.elections().observe(outlook, now.unix_ms);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_replica_keeps_up_while_it_reaches_each_announced_commit_in_time() {
+        let mut catch_up = CatchUp::default();
+        let mut step = |announced, last, now_ms| {
+            catch_up.announced = Some(Sequence(announced));
+            catch_up.keeps_up(Sequence(last), now_ms)
+        };
+        assert!(!step(100, 10, 0), "it has just joined");
+        assert!(
+            step(150, 100, 1_000),
+            "it is behind, but has reached the first target"
+        );
+        assert!(step(200, 149, 999 + BEHIND_MS_MAX));
+        assert!(!step(200, 149, 1_000 + BEHIND_MS_MAX));
+        assert!(step(200, 200, 20_000));
+    }
+}

@@ -1,0 +1,106 @@
+//! `replicamq check`: a node's health as an exit code.
+
+use std::time::Duration;
+
+use anyhow::bail;
+use clap::{Args, ValueEnum};
+use replicamq_config::Interval;
+use replicamq_proto::admin::v1::HealthResponse;
+use tokio::time::{Instant, sleep};
+
+use crate::status::{Access, AskError, NodeArgs, health};
+use crate::terminal;
+
+const RETRY_PAUSE: Duration = Duration::from_millis(200);
+
+/// Test a node's health, and exit with 0 if the test passes or 1 if it fails.
+///
+/// A node that cannot be reached fails every test. The first three tests are also available over HTTP, as /health/live,
+/// /health/ready and /health/master.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  replicamq check                                 # is this node in sync, in a cluster with a master?
+  replicamq check master --node broker-2:8161
+  replicamq check can-stop --wait 5m && systemctl restart replicamq@node")]
+pub struct CheckArgs {
+    /// The condition to test
+    #[arg(value_enum, default_value = "ready")]
+    test: Test,
+
+    #[command(flatten)]
+    node: NodeArgs,
+
+    /// Repeat the test until it passes, for at most this time
+    #[arg(long, value_name = "TIME")]
+    wait: Option<Interval>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum Test {
+    /// The node's thread is not stuck
+    Live,
+    /// The node is in sync, in a cluster that has a master
+    Ready,
+    /// The node serves clients
+    Master,
+    /// The other nodes keep a quorum if this one stops
+    CanStop,
+}
+
+impl Test {
+    /// The line to print, as an error if the test fails.
+    fn judge(self, health: &HealthResponse) -> Result<&'static str, String> {
+        let reason = &health.not_ready_reason;
+        match self {
+            Self::Live if health.is_live => Ok("is live"),
+            Self::Live => Err(format!("is not live: {reason}")),
+            Self::Ready if health.is_ready => Ok("is ready"),
+            Self::Ready => Err(format!("is not ready: {reason}")),
+            Self::Master if health.is_master => Ok("is master"),
+            Self::Master if health.is_ready => Err("is not master: it is a replica".to_owned()),
+            Self::Master => Err(format!("is not master: {reason}")),
+            Self::CanStop if health.can_stop => Ok("can be stopped"),
+            Self::CanStop => Err(format!(
+                "cannot be stopped safely: {}",
+                health.cannot_stop_reason
+            )),
+        }
+    }
+
+    async fn run(self, access: &Access) -> anyhow::Result<String> {
+        let health = health(access, self != Self::CanStop).await?;
+        // A node tells its name only after a login.
+        let node = match health.node.as_str() {
+            "" => access.address.authority(),
+            name => terminal::escape(name).into_owned(),
+        };
+        match self.judge(&health) {
+            Ok(verdict) => Ok(format!("{node} {verdict}")),
+            Err(verdict) => bail!("{node} {}", terminal::escape(&verdict)),
+        }
+    }
+}
+
+pub async fn check(args: CheckArgs) -> anyhow::Result<()> {
+    let access = args.node.access()?;
+    let patience = args.wait.map_or(Duration::ZERO, |Interval(wait)| wait);
+    let began = Instant::now();
+    loop {
+        match args.test.run(&access).await {
+            Ok(verdict) => return terminal::print(&[verdict]),
+            Err(error) if began.elapsed() >= patience || is_permanent(&error) => return Err(error),
+            Err(_) => sleep(RETRY_PAUSE).await,
+        }
+    }
+}
+
+fn is_permanent(error: &anyhow::Error) -> bool {
+    let error = error.downcast_ref::<AskError>();
+    error.is_some_and(|error| {
+        !matches!(
+            error,
+            AskError::Unreachable { .. } | AskError::Failed { .. }
+        )
+    })
+}
