@@ -53,6 +53,6 @@ impl Config {
         let clients = self.tls.as_ref().and_then(|tls| tls.clients.as_ref());
         let needs_certificate =
             port.transport.is_tls() && clients.is_some_and(|one| one.are_needed);
-        needs_certificate || self.logins.as_ref().is_some_and(|logins| !logins.anonymous)
+        needs_certificate || self.authentication.is_required() && !self.authentication.anonymous
     }
 }

@@ -4,21 +4,30 @@ use super::keys::KEYS;
 use super::text::lookalike;
 
 /// ActiveMQ's attributes and options whose key is not the same name in snake case.
-const ACTIVEMQ_KEYS: [(&str, &str); 15] = [
+const ACTIVEMQ_KEYS: [(&str, &str); 24] = [
     ("anonymousAccessAllowed", "anonymous_access"),
     ("brokerName", "broker_name"),
     ("connectionTimeout", "connect_timeout"),
+    ("connectionURL", "ldap_url"),
+    ("connectionUsername", "ldap_bind_dn"),
     ("dataDirectory", "directory"),
+    ("expandRolesMatching", "ldap_nested_group_filter"),
     ("hbGracePeriodMultiplier", "heart_beat_grace"),
     ("logSize", "log_segment_bytes"),
     ("maxFrameSize", "frame_bytes_max"),
     ("maximumConnections", "connections_max"),
     ("memoryUsage", "memory_bytes_max"),
     ("needClientAuth", "tls_client_auth"),
+    ("roleBase", "ldap_group_base"),
+    ("roleName", "ldap_group_attribute"),
+    ("roleSearchMatching", "ldap_group_filter"),
     ("storeUsage", "store_bytes_max"),
     ("tempUsage", "temp_bytes_max"),
     ("transportConnector", "openwire"),
     ("transportConnectors", "openwire"),
+    ("userBase", "ldap_user_base"),
+    ("userRoleName", "ldap_user_group_attribute"),
+    ("userSearchMatching", "ldap_user_filter"),
     ("wantClientAuth", "tls_client_auth"),
 ];
 

@@ -101,10 +101,48 @@ keys! {
         tls_client_ca: PathBuf, "REPLICAMQ_TLS_CLIENT_CA", "FILE";
         /// Whether TLS clients must present a certificate: none (not requested), want (optional) or need (required) [default: need with tls_client_ca, otherwise none]
         tls_client_auth: ClientAuth, "REPLICAMQ_TLS_CLIENT_AUTH", "HOW";
-        /// File of users allowed to connect, one line each as printed by `replicamq hash-password`; changes take effect without a restart; if unset, clients are not authenticated
+    }
+    "Authentication" {
+        /// File of users allowed to connect, one line each as printed by `replicamq hash-password`; changes take effect without a restart; without any source of users, clients are not authenticated
         users_file: PathBuf, "REPLICAMQ_USERS_FILE", "FILE";
-        /// Whether clients without a user name and password may connect when users_file is set: true or false [default: false with users_file]
+        /// Whether clients without a user name and password may connect when authentication is on: true or false [default: false]
         anonymous_access: bool, "REPLICAMQ_ANONYMOUS_ACCESS", "BOOL";
+        /// ActiveMQ's users.properties, with user=password lines
+        users_properties: PathBuf, "REPLICAMQ_USERS_PROPERTIES", "FILE";
+        /// ActiveMQ's groups.properties, with group=user,user lines; it adds groups to the users of every source
+        groups_properties: PathBuf, "REPLICAMQ_GROUPS_PROPERTIES", "FILE";
+        /// Whether a client certificate logs its holder in, under the subject's CN unless certificate_users is set: true or false [default: true with certificate_users, otherwise false]
+        certificate_login: bool, "REPLICAMQ_CERTIFICATE_LOGIN", "BOOL";
+        /// File of user=DN lines that maps the subjects of client certificates to users, as for ActiveMQ's TextFileCertificateLoginModule
+        certificate_users: PathBuf, "REPLICAMQ_CERTIFICATE_USERS", "FILE";
+        /// Number of different wrong passwords per minute for one user from one address, after which further logins are refused; 0 means no limit [default: 10]
+        login_failures_max: u32, "REPLICAMQ_LOGIN_FAILURES_MAX", "COUNT";
+        /// LDAP servers that verify passwords, comma-separated, as ldaps://HOST:PORT or ldap://HOST:PORT
+        ldap_url: String, "REPLICAMQ_LDAP_URL", "URL,…";
+        /// Whether ldap:// connections are upgraded with StartTLS: true or false [default: false]
+        ldap_start_tls: bool, "REPLICAMQ_LDAP_START_TLS", "BOOL";
+        /// PEM file with the CA certificates used to verify the LDAP servers [default: the system's CA certificates]
+        ldap_ca: PathBuf, "REPLICAMQ_LDAP_CA", "FILE";
+        /// Account that searches for users and groups; if unset, searches are anonymous
+        ldap_bind_dn: String, "REPLICAMQ_LDAP_BIND_DN", "DN";
+        /// File containing the password of ldap_bind_dn
+        ldap_bind_password_file: PathBuf, "REPLICAMQ_LDAP_BIND_PASSWORD_FILE", "FILE";
+        /// Entry below which users are searched
+        ldap_user_base: String, "REPLICAMQ_LDAP_USER_BASE", "DN";
+        /// Filter that finds a user's entry; {0} stands for the user name [default: (uid={0})]
+        ldap_user_filter: String, "REPLICAMQ_LDAP_USER_FILTER", "FILTER";
+        /// Attribute of a user's entry that lists groups, such as memberOf
+        ldap_user_group_attribute: String, "REPLICAMQ_LDAP_USER_GROUP_ATTRIBUTE", "NAME";
+        /// Entry below which groups are searched; if unset, there is no group search
+        ldap_group_base: String, "REPLICAMQ_LDAP_GROUP_BASE", "DN";
+        /// Filter that finds a user's groups; {0} stands for the user's DN and {1} for the user name [default: (member={0})]
+        ldap_group_filter: String, "REPLICAMQ_LDAP_GROUP_FILTER", "FILTER";
+        /// Filter that finds the groups that contain a group; {0} stands for that group's DN; if unset, groups are not nested
+        ldap_nested_group_filter: String, "REPLICAMQ_LDAP_NESTED_GROUP_FILTER", "FILTER";
+        /// Attribute that holds a group's name [default: cn]
+        ldap_group_attribute: String, "REPLICAMQ_LDAP_GROUP_ATTRIBUTE", "NAME";
+        /// Time allowed for one login at one LDAP server, 100ms to 1m [default: 5s]
+        ldap_timeout: Interval, "REPLICAMQ_LDAP_TIMEOUT", "TIME";
     }
     "Administration" {
         /// Groups whose members may do everything on the admin port, comma-separated

@@ -6,10 +6,12 @@
 
 mod address;
 mod admin;
+mod authentication;
 mod broker_name;
 mod clients;
 mod compatibility;
 mod connector;
+mod dn;
 mod embedded;
 mod endpoint;
 mod exposure;
@@ -32,6 +34,7 @@ mod store;
 mod text;
 #[cfg(test)]
 mod typed_test;
+pub mod users;
 mod value;
 mod variables;
 mod zookeeper;
@@ -45,7 +48,9 @@ use replicamq_core::{Compatibility, Permissions, Policies};
 
 pub use address::Address;
 pub use admin::{AdminAccess, Roles};
+pub use authentication::{Authentication, CertificateLogin, Ldap};
 pub use clients::ANY_ORIGIN;
+pub use dn::Dn;
 pub use embedded::Embedded;
 pub use endpoint::{Endpoint, Transport};
 pub use keys::KEYS;
@@ -56,6 +61,7 @@ pub use store::StoreKind;
 pub use text::{
     BOM, decode_text, has_utf16_bom, is_utf16, read_text, split_option, text_lines, trim_text,
 };
+pub use text::{TextError, read_java_text};
 pub use value::{Durability, Interval, LogFormat, Secret, Share, SyncMode, closest};
 pub use variables::OTHERS as OTHER_VARIABLES;
 pub use zookeeper::ZooKeeperKeys;
@@ -86,8 +92,9 @@ pub struct Config {
     pub tls: Option<Tls>,
     /// From which pages browsers may connect, beside those of the port's own host.
     pub web_origins: Vec<String>,
-    /// Who may connect, if not everybody.
+    /// The users file alone, as in release 0.1.0. The broker uses `authentication`.
     pub logins: Option<Logins>,
+    pub authentication: Authentication,
     /// Where operators' tools connect.
     pub admin: Option<Listen>,
     pub admin_access: AdminAccess,

@@ -1,6 +1,7 @@
 //! Defaults, and what cannot go together.
 
 mod admin;
+mod authentication;
 mod clients;
 mod limits;
 mod paths;
@@ -95,7 +96,7 @@ impl Resolver {
         let clients = self.client_ports(&hostname, &limits)?;
         let tls = self.tls(&clients)?;
         let web_origins = self.web_origins(&clients)?;
-        let logins = self.logins()?;
+        let authentication = self.authentication()?;
         let admin = self
             .keys
             .admin
@@ -128,7 +129,8 @@ impl Resolver {
             update_cluster_clients: *self.keys.update_cluster_clients.get_or_insert(is_told),
             tls,
             web_origins,
-            logins,
+            logins: self.logins(),
+            authentication,
             admin,
             admin_access,
             intervals,

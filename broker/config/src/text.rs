@@ -43,6 +43,33 @@ impl TextError {
 
 /// Reads a UTF-8 file of at most `bytes_max` bytes. A byte order mark is kept.
 pub fn read_text(path: &Path, bytes_max: u64) -> Result<String, TextError> {
+    decode_text(read_bytes(path, bytes_max)?)
+}
+
+/// Reads a Java properties file: UTF-8, UTF-16 with a byte order mark, or else ISO 8859-1. Byte order marks are removed.
+pub fn read_java_text(path: &Path, bytes_max: u64) -> Result<String, TextError> {
+    let bytes = read_bytes(path, bytes_max)?;
+    let text = match bytes.as_slice() {
+        [0xff, 0xfe, rest @ ..] => decode_utf16(rest, u16::from_le_bytes),
+        [0xfe, 0xff, rest @ ..] => decode_utf16(rest, u16::from_be_bytes),
+        _ if is_utf16(&bytes) => None,
+        _ => Some(
+            String::from_utf8(bytes)
+                .unwrap_or_else(|error| error.as_bytes().iter().copied().map(char::from).collect()),
+        ),
+    };
+    Ok(text.ok_or(TextError::Utf16)?.replace(BOM, ""))
+}
+
+pub(super) fn decode_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Option<String> {
+    let (pairs, []) = bytes.as_chunks() else {
+        return None;
+    };
+    let characters = char::decode_utf16(pairs.iter().copied().map(unit));
+    characters.map(Result::ok).collect()
+}
+
+fn read_bytes(path: &Path, bytes_max: u64) -> Result<Vec<u8>, TextError> {
     let mut bytes = Vec::new();
     File::open(path)
         .and_then(|file| file.take(bytes_max + 1).read_to_end(&mut bytes))
@@ -50,7 +77,7 @@ pub fn read_text(path: &Path, bytes_max: u64) -> Result<String, TextError> {
     if bytes.len() as u64 > bytes_max {
         return Err(TextError::TooLarge(bytes_max));
     }
-    decode_text(bytes)
+    Ok(bytes)
 }
 
 /// Checks that `bytes` are UTF-8 text.

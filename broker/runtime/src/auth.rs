@@ -1,20 +1,55 @@
-//! Verifies credentials for the client ports and the admin port.
+//! Verifies credentials for the client ports and the admin port. It never logs or keeps a password that a client sent.
+//!
+//! The sources are tried in this order: the client certificate, the users file, `users.properties`, LDAP. The first
+//! source that has the name decides.
 
+mod certificates;
+mod expiring;
+mod files;
+mod ldap;
+mod properties;
+mod sources;
+#[cfg(test)]
+mod tests;
+mod throttle;
+
+use std::fmt;
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::thread::available_parallelism;
 use std::time::Duration;
 
-use replicamq_config::Config;
+use replicamq_config::{Config, Dn};
 use replicamq_core::Principal;
-use replicamq_protocols::session::Login;
+use replicamq_transport::clock::monotonic_ms;
+use sha2::{Digest, Sha256};
+use tokio::sync::{Semaphore, watch};
 
-use crate::users::Users;
+use expiring::Expiring;
+use files::{Account, Files};
+use ldap::Directory;
+pub(crate) use sources::{Sources, check};
+pub use throttle::LoginFailures;
+use throttle::{Attempt, Throttle};
+
+/// The name and the group of clients without credentials.
+const ANONYMOUS: &str = "anonymous";
+
+/// The most verified passwords that are remembered.
+const VERIFIED_MAX: usize = 100_000;
+
+/// The longest user name in a log line.
+const LOGGED_NAME_BYTES_MAX: usize = 256;
+
+type Fingerprint = [u8; 32];
 
 /// The evidence that a client offers for its identity.
 #[derive(Clone, Default)]
 pub(crate) struct Credentials {
     pub(crate) user: String,
     pub(crate) password: String,
+    /// A client certificate that the TLS handshake has verified, in DER.
+    pub(crate) certificate: Option<Vec<u8>>,
     pub(crate) from: Option<IpAddr>,
 }
 
@@ -32,37 +67,276 @@ pub enum LoginError {
     Unavailable(String),
 }
 
-#[derive(Debug)]
+/// A successful login, with the facts needed to check it again after a reload.
+#[derive(Clone)]
+pub(crate) struct Grant {
+    pub(crate) principal: Arc<Principal>,
+    /// The number of reloads before the login was checked.
+    pub(crate) generation: u64,
+    evidence: Evidence,
+}
+
+#[derive(Clone)]
+enum Evidence {
+    Anonymous,
+    Certificate(Dn),
+    /// With the name as the client wrote it, which finds the same LDAP entry again.
+    Password(String, Fingerprint),
+}
+
+impl fmt::Debug for Grant {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.principal.fmt(f)
+    }
+}
+
+/// A user who logs in with a password.
+struct Identity {
+    principal: Principal,
+    fingerprint: Fingerprint,
+}
+
+/// One per broker. Its futures run on any tokio runtime.
 pub(crate) struct Authenticator {
-    users: Option<Users>,
+    /// With the number of reloads so far.
+    sources: watch::Sender<(Arc<Sources>, u64)>,
+    throttle: Throttle,
+    /// Digests of passwords that matched their hash. After a failover, all clients log in at once.
+    verified: Expiring<Fingerprint, ()>,
+    /// Makes the digests of passwords useless outside this process.
+    salt: [u8; 32],
+    /// Hashing is slow by design, so it may use only half of the cores.
+    hashing: Semaphore,
+}
+
+impl fmt::Debug for Authenticator {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Authenticator").finish_non_exhaustive()
+    }
 }
 
 impl Authenticator {
     pub(crate) fn new(config: &Config) -> anyhow::Result<Self> {
-        let users = config.logins.clone().map(Users::new).transpose()?;
-        Ok(Self { users })
+        Ok(Self::with_sources(Sources::load(&config.authentication)?))
     }
 
+    fn with_sources(sources: Sources) -> Self {
+        let cores = available_parallelism().map_or(1, usize::from);
+        Self {
+            throttle: Throttle::new(sources.config.failures_max),
+            sources: watch::Sender::new((Arc::new(sources), 0)),
+            verified: Expiring::new(VERIFIED_MAX),
+            salt: rand::random(),
+            hashing: Semaphore::new(cores.div_ceil(2)),
+        }
+    }
+
+    /// Whether a source of users is configured. A reload does not change this.
     pub(crate) fn has_users(&self) -> bool {
-        self.users.is_some()
+        self.sources.borrow().0.config.is_required()
     }
 
+    pub(crate) fn throttle(&self) -> &Throttle {
+        &self.throttle
+    }
+
+    /// Applies to all later logins, and wakes the callers of [`Self::reloaded_since`].
+    pub(crate) fn replace(&self, sources: Sources) {
+        self.throttle.set_limit(sources.config.failures_max);
+        let replace = |current: &mut (_, u64)| *current = (Arc::new(sources), current.1 + 1);
+        self.sources.send_modify(replace);
+    }
+
+    pub(crate) async fn reloaded_since(&self, generation: u64) {
+        let mut sources = self.sources.subscribe();
+        // The sender is a field of `self`, so the wait cannot fail.
+        drop(sources.wait_for(|(_, now)| *now > generation).await);
+    }
+
+    fn sources(&self) -> (Arc<Sources>, u64) {
+        self.sources.borrow().clone()
+    }
+
+    /// Verifies credentials. A failure is counted, and written to the audit log.
     pub(crate) async fn authenticate(
         &self,
         credentials: &Credentials,
     ) -> Result<Arc<Principal>, LoginError> {
-        let login = Login {
-            user: credentials.user.clone(),
-            password: credentials.password.clone(),
-        };
-        match &self.users {
-            Some(users) if users.know(&login).await => {
-                Ok(Arc::new(Principal::user(&login.user, [""; 0])))
-            }
-            _ => {
-                tracing::warn!(target: "audit", user = login.user, from = ?credentials.from, action = "login", "denied");
-                Err(LoginError::Denied)
-            }
-        }
+        Ok(self.login(credentials).await?.principal)
     }
+
+    /// Like [`Self::authenticate`], for a connection that stays open.
+    pub(crate) async fn login(&self, credentials: &Credentials) -> Result<Grant, LoginError> {
+        let (sources, generation) = self.sources();
+        let certificate = credentials.certificate.as_deref();
+        let subject = certificate.and_then(certificates::subject);
+        let verified = self.verify(&sources, credentials, subject.as_ref()).await;
+        let (principal, evidence) = verified.inspect_err(|error| {
+            self.throttle.count(error);
+            let user = &credentials.user;
+            tracing::warn!(
+                target: "audit",
+                user = &user[..user.floor_char_boundary(LOGGED_NAME_BYTES_MAX)],
+                from = credentials.from.map(tracing::field::display),
+                certificate = subject.map(|subject| subject.to_string()),
+                action = "login",
+                "denied a login: {error}"
+            );
+        })?;
+        Ok(Grant {
+            principal: Arc::new(principal),
+            generation,
+            evidence,
+        })
+    }
+
+    async fn verify(
+        &self,
+        sources: &Sources,
+        credentials: &Credentials,
+        subject: Option<&Dn>,
+    ) -> Result<(Principal, Evidence), LoginError> {
+        let Credentials { user, password, .. } = credentials;
+        let files = sources.files.get().await;
+        if let Some(subject) = subject
+            && let Some(principal) = files.certificate_holder(subject)
+        {
+            return Ok((principal, Evidence::Certificate(subject.clone())));
+        }
+        if user.is_empty() && password.is_empty() && sources.config.anonymous {
+            return Ok((anonymous(), Evidence::Anonymous));
+        }
+        // An LDAP server takes a bind without a password for an anonymous one, and reports success.
+        if user.is_empty() || password.is_empty() {
+            return Err(LoginError::Denied);
+        }
+        let allowed = self.throttle.check(credentials.from, user);
+        allowed.map_err(LoginError::Throttled)?;
+        let account = files.account(user);
+        let stored = account.map(Account::fingerprint).unwrap_or_default();
+        let attempt = Attempt {
+            from: credentials.from,
+            user,
+            digest: digest(&[&self.salt, user.as_bytes(), &stored, password.as_bytes()]),
+        };
+        let identity = match &sources.directory {
+            Some(directory) if account.is_none() => {
+                self.ask_directory(directory, &files, &attempt, password)
+                    .await?
+            }
+            _ => self.check_files(&files, &attempt, password).await?,
+        };
+        self.throttle.succeeded(credentials.from, user);
+        let evidence = Evidence::Password(user.clone(), identity.fingerprint);
+        Ok((identity.principal, evidence))
+    }
+
+    async fn check_files(
+        &self,
+        files: &Arc<Files>,
+        attempt: &Attempt<'_>,
+        password: &str,
+    ) -> Result<Identity, LoginError> {
+        let is_verified = || self.verified.get(&attempt.digest, monotonic_ms()).is_some();
+        let verify = async {
+            let _turn = self.hashing.acquire().await;
+            if is_verified() {
+                return Ok(());
+            }
+            self.throttle.admit(attempt)?;
+            let (files, user) = (Arc::clone(files), attempt.user.to_owned());
+            let password = password.to_owned();
+            let hashing = tokio::task::spawn_blocking(move || files.verify(&user, &password));
+            if !hashing.await.unwrap_or(false) {
+                self.throttle.rejected(attempt);
+                return Err(LoginError::Denied);
+            }
+            self.verified.insert(attempt.digest, (), u64::MAX);
+            Ok(())
+        };
+        if !is_verified() {
+            self.throttle.charging(attempt, verify).await?;
+        }
+        files.identity(attempt.user).ok_or(LoginError::Denied)
+    }
+
+    async fn ask_directory(
+        &self,
+        directory: &Directory,
+        files: &Files,
+        attempt: &Attempt<'_>,
+        password: &str,
+    ) -> Result<Identity, LoginError> {
+        let verify = async {
+            let _turn = directory.turn().await?;
+            if let Some(entry) = directory.cached_login(&attempt.digest) {
+                return Ok(entry);
+            }
+            self.throttle.admit(attempt)?;
+            let entry = directory.login(attempt.user, password, attempt.digest);
+            entry.await?.ok_or_else(|| {
+                self.throttle.rejected(attempt);
+                LoginError::Denied
+            })
+        };
+        let entry = match directory.cached_login(&attempt.digest) {
+            Some(entry) => entry,
+            None => self.throttle.charging(attempt, verify).await?,
+        };
+        files.directory_identity(&entry).ok_or(LoginError::Denied)
+    }
+
+    /// The grant under the present configuration, or the reason why it has ended.
+    ///
+    /// An LDAP outage ends no grant.
+    pub(crate) async fn recheck(&self, grant: &Grant) -> Result<Grant, &'static str> {
+        let (sources, generation) = self.sources();
+        let principal = match &grant.evidence {
+            Evidence::Anonymous if sources.config.anonymous => anonymous(),
+            Evidence::Anonymous => return Err("anonymous access was turned off"),
+            Evidence::Certificate(subject) => {
+                let holder = sources.files.get().await.certificate_holder(subject);
+                let holder = holder.filter(|holder| holder.name == grant.principal.name);
+                holder.ok_or("the certificate does not identify this user")?
+            }
+            Evidence::Password(name, fingerprint) => match sources.identity(name).await {
+                Ok(None) => return Err("the user was removed"),
+                Ok(Some(now)) if now.fingerprint == *fingerprint => now.principal,
+                Ok(Some(_)) => return Err("the password was changed"),
+                Err(_) => (*grant.principal).clone(),
+            },
+        };
+        Ok(Grant {
+            principal: Arc::new(principal),
+            generation,
+            evidence: grant.evidence.clone(),
+        })
+    }
+
+    /// The present groups of a user who logged in with a password, or `None` if the user was removed.
+    pub(crate) async fn refresh(&self, principal: &Principal) -> Option<Arc<Principal>> {
+        let identity = self.sources().0.identity(&principal.name).await.ok()??;
+        Some(Arc::new(identity.principal))
+    }
+
+    /// A value that changes with the user's password, and is the same on nodes that have the same files.
+    ///
+    /// It allows guessing a password of `users.properties`, so it must not leave the process except inside a keyed hash.
+    pub(crate) async fn fingerprint(&self, name: &str) -> Option<Fingerprint> {
+        Some(self.sources().0.identity(name).await.ok()??.fingerprint)
+    }
+}
+
+fn anonymous() -> Principal {
+    Principal::user(ANONYMOUS, [ANONYMOUS])
+}
+
+/// Hashes a sequence, so that moving bytes from one part to the next changes the result.
+pub(crate) fn digest(parts: &[&[u8]]) -> Fingerprint {
+    let mut hash = Sha256::new();
+    for part in parts {
+        hash.update((part.len() as u64).to_be_bytes());
+        hash.update(part);
+    }
+    hash.finalize().into()
 }

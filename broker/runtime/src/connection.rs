@@ -10,6 +10,7 @@ mod ahead;
 mod download;
 mod entry;
 mod keep_alive;
+mod login;
 mod refusals;
 mod room;
 mod slow;
@@ -22,21 +23,22 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use replicamq_core::{Command, ConnectionId, Effect};
+use replicamq_core::{ConnectionId, Effect};
 use replicamq_protocols::session::{Flow, Outputs, Session, SessionConfig};
 use replicamq_protocols::websocket::{Farewell, Origins, Violation, WebSocket};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
+use crate::auth::Authenticator;
 use crate::local::{Effects, LocalConnection};
 use crate::run::addresses::Addresses;
 use crate::run::inbox::{InboxSender, Retired};
 use crate::run::memory::Shares;
-use crate::users::Users;
 use ahead::Ahead;
 use entry::{Entered, Rejected, enter};
 use keep_alive::KeepAlive;
+use login::Identity;
 use refusals::RefusalLog;
 use replicamq_config::Transport;
 use replicamq_transport::clock;
@@ -67,7 +69,7 @@ pub(crate) struct Settings {
     /// From which pages browsers may connect.
     origins: Origins,
     /// Who may connect, if not everybody.
-    users: Option<Arc<Users>>,
+    users: Option<Arc<Authenticator>>,
     /// Where the nodes are, for clients that want to know.
     addresses: watch::Receiver<Addresses>,
     /// Until when this node may say anything to clients, by [`clock::monotonic_ms`].
@@ -105,9 +107,9 @@ impl Settings {
     }
 
     /// For ports that ask who is there.
-    pub(crate) fn with_users(self, users: Option<Users>) -> Self {
+    pub(crate) fn with_users(self, authenticator: Arc<Authenticator>) -> Self {
         Self {
-            users: users.map(Arc::new),
+            users: authenticator.has_users().then_some(authenticator),
             ..self
         }
     }
@@ -182,6 +184,8 @@ enum End {
     Socket(#[from] io::Error),
     #[error("the node stopped being master")]
     Retired,
+    #[error("its login was revoked")]
+    Revoked,
     #[error(
         "the body of a delivered message is missing from the store; purge the message if this repeats"
     )]
@@ -206,7 +210,8 @@ struct Conversation<'a> {
     ahead: Ahead,
     addresses: watch::Receiver<Addresses>,
     budget: &'a Budget,
-    users: Option<&'a Users>,
+    /// `None` if the broker does not authenticate clients.
+    identity: Option<&'a Identity>,
     room: Room,
     input: BytesMut,
     out: Outputs,
@@ -244,6 +249,7 @@ pub(crate) async fn run(accepted: Accepted, settings: &Settings, inbox: &InboxSe
     let mut addresses = settings.addresses.clone();
     // They are news to this client.
     addresses.mark_changed();
+    let identity = settings.users.as_ref().map(Identity::new);
     let mut conversation = Conversation {
         stream,
         websocket,
@@ -255,7 +261,7 @@ pub(crate) async fn run(accepted: Accepted, settings: &Settings, inbox: &InboxSe
         ahead: Ahead::default(),
         addresses,
         budget: &settings.budget,
-        users: settings.users.as_deref(),
+        identity: identity.as_ref(),
         room: Room::Own,
         input: BytesMut::new(),
         out: Outputs::default(),
@@ -264,14 +270,21 @@ pub(crate) async fn run(accepted: Accepted, settings: &Settings, inbox: &InboxSe
         refusals: RefusalLog::new(connection, address),
         flow: Flow::Read,
     };
-    let end = conversation.run().await;
+    let end = conversation.run_while_authenticated().await;
     conversation.log_end(&end, &peer);
     local.close().await;
     let farewell = match end {
         Err(End::Closed) if conversation.session.fault().is_none() => Farewell::Done,
         Err(End::Closed | End::Broken(_)) => Farewell::Refused,
         Ok(())
-        | Err(End::HungUp | End::Stalled | End::Socket(_) | End::Retired | End::BodyMissing) => {
+        | Err(
+            End::HungUp
+            | End::Stalled
+            | End::Socket(_)
+            | End::Retired
+            | End::Revoked
+            | End::BodyMissing,
+        ) => {
             return;
         }
     };
@@ -292,7 +305,7 @@ impl Conversation<'_> {
             (None, Err(end @ (End::Stalled | End::Socket(_)))) => {
                 tracing::info!(connection = connection.0, %peer, "lost a connection: {end}");
             }
-            (None, Ok(()) | Err(End::Closed | End::HungUp | End::Retired)) => {
+            (None, Ok(()) | Err(End::Closed | End::HungUp | End::Retired | End::Revoked)) => {
                 tracing::debug!(connection = connection.0, %peer, "client disconnected");
             }
         }
@@ -403,30 +416,6 @@ impl Conversation<'_> {
                 return Ok(());
             }
         }
-    }
-
-    /// Whether somebody wanted to connect who may not, and was told so.
-    async fn denies(&mut self) -> Result<bool, End> {
-        let Some(login) = self.session.login() else {
-            return Ok(false);
-        };
-        for command in &mut self.out.commands {
-            if let Command::Connect { peer, .. } = command {
-                peer.address = Some(self.address);
-            }
-        }
-        let Some(users) = self.users else {
-            return Ok(false);
-        };
-        if self.keeping_alive(users.know(&login)).await? {
-            return Ok(false);
-        }
-        let connection = self.local.id().0;
-        tracing::warn!(connection, user = login.user, "denied a login");
-        let from = self.out.write.len();
-        self.session.deny(login.into(), &mut self.out);
-        self.enclose(from);
-        Ok(true)
     }
 
     async fn hand_over(&mut self, bytes: usize) -> Result<(), End> {

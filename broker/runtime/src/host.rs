@@ -10,10 +10,10 @@ pub use crate::admin::{
     AdminError, AdminHandle, Caller, HttpRoutes, PeerInfo, Role, Source, parse_authorization,
 };
 pub use crate::admin::{DiskSpace, HistogramSnapshot, NodeMetrics, increase};
-pub use crate::auth::LoginError;
+pub use crate::auth::{LoginError, LoginFailures};
 #[cfg(feature = "rocksdb")]
 pub use crate::run::start::replicated::{ALONE, keeper_access};
-use crate::{Broker, Error, users};
+use crate::{Broker, Error, auth};
 
 /// Receives a node's progress, on the node's thread. The methods must not block.
 pub trait Observer: Debug + Send + Sync {
@@ -34,7 +34,7 @@ pub fn prepare(loaded: &mut Loaded) -> Result<(), Refusal> {
         loaded.adopt_node(recorded);
     }
     loaded.warnings.extend(tls::check(loaded)?);
-    loaded.warnings.extend(users::check(loaded)?);
+    loaded.warnings.extend(auth::check(loaded)?);
     Ok(())
 }
 

@@ -56,7 +56,6 @@ pub mod host;
 mod listener;
 mod local;
 mod run;
-mod users;
 
 pub use admin::library::{Admin, ClusterStatus, DestinationStatus, DurableStatus, MemberStatus};
 pub use broker::Broker;

@@ -106,7 +106,8 @@ pub(crate) async fn serve(
     if let Some(tls) = tls.clone() {
         tasks.spawn(async move { tls.watch().await });
     }
-    let mut ports = ports::reserve(&config, tls, (&told, held)).await?;
+    let authenticator = Arc::clone(controls.admin.authenticator());
+    let mut ports = ports::reserve(&config, tls, authenticator, (&told, held)).await?;
     controls.progress.listening(Listeners {
         clients: ports.iter().map(Reserved::listener).collect(),
         urls: identity::announced_ports(&config)

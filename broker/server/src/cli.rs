@@ -20,7 +20,7 @@ use replicamq_tools::{
 };
 
 use crate::systemd::Systemd;
-use crate::{cluster, hash_password, logging, open_files, signals};
+use crate::{cluster, hash_password, logging, open_files, signals, user};
 
 /// A replicated message broker that keeps its messages when a node fails.
 #[derive(Debug, Parser)]
@@ -54,6 +54,7 @@ enum Command {
     Cluster(cluster::ClusterArgs),
     Bench(bench::BenchArgs),
     Drill(drill::DrillArgs),
+    User(user::UserArgs),
     HashPassword(hash_password::HashPasswordArgs),
 }
 
@@ -115,6 +116,7 @@ pub(crate) fn dispatch() -> anyhow::Result<ExitCode> {
         Command::Cluster(args) => on_one_thread(cluster::cluster(args)),
         Command::Bench(args) => on_one_thread(bench::bench(args)),
         Command::Drill(args) => on_one_thread(drill::drill(args)),
+        Command::User(args) => user::user(args).map(|()| ExitCode::SUCCESS),
         Command::HashPassword(args) => {
             hash_password::hash_password(&args).map(|()| ExitCode::SUCCESS)
         }

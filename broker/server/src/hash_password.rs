@@ -1,17 +1,19 @@
 //! `replicamq hash-password`: a line for the file of users.
 
+use std::collections::BTreeSet;
 use std::io::{self, BufRead, IsTerminal, Read};
 
 use anyhow::{Context, anyhow, ensure};
 use clap::Args;
 
+use replicamq_config::users::{User, parse_groups};
 use replicamq_config::{BOM, decode_text};
 use replicamq_tools::terminal::{self, Output};
 
 /// No password is longer.
 const PASSWORD_BYTES_MAX: u64 = 4096;
 
-/// Print a line for the users file: a user name and a password hash.
+/// Print a line for the users file: a user name, a password hash and the groups.
 ///
 /// Prompts for the password, or reads the first line of stdin if stdin is not a terminal. A running broker picks up changes
 /// to the users file within seconds.
@@ -19,14 +21,18 @@ const PASSWORD_BYTES_MAX: u64 = 4096;
 #[command(after_help = "\
 Examples:
   replicamq hash-password shop | sudo tee -a /etc/replicamq/users >/dev/null
-  openssl rand -hex 16 | tee shop.secret | replicamq hash-password shop >> users")]
+  openssl rand -hex 16 | tee shop.secret | replicamq hash-password shop --groups orders,billing >> users")]
 pub(crate) struct HashPasswordArgs {
     /// User name
     #[arg(value_name = "NAME", value_parser = name)]
     name: String,
+
+    /// The user's groups, comma-separated
+    #[arg(long, value_name = "GROUP,…", value_parser = parse_groups)]
+    groups: Option<BTreeSet<String>>,
 }
 
-fn name(text: &str) -> Result<String, String> {
+pub(crate) fn name(text: &str) -> Result<String, String> {
     let is_plain = |c: char| c != ':' && !c.is_control();
     if text.is_empty()
         || text.starts_with('#')
@@ -39,6 +45,16 @@ fn name(text: &str) -> Result<String, String> {
 }
 
 pub(crate) fn hash_password(args: &HashPasswordArgs) -> anyhow::Result<()> {
+    let user = User {
+        name: args.name.clone(),
+        hash: hash()?,
+        groups: args.groups.clone().unwrap_or_default(),
+    };
+    Ok(terminal::line(&user.line()).map_err(Output)?)
+}
+
+/// Reads a password from the terminal or from stdin, and hashes it.
+pub(crate) fn hash() -> anyhow::Result<String> {
     let password = password().context("read the password")?;
     ensure!(
         !password.is_empty(),
@@ -49,9 +65,7 @@ pub(crate) fn hash_password(args: &HashPasswordArgs) -> anyhow::Result<()> {
             "warning: the password starts or ends with whitespace, which counts as part of it",
         );
     }
-    let hash = password_auth::generate_hash(password);
-    terminal::line(&format!("{}:{hash}", args.name)).map_err(Output)?;
-    Ok(())
+    Ok(password_auth::generate_hash(password))
 }
 
 fn password() -> anyhow::Result<String> {

@@ -10,6 +10,7 @@ mod logging;
 mod open_files;
 mod signals;
 mod systemd;
+mod user;
 
 use std::process::ExitCode;
 

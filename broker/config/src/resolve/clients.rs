@@ -214,23 +214,11 @@ impl Resolver {
         }
     }
 
-    pub(super) fn logins(&mut self) -> Result<Option<Logins>, Refusal> {
-        let Some(users_file) = self.keys.users_file.clone() else {
-            return match self.keys.anonymous_access {
-                None => Ok(None),
-                Some(_) => Err(self
-                    .refuse(
-                        "anonymous_access",
-                        "anonymous_access requires users_file; without that file, clients are not authenticated"
-                            .to_owned(),
-                    )
-                    .cure("set users_file, or remove anonymous_access")),
-            };
-        };
-        Ok(Some(Logins {
-            users_file,
-            anonymous: *self.keys.anonymous_access.get_or_insert(false),
-        }))
+    pub(super) fn logins(&self) -> Option<Logins> {
+        Some(Logins {
+            users_file: self.keys.users_file.clone()?,
+            anonymous: self.keys.anonymous_access == Some(true),
+        })
     }
 
     pub(super) fn web_origins(&self, ports: &[ClientPort]) -> Result<Vec<String>, Refusal> {

@@ -8,8 +8,8 @@ use crate::origin::Origin;
 use crate::paths::{Expansion, Variables, activemq_store, expand};
 use crate::refusal::Refusal;
 
-fn path_keys(keys: &mut Keys) -> [(&'static str, &mut Option<PathBuf>); 7] {
-    [
+fn path_keys(keys: &mut Keys) -> Vec<(&'static str, &mut Option<PathBuf>)> {
+    vec![
         ("directory", &mut keys.directory),
         ("security_token_file", &mut keys.security_token_file),
         ("zk_password_file", &mut keys.zk_password_file),
@@ -17,6 +17,11 @@ fn path_keys(keys: &mut Keys) -> [(&'static str, &mut Option<PathBuf>); 7] {
         ("tls_key", &mut keys.tls_key),
         ("tls_client_ca", &mut keys.tls_client_ca),
         ("users_file", &mut keys.users_file),
+        ("users_properties", &mut keys.users_properties),
+        ("groups_properties", &mut keys.groups_properties),
+        ("certificate_users", &mut keys.certificate_users),
+        ("ldap_ca", &mut keys.ldap_ca),
+        ("ldap_bind_password_file", &mut keys.ldap_bind_password_file),
     ]
 }
 

@@ -20,7 +20,7 @@ impl Resolver {
 
     pub(super) fn warn_of_permissions(&mut self, config: &Config) {
         let has_rules = !config.permissions.is_empty();
-        if !config.clients.is_empty() && config.logins.is_none() {
+        if !config.clients.is_empty() && !config.authentication.is_required() {
             if has_rules {
                 self.warnings.push("there are [[permission]] rules, but no users are configured: every client is the user anonymous, in the group anonymous (set users_file)".to_owned());
             }

@@ -44,6 +44,14 @@ pub enum Denied {
         /// The name that was given.
         user: String,
     },
+    /// The rate limit applies. Holds the seconds until the next attempt.
+    #[doc(hidden)]
+    #[error("too many failed logins: try again in {0} s")]
+    Throttled(u64),
+    /// The credentials could not be checked.
+    #[doc(hidden)]
+    #[error("{0}")]
+    Unavailable(String),
 }
 
 impl From<Login> for Denied {

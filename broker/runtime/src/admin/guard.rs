@@ -28,7 +28,7 @@ pub struct Source {
 
 #[derive(Debug)]
 pub(super) struct Guard {
-    authenticator: Arc<Authenticator>,
+    pub(super) authenticator: Arc<Authenticator>,
     settings: RwLock<Arc<Settings>>,
     /// Signs sessions if there is no token.
     random: Secret,
@@ -148,6 +148,7 @@ impl Guard {
         let credentials = Credentials {
             user: user.to_owned(),
             password: password.to_owned(),
+            certificate: None,
             from: Some(source.address.ip()),
         };
         let principal = self.authenticator.authenticate(&credentials).await?;

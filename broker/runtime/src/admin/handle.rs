@@ -160,6 +160,15 @@ impl AdminHandle {
         &self.shared.monitor
     }
 
+    pub(crate) fn authenticator(&self) -> &Arc<Authenticator> {
+        &self.shared.guard.authenticator
+    }
+
+    /// The failed logins on all ports of this node.
+    pub fn login_failures(&self) -> crate::auth::LoginFailures {
+        self.authenticator().throttle().failures()
+    }
+
     pub(crate) fn incarnation(&self) -> &str {
         &self.shared.incarnation
     }

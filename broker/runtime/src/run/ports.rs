@@ -11,9 +11,9 @@ use super::addresses::Addresses;
 use super::identity::broker_name;
 use super::memory::Shares;
 use super::resolve;
+use crate::auth::Authenticator;
 use crate::connection::Settings;
 use crate::listener::{Port, Reserved};
-use crate::users::Users;
 use replicamq_config::{ANY_ORIGIN, ClientPort, Config, Endpoint};
 use replicamq_transport::tls::Acceptor;
 
@@ -28,9 +28,11 @@ const FAILOVER_INACTIVITY_MS: u64 = 1_500;
 pub(super) async fn reserve(
     config: &Config,
     tls: Option<Arc<Acceptor>>,
+    authenticator: Arc<Authenticator>,
     (addresses, lease): (&watch::Receiver<Addresses>, watch::Receiver<u64>),
 ) -> anyhow::Result<Vec<Reserved>> {
-    let settings = settings(config, tls)?
+    let settings = settings(config, tls)
+        .with_users(authenticator)
         .with_addresses(addresses.clone())
         .with_lease(lease);
     let mut reserved = Vec::new();
@@ -64,7 +66,7 @@ fn configured(port: &ClientPort, settings: &Settings) -> Port {
 }
 
 /// What is so at every port.
-fn settings(config: &Config, tls: Option<Arc<Acceptor>>) -> anyhow::Result<Settings> {
+fn settings(config: &Config, tls: Option<Arc<Acceptor>>) -> Settings {
     let usual = stomp::Settings::default();
     let stomp = stomp::Settings {
         heart_beat: stomp::HeartBeat {
@@ -99,9 +101,7 @@ fn settings(config: &Config, tls: Option<Arc<Acceptor>>) -> anyhow::Result<Setti
         any: config.web_origins.iter().any(is_any),
         listed: config.web_origins.clone(),
     };
-    let users = config.logins.clone().map(Users::new).transpose()?;
-    Ok(Settings::new(session)
+    Settings::new(session)
         .with_shares(shares)
         .with_entry(tls, origins)
-        .with_users(users))
 }

@@ -76,7 +76,12 @@ impl From<&Refusal> for Exception {
 
 impl From<&Denied> for Exception {
     fn from(denied: &Denied) -> Self {
-        Self::new(Class::Security, denied.to_string())
+        // Applications give up after a security exception, but an outage ends by itself.
+        let class = match denied {
+            Denied::Unavailable(_) => Class::Jms,
+            Denied::Anonymous | Denied::Unknown { .. } | Denied::Throttled(_) => Class::Security,
+        };
+        Self::new(class, denied.to_string())
     }
 }
 

@@ -1,0 +1,85 @@
+//! The sources of identity: user files, client certificates and LDAP.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use crate::Secret;
+
+/// The default of `login_failures_max`.
+pub(crate) const LOGIN_FAILURES_MAX: u32 = 10;
+
+/// How clients and operators are authenticated.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Authentication {
+    /// `NAME:HASH:GROUPS` lines.
+    pub users_file: Option<PathBuf>,
+    /// ActiveMQ's `user=password` lines.
+    pub users_properties: Option<PathBuf>,
+    /// ActiveMQ's `group=user,user` lines. They apply to the users of every source.
+    pub groups_properties: Option<PathBuf>,
+    pub certificates: Option<CertificateLogin>,
+    pub ldap: Option<Ldap>,
+    /// Admits clients that send neither a name nor a password.
+    pub anonymous: bool,
+    /// Failed logins per minute for one user from one address; 0 means no limit.
+    pub failures_max: u32,
+}
+
+/// How a client certificate's subject becomes a user name.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum CertificateLogin {
+    /// The subject's CN is the name.
+    CommonName,
+    /// A file of `user=DN` lines maps subjects to names.
+    Listed(PathBuf),
+}
+
+/// A directory that verifies passwords by search and bind.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Ldap {
+    /// `ldap://host:port` or `ldaps://host:port`, in order of preference. Never empty.
+    pub urls: Vec<String>,
+    pub start_tls: bool,
+    /// `None`: the system's certificate authorities.
+    pub ca: Option<PathBuf>,
+    /// The DN and password for searches; `None` searches anonymously.
+    pub bind: Option<(String, Secret)>,
+    pub user_base: String,
+    /// Contains `{0}`, the user name.
+    pub user_filter: String,
+    /// An attribute of the user's entry that lists groups.
+    pub user_group_attribute: Option<String>,
+    /// `None`: groups are not searched.
+    pub group_base: Option<String>,
+    /// Contains `{0}`, the user's DN, or `{1}`, the user name.
+    pub group_filter: String,
+    /// Contains `{0}`, a group's DN.
+    pub nested_group_filter: Option<String>,
+    pub group_attribute: String,
+    /// For one login at one server.
+    pub timeout: Duration,
+}
+
+impl Authentication {
+    /// Whether any source of users is configured. Without one, every client may connect.
+    pub fn is_required(&self) -> bool {
+        self.users_file.is_some()
+            || self.users_properties.is_some()
+            || self.certificates.is_some()
+            || self.ldap.is_some()
+    }
+}
+
+impl Default for Authentication {
+    fn default() -> Self {
+        Self {
+            users_file: None,
+            users_properties: None,
+            groups_properties: None,
+            certificates: None,
+            ldap: None,
+            anonymous: false,
+            failures_max: LOGIN_FAILURES_MAX,
+        }
+    }
+}

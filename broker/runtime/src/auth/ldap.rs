@@ -1,0 +1,183 @@
+//! Verifies passwords at an LDAP directory: search for the user's entry, bind as that entry, and search for its groups.
+//!
+//! A client's text reaches a server only as an escaped filter value or as a password. The DN of a bind is the one that
+//! the server returned.
+
+mod search;
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+
+use anyhow::Context;
+use ldap3::{LdapConnAsync, LdapConnSettings};
+use replicamq_config::Ldap;
+use replicamq_transport::clock::monotonic_ms;
+use replicamq_transport::tls::Trust;
+use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::time::timeout;
+
+use super::expiring::Expiring;
+use super::sources::Invalid;
+use super::{Fingerprint, LoginError};
+pub(super) use search::Entry;
+
+/// How long a verified password and a user's groups are used without asking again.
+const CACHE_MS: u64 = 30_000;
+/// How long a user's last known entry stands in for servers that do not answer.
+const STALE_MS: u64 = 3_600_000;
+const CACHED_MAX: usize = 20_000;
+const CONNECTIONS_MAX: usize = 16;
+/// Longer names and passwords are denied without a request.
+const TEXT_BYTES_MAX: usize = 1024;
+
+type Found = Option<Arc<Entry>>;
+
+pub(super) struct Directory {
+    config: Ldap,
+    settings: LdapConnSettings,
+    connections: Semaphore,
+    /// The server that answered last.
+    preferred: AtomicUsize,
+    /// By the salted digest of name and password.
+    logins: Expiring<Fingerprint, Arc<Entry>>,
+    /// By name, with the time at which to ask again.
+    users: Expiring<String, (Found, u64)>,
+}
+
+/// Clients get no details, which are in the log.
+fn unavailable() -> LoginError {
+    LoginError::Unavailable("the broker cannot use its LDAP server: try again later".to_owned())
+}
+
+impl Directory {
+    pub(super) fn new(config: &Ldap) -> Result<Self, Invalid> {
+        search::check_filters(config)?;
+        let mut settings = LdapConnSettings::new().set_starttls(config.start_tls);
+        if config.start_tls || config.urls.iter().any(|url| url.starts_with("ldaps:")) {
+            let trust = Trust {
+                ca: config.ca.clone(),
+                ..Trust::default()
+            };
+            settings = settings.set_config(trust.config().map_err(|error| Invalid {
+                key: "ldap_ca",
+                problem: format!("cannot load the CA certificates for LDAP: {error:#}"),
+                hint: "set ldap_ca to the PEM file of the CA that signed the LDAP server's certificate",
+            })?);
+        }
+        Ok(Self {
+            config: config.clone(),
+            settings,
+            connections: Semaphore::new(CONNECTIONS_MAX),
+            preferred: AtomicUsize::new(0),
+            logins: Expiring::new(CACHED_MAX),
+            users: Expiring::new(CACHED_MAX),
+        })
+    }
+
+    /// Waits for the right to open a connection.
+    pub(super) async fn turn(&self) -> Result<SemaphorePermit<'_>, LoginError> {
+        match timeout(self.config.timeout * 2, self.connections.acquire()).await {
+            Ok(Ok(turn)) => Ok(turn),
+            _ => Err(unavailable()),
+        }
+    }
+
+    pub(super) fn cached_login(&self, digest: &Fingerprint) -> Found {
+        self.logins.get(digest, monotonic_ms())
+    }
+
+    /// `None` for an unknown user or a wrong password. The caller holds a [turn](Self::turn).
+    pub(super) async fn login(
+        &self,
+        name: &str,
+        password: &str,
+        digest: Fingerprint,
+    ) -> Result<Found, LoginError> {
+        if password.is_empty() || name.len().max(password.len()) > TEXT_BYTES_MAX {
+            return Ok(None);
+        }
+        let found = self.ask(name, Some(password)).await?;
+        if let Some(entry) = &found {
+            let expires_ms = monotonic_ms() + CACHE_MS;
+            self.logins.insert(digest, Arc::clone(entry), expires_ms);
+            self.remember(name, found.clone());
+            self.remember(&entry.name, found.clone());
+        }
+        Ok(found)
+    }
+
+    /// A user's present entry, without a password.
+    pub(super) async fn look_up(&self, name: &str) -> Result<Found, LoginError> {
+        let known = || self.users.get(&name.to_owned(), monotonic_ms());
+        let fresh = || known().filter(|(_, until_ms)| monotonic_ms() < *until_ms);
+        if let Some((found, _)) = fresh() {
+            return Ok(found);
+        }
+        let asked = async {
+            let _turn = self.turn().await?;
+            if let Some((found, _)) = fresh() {
+                return Ok(found);
+            }
+            let found = self.ask(name, None).await?;
+            self.remember(name, found.clone());
+            Ok(found)
+        };
+        asked.await.or_else(|error: LoginError| {
+            let (found, _) = known().ok_or(error)?;
+            self.remember(name, found.clone());
+            Ok(found)
+        })
+    }
+
+    fn remember(&self, name: &str, found: Found) {
+        let now_ms = monotonic_ms();
+        let value = (found, now_ms + CACHE_MS);
+        self.users.insert(name.to_owned(), value, now_ms + STALE_MS);
+    }
+
+    /// Tries each server once.
+    async fn ask(&self, name: &str, password: Option<&str>) -> Result<Found, LoginError> {
+        let urls = &self.config.urls;
+        let servers = urls.iter().enumerate().cycle();
+        for (index, url) in servers.skip(self.preferred.load(Relaxed)).take(urls.len()) {
+            let asking = Box::pin(self.ask_server(url, name, password));
+            match timeout(self.config.timeout, asking).await {
+                Ok(Ok(entry)) => {
+                    self.preferred.store(index, Relaxed);
+                    return Ok(entry.map(Arc::new));
+                }
+                Ok(Err(error)) => tracing::error!("LDAP server {url}: {error:#}"),
+                Err(_) => tracing::error!("LDAP server {url} did not answer within ldap_timeout"),
+            }
+        }
+        Err(unavailable())
+    }
+
+    async fn ask_server(
+        &self,
+        url: &str,
+        name: &str,
+        password: Option<&str>,
+    ) -> anyhow::Result<Option<Entry>> {
+        let connected = LdapConnAsync::with_settings(self.settings.clone(), url).await;
+        let (connection, mut ldap) = connected.context("cannot connect")?;
+        let requests = async {
+            let entry = search::user(&mut ldap, &self.config, name, password).await;
+            // The result is known, whether or not the server takes the notice.
+            drop(ldap.unbind().await);
+            entry
+        };
+        let driver = async {
+            if let Err(error) = connection.drive().await {
+                tracing::debug!("the connection to {url} failed: {error}");
+            }
+            // Pending requests fail when the connection is dropped.
+            std::future::pending().await
+        };
+        // The connection is not needed after the requests.
+        tokio::select! {
+            entry = requests => entry,
+            never = driver => never,
+        }
+    }
+}

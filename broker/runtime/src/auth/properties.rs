@@ -1,0 +1,48 @@
+//! Reads Java properties files. Error messages never quote a value, because it may be a password.
+
+use std::collections::BTreeMap;
+
+use java_properties::{LineContent, PropertiesIter};
+use replicamq_config::users::FILE_BYTES_MAX;
+use replicamq_config::{BOM, read_java_text, text_lines, trim_text};
+
+use super::sources::{Invalid, NamedFile};
+
+/// Each key's value and line number.
+pub(super) type Properties = BTreeMap<String, (String, usize)>;
+
+/// As in Java, the last line of a repeated key wins.
+pub(super) fn read(file: NamedFile<'_>, warnings: &mut Vec<String>) -> Result<Properties, Invalid> {
+    let text =
+        read_java_text(file.path, FILE_BYTES_MAX).map_err(|error| file.unreadable(&error))?;
+    let lines: Vec<&str> = text_lines(&text).collect();
+    let is_comment = |number: usize| {
+        let line = lines.get(number.wrapping_sub(1));
+        line.is_some_and(|line| trim_text(line).starts_with(['#', '!']))
+    };
+    // The byte order mark makes the library decode UTF-8.
+    let marked = format!("{BOM}{text}");
+    let mut properties = Properties::new();
+    for line in PropertiesIter::new(marked.as_bytes()) {
+        let line = match line.map_err(|error| error.line_number().unwrap_or(0)) {
+            Ok(line) => line,
+            // Unlike Java, the library decodes escapes in comments, such as the `\u` of `C:\users`.
+            Err(number) if is_comment(number) => continue,
+            Err(number) => {
+                let problem = format!("line {number} has an invalid \\u escape");
+                let hint = "write a backslash as \\\\, and other characters as they are in UTF-8";
+                return Err(file.invalid(&problem, hint));
+            }
+        };
+        let number = line.line_number();
+        if let LineContent::KVPair(key, value) = line.consume_content()
+            && !trim_text(&key).is_empty()
+            && let Some((_, first)) = properties.insert(trim_text(&key).to_owned(), (value, number))
+        {
+            let problem =
+                format!("line {first} is ignored, because line {number} has the same name");
+            warnings.push(file.describe(&problem));
+        }
+    }
+    Ok(properties)
+}

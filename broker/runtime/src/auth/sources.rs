@@ -1,0 +1,99 @@
+//! The configured sources of users, loaded and validated as a unit.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use replicamq_config::{Authentication, CertificateLogin, Loaded, Refusal, TextError};
+use replicamq_transport::renewed::Renewed;
+
+use super::files::Files;
+use super::ldap::Directory;
+use super::{Identity, LoginError};
+
+/// A setting, or a file that it names, cannot be used.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{problem}; {hint}")]
+pub(crate) struct Invalid {
+    pub(super) key: &'static str,
+    pub(super) problem: String,
+    pub(super) hint: &'static str,
+}
+
+/// A file, with the key that names it.
+#[derive(Clone, Copy)]
+pub(super) struct NamedFile<'a> {
+    pub(super) key: &'static str,
+    pub(super) path: &'a Path,
+}
+
+impl NamedFile<'_> {
+    pub(super) fn describe(self, problem: &str) -> String {
+        format!("{} = {}: {problem}", self.key, self.path.display())
+    }
+
+    pub(super) fn invalid(self, problem: &str, hint: &'static str) -> Invalid {
+        Invalid {
+            key: self.key,
+            problem: self.describe(problem),
+            hint,
+        }
+    }
+
+    pub(super) fn unreadable(self, error: &TextError) -> Invalid {
+        let hint = error.hint_or("specify a file that this user can read");
+        self.invalid(&error.to_string(), hint)
+    }
+}
+
+pub(crate) struct Sources {
+    pub(super) config: Authentication,
+    pub(super) files: Renewed<Arc<Files>, Invalid>,
+    pub(super) directory: Option<Directory>,
+}
+
+impl Sources {
+    /// Reads files, and contacts no server.
+    pub(crate) fn load(config: &Authentication) -> Result<Self, Invalid> {
+        let subjects = match &config.certificates {
+            Some(CertificateLogin::Listed(path)) => Some(path),
+            Some(CertificateLogin::CommonName) | None => None,
+        };
+        let paths = [
+            &config.users_file,
+            &config.users_properties,
+            &config.groups_properties,
+        ];
+        let paths = paths.into_iter().flatten().chain(subjects).cloned();
+        let owned = config.clone();
+        let read = move || Files::read(&owned, &mut Vec::new()).map(Arc::new);
+        Ok(Self {
+            config: config.clone(),
+            files: Renewed::new("the users file", paths.collect(), read)?,
+            directory: config.ldap.as_ref().map(Directory::new).transpose()?,
+        })
+    }
+
+    /// Finds a user without checking a password.
+    pub(super) async fn identity(&self, name: &str) -> Result<Option<Identity>, LoginError> {
+        let files = self.files.get().await;
+        match (files.identity(name), &self.directory) {
+            (None, Some(directory)) => {
+                let entry = directory.look_up(name).await?;
+                Ok(entry.and_then(|entry| files.directory_identity(&entry)))
+            }
+            (identity, _) => Ok(identity),
+        }
+    }
+}
+
+/// Rejects a configuration whose sources of users cannot be loaded, and returns warnings about them.
+pub(crate) fn check(loaded: &Loaded) -> Result<Vec<String>, Refusal> {
+    let config = &loaded.config.authentication;
+    let refuse = |invalid: Invalid| loaded.refuse(invalid.key, invalid.problem, invalid.hint);
+    let mut warnings = Vec::new();
+    Files::read(config, &mut warnings).map_err(refuse)?;
+    if let Some(ldap) = &config.ldap {
+        Directory::new(ldap).map_err(refuse)?;
+    }
+    Ok(warnings)
+}

@@ -1,0 +1,152 @@
+//! A connection's login, and its recheck after each reload.
+
+use std::future::pending;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use replicamq_core::{Command, Peer};
+use replicamq_protocols::session::{Denied, Login};
+use replicamq_transport::stream::Stream;
+use tokio::sync::watch;
+
+use super::{Conversation, End};
+use crate::auth::{Authenticator, Credentials, Grant, LoginError};
+use crate::local::LocalConnection;
+
+/// Most failures are answered from memory. The pause keeps a client that retries at once from flooding the log.
+const FAILURE_PAUSE: Duration = Duration::from_millis(100);
+
+/// The identity of one connection to a broker that authenticates clients.
+pub(super) struct Identity {
+    authenticator: Arc<Authenticator>,
+    grant: watch::Sender<Option<Grant>>,
+}
+
+impl Identity {
+    pub(super) fn new(authenticator: &Arc<Authenticator>) -> Self {
+        Self {
+            authenticator: Arc::clone(authenticator),
+            grant: watch::Sender::new(None),
+        }
+    }
+
+    async fn log_in(&self, credentials: Credentials) -> Result<Grant, Denied> {
+        let error = match self.authenticator.login(&credentials).await {
+            Ok(grant) => return Ok(grant),
+            Err(error) => error,
+        };
+        tokio::time::sleep(FAILURE_PAUSE).await;
+        let Credentials { user, password, .. } = credentials;
+        Err(match error {
+            LoginError::Denied => Login { user, password }.into(),
+            LoginError::Throttled(wait) => Denied::Throttled(wait.as_secs() + 1),
+            LoginError::Unavailable(reason) => Denied::Unavailable(reason),
+        })
+    }
+
+    /// Passes changed groups to the core after each reload. Returns when the connection has to be closed.
+    ///
+    /// It runs beside the conversation, so that it also ends one that is blocked.
+    async fn watch(&self, local: &LocalConnection, from: SocketAddr) -> End {
+        let mut logins = self.grant.subscribe();
+        loop {
+            let grant = logins.borrow_and_update().clone();
+            let rechecked = async {
+                let Some(grant) = grant else {
+                    return pending().await;
+                };
+                self.authenticator.reloaded_since(grant.generation).await;
+                let now = Box::pin(self.authenticator.recheck(&grant)).await;
+                (grant.principal, now)
+            };
+            // An OpenWire client may log in again after a refusal, which makes a recheck obsolete.
+            let (before, now) = tokio::select! {
+                biased;
+                _ = logins.changed() => continue,
+                rechecked = rechecked => rechecked,
+            };
+            let grant = match now {
+                Ok(grant) => grant,
+                Err(reason) => {
+                    let (user, connection) = (before.name.as_str(), local.id().0);
+                    tracing::warn!(target: "audit", user, %from, action = "disconnect", connection, reason, "revoked a login");
+                    return End::Revoked;
+                }
+            };
+            let principal = Arc::clone(&grant.principal);
+            self.grant.send_replace(Some(grant));
+            if principal != before {
+                let commands = vec![Command::SetPrincipal(Some(principal))];
+                if Box::pin(local.submit(commands, 0)).await.is_err() {
+                    return End::Retired;
+                }
+            }
+        }
+    }
+}
+
+impl Conversation<'_> {
+    /// Runs until the conversation ends or its login is revoked.
+    pub(super) async fn run_while_authenticated(&mut self) -> Result<(), End> {
+        let (identity, local, from) = (self.identity, self.local, self.address);
+        let mut revoked = identity.map(|identity| Box::pin(identity.watch(local, from)));
+        let revoked = async {
+            match &mut revoked {
+                Some(revoked) => revoked.await,
+                None => pending().await,
+            }
+        };
+        // A cancelled conversation writes nothing more: its socket is closed.
+        tokio::select! {
+            biased;
+            end = revoked => Err(end),
+            end = self.run() => end,
+        }
+    }
+
+    /// Checks the login that the session has just read, if any. Returns whether the client was refused.
+    pub(super) async fn denies(&mut self) -> Result<bool, End> {
+        let Some(Login { user, password }) = self.session.login() else {
+            return Ok(false);
+        };
+        let mut principal = None;
+        if let Some(identity) = self.identity {
+            let login = Box::pin(identity.log_in(Credentials {
+                user,
+                password,
+                certificate: certificate(&self.stream),
+                from: Some(self.address.ip()),
+            }));
+            match self.keeping_alive(login).await? {
+                Ok(grant) => {
+                    principal = Some(Arc::clone(&grant.principal));
+                    identity.grant.send_replace(Some(grant));
+                }
+                Err(denied) => {
+                    let from = self.out.write.len();
+                    self.session.deny(denied, &mut self.out);
+                    self.enclose(from);
+                    return Ok(true);
+                }
+            }
+        }
+        for command in &mut self.out.commands {
+            if let Command::Connect { peer, .. } = command {
+                if let Some(principal) = &principal {
+                    *peer = Peer::of(Some(&principal.name));
+                }
+                peer.address = Some(self.address);
+                peer.principal.clone_from(&principal);
+            }
+        }
+        Ok(false)
+    }
+}
+
+fn certificate(stream: &Stream) -> Option<Vec<u8>> {
+    match stream {
+        Stream::Plain(_) => None,
+        Stream::Tls(stream) => Some(stream.get_ref().1.peer_certificates()?.first()?.to_vec()),
+    }
+}
