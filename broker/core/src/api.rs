@@ -1,6 +1,8 @@
 //! The types that cross the boundary of the core: commands in, effects out.
 
 pub(crate) mod address;
+#[doc(hidden)]
+pub mod admin;
 pub(crate) mod audit;
 pub(crate) mod command;
 pub(crate) mod cron;

@@ -21,6 +21,7 @@ use crate::state::duplicate::Duplicates;
 use crate::state::entry::Memory;
 use crate::state::outbox::{Outbox, Safe};
 use crate::state::queue::feed::{Feed, Lane, SharedName};
+use crate::state::statistics::Traffic;
 use crate::state::topic::Topic;
 use crate::state::topic::collection::{Collection, DurableKey};
 use crate::state::transaction::Transaction;
@@ -29,6 +30,7 @@ use crate::util::names::Names;
 use crate::util::slab::{Key, Slab};
 use admin::advisory::{Advisories, Change};
 use admin::operate::Operating;
+use admin::request::Requests;
 use body::Transfers;
 use destinations::temporary::Temporaries;
 use inbound::produce::Producers;
@@ -137,6 +139,8 @@ pub struct Broker {
     listened: Vec<Key<Feed>>,
     /// What operators wait for.
     operations: Vec<Operating>,
+    requests: Requests,
+    traffic: Traffic,
     sweep: Option<Sweep>,
     /// Others that were begun, and whose turn was last.
     sweeps: BTreeMap<Key<Feed>, Sweep>,
@@ -171,6 +175,7 @@ enum LoadFor {
     Failed(Key<Feed>),
     Recount,
     Operation,
+    Request,
     Chunk(ConnectionId),
     Release,
 }
@@ -415,6 +420,8 @@ impl Broker {
         let origin = Origin::new(self.epoch, id, self.limits.compatibility);
         let key = self.clients.connect(id, (client_id, name, peer), origin);
         self.clients.connections[key].rights = rights;
+        self.clients.connections[key].connected_ms = self.now_ms;
+        self.traffic.connections += 1;
         self.tell_connection(key, Change::Made);
         Ok(Safe::Now)
     }

@@ -28,6 +28,8 @@ mod util;
 pub use access::Principal;
 pub use api::address::{Address, DestinationKind};
 #[doc(hidden)]
+pub use api::admin;
+#[doc(hidden)]
 pub use api::audit::{Actor, AuditEvent, AuditOutcome, ClientAction, Denial};
 #[doc(hidden)]
 pub use api::command::BodyStep;
@@ -73,6 +75,8 @@ pub use policy::letters::DeadLetterQueue;
 #[doc(hidden)]
 pub use policy::permission::{Permission, Permissions, Scope};
 pub use policy::{Policies, Policy, Rule, Settings};
+#[doc(hidden)]
+pub use selector::dead_letter_keys;
 pub use selector::limits::{SELECTOR_BYTES_MAX, SELECTOR_DEPTH_MAX, SELECTOR_RUN_CHARACTERS_MAX};
 pub use selector::{
     Identifier, JmsHeader, Redelivery, Selector, SelectorError, SelectorFault, StringNumbers,

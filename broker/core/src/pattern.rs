@@ -87,6 +87,14 @@ impl Pattern {
     }
 }
 
+impl std::fmt::Display for Pattern {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let parts = self.parts.iter().map(|part| &**part);
+        let parts: Vec<&str> = parts.chain(self.is_open.then_some(REST)).collect();
+        f.write_str(&parts.join("."))
+    }
+}
+
 /// Whether a name has a wildcard among its parts.
 pub(crate) fn is_wild(name: &str) -> bool {
     name.split('.').any(|part| part == PART || part == REST)

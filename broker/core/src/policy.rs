@@ -198,6 +198,21 @@ impl Policies {
             .any(|after_ms| after_ms > 0)
     }
 
+    /// Whether some destination's dead letters go to this queue.
+    pub(crate) fn takes_dead_letters(&self, queue: &str) -> bool {
+        let rules = self.rules.iter();
+        let named = rules.filter_map(|rule| rule.settings.dead_letter_queue.as_ref());
+        named.chain([&self.usual.dead_letter_queue]).any(|letters| {
+            let applies =
+                |kind, name| self.of(Address { kind, name }).dead_letter_queue == *letters;
+            letters.origin_of(queue).is_some_and(|name| {
+                name.is_empty()
+                    || applies(DestinationKind::Queue, name)
+                    || applies(DestinationKind::Topic, name)
+            })
+        })
+    }
+
     /// What is so where no rule says anything.
     pub(crate) fn usual(&self) -> Arc<Policy> {
         Arc::clone(&self.usual)

@@ -65,7 +65,7 @@ use parser::Parser;
 pub use error::{SelectorError, SelectorFault};
 pub use identifier::{Identifier, JmsHeader};
 pub(crate) use message::property;
-pub use message::{Redelivery, message_value};
+pub use message::{Redelivery, dead_letter_keys, message_value};
 pub use value::Value;
 
 /// ActiveMQ and Artemis choose the reading of texts in front of the selector.
@@ -104,7 +104,8 @@ impl Selector {
     }
 
     /// The same in a dialect.
-    pub(crate) fn parse_in(
+    #[doc(hidden)]
+    pub fn parse_in(
         text: &str,
         strings: StringNumbers,
         dialect: Compatibility,

@@ -1,5 +1,6 @@
 //! The loop's body: events in, effects out, nothing else.
 
+mod admin;
 mod disk;
 mod format;
 mod reconfigure;

@@ -1,5 +1,6 @@
 //! Converts between stored messages and owned Rust values, for the in-process client.
 
+mod preview;
 mod value;
 
 #[cfg(test)]
@@ -17,6 +18,8 @@ use crate::openwire::{TEXT_BYTES_MAX, Unfit, take_schedule, text};
 use crate::plain::{self, Unreadable};
 use crate::transform;
 
+#[doc(hidden)]
+pub use preview::Preview;
 pub use value::{Body, OpaqueKind, Value};
 
 /// The JMS default.

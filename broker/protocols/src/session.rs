@@ -112,6 +112,16 @@ impl Session {
         }
     }
 
+    /// The name of the client's protocol; empty until it is detected.
+    #[doc(hidden)]
+    pub fn protocol(&self) -> &'static str {
+        match &self.0 {
+            Speaking::Nothing(_) => "",
+            Speaking::Stomp(_) => "stomp",
+            Speaking::OpenWire(_) => "openwire",
+        }
+    }
+
     /// Who wants to connect, told once. Without [`Session::deny`] anybody may.
     pub fn login(&mut self) -> Option<Login> {
         match &mut self.0 {

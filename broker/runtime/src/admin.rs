@@ -24,7 +24,7 @@ mod reload;
 mod server;
 mod transactions;
 
-use replicamq_core::{Decision, DestinationStatus, DurableStatus, Operation, Progress, Xid};
+use replicamq_core::{Decision, Operation, Progress, Xid};
 use replicamq_proto::admin::v1 as wire;
 use replicamq_quorum::NodeId;
 use tokio::sync::oneshot;
@@ -56,18 +56,6 @@ pub(crate) type Reply<T> = oneshot::Sender<Result<T, AdminError>>;
 #[derive(Debug)]
 pub(crate) enum Asked {
     Status(Reply<Answer>),
-    /// The next page, from behind the last of the one before on.
-    Destinations {
-        last: Option<DestinationStatus>,
-        limit: usize,
-        answer: Reply<Vec<DestinationStatus>>,
-    },
-    /// The same of durable subscriptions.
-    Durables {
-        last: Option<DurableStatus>,
-        limit: usize,
-        answer: Reply<Vec<DurableStatus>>,
-    },
     Transfer {
         to: Option<NodeId>,
         dry_run: bool,
@@ -99,8 +87,6 @@ impl Asked {
     pub(crate) fn fail(self, error: AdminError) {
         match self {
             Self::Status(answer) => drop(answer.send(Err(error))),
-            Self::Destinations { answer, .. } => drop(answer.send(Err(error))),
-            Self::Durables { answer, .. } => drop(answer.send(Err(error))),
             Self::Transfer { answer, .. } => drop(answer.send(Err(error))),
             Self::Operate { answer, .. } => drop(answer.send(Err(error))),
             Self::Transactions { answer, .. } => drop(answer.send(Err(error))),

@@ -107,6 +107,7 @@ impl Broker {
         let connector = self.state.borrow().connector()?;
         let peer = Peer {
             principal: Some(Arc::new(Principal::system("system"))),
+            protocol: "in-process",
             ..Peer::default()
         };
         Connection::open(&connector, client_id, peer).await

@@ -42,7 +42,10 @@ impl World {
             | ClientEffect::Hold { connection }
             | ClientEffect::Resume { connection } => *connection,
             ClientEffect::Deliver(delivery) => delivery.connection,
-            ClientEffect::Load(_) | ClientEffect::Operated { .. } | ClientEffect::Note(_) => return,
+            ClientEffect::Load(_)
+            | ClientEffect::Operated { .. }
+            | ClientEffect::Answered { .. }
+            | ClientEffect::Note(_) => return,
         };
         match &effect {
             ClientEffect::Receipt { receipt, .. } => {
@@ -64,6 +67,7 @@ impl World {
             | ClientEffect::Hold { .. }
             | ClientEffect::Resume { .. }
             | ClientEffect::Operated { .. }
+            | ClientEffect::Answered { .. }
             | ClientEffect::Load(_)
             | ClientEffect::Note(_) => {}
         }

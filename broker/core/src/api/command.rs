@@ -184,6 +184,12 @@ pub struct Peer {
     /// The verified identity; `None` if the broker does not authenticate clients.
     #[doc(hidden)]
     pub principal: Option<Arc<Principal>>,
+    /// `openwire`, `stomp`, `http` or `in-process`.
+    #[doc(hidden)]
+    pub protocol: &'static str,
+    /// The scheme of its connector; empty without a client socket.
+    #[doc(hidden)]
+    pub transport: &'static str,
 }
 
 impl Peer {

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use replicamq_proto::store::v1::Message;
 use thiserror::Error;
 
+use crate::api::admin::{Failure, Response};
 use crate::api::audit::AuditEvent;
 use crate::api::command::Peer;
 use crate::api::ids::{ConnectionId, DeliveryId, Receipt, SubscriptionId};
@@ -98,6 +99,14 @@ pub enum Effect {
         token: u64,
         /// How far it came, or why it cannot be done.
         outcome: Operated,
+    },
+    /// The answer to [`Broker::request`](crate::Broker::request).
+    #[doc(hidden)]
+    Answered {
+        /// The token of the request.
+        token: u64,
+        /// Its result.
+        outcome: Box<Result<Response, Failure>>,
     },
     /// Tell the operators.
     Note(Note),

@@ -11,6 +11,7 @@ use thiserror::Error;
 
 use crate::api::address::{Address, DestinationKind};
 use crate::broker::admin::advisory::Advisories;
+use crate::broker::admin::request::Requests;
 use crate::broker::body::Transfers;
 use crate::broker::destinations::evict::Eviction;
 use crate::broker::destinations::temporary::Temporaries;
@@ -42,6 +43,7 @@ use crate::state::entry::Memory;
 use crate::state::outbox::Outbox;
 use crate::state::queue::feed::{Cursors, Durable, Feed, Owner, Queue};
 use crate::state::queue::marks::Marks;
+use crate::state::statistics::Traffic;
 use crate::state::topic::Topic;
 use crate::state::topic::collection::{Collection, DurableKey};
 use crate::state::transaction::branch::Branches;
@@ -266,6 +268,8 @@ impl Broker {
             recounts: Recounts::default(),
             listened: Vec::new(),
             operations: Vec::new(),
+            requests: Requests::default(),
+            traffic: Traffic::default(),
             sweep: None,
             sweeps: BTreeMap::new(),
             swept_last: None,

@@ -102,6 +102,7 @@ impl Broker {
         self.read_chunks(effects);
         self.release_on(effects);
         self.sweep_committed(effects);
+        self.requests_committed(effects);
         if !self.operations.is_empty() {
             self.operate_on(effects);
         }
@@ -172,6 +173,7 @@ impl Broker {
             }
             Some(LoadFor::Release) => self.release_loaded((pairs, more), effects),
             Some(LoadFor::Recount) => self.recount_loaded((pairs, more), effects),
+            Some(LoadFor::Request) => self.request_loaded(token, (pairs, more), effects),
             Some(LoadFor::Operation) => self.operation_loaded(token, pairs, more, effects),
         }
         if !self.operations.is_empty() {

@@ -29,6 +29,18 @@ impl DeadLetterQueue {
     pub(crate) fn of(&self, name: &str) -> Option<String> {
         self.0.as_ref().map(|own| own.replace(ORIGIN, name))
     }
+
+    /// The inverse of [`Self::of`]. The name is empty if all destinations share the queue.
+    pub(crate) fn origin_of<'a>(&self, queue: &'a str) -> Option<&'a str> {
+        let own = self.0.as_deref()?;
+        let Some((prefix, _)) = own.split_once(ORIGIN) else {
+            return (own == queue).then_some("");
+        };
+        let rest = queue.strip_prefix(prefix)?;
+        let stars = own.matches(ORIGIN).count();
+        let name = rest.get(..(queue.len() + stars).checked_sub(own.len())? / stars)?;
+        (!name.is_empty() && own.replace(ORIGIN, name) == queue).then_some(name)
+    }
 }
 
 #[cfg(test)]

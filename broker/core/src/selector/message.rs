@@ -46,6 +46,17 @@ pub(crate) fn property<'v>(message: &'v Message, name: &str) -> Value<'v> {
     }
 }
 
+/// The values that selectors see for `JMSDestination` and for the property `cause`, if that is a string.
+pub fn dead_letter_keys(message: &Message, cause: &str) -> (String, Option<String>) {
+    let mut copies = Copies::of(message);
+    let cause = if let Value::Str(text) = property(message, cause) {
+        Some(text.to_owned())
+    } else {
+        copies.properties.remove(cause)
+    };
+    (copies.destination, cause)
+}
+
 /// What has to be copied to be read.
 pub(super) struct Copies {
     properties: BTreeMap<String, String>,

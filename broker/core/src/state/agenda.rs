@@ -35,13 +35,19 @@ pub(crate) struct Errand {
     pub(crate) jobs_end: u64,
     /// …and begins once this batch is committed, which has the last of them.
     pub(crate) after: u64,
-    /// Who is told of its end.
-    pub(crate) client: Actor,
-    pub(crate) receipt: Option<Receipt>,
+    pub(crate) requester: Requester,
     /// The client's rights when it asked; `None` if it may see and remove every job.
     pub(crate) rights: Option<Arc<Rights>>,
     /// The jobs that it has listed or removed so far.
     pub(crate) count: u64,
+}
+
+/// The party that is answered when an errand ends.
+#[derive(Debug)]
+pub(crate) enum Requester {
+    Client(Actor, Option<Receipt>),
+    /// The token of an administrative request.
+    Admin(u64),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]

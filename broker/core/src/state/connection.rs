@@ -51,6 +51,7 @@ pub(crate) struct Connection {
     /// `None` if no permission rules restrict it.
     pub(crate) rights: Option<Arc<Rights>>,
     pub(crate) origin: Origin,
+    pub(crate) connected_ms: u64,
     pub(crate) subscriptions: BTreeMap<SubscriptionId, Key<Subscription>>,
     pub(crate) transactions: BTreeMap<TransactionId, Key<Transaction>>,
     /// Branches that it began and does no more in, until they are prepared or over.
@@ -178,6 +179,8 @@ pub(crate) struct Subscription {
     pub(crate) dropped: u64,
     /// Copies that came.
     pub(crate) arrived: u64,
+    /// Deliveries that it has been given.
+    pub(crate) dispatched: u64,
     pub(crate) browse: Option<Browse>,
     share: Option<Share>,
     /// If it is to several destinations.
@@ -216,6 +219,7 @@ impl Subscription {
             overflow_since_ms: None,
             dropped: 0,
             arrived: 0,
+            dispatched: 0,
             browse: new.browse,
             share: None,
             bundle: None,
@@ -346,6 +350,7 @@ impl Clients {
             peer,
             rights: None,
             origin,
+            connected_ms: 0,
             subscriptions: BTreeMap::new(),
             transactions: BTreeMap::new(),
             left: BTreeSet::new(),

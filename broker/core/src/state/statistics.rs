@@ -1,4 +1,21 @@
-//! Per-destination counters that only statistics queries read. They start at zero with each master.
+//! Counters that only statistics and administrative queries read. They start at zero with each master.
+
+/// Counts for the whole broker, which outlive destinations and connections.
+#[derive(Debug, Default)]
+pub(crate) struct Traffic {
+    pub(crate) enqueued: u64,
+    pub(crate) dequeued: u64,
+    pub(crate) connections: u64,
+}
+
+/// The cached result of reading a destination's oldest message.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Oldest {
+    /// The result is valid while `Broker::oldest_stamp` returns this.
+    pub(crate) stamp: u64,
+    pub(crate) sequence: u64,
+    pub(crate) arrival_ms: u64,
+}
 
 /// Counts expired messages, and measures the time from a message's arrival to its acknowledgement.
 #[derive(Debug, Clone, Copy, Default)]

@@ -15,7 +15,7 @@ use crate::limits::Limits;
 use crate::policy::Policy;
 use crate::state::connection::{Connection, Subscription};
 use crate::state::queue::feed::Feed;
-use crate::state::statistics::Counters;
+use crate::state::statistics::{Counters, Oldest};
 use crate::state::topic::durables::Durables;
 use crate::state::topic::recovery::Recovery;
 use crate::util::crowd::Crowd;
@@ -78,6 +78,7 @@ pub(crate) struct Topic {
     pub(crate) enqueued: u64,
     pub(crate) dequeued: u64,
     pub(crate) counters: Counters,
+    pub(crate) oldest: Option<Oldest>,
     /// Copies that slow subscribers lost.
     pub(crate) dropped: u64,
     /// Stored messages of it may expire.
@@ -110,10 +111,16 @@ impl Topic {
             enqueued: 0,
             dequeued: 0,
             counters: Counters::default(),
+            oldest: None,
             dropped: 0,
             is_mortal,
             expires_first_ms: u64::MAX,
         }
+    }
+
+    /// Its durable and shared subscriptions.
+    pub(crate) fn feeds(&self) -> impl Iterator<Item = Key<Feed>> {
+        self.durables.iter().chain(self.shared.iter().copied())
     }
 
     /// Whether so much is done with that a search for what can be deleted is worth it.

@@ -178,10 +178,7 @@ impl Board {
             Asked::Transfer { .. } | Asked::Transactions { .. } => {
                 asked.fail(AdminError::Refused(reason.to_owned()));
             }
-            Asked::Destinations { .. }
-            | Asked::Durables { .. }
-            | Asked::Operate { .. }
-            | Asked::Run(_) => {
+            Asked::Operate { .. } | Asked::Run(_) => {
                 asked.fail(AdminError::no_master());
             }
         }

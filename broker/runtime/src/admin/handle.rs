@@ -218,6 +218,7 @@ impl AdminHandle {
         let peer = Peer {
             address: self.caller.address,
             principal: Some(Arc::clone(&self.caller.principal)),
+            protocol: "http",
             ..Peer::of(Some(&self.caller.principal.name))
         };
         let connector = self.shared.state.borrow().connector()?;

@@ -1,113 +1,144 @@
 //! Queries and operations that the master answers.
-#![expect(clippy::unused_async, reason = "no call is answered yet")]
+//!
+//! The node's thread only copies bounded pages. Filtering, sorting, decoding and formatting happen here, on the
+//! caller's thread.
 
+mod browse;
+mod causes;
+mod clients;
+mod dead_letters;
+mod destinations;
+mod property;
+mod scheduled;
+mod send;
+mod stalls;
+
+use std::time::Duration;
+
+use replicamq_core::admin::{Destination, Failure, Request, Response};
+use replicamq_core::{Broker, DestinationKind, Refusal};
 use replicamq_proto::admin::v1 as wire;
+use tokio::sync::oneshot;
 
+use super::query::PAGE_MAX as TURN_ENTRIES_MAX;
 use super::{AdminError, AdminHandle};
 
+const PAGE_DEFAULT: usize = 100;
+
+/// Lists of objects that the master has in memory may be fetched whole.
+const LIST_PAGE_MAX: usize = 1_000_000;
+
+/// The page size of lists that are read from the store.
+const STORED_PAGE_MAX: usize = 1_000;
+
+/// Shorter than the timeout of a forwarded call, so that the caller learns the reason.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(8);
+
 impl AdminHandle {
-    pub(super) async fn own_list_destinations(
+    /// Runs a short query on the master's broker.
+    async fn query<T: Send + 'static>(
         &self,
-        _request: &wire::ListDestinationsRequest,
-    ) -> Result<wire::ListDestinationsResponse, AdminError> {
-        Err(AdminError::Refused("this call is not available".to_owned()))
+        query: impl FnOnce(&Broker) -> Result<T, AdminError> + Send + 'static,
+    ) -> Result<T, AdminError> {
+        self.on_master(|engine| query(engine.node.broker().ok_or_else(AdminError::no_master)?))
+            .await
     }
 
-    pub(super) async fn own_get_destination(
-        &self,
-        _request: &wire::DestinationRequest,
-    ) -> Result<wire::DestinationDetail, AdminError> {
-        Err(AdminError::Refused("this call is not available".to_owned()))
+    async fn request(&self, request: Request) -> Result<Response, AdminError> {
+        answer(self.on_master(|engine| Ok(engine.request(request))).await?).await
     }
 
-    pub(super) async fn own_totals(
-        &self,
-        _request: &wire::TotalsRequest,
-    ) -> Result<wire::BrokerTotals, AdminError> {
-        Err(AdminError::Refused("this call is not available".to_owned()))
+    async fn commit(&self, request: Request) -> Result<wire::Affected, AdminError> {
+        affected(&self.request(request).await?)
     }
+}
 
-    pub(super) async fn own_list_connections(
-        &self,
-        _request: &wire::ListConnectionsRequest,
-    ) -> Result<wire::ListConnectionsResponse, AdminError> {
-        Err(AdminError::Refused("this call is not available".to_owned()))
-    }
+async fn answer(
+    pending: oneshot::Receiver<Result<Response, AdminError>>,
+) -> Result<Response, AdminError> {
+    let answer = tokio::time::timeout(ANSWER_TIMEOUT, pending).await;
+    answer
+        .ok()
+        .and_then(Result::ok)
+        .unwrap_or_else(|| Err(unconfirmed()))
+}
 
-    pub(super) async fn own_list_consumers(
-        &self,
-        _request: &wire::ListConsumersRequest,
-    ) -> Result<wire::ListConsumersResponse, AdminError> {
-        Err(AdminError::Refused("this call is not available".to_owned()))
+fn affected(response: &Response) -> Result<wire::Affected, AdminError> {
+    match response {
+        Response::Count(count) => Ok(wire::Affected { count: *count }),
+        _ => Err(mismatched()),
     }
+}
 
-    pub(super) async fn own_list_durables(
-        &self,
-        _request: &wire::ListDurablesRequest,
-    ) -> Result<wire::ListDurablesResponse, AdminError> {
-        Err(AdminError::Refused("this call is not available".to_owned()))
-    }
+fn unconfirmed() -> AdminError {
+    let reason = "the master timed out or stepped down before it answered; a change may still take effect: check the result before you try again";
+    AdminError::Unavailable(reason.to_owned())
+}
 
-    pub(super) async fn own_browse(
-        &self,
-        _request: &wire::BrowseRequest,
-    ) -> Result<wire::BrowseResponse, AdminError> {
-        Err(AdminError::Refused("this call is not available".to_owned()))
-    }
+fn mismatched() -> AdminError {
+    AdminError::Refused(
+        "the broker answered another request; this is a defect: report it".to_owned(),
+    )
+}
 
-    pub(super) async fn own_dead_letters(
-        &self,
-        _request: &wire::DeadLettersRequest,
-    ) -> Result<wire::DeadLettersResponse, AdminError> {
-        Err(AdminError::Refused("this call is not available".to_owned()))
+impl From<Failure> for AdminError {
+    fn from(failure: Failure) -> Self {
+        let text = failure.to_string();
+        match failure {
+            Failure::NotFound(_) => Self::NotFound(text),
+            Failure::Busy => Self::Unavailable(text),
+            Failure::Refused(Refusal::InvalidDestination { .. } | Refusal::InvalidSelector(_)) => {
+                Self::Invalid(text)
+            }
+            Failure::Conflict(_) | Failure::Refused(_) => Self::Refused(text),
+        }
     }
+}
 
-    pub(super) async fn own_list_scheduled(
-        &self,
-        _request: &wire::ListScheduledRequest,
-    ) -> Result<wire::ListScheduledResponse, AdminError> {
-        Err(AdminError::Refused("this call is not available".to_owned()))
+pub(super) fn kind(text: &str) -> Result<DestinationKind, AdminError> {
+    match text {
+        "queue" => Ok(DestinationKind::Queue),
+        "topic" => Ok(DestinationKind::Topic),
+        other => Err(AdminError::Invalid(format!(
+            "unknown kind of destination {other:?}: use queue or topic"
+        ))),
     }
+}
 
-    pub(super) async fn own_send(
-        &self,
-        _request: &wire::SendRequest,
-    ) -> Result<wire::SendResponse, AdminError> {
-        Err(AdminError::Refused("this call is not available".to_owned()))
-    }
+fn destination(kind_name: &str, name: &str) -> Result<Destination, AdminError> {
+    let (kind, name) = (kind(kind_name)?, required("name", name)?);
+    Ok(Destination { kind, name })
+}
 
-    pub(super) async fn own_create_destination(
-        &self,
-        _request: &wire::DestinationRequest,
-    ) -> Result<wire::Affected, AdminError> {
-        Err(AdminError::Refused("this call is not available".to_owned()))
+fn required(field: &str, value: &str) -> Result<String, AdminError> {
+    if value.is_empty() {
+        return Err(AdminError::Invalid(format!("{field} is required")));
     }
+    Ok(value.to_owned())
+}
 
-    pub(super) async fn own_delete_destination(
-        &self,
-        _request: &wire::DestinationRequest,
-    ) -> Result<wire::Affected, AdminError> {
-        Err(AdminError::Refused("this call is not available".to_owned()))
+fn page_size(limit: u32, most: usize) -> usize {
+    match limit {
+        0 => PAGE_DEFAULT,
+        limit => most.min(limit as usize),
     }
+}
 
-    pub(super) async fn own_close_connection(
-        &self,
-        _request: &wire::CloseConnectionRequest,
-    ) -> Result<wire::Affected, AdminError> {
-        Err(AdminError::Refused("this call is not available".to_owned()))
-    }
+/// One page of a list, and the length of the list.
+fn page<T>(all: Vec<T>, offset: u64, limit: u32) -> (Vec<T>, u64) {
+    let total = all.len() as u64;
+    let rest = all
+        .into_iter()
+        .skip(offset.try_into().unwrap_or(usize::MAX));
+    (rest.take(page_size(limit, LIST_PAGE_MAX)).collect(), total)
+}
 
-    pub(super) async fn own_create_durable(
-        &self,
-        _request: &wire::CreateDurableRequest,
-    ) -> Result<wire::Affected, AdminError> {
-        Err(AdminError::Refused("this call is not available".to_owned()))
-    }
+/// Tests whether one of some texts contains `search`, ignoring case.
+fn searcher(search: &str) -> impl Fn(&[&String]) -> bool + use<> {
+    let search = search.to_lowercase();
+    move |texts| search.is_empty() || texts.iter().any(|one| one.to_lowercase().contains(&search))
+}
 
-    pub(super) async fn own_delete_scheduled(
-        &self,
-        _request: &wire::DeleteScheduledRequest,
-    ) -> Result<wire::Affected, AdminError> {
-        Err(AdminError::Refused("this call is not available".to_owned()))
-    }
+fn count(number: usize) -> u32 {
+    number.try_into().unwrap_or(u32::MAX)
 }

@@ -1,15 +1,14 @@
 //! The read-only queries: the status of the cluster, and pages of destinations and durable subscriptions.
 
-use replicamq_core::{DestinationKind, DestinationStatus, DurableStatus};
+use replicamq_core::{DestinationStatus, DurableStatus};
 use replicamq_proto::admin::v1 as wire;
 
-use super::convert::{destination, durable};
 use super::handle::{forwarded, no_answer};
 use super::monitor::{Elections, LAG_MS_MAX};
 use super::{AdminError, AdminHandle, Answer, Asked};
 
 /// The most entries that the node loop lists in one turn.
-const PAGE_MAX: usize = 500;
+pub(super) const PAGE_MAX: usize = 500;
 
 impl AdminHandle {
     /// Answers on any node. If the master cannot be asked, the reason is in `incomplete`.
@@ -72,14 +71,9 @@ impl AdminHandle {
         self.require_role()?;
         let limit = page_size(request.limit);
         let last = request.after.as_ref().map(destination_cursor).transpose()?;
-        let asked = |answer| Asked::Destinations {
-            last,
-            limit,
-            answer,
-        };
-        let master = match self.ask(asked).await {
+        let master = match self.destinations_after(last, limit).await {
             Err(AdminError::NotMaster(master)) if !request.local => master,
-            page => return Ok(page?.into_iter().map(destination).collect()),
+            page => return page,
         };
         request.local = true;
         let after = request.after.clone();
@@ -103,14 +97,9 @@ impl AdminHandle {
         self.require_role()?;
         let limit = page_size(request.limit);
         let last = request.after.as_ref().map(durable_cursor);
-        let asked = |answer| Asked::Durables {
-            last,
-            limit,
-            answer,
-        };
-        let master = match self.ask(asked).await {
+        let master = match self.durables_after(last, limit).await {
             Err(AdminError::NotMaster(master)) if !request.local => master,
-            page => return Ok(page?.into_iter().map(durable).collect()),
+            page => return page,
         };
         request.local = true;
         let after = request.after.clone();
@@ -169,7 +158,9 @@ fn page_size(limit: u32) -> usize {
 }
 
 /// Reads page by page, so that the node loop does other work in between.
-async fn all_pages<T: Clone, F>(page_after: impl Fn(Option<T>) -> F) -> Result<Vec<T>, AdminError>
+pub(super) async fn all_pages<T: Clone, F>(
+    page_after: impl Fn(Option<T>) -> F,
+) -> Result<Vec<T>, AdminError>
 where
     F: Future<Output = Result<Vec<T>, AdminError>>,
 {
@@ -195,17 +186,11 @@ fn page_of<T>(
     all.into_iter().filter(follows).take(limit).collect()
 }
 
-fn destination_cursor(after: &wire::DestinationStatus) -> Result<DestinationStatus, AdminError> {
-    let kind = match after.kind.as_str() {
-        "queue" => DestinationKind::Queue,
-        "topic" => DestinationKind::Topic,
-        other => {
-            let reason = format!("unknown kind of destination {other:?}: use queue or topic");
-            return Err(AdminError::Invalid(reason));
-        }
-    };
+pub(super) fn destination_cursor(
+    after: &wire::DestinationStatus,
+) -> Result<DestinationStatus, AdminError> {
     Ok(DestinationStatus {
-        kind,
+        kind: super::inspect::kind(&after.kind)?,
         name: after.name.clone(),
         depth: 0,
         bytes: 0,
@@ -219,7 +204,7 @@ fn destination_cursor(after: &wire::DestinationStatus) -> Result<DestinationStat
     })
 }
 
-fn durable_cursor(after: &wire::DurableStatus) -> DurableStatus {
+pub(super) fn durable_cursor(after: &wire::DurableStatus) -> DurableStatus {
     DurableStatus {
         client_id: after.client_id.clone(),
         name: after.name.clone(),

@@ -5,8 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::select;
-use replicamq_core::{Command, Peer, Send};
+use replicamq_core::{Command, Peer, Receipt, Send};
 use replicamq_transport::clock;
+use tokio::sync::oneshot;
 
 use super::mailbox::{PostOnDrop, Request, Session};
 use super::message::milliseconds;
@@ -53,6 +54,31 @@ impl Connection {
     /// After [`Error::Closed`] the message may or may not be stored: see [`Message::with_id`].
     pub async fn send(&self, destination: &str, message: impl Into<Message>) -> Result<(), Error> {
         send(&self.session, message.into().into_send(destination)?).await
+    }
+
+    /// Like [`Self::send`], but refused with the reason if flow control still blocks it after `timeout`. It needs a
+    /// tokio runtime.
+    pub(crate) async fn send_within(
+        &self,
+        destination: &str,
+        message: Message,
+        timeout: Duration,
+    ) -> Result<(), Error> {
+        let mut send = message.into_send(destination)?;
+        check_size(&self.session, &send)?;
+        let (confirm, mut outcome) = oneshot::channel();
+        let receipt = Receipt(self.session.number());
+        send.receipt = Some(receipt);
+        self.session
+            .post(Request::Send(Box::new(send), receipt, confirm));
+        let outcome = if let Ok(outcome) = tokio::time::timeout(timeout, &mut outcome).await {
+            outcome
+        } else {
+            // A send that only waits for its commit is not withdrawn.
+            self.session.post(Request::Withdraw(receipt));
+            outcome.await
+        };
+        outcome.unwrap_or(Err(Error::Closed))
     }
 
     /// Starts a consumer.
@@ -175,8 +201,7 @@ impl Connection {
     }
 }
 
-/// Submits a send and waits for its confirmation.
-pub(super) async fn send(session: &Session, mut send: Send) -> Result<(), Error> {
+fn check_size(session: &Session, send: &Send) -> Result<(), Error> {
     let bytes = send.message.body.len() + send.message.properties.len();
     if bytes > session.message_bytes_max {
         return Err(Error::Refused(format!(
@@ -184,6 +209,12 @@ pub(super) async fn send(session: &Session, mut send: Send) -> Result<(), Error>
             session.message_bytes_max
         )));
     }
+    Ok(())
+}
+
+/// Submits a send and waits for its confirmation.
+pub(super) async fn send(session: &Session, mut send: Send) -> Result<(), Error> {
+    check_size(session, &send)?;
     let request = |receipt, confirm| {
         send.receipt = Some(receipt);
         Request::Send(Box::new(send), receipt, confirm)

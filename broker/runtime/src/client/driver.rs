@@ -207,6 +207,7 @@ impl Driver {
             | Effect::BrowseEnd { .. }
             | Effect::Chunk { .. }
             | Effect::Operated { .. }
+            | Effect::Answered { .. }
             | Effect::Note(_)
             | Effect::Load(_) => {}
         }

@@ -137,6 +137,8 @@ impl Conversation<'_> {
                     *peer = Peer::of(Some(&principal.name));
                 }
                 peer.address = Some(self.address);
+                peer.protocol = self.session.protocol();
+                peer.transport = self.transport.scheme();
                 peer.principal.clone_from(&principal);
             }
         }

@@ -102,6 +102,7 @@ pub(crate) struct Engine {
     pub(super) fatal: Option<(u64, Fault)>,
     /// Operators who wait for an answer, and the number of the last one.
     pub(super) operators: BTreeMap<u64, Reply<replicamq_core::Progress>>,
+    pub(super) requests: BTreeMap<u64, Reply<replicamq_core::admin::Response>>,
     pub(super) last_operator: u64,
     pub(crate) effects: Vec<Effect>,
 }
@@ -405,6 +406,7 @@ impl Engine {
                 Effect::Retire => {
                     // They hear that there is no answer.
                     self.operators.clear();
+                    self.requests.clear();
                     self.decisions.forget();
                     self.clients.close().await?;
                 }

@@ -1,8 +1,10 @@
 //! What operators ask of the node loop.
 
+use replicamq_core::admin::{Request, Response};
 use replicamq_core::{Operation, Progress};
 use replicamq_proto::admin::v1::TransferResponse;
 use replicamq_quorum::NodeId;
+use tokio::sync::oneshot;
 
 use crate::admin::{AdminError, Asked, Reply};
 use crate::run::engine::{Engine, now};
@@ -15,26 +17,12 @@ impl Engine {
         {
             return asked.fail(AdminError::NotMaster(master));
         }
-        let is_serving = self.is_serving();
         match asked {
             Asked::Run(job) => job.0(Ok(self)),
             Asked::Status(answer) => {
                 let usage = self.storage.usage();
                 drop(answer.send(Ok(self.board.status(&self.node, &self.network, usage))));
             }
-            Asked::Destinations { .. } | Asked::Durables { .. } if !is_serving => {
-                asked.fail(AdminError::no_master());
-            }
-            Asked::Destinations {
-                last,
-                limit,
-                answer,
-            } => drop(answer.send(Ok(self.node.destinations(last.as_ref(), limit)))),
-            Asked::Durables {
-                last,
-                limit,
-                answer,
-            } => drop(answer.send(Ok(self.node.durables(last.as_ref(), limit)))),
             Asked::Transfer {
                 to,
                 dry_run,
@@ -64,6 +52,22 @@ impl Engine {
 
     pub(crate) fn is_member(&self, node: &NodeId, process: &str) -> bool {
         self.network.is_member(node, process)
+    }
+
+    /// Begins a request to the broker. The answer is dropped if this node steps down first.
+    pub(crate) fn request(
+        &mut self,
+        request: Request,
+    ) -> oneshot::Receiver<Result<Response, AdminError>> {
+        let (answer, pending) = oneshot::channel();
+        self.last_operator += 1;
+        let token = self.last_operator;
+        if self.node.request(token, request, now(), &mut self.effects) {
+            self.requests.insert(token, answer);
+        } else {
+            drop(answer.send(Err(AdminError::no_master())));
+        }
+        pending
     }
 
     fn operate(&mut self, mut operation: Operation, answer: Reply<Progress>) {

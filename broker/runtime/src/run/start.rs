@@ -136,6 +136,7 @@ impl Process {
             rotten: None,
             fatal: None,
             operators: BTreeMap::new(),
+            requests: BTreeMap::new(),
             last_operator: 0,
             effects: Vec::new(),
         };

@@ -234,6 +234,7 @@ impl World {
                 | Effect::Hold { .. }
                 | Effect::Resume { .. }
                 | Effect::Operated { .. }
+                | Effect::Answered { .. }
                 | Effect::Note(_) => {}
             }
         }

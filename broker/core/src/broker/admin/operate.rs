@@ -109,6 +109,7 @@ impl Broker {
         if operation.to == 0 {
             operation.to = self.feeds[feed].next;
         }
+        operation.from = operation.from.min(operation.to);
         let next = match operation.action {
             Action::Pause => self.pause(feed, true, effects),
             Action::Resume => self.pause(feed, false, effects),
@@ -144,7 +145,7 @@ impl Broker {
         })
     }
 
-    fn known_queue(&self, text: &str) -> Result<Key<Feed>, Refusal> {
+    pub(super) fn known_queue(&self, text: &str) -> Result<Key<Feed>, Refusal> {
         let address = self.parse_existing(text)?;
         let known = match address.kind {
             DestinationKind::Queue => self.queues_by_name.get(address.name),
@@ -408,6 +409,7 @@ impl Broker {
         let feed = &self.feeds[key];
         let is_all = operation.selector.trim().is_empty()
             && operation.from == 0
+            && operation.to >= feed.next
             && operation.messages_max >= feed.depth();
         is_all && !operation.dry_run && feed.backlog.open().len() <= PURGE_OPEN_MAX
     }
@@ -468,7 +470,8 @@ fn page(feed: &Feed, operation: &Operation, loaded: Vec<Loaded>, more: bool) -> 
     } else {
         operation.to
     };
-    let mut page = feed.backlog.volatile_between(operation.from, end);
+    let mut page = feed.backlog.browsable_volatile(operation.from, end);
+    page.retain(|entry| !feed.failed.is_waiting(entry.sequence));
     page.extend(feed.failed.volatile_between(operation.from, end));
     let alive = loaded.into_iter().filter(|(sequence, _, message)| {
         !feed.gone.contains(*sequence) && !feed.is_lost(*sequence, message)

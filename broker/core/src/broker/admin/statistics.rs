@@ -206,11 +206,7 @@ impl Broker {
 
     fn matching(&self, kind: DestinationKind, name: &str) -> Result<Vec<Target>, Refusal> {
         if !is_wild(name) {
-            let found = match kind {
-                DestinationKind::Queue => self.queues_by_name.get(name).map(Target::Queue),
-                DestinationKind::Topic => self.topics_by_name.get(name).map(Target::Topic),
-            };
-            return Ok(found.into_iter().collect());
+            return Ok(self.named_target(kind, name).into_iter().collect());
         }
         let pattern = Pattern::parse(name).map_err(|error| Refusal::Unfit {
             reason: format!("invalid pattern in the statistics query: {error}"),
@@ -235,16 +231,7 @@ impl Broker {
         totals.in_flight += status.in_flight;
         totals.consumers += u64::from(status.consumers);
         totals.producers += self.producers.of(&self.aim_at(target)).len() as u64;
-        match target {
-            Target::Queue(key) => totals.counters.add(&self.feeds[key].counters),
-            Target::Topic(key) => {
-                let topic = &self.topics[key];
-                totals.counters.add(&topic.counters);
-                for feed in topic.durables.iter().chain(topic.shared.iter().copied()) {
-                    totals.counters.add(&self.feeds[feed].counters);
-                }
-            }
-        }
+        totals.counters.add(&self.counters_of(target));
     }
 
     fn broker_reply(&self) -> Reply {

@@ -108,7 +108,7 @@ impl Broker {
             let shared = self.shared_copies();
             let topics = self.topics_by_name.after(topic).map(|(name, key)| {
                 let mut status = self.topic_status(name, &self.topics[*key]);
-                status.waiting = count(self.flow.waiting_for(Place::Topic(*key)).count());
+                status.waiting = self.blocked_by(Target::Topic(*key));
                 status.in_flight += shared.get(key).copied().unwrap_or_default();
                 status
             });
@@ -152,24 +152,35 @@ impl Broker {
         copies
     }
 
+    pub(super) fn topic_depth(&self, topic: &Topic) -> u64 {
+        let durables = topic.durables.iter().map(|key| &self.feeds[key]);
+        match topic.record.messages {
+            Some(stored) => stored + durables.map(volatile_depth).max().unwrap_or(0),
+            None => topic.record.next_sequence - self.retained_from(topic),
+        }
+    }
+
+    /// The number of connections that wait because this destination is full.
+    pub(super) fn blocked_by(&self, target: Target) -> u32 {
+        let place = match target {
+            Target::Queue(key) => Place::Queue(key),
+            Target::Topic(key) => Place::Topic(key),
+        };
+        count(self.flow.waiting_for(place).count())
+    }
+
     /// Without [`shared_copies`](Self::shared_copies).
     fn topic_status(&self, name: &str, topic: &Topic) -> DestinationStatus {
-        let durables = || topic.durables.iter().map(|key| &self.feeds[key]);
-        let feeds = || durables().chain(topic.shared.iter().map(|key| &self.feeds[*key]));
+        let feeds = || topic.feeds().map(|key| &self.feeds[key]);
         let subscribers = topic.subscribers.iter();
         let subscribers = subscribers.map(|key| &self.clients.subscriptions[*key]);
         let alone = subscribers.filter(|one| one.bundle.is_none());
         let copies = alone.map(|one| one.outstanding.len() as u64);
-        let next = topic.record.next_sequence;
-        let slowest = durables().map(|feed| feed.backlog.lowest(feed.next)).min();
         let listening = feeds().map(|feed| feed.consumers.len()).sum::<usize>();
         DestinationStatus {
             kind: DestinationKind::Topic,
             name: name.to_owned(),
-            depth: match topic.record.messages {
-                Some(stored) => stored + durables().map(volatile_depth).max().unwrap_or(0),
-                None => next - slowest.unwrap_or(next),
-            },
+            depth: self.topic_depth(topic),
             bytes: topic.record.bytes,
             waiting: 0,
             is_paused: false,

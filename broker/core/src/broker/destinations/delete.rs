@@ -112,7 +112,7 @@ impl Broker {
     }
 
     /// Deletes a topic, unless somebody uses it.
-    fn delete_topic(&mut self, key: Key<Topic>) -> bool {
+    pub(in crate::broker) fn delete_topic(&mut self, key: Key<Topic>) -> bool {
         let topic = &self.topics[key];
         if topic.holders > 0 || !topic.shared.is_empty() || !self.is_done_with(key) {
             return false;

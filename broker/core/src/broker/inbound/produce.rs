@@ -52,6 +52,10 @@ impl Producers {
         own.filter_map(|(name, aim)| Some((name, aim.as_ref()?)))
     }
 
+    pub(in crate::broker) fn count_of(&self, connection: Key<Connection>) -> usize {
+        self.by_connection.get(&connection).map_or(0, BTreeMap::len)
+    }
+
     /// Where anybody sends to.
     pub(in crate::broker) fn aims(&self) -> impl Iterator<Item = &Aim> {
         self.by_aim.keys()

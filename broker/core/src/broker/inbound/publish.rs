@@ -126,6 +126,7 @@ impl Broker {
         let sequence = feed.next;
         feed.next += 1;
         feed.enqueued += 1;
+        self.traffic.enqueued += 1;
         feed.last_put = self.outbox.number();
         if let Owner::Queue(queue) = &mut feed.owner {
             let bytes = stored_cost(&message, encoded_bytes);
@@ -177,6 +178,7 @@ impl Broker {
         let sequence = feed.next;
         feed.next += 1;
         feed.enqueued += 1;
+        self.traffic.enqueued += 1;
         if let Owner::Queue(queue) = &mut feed.owner {
             queue.volatile_depth += 1;
         }
@@ -233,6 +235,7 @@ impl Broker {
         let is_awaited = is_stored && message.persistent;
         let topic = &mut self.topics[key];
         topic.enqueued += 1;
+        self.traffic.enqueued += 1;
         let sequence = topic.record.next_sequence;
         topic.record.next_sequence += 1;
         let mut publication = Publication {

@@ -24,7 +24,7 @@ use crate::util::time_zone::TimeZone;
 
 mod errand;
 
-pub(in crate::broker) use errand::{is_errand, is_errand_address};
+pub(in crate::broker) use errand::{is_errand, is_errand_address, job_page};
 
 /// What a message from the schedule carries, and by what name its job is removed.
 pub(in crate::broker) const JOB_ID: &str = "scheduledJobId";

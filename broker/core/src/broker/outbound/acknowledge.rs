@@ -254,6 +254,7 @@ impl Broker {
                 self.tell_message(Fate::Consumed, acknowledged.source, &entry.message);
                 self.feeds[feed].in_flight -= 1;
                 self.feeds[feed].dequeued += 1;
+                self.traffic.dequeued += 1;
                 self.consume(feed, entry)
             }
             (Source::Topic(topic), Disposition::Accepted | Disposition::Expired) => {
@@ -264,6 +265,7 @@ impl Broker {
                 // It may be forgotten, and its copy not.
                 if let Some(topic) = self.topics.get_mut(topic) {
                     topic.dequeued += 1;
+                    self.traffic.dequeued += 1;
                 }
                 Safe::Now
             }
@@ -275,6 +277,7 @@ impl Broker {
             (Source::Feed(feed), Disposition::Expired) => {
                 self.feeds[feed].in_flight -= 1;
                 self.feeds[feed].dequeued += 1;
+                self.traffic.dequeued += 1;
                 self.expire(feed, entry)
             }
             (Source::Browse(_) | Source::Several, _) => Safe::Now,

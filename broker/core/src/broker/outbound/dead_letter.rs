@@ -95,6 +95,7 @@ impl Broker {
         if let Source::Feed(feed) = source {
             self.feeds[feed].in_flight -= 1;
             self.feeds[feed].dequeued += 1;
+            self.traffic.dequeued += 1;
             safe = safe.max(self.consume(feed, &entry));
         }
         safe

@@ -213,7 +213,12 @@ impl Broker {
     }
 
     /// Whether a durable subscription is to this topic, on these terms.
-    fn is_same(&self, key: Key<Feed>, topic: Key<Topic>, terms: Terms<'_>) -> bool {
+    pub(in crate::broker) fn is_same(
+        &self,
+        key: Key<Feed>,
+        topic: Key<Topic>,
+        terms: Terms<'_>,
+    ) -> bool {
         match &self.feeds[key].owner {
             Owner::Queue(_) | Owner::Shared(_) => false,
             Owner::Durable(durable) => {

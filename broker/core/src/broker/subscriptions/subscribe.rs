@@ -99,7 +99,10 @@ impl Broker {
         Ok(safe)
     }
 
-    fn selector(&mut self, subscribe: &Subscribe) -> Result<Option<Arc<Selector>>, Refusal> {
+    pub(in crate::broker) fn selector(
+        &mut self,
+        subscribe: &Subscribe,
+    ) -> Result<Option<Arc<Selector>>, Refusal> {
         let text = subscribe.selector.as_deref().unwrap_or_default();
         if text.len() > self.limits.selector_bytes_max {
             return Err(Refusal::LimitReached {

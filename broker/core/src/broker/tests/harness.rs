@@ -8,6 +8,7 @@ use prost::Message as _;
 use replicamq_proto::store::v1::op::Kind;
 use replicamq_proto::store::v1::{Batch, Header, Message};
 
+use crate::admin::{Failure, Response};
 use crate::keyspace::failure::{QUEUE_KIND, parse};
 use crate::{
     Acknowledge, Boot, Broker, Command, ConnectionId, Decision, Delivery, DeliveryId,
@@ -71,6 +72,7 @@ pub(super) struct Harness {
     pub(super) recovered: Vec<Xid>,
     /// Answers to operators, by token.
     pub(super) operated: BTreeMap<u64, Operated>,
+    pub(super) answered: BTreeMap<u64, Result<Response, Failure>>,
     /// Connections that wait for room, and whether each is read no further.
     pub(super) waiting: BTreeMap<ConnectionId, bool>,
     /// Connections whose places others took.
@@ -101,6 +103,7 @@ impl Harness {
             read_only: Vec::new(),
             recovered: Vec::new(),
             operated: BTreeMap::new(),
+            answered: BTreeMap::new(),
             waiting: BTreeMap::new(),
             replaced: Vec::new(),
             notes: Vec::new(),
@@ -339,6 +342,9 @@ impl Harness {
                         self.operated.insert(token, outcome).is_none(),
                         "answered once"
                     );
+                }
+                Effect::Answered { token, outcome } => {
+                    assert!(self.answered.insert(token, *outcome).is_none());
                 }
                 Effect::Waits { connection, .. } => {
                     self.waiting.entry(connection).or_default();

@@ -41,6 +41,7 @@ impl Clients {
             }
         };
         let subscription = &mut self.subscriptions[key];
+        subscription.dispatched += 1;
         self.last_delivery += 1;
         let delivery = DeliveryId(self.last_delivery);
         let redeliveries = entry.deliveries.max(u32::from(is_recovered));

@@ -66,6 +66,11 @@ impl Subscription {
         }
     }
 
+    /// Whether it has credit and does not wait for memory. Unlike [`Clients::room`], this changes nothing.
+    pub(crate) fn can_take(&self) -> bool {
+        self.has_credit() && self.blocked.is_none()
+    }
+
     /// How many of its deliveries its client has not handed over yet, as far as is known.
     fn ahead(&self) -> usize {
         self.outstanding.len() - self.handed_over.count

@@ -14,6 +14,11 @@ impl Subscription {
         self.bundle.as_ref()?.collection
     }
 
+    /// The subscription to several destinations that this one is, or belongs to.
+    pub(crate) fn head(&self) -> Option<Key<Self>> {
+        self.share.map(|share| share.head)
+    }
+
     /// What its client named in full, and counts on to be there as long as it is. What a member
     /// reads, its head tells.
     pub(crate) fn named(&self) -> Vec<Source> {

@@ -21,7 +21,7 @@ use crate::state::queue::marks::Marks;
 use crate::state::queue::redelivery::Failed;
 use crate::state::queue::view::View;
 use crate::state::queue::views::Views;
-use crate::state::statistics::Counters;
+use crate::state::statistics::{Counters, Oldest};
 use crate::state::topic::Topic;
 use crate::state::topic::collection::Collection;
 use crate::util::crowd::Crowd;
@@ -166,6 +166,7 @@ pub(crate) struct Feed {
     pub(crate) enqueued: u64,
     pub(crate) dequeued: u64,
     pub(crate) counters: Counters,
+    pub(crate) oldest: Option<Oldest>,
 }
 
 /// Which of a feed's messages, and for whom.
@@ -232,6 +233,7 @@ impl Feed {
             enqueued: 0,
             dequeued: 0,
             counters: Counters::default(),
+            oldest: None,
         }
     }
 

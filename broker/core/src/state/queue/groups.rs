@@ -260,6 +260,17 @@ impl Groups {
         expired.into_iter().map(|(_, entry)| entry).collect()
     }
 
+    /// The number of messages that wait for each owner.
+    pub(crate) fn held_by_owner(&self) -> impl Iterator<Item = (Key<Subscription>, usize)> {
+        self.held.iter().map(|(owner, held)| (*owner, held.len()))
+    }
+
+    /// Whether a message waits for the owner of its group.
+    pub(crate) fn holds(&self, entry: &Entry) -> bool {
+        let place = self.place(entry);
+        self.held.values().any(|held| held.contains_key(&place))
+    }
+
     /// Nothing is held any more. Gives what was, and for whom.
     pub(crate) fn take_all(&mut self, memory: &mut Memory) -> Vec<(Key<Subscription>, Entry)> {
         let owners: Vec<Key<Subscription>> = self.held.keys().copied().collect();

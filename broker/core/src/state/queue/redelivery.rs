@@ -162,6 +162,10 @@ impl Failed {
         self.waiting.insert(sequence, due_ms);
     }
 
+    pub(crate) fn waiting_count(&self) -> usize {
+        self.waiting.len()
+    }
+
     pub(crate) fn is_waiting(&self, sequence: u64) -> bool {
         self.waiting.contains_key(&sequence)
     }

@@ -73,6 +73,12 @@ impl Engine {
                 return;
             }
             ClientEffect::Load(_) => return,
+            ClientEffect::Answered { token, outcome } => {
+                if let Some(answer) = self.requests.remove(token) {
+                    drop(answer.send((**outcome).clone().map_err(AdminError::from)));
+                }
+                return;
+            }
             ClientEffect::Operated { token, outcome } => {
                 if let Some(answer) = self.operators.remove(token) {
                     let refused = |refusal: Refusal| AdminError::Refused(refusal.to_string());

@@ -1,11 +1,14 @@
 //! Waiting messages are listed and removed by messages to a topic or queue, as in ActiveMQ.
 
 use std::borrow::Cow;
+use std::ops::RangeInclusive;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use replicamq_proto::store::v1::{Header, Message};
 
 use super::{JOB_ID, job_id, name_job, read};
+use crate::api::admin::{Failure, JobPage, ScheduledJob};
 use crate::api::audit::ClientAction;
 use crate::api::command::Send;
 use crate::api::effect::Effect;
@@ -17,8 +20,10 @@ use crate::keyspace::schedule::{FOREVER, Job, Place, Record};
 use crate::message::header::header;
 use crate::message::primitive::PrimitiveMap;
 use crate::policy::permission::Right;
+use crate::policy::permission::Rights;
 use crate::selector::{Value, property};
-use crate::state::agenda::{Errand, ErrandKind};
+use crate::state::agenda::{Errand, ErrandKind, Requester};
+use crate::state::body::external_bytes;
 use crate::state::connection::Connection;
 use crate::state::discard::DiscardReason;
 use crate::state::outbox::Safe;
@@ -52,6 +57,39 @@ impl Broker {
         send: &Send,
         effects: &mut Vec<Effect>,
     ) -> Result<Safe, Refusal> {
+        self.check_errands()?;
+        let message = &send.message;
+        let kind = kind(message)?;
+        if let ErrandKind::Browse(reply_to) = &kind {
+            self.check_address(reply_to)?;
+        }
+        let due_ms = time(message, START)?.unwrap_or(0)..=time(message, END)?.unwrap_or(u64::MAX);
+        let requester = Requester::Client(self.actor(connection), send.receipt);
+        let rights = self.clients.connections[connection].rights.clone();
+        self.begin_errand(kind, due_ms, requester, rights);
+        self.attend(effects);
+        Ok(Safe::Later)
+    }
+
+    /// Removes one job or all for the administrative request with this token.
+    pub(in crate::broker) fn delete_jobs(
+        &mut self,
+        token: u64,
+        id: Option<&str>,
+        effects: &mut Vec<Effect>,
+    ) -> Result<(), Failure> {
+        self.check_errands()?;
+        let kind = id.map_or(Ok(ErrandKind::RemoveAll), |id| {
+            let job = job_number(id).map(ErrandKind::Remove);
+            job.ok_or_else(|| Failure::NotFound(format!("scheduled job {id:?}")))
+        })?;
+        self.outbox.urge();
+        self.begin_errand(kind, 0..=u64::MAX, Requester::Admin(token), None);
+        self.attend(effects);
+        Ok(())
+    }
+
+    fn check_errands(&self) -> Result<(), Refusal> {
         if self.agenda.errands.len() >= self.limits.schedule_errands_max {
             return Err(Refusal::LimitReached {
                 what: "the number of pending scheduler management requests",
@@ -59,11 +97,16 @@ impl Broker {
                 cure: "wait for the receipt of each request before sending the next",
             });
         }
-        let message = &send.message;
-        let kind = kind(message)?;
-        if let ErrandKind::Browse(reply_to) = &kind {
-            self.check_address(reply_to)?;
-        }
+        Ok(())
+    }
+
+    fn begin_errand(
+        &mut self,
+        kind: ErrandKind,
+        due_ms: RangeInclusive<u64>,
+        requester: Requester,
+        rights: Option<Arc<Rights>>,
+    ) {
         let after = match self.outbox.everything() {
             Safe::Committed(batch) => batch,
             Safe::Now | Safe::Later => 0,
@@ -71,19 +114,16 @@ impl Broker {
         self.agenda.errands.push_back(Errand {
             kind,
             from: Place {
-                due_ms: time(message, START)?.unwrap_or(0),
+                due_ms: *due_ms.start(),
                 job: 0,
             },
-            to_ms: time(message, END)?.unwrap_or(u64::MAX),
+            to_ms: *due_ms.end(),
             jobs_end: self.agenda.totals.next_job,
             after,
-            client: self.actor(connection),
-            receipt: send.receipt,
-            rights: self.clients.connections[connection].rights.clone(),
+            requester,
+            rights,
             count: 0,
         });
-        self.attend(effects);
-        Ok(Safe::Later)
     }
 
     /// What is to be read for the first errand, and how many of it.
@@ -127,15 +167,12 @@ impl Broker {
                 let (job, found) = (errand.from.job, !pairs.is_empty());
                 self.remove_jobs(&mut errand, pairs);
                 if let Some(rights) = &errand.rights
+                    && let Requester::Client(client, receipt) = &errand.requester
                     && found
                     && errand.count == 0
                 {
                     let refusal = denied(rights, ClientAction::DeleteScheduled, job_id(job));
-                    return self.refuse(
-                        errand.client.connection,
-                        (errand.receipt, refusal),
-                        effects,
-                    );
+                    return self.refuse(client.connection, (*receipt, refusal), effects);
                 }
                 false
             }
@@ -145,16 +182,21 @@ impl Broker {
             }
         };
         if is_unfinished {
+            self.outbox.urge();
             self.agenda.errands.push_front(errand);
             return;
         }
-        let connection = errand.client.connection;
+        let (client, receipt) = match errand.requester {
+            Requester::Client(client, receipt) => (client, receipt),
+            Requester::Admin(token) => return self.answer_committed(token, errand.count, effects),
+        };
+        let connection = client.connection;
         if errand.count > 0 && !matches!(errand.kind, ErrandKind::Browse(_)) {
             let (action, target) = (ClientAction::DeleteScheduled, PLACE.to_owned());
-            effects.push(errand.client.deleted(action, target, errand.count));
+            effects.push(client.deleted(action, target, errand.count));
         }
         let safe = self.outbox.everything();
-        self.answer(connection, errand.receipt, safe, effects);
+        self.answer(connection, receipt, safe, effects);
     }
 
     /// Lists the jobs whose destinations the client may read. True if the next page is to replace
@@ -264,6 +306,29 @@ fn is_allowed(errand: &Errand, right: Right, record: &Record) -> bool {
         let message = record.message.as_ref();
         message.is_some_and(|message| has_right_to_all(rights, right, &message.destination))
     })
+}
+
+/// Describes the jobs that a read returned.
+pub(in crate::broker) fn job_page(
+    (pairs, more): (Vec<(Bytes, Bytes)>, bool),
+    total: u64,
+) -> JobPage {
+    let mut next = None;
+    let jobs = read(pairs).map(|(place, _, record)| {
+        next = more.then_some((place.due_ms, place.job + 1));
+        let message = record.message.unwrap_or_default();
+        ScheduledJob {
+            id: job_id(place.job),
+            due_ms: place.due_ms,
+            period_ms: record.period_ms,
+            repeat: (record.left != FOREVER).then_some(record.left),
+            cron: record.cron,
+            body_bytes: (message.body.len() + external_bytes(&message)) as u64,
+            destination: message.destination,
+        }
+    });
+    let jobs = jobs.collect();
+    JobPage { jobs, next, total }
 }
 
 /// The entries of two primitive maps as one map.

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use super::Backlog;
+use super::{Backlog, within};
 use crate::state::entry::{Entry, Held};
 
 impl Backlog {
@@ -20,6 +20,39 @@ impl Backlog {
         let mut entries = self.volatile_between(from, to);
         entries.extend(shown.cloned());
         entries
+    }
+
+    /// The first `most` non-persistent messages in a range, including those that have been taken.
+    pub(crate) fn volatile_page(&self, range: Range<u64>, most: usize) -> Vec<Entry> {
+        let Range { start, end } = range;
+        let is_volatile = |entry: &&Entry| entry.held == Held::Volatile;
+        let mapped = [&self.returned, &self.open_volatile]
+            .into_iter()
+            .flat_map(|entries| {
+                let entries = entries.range(start..end).map(|(_, entry)| entry);
+                entries.filter(is_volatile).take(most)
+            });
+        let queued = [&self.window, &self.behind].into_iter();
+        let queued = queued.flat_map(|one| within(one, start, end).filter(is_volatile).take(most));
+        let mut entries: Vec<&Entry> = mapped.chain(queued).collect();
+        entries.sort_unstable_by_key(|entry| entry.sequence);
+        entries.into_iter().take(most).cloned().collect()
+    }
+
+    /// The message at [`Self::lowest`], if this backlog has it in memory.
+    pub(crate) fn oldest_in_memory(&self, next: u64) -> Option<&Entry> {
+        let lowest = self.lowest(next);
+        let front = self.window.front().filter(|entry| entry.sequence == lowest);
+        front.or_else(|| {
+            self.returned
+                .get(&lowest)
+                .or(self.open_volatile.get(&lowest))
+        })
+    }
+
+    /// The number of messages that prepared transactions hold.
+    pub(crate) fn withheld_count(&self) -> usize {
+        self.withheld.len()
     }
 
     /// The widest interval around a settled message that is known to hold no pending message.

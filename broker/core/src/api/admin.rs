@@ -1,0 +1,278 @@
+//! Administrative requests that need a read of the store or a commit, and the results of queries.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use replicamq_proto::store::v1::Message;
+
+use crate::api::address::DestinationKind;
+use crate::api::command::Peer;
+use crate::api::ids::{ConnectionId, SubscriptionId};
+use crate::api::refusal::Refusal;
+
+/// The kind and name of a queue or topic.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Destination {
+    pub kind: DestinationKind,
+    pub name: String,
+}
+
+impl std::fmt::Display for Destination {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "/{}/{}", self.kind.as_str(), self.name)
+    }
+}
+
+/// A request to [`Broker::request`](crate::Broker::request). A change is answered after its commit.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Request {
+    /// Reads a page of a queue, which is given by name or address. The answer is [`Response::Messages`].
+    Browse {
+        queue: String,
+        from: u64,
+        messages_max: usize,
+    },
+    /// Reads a chunk of a browsed message's body. The caller keeps the message meanwhile, which pins the body.
+    Chunk {
+        body: u64,
+        index: u64,
+    },
+    /// Finds the arrival time of a destination's oldest message.
+    Oldest(Destination),
+    /// Reads a page of scheduled messages, from a due time and job number on.
+    Scheduled {
+        from: (u64, u64),
+        jobs_max: usize,
+    },
+    Create(Destination),
+    Delete(Destination),
+    Close(ConnectionId),
+    CreateDurable {
+        client_id: String,
+        name: String,
+        topic: String,
+        selector: String,
+    },
+    /// Deletes the job with this id, or all jobs.
+    DeleteScheduled(Option<String>),
+}
+
+/// The result of a [`Request`].
+#[derive(Debug, Clone, PartialEq)]
+pub enum Response {
+    Messages(MessagePage),
+    /// `None` if the store lacks the chunk.
+    Chunk(Option<Bytes>),
+    /// Milliseconds since the Unix epoch; 0 if there is no message.
+    Oldest(u64),
+    Scheduled(JobPage),
+    /// The number of objects that a change affected.
+    Count(u64),
+}
+
+/// Why a [`Request`] failed.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum Failure {
+    /// Holds a description of the missing object.
+    #[error("{0} does not exist")]
+    NotFound(String),
+    #[error("{0}")]
+    Conflict(String),
+    #[error("too many administrative requests are pending: try again")]
+    Busy,
+    #[error(transparent)]
+    Refused(#[from] Refusal),
+}
+
+/// Messages in the order of their positions. A page may be empty before the end of the queue.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct MessagePage {
+    pub messages: Vec<QueuedMessage>,
+    pub next: u64,
+    pub is_done: bool,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct QueuedMessage {
+    pub position: u64,
+    pub message: Arc<Message>,
+    /// Its size in memory.
+    pub bytes: usize,
+    /// Earlier deliveries that are known, without the one in progress.
+    pub redeliveries: u32,
+    pub is_in_flight: bool,
+}
+
+/// When the broker accepted a message. Release 0.1.0 stored only the producer's timestamp.
+pub fn arrival_ms(message: &Message) -> u64 {
+    match message.broker_in_ms {
+        0 => message.timestamp_ms,
+        ms => ms,
+    }
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct JobPage {
+    pub jobs: Vec<ScheduledJob>,
+    /// `None` on the last page.
+    pub next: Option<(u64, u64)>,
+    pub total: u64,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ScheduledJob {
+    pub id: String,
+    pub destination: String,
+    pub due_ms: u64,
+    pub period_ms: u64,
+    /// Deliveries of the series after the next one; `None` means no end.
+    pub repeat: Option<u32>,
+    pub cron: Option<String>,
+    pub body_bytes: u64,
+}
+
+/// The numbers of a destination that are not in its `DestinationStatus`.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct DestinationDetails {
+    pub producers: usize,
+    pub expired: u64,
+    /// As in [`Response::Oldest`]; `None` if it takes a [`Request::Oldest`] to know.
+    pub oldest_ms: Option<u64>,
+    /// The minimum, average and maximum time from arrival to acknowledgement.
+    pub enqueue_times_ms: [f64; 3],
+    pub bytes_max: u64,
+    pub is_dead_letter_queue: bool,
+}
+
+/// The numbers of a durable subscription that are not in its `DurableStatus`.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct DurableDetails {
+    pub connection: Option<ConnectionId>,
+    pub in_flight: u64,
+    pub enqueued: u64,
+    pub dequeued: u64,
+}
+
+/// The fields of `BrokerTotals` in `admin.proto`.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Totals {
+    pub queues: u64,
+    pub topics: u64,
+    pub durables: u64,
+    pub connections: u64,
+    pub connections_opened: u64,
+    pub consumers: u64,
+    pub producers: u64,
+    pub depth: u64,
+    pub in_flight: u64,
+    pub enqueued: u64,
+    pub dequeued: u64,
+    pub scheduled: u64,
+    pub dead_letters: u64,
+    pub blocked_producers: u64,
+    pub memory_bytes: u64,
+    pub memory_bytes_max: u64,
+    pub store_bytes: u64,
+    pub store_bytes_max: u64,
+    pub temp_bytes_max: u64,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ConnectionStatus {
+    pub id: ConnectionId,
+    pub name: Option<String>,
+    pub client_id: Option<String>,
+    pub peer: Peer,
+    pub connected_ms: u64,
+    pub consumers: usize,
+    pub producers: usize,
+    pub in_flight: usize,
+    pub is_blocked: bool,
+}
+
+/// Selects consumers; the default selects all.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ConsumerFilter {
+    pub destination: Option<Destination>,
+    pub connection: Option<ConnectionId>,
+}
+
+/// Consumers in the order of their connections. A page may be empty before the end.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ConsumerPage {
+    pub consumers: Vec<ConsumerStatus>,
+    /// The consumer after which the next page starts; `None` on the last page.
+    pub last: Option<(ConnectionId, SubscriptionId)>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ConsumerStatus {
+    pub id: String,
+    pub connection: ConnectionId,
+    pub client_id: Option<String>,
+    pub peer: Peer,
+    /// The name may be a list or a pattern.
+    pub destination: Destination,
+    pub selector: String,
+    pub durable: Option<String>,
+    pub prefetch: u32,
+    pub in_flight: usize,
+    pub dispatched: u64,
+    pub pending: u64,
+    pub is_exclusive: bool,
+    pub is_browser: bool,
+}
+
+/// A reason why messages of a destination are not being consumed or accepted.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Stall {
+    Paused,
+    NoConsumer {
+        messages: u64,
+    },
+    /// The policy delays the first delivery until more consumers have subscribed.
+    AwaitingConsumers,
+    /// Every consumer that could take a waiting message is at its prefetch limit. This is one of `consumers`.
+    PrefetchFull {
+        consumer: ConsumerStatus,
+        consumers: usize,
+    },
+    /// The consumer has credit, but unacknowledged messages have reached the broker's memory limit.
+    OutstandingLimit {
+        consumer: ConsumerStatus,
+    },
+    /// Holds one of the consumers.
+    NoSelectorMatches {
+        consumer: ConsumerStatus,
+        messages: u64,
+    },
+    /// The exclusive consumer is full or selects none of the waiting messages.
+    Exclusive {
+        consumer: ConsumerStatus,
+        is_full: bool,
+    },
+    /// Messages wait for the full consumer that owns their groups.
+    GroupHeld {
+        consumer: ConsumerStatus,
+        messages: usize,
+    },
+    RedeliveryDelay {
+        messages: usize,
+    },
+    Prepared {
+        messages: usize,
+    },
+    ProducersBlocked {
+        connections: usize,
+        reason: Refusal,
+    },
+    SlowSubscriber {
+        consumer: ConsumerStatus,
+        dropped: u64,
+    },
+    InactiveDurable {
+        client_id: String,
+        name: String,
+        messages: u64,
+    },
+}

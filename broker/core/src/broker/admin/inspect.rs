@@ -1,0 +1,198 @@
+//! Administrative queries that are answered from memory: details of destinations, and totals.
+
+mod clients;
+mod stalls;
+
+use crate::api::address::DestinationKind;
+use crate::api::admin::{
+    Destination, DestinationDetails, DurableDetails, Failure, Totals, arrival_ms,
+};
+use crate::broker::{Broker, DestinationStatus, DurableStatus};
+use crate::state::queue::feed::{Feed, Owner};
+use crate::state::statistics::Counters;
+use crate::state::topic::Topic;
+use crate::state::topic::collection::DurableKey;
+use crate::state::transaction::Target;
+use crate::util::slab::Key;
+
+impl Broker {
+    pub(in crate::broker) fn existing(&self, destination: &Destination) -> Result<Target, Failure> {
+        let found = self.named_target(destination.kind, &destination.name);
+        found.ok_or_else(|| Failure::NotFound(destination.to_string()))
+    }
+
+    pub(in crate::broker) fn named_target(
+        &self,
+        kind: DestinationKind,
+        name: &str,
+    ) -> Option<Target> {
+        match kind {
+            DestinationKind::Queue => self.queues_by_name.get(name).map(Target::Queue),
+            DestinationKind::Topic => self.topics_by_name.get(name).map(Target::Topic),
+        }
+    }
+
+    /// The status of one destination.
+    #[doc(hidden)]
+    pub fn destination(&self, destination: &Destination) -> Result<DestinationStatus, Failure> {
+        let target = self.existing(destination)?;
+        let mut status = self.statuses(&[target]).remove(0);
+        status.waiting = self.blocked_by(target);
+        Ok(status)
+    }
+
+    /// The further numbers of a destination.
+    #[doc(hidden)]
+    pub fn destination_details(&self, status: &DestinationStatus) -> DestinationDetails {
+        let Some(target) = self.named_target(status.kind, &status.name) else {
+            return DestinationDetails::default();
+        };
+        let (policy, counters) = (self.policy_of(target), self.counters_of(target));
+        let is_queue = status.kind == DestinationKind::Queue;
+        DestinationDetails {
+            producers: self.producers.of(&self.aim_at(target)).len(),
+            expired: counters.expired,
+            oldest_ms: self.known_oldest_ms(target),
+            enqueue_times_ms: counters.times_ms(),
+            bytes_max: if is_queue {
+                policy.queue_bytes_max
+            } else {
+                policy.topic_bytes_max
+            },
+            is_dead_letter_queue: is_queue && self.limits.policies.takes_dead_letters(&status.name),
+        }
+    }
+
+    /// For a topic, this includes its durable and shared subscriptions.
+    pub(in crate::broker) fn counters_of(&self, target: Target) -> Counters {
+        match target {
+            Target::Queue(key) => self.feeds[key].counters,
+            Target::Topic(key) => {
+                let topic = &self.topics[key];
+                let mut counters = topic.counters;
+                for feed in topic.feeds() {
+                    counters.add(&self.feeds[feed].counters);
+                }
+                counters
+            }
+        }
+    }
+
+    /// The arrival time of the oldest message, 0 if there is none, or `None` if only the store knows.
+    pub(in crate::broker) fn known_oldest_ms(&self, target: Target) -> Option<u64> {
+        let cached = match target {
+            Target::Queue(key) => {
+                let feed = &self.feeds[key];
+                if feed.depth() == 0 {
+                    return Some(0);
+                }
+                if let Some(entry) = feed.backlog.oldest_in_memory(feed.next) {
+                    return Some(arrival_ms(&entry.message));
+                }
+                let cached = feed.oldest?;
+                if feed.backlog.is_open(cached.sequence) {
+                    return Some(cached.arrival_ms);
+                }
+                cached
+            }
+            Target::Topic(key) => {
+                let topic = &self.topics[key];
+                if self.retained_from(topic) >= topic.record.next_sequence {
+                    return Some(0);
+                }
+                topic.oldest?
+            }
+        };
+        (cached.stamp == self.oldest_stamp(target)).then_some(cached.arrival_ms)
+    }
+
+    /// A number that changes whenever the oldest message may have been removed.
+    pub(in crate::broker) fn oldest_stamp(&self, target: Target) -> u64 {
+        match target {
+            Target::Queue(key) => {
+                let feed = &self.feeds[key];
+                feed.enqueued.wrapping_sub(feed.depth())
+            }
+            Target::Topic(key) => self.retained_from(&self.topics[key]),
+        }
+    }
+
+    /// The first position that a durable subscription still needs.
+    pub(in crate::broker) fn retained_from(&self, topic: &Topic) -> u64 {
+        let feeds = topic.durables.iter().map(|key| &self.feeds[key]);
+        let lowest = feeds.map(|feed| feed.backlog.lowest(feed.next)).min();
+        lowest.unwrap_or(topic.record.next_sequence)
+    }
+
+    /// The further numbers of a durable subscription.
+    #[doc(hidden)]
+    pub fn durable_details(&self, status: &DurableStatus) -> DurableDetails {
+        let name = (status.client_id.clone(), status.name.clone());
+        let (feeds, consumer): (Vec<Key<Feed>>, _) = match self.durables_by_name.get(&name) {
+            None => return DurableDetails::default(),
+            Some(DurableKey::ToOne(key)) => (vec![*key], self.feeds[*key].consumers.get(0)),
+            Some(DurableKey::ToSeveral(key)) => {
+                let collection = &self.collections[*key];
+                let parts = collection.parts.values().copied();
+                (parts.collect(), collection.consumers.first().copied())
+            }
+        };
+        let sum = |of: fn(&Feed) -> u64| feeds.iter().map(|key| of(&self.feeds[*key])).sum();
+        let dequeued: u64 = sum(|feed| feed.dequeued);
+        DurableDetails {
+            connection: consumer.map(|key| self.clients.subscriptions[key].connection_id),
+            in_flight: sum(|feed| feed.in_flight),
+            // An inactive subscription does not count the messages that its topic stores for it.
+            enqueued: sum(|feed| feed.enqueued).max(dequeued + status.depth),
+            dequeued,
+        }
+    }
+
+    /// Sums over all destinations and connections. It reads a few numbers of each.
+    #[doc(hidden)]
+    pub fn totals(&self) -> Totals {
+        let limits = &self.limits;
+        let memory_bytes_max = limits
+            .volatile_bytes_max
+            .saturating_add(limits.windows_bytes_max);
+        let mut totals = Totals {
+            queues: self.queues_by_name.len() as u64,
+            topics: self.topics_by_name.len() as u64,
+            durables: self.durables_by_name.len() as u64,
+            connections: self.clients.connections.len() as u64,
+            connections_opened: self.traffic.connections,
+            enqueued: self.traffic.enqueued,
+            dequeued: self.traffic.dequeued,
+            scheduled: self.agenda.totals.messages,
+            memory_bytes: (self.memory.volatile + self.memory.windows) as u64,
+            memory_bytes_max: memory_bytes_max as u64,
+            store_bytes: self.stored_bytes(),
+            store_bytes_max: limits.store_bytes_max,
+            temp_bytes_max: limits.temp_bytes_max,
+            ..Totals::default()
+        };
+        for (key, connection) in self.clients.connections.iter() {
+            totals.consumers += connection.subscriptions.len() as u64;
+            totals.producers += self.producers.count_of(key) as u64;
+            totals.in_flight += connection.outstanding as u64;
+            totals.blocked_producers += u64::from(!connection.waiting.is_empty());
+        }
+        for (_, feed) in self.feeds.iter() {
+            if let (Owner::Queue(queue), depth @ 1..) = (&feed.owner, feed.depth()) {
+                totals.depth += depth;
+                if limits.policies.takes_dead_letters(&queue.record.name) {
+                    totals.dead_letters += depth;
+                }
+            }
+        }
+        let topics = self.topics.iter();
+        totals.depth += topics.map(|(_, one)| self.topic_depth(one)).sum::<u64>();
+        totals
+    }
+
+    /// The epoch in which this broker serves.
+    #[doc(hidden)]
+    pub fn epoch(&self) -> u64 {
+        self.epoch
+    }
+}

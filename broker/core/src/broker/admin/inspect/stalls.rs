@@ -1,0 +1,186 @@
+//! Finds out why the messages of a destination are not moving. It mirrors the conditions in `outbound/dispatch.rs`.
+
+use std::cmp::Reverse;
+
+use crate::api::admin::{ConsumerStatus, Destination, Failure, Stall};
+use crate::broker::Broker;
+use crate::state::connection::Subscription;
+use crate::state::queue::feed::{Feed, Lane, Owner};
+use crate::state::topic::Topic;
+use crate::state::transaction::Target;
+use crate::util::slab::Key;
+
+/// Consumers or subscriptions that are named for one kind of stall.
+const NAMED_MAX: usize = 5;
+
+impl Broker {
+    /// The reasons why a destination's messages are held up; empty if there are none.
+    #[doc(hidden)]
+    pub fn stalls(&self, destination: &Destination) -> Result<Vec<Stall>, Failure> {
+        let target = self.existing(destination)?;
+        let mut stalls = Vec::from_iter(self.producer_stall(target));
+        match target {
+            Target::Queue(key) => {
+                let feed = &self.feeds[key];
+                let waiting = feed
+                    .depth()
+                    .saturating_sub(feed.backlog.open().len() as u64);
+                stalls.extend(self.dispatch_stall(feed, waiting, target));
+                stalls.extend(self.holds(feed, target));
+            }
+            Target::Topic(key) => {
+                let topic = &self.topics[key];
+                stalls.extend(self.slow_subscribers(topic, target));
+                stalls.extend(self.subscription_stalls(topic, target));
+            }
+        }
+        Ok(stalls)
+    }
+
+    /// Includes producers that wait for the store or the disk rather than for the destination's own limit.
+    fn producer_stall(&self, target: Target) -> Option<Stall> {
+        let lines = self.flow.waiting();
+        let lines =
+            lines.filter_map(|(turn, key)| self.clients.connections[key].waiting_since(turn));
+        let mut blocked = lines.filter(|waiting| waiting.target == target);
+        Some(Stall::ProducersBlocked {
+            reason: blocked.next()?.refusal.clone(),
+            connections: 1 + blocked.count(),
+        })
+    }
+
+    /// Why the `waiting` messages, which no consumer has taken, are not delivered.
+    fn dispatch_stall(&self, feed: &Feed, waiting: u64, target: Target) -> Option<Stall> {
+        if feed.is_paused() {
+            return Some(Stall::Paused);
+        }
+        if waiting == 0 {
+            return None;
+        }
+        let messages = waiting;
+        let Some(first) = feed.consumers.get(0) else {
+            return Some(Stall::NoConsumer { messages });
+        };
+        if feed.is_held_back() {
+            return Some(Stall::AwaitingConsumers);
+        }
+        if feed.backlog.lowest_waiting(feed.next) >= feed.backlog.visible {
+            // The messages only wait for their commit.
+            return None;
+        }
+        if let Some(key) = feed.exclusive().filter(|_| feed.consumers.len() > 1) {
+            let is_full = !self.head(key).can_take();
+            let consumer = self.named_consumer(key, target);
+            let is_stalled = is_full || !self.may_select(feed, key);
+            return is_stalled.then_some(Stall::Exclusive { consumer, is_full });
+        }
+        let all = feed.consumers.iter().copied();
+        let selecting: Vec<_> = all.filter(|key| self.may_select(feed, *key)).collect();
+        if selecting.iter().any(|key| self.head(*key).can_take()) {
+            return None;
+        }
+        let consumers = selecting.len();
+        let with_credit = selecting.iter().find(|key| self.head(**key).has_credit());
+        let named = with_credit.or(selecting.first()).unwrap_or(&first);
+        let consumer = self.named_consumer(*named, target);
+        Some(match (consumers, with_credit) {
+            (0, _) => Stall::NoSelectorMatches { consumer, messages },
+            (_, Some(_)) => Stall::OutstandingLimit { consumer },
+            (_, None) => Stall::PrefetchFull {
+                consumer,
+                consumers,
+            },
+        })
+    }
+
+    /// False only if the consumer's selector has rejected every waiting message.
+    fn may_select(&self, feed: &Feed, consumer: Key<Subscription>) -> bool {
+        let visible = feed.backlog.visible;
+        match self.clients.subscriptions[consumer].lane {
+            Lane::All => true,
+            Lane::Selected(view) => {
+                let view = feed.views.get(view);
+                view.is_some_and(|view| view.has_next() || view.is_behind(visible))
+            }
+        }
+    }
+
+    /// Messages that have been taken from the backlog but are with no consumer.
+    fn holds(&self, feed: &Feed, target: Target) -> Vec<Stall> {
+        let owners = feed.groups.held_by_owner();
+        let full = owners.filter(|(owner, _)| !self.head(*owner).can_take());
+        let groups = full
+            .take(NAMED_MAX)
+            .map(|(owner, messages)| Stall::GroupHeld {
+                consumer: self.named_consumer(owner, target),
+                messages,
+            });
+        let mut stalls: Vec<Stall> = groups.collect();
+        if let messages @ 1.. = feed.failed.waiting_count() {
+            stalls.push(Stall::RedeliveryDelay { messages });
+        }
+        if let messages @ 1.. = feed.backlog.withheld_count() {
+            stalls.push(Stall::Prepared { messages });
+        }
+        stalls
+    }
+
+    fn slow_subscribers(&self, topic: &Topic, target: Target) -> Vec<Stall> {
+        let all = topic.subscribers.iter().map(|key| (*key, self.head(*key)));
+        let mut slow: Vec<_> = all.filter(|(_, one)| !one.pending.is_empty()).collect();
+        slow.sort_by_key(|(_, one)| Reverse(one.pending.len()));
+        slow.truncate(NAMED_MAX);
+        let stall = |(key, one): (_, &Subscription)| Stall::SlowSubscriber {
+            consumer: self.named_consumer(key, target),
+            dropped: one.dropped,
+        };
+        slow.into_iter().map(stall).collect()
+    }
+
+    /// The stalls of the durable and shared subscriptions with the largest backlogs.
+    fn subscription_stalls(&self, topic: &Topic, target: Target) -> Vec<Stall> {
+        let depth = |key: Key<Feed>| match &self.feeds[key] {
+            feed if matches!(feed.owner, Owner::Shared(_)) => {
+                let backlog = &feed.backlog;
+                backlog.open().len() as u64 + u64::from(backlog.ready().is_some())
+            }
+            _ => self.depth_of(key),
+        };
+        let mut feeds: Vec<_> = topic.feeds().map(|key| (depth(key), key)).collect();
+        feeds.retain(|(depth, _)| *depth > 0);
+        feeds.sort_by_key(|(depth, _)| Reverse(*depth));
+        let stalls = feeds.into_iter().map(|(depth, key)| {
+            let feed = &self.feeds[key];
+            let messages = depth.saturating_sub(feed.backlog.open().len() as u64);
+            let mut stalls = self.holds(feed, target);
+            stalls.extend(match &feed.owner {
+                Owner::Durable(durable) if feed.consumers.is_empty() => {
+                    let own = (&durable.record.client_id, &durable.record.name);
+                    let whole = durable.collection.map(|key| &self.collections[key].record);
+                    let (client_id, name) = whole.map_or(own, |one| (&one.client_id, &one.name));
+                    (messages > 0).then(|| Stall::InactiveDurable {
+                        client_id: client_id.clone(),
+                        name: name.clone(),
+                        messages,
+                    })
+                }
+                Owner::Durable(_) | Owner::Shared(_) | Owner::Queue(_) => {
+                    self.dispatch_stall(feed, messages, target)
+                }
+            });
+            stalls
+        });
+        let stalled = stalls.filter(|stalls| !stalls.is_empty());
+        stalled.take(NAMED_MAX).flatten().collect()
+    }
+
+    /// The subscription whose credit a consumer uses, which its client knows.
+    fn head(&self, key: Key<Subscription>) -> &Subscription {
+        let subscriptions = &self.clients.subscriptions;
+        &subscriptions[subscriptions[key].head().unwrap_or(key)]
+    }
+
+    fn named_consumer(&self, key: Key<Subscription>, target: Target) -> ConsumerStatus {
+        self.consumer_status(self.head(key), Some(target))
+    }
+}

@@ -1,0 +1,154 @@
+//! Tracks administrative requests while they wait for a commit or for the store.
+
+mod change;
+mod read;
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+
+use crate::api::admin::{Failure, Request, Response};
+use crate::api::effect::{Effect, LoadRequest};
+use crate::broker::{Broker, LoadFor};
+use crate::state::outbox::Safe;
+use read::Read;
+
+/// Requests that may be pending at a time.
+const REQUESTS_MAX: usize = 1_000;
+
+#[derive(Debug, Default)]
+pub(in crate::broker) struct Requests {
+    /// Each with its token and the batch that must be committed first.
+    committing: Vec<(u64, u64, Step)>,
+    /// By the token of the load.
+    loading: BTreeMap<u64, (u64, Read)>,
+}
+
+/// The next step of a request.
+#[derive(Debug)]
+enum Step {
+    Answer(Response),
+    Load(LoadRequest, Read),
+    /// The scheduler calls [`Broker::answer_committed`].
+    Errand,
+}
+
+impl Broker {
+    /// Begins an administrative request. [`Effect::Answered`] with the same token follows exactly once.
+    #[doc(hidden)]
+    pub fn request(
+        &mut self,
+        token: u64,
+        request: Request,
+        now_ms: u64,
+        effects: &mut Vec<Effect>,
+    ) {
+        self.now_ms = now_ms;
+        // A read sees only committed batches. These two do not depend on recent ones.
+        let is_immediate = matches!(request, Request::Chunk { .. } | Request::Oldest(_));
+        match self.begin_request(token, request, effects) {
+            Ok(step) if is_immediate => self.take_step(token, step, effects),
+            Ok(step) => self.after_commit(token, step, effects),
+            Err(failure) => effects.push(answered(token, Err(failure))),
+        }
+        self.evict_destinations();
+        self.wake_starved(effects);
+        self.admit(effects);
+        self.answer_drained(effects);
+        self.publish_advisories(effects);
+    }
+
+    fn begin_request(
+        &mut self,
+        token: u64,
+        request: Request,
+        effects: &mut Vec<Effect>,
+    ) -> Result<Step, Failure> {
+        if self.requests.committing.len() + self.requests.loading.len() >= REQUESTS_MAX {
+            return Err(Failure::Busy);
+        }
+        let count = match request {
+            Request::Browse {
+                queue,
+                from,
+                messages_max,
+            } => return self.read_messages(&queue, from, messages_max),
+            Request::Chunk { body, index } => return Ok(self.read_chunk(body, index)),
+            Request::Oldest(destination) => return self.read_oldest(&destination),
+            Request::Scheduled { from, jobs_max } => return Ok(self.read_jobs(from, jobs_max)),
+            Request::DeleteScheduled(id) => {
+                self.delete_jobs(token, id.as_deref(), effects)?;
+                return Ok(Step::Errand);
+            }
+            Request::Create(destination) => self.create_destination(&destination)?,
+            Request::Delete(destination) => self.delete_destination(&destination)?,
+            Request::Close(connection) => self.close_connection(connection, effects)?,
+            Request::CreateDurable {
+                client_id,
+                name,
+                topic,
+                selector,
+            } => self.create_durable((client_id, name), topic, selector)?,
+        };
+        Ok(Step::Answer(Response::Count(count)))
+    }
+
+    /// Answers a change when everything so far is committed.
+    pub(in crate::broker) fn answer_committed(
+        &mut self,
+        token: u64,
+        count: u64,
+        effects: &mut Vec<Effect>,
+    ) {
+        self.after_commit(token, Step::Answer(Response::Count(count)), effects);
+    }
+
+    fn after_commit(&mut self, token: u64, step: Step, effects: &mut Vec<Effect>) {
+        match self.outbox.everything() {
+            Safe::Committed(batch) => {
+                self.outbox.urge();
+                self.requests.committing.push((token, batch, step));
+            }
+            Safe::Now | Safe::Later => self.take_step(token, step, effects),
+        }
+    }
+
+    /// Continues the requests whose batches are committed.
+    pub(in crate::broker) fn requests_committed(&mut self, effects: &mut Vec<Effect>) {
+        let committed = self.outbox.committed();
+        let waiting = &mut self.requests.committing;
+        let ready = waiting.extract_if(.., |(_, batch, _)| *batch <= committed);
+        for (token, _, step) in ready.collect::<Vec<_>>() {
+            self.take_step(token, step, effects);
+        }
+    }
+
+    fn take_step(&mut self, token: u64, step: Step, effects: &mut Vec<Effect>) {
+        match step {
+            Step::Answer(response) => effects.push(answered(token, Ok(response))),
+            Step::Load(load, read) => {
+                self.loads.insert(load.token, LoadFor::Request);
+                self.requests.loading.insert(load.token, (token, read));
+                effects.push(Effect::Load(load));
+            }
+            Step::Errand => {}
+        }
+    }
+
+    pub(in crate::broker) fn request_loaded(
+        &mut self,
+        load: u64,
+        page: (Vec<(Bytes, Bytes)>, bool),
+        effects: &mut Vec<Effect>,
+    ) {
+        if let Some((token, read)) = self.requests.loading.remove(&load) {
+            let response = self.finish_read(load, read, page);
+            effects.push(answered(token, Ok(response)));
+        }
+    }
+}
+
+fn answered(token: u64, outcome: Result<Response, Failure>) -> Effect {
+    let outcome = Box::new(outcome);
+    Effect::Answered { token, outcome }
+}

@@ -1,0 +1,117 @@
+//! Administrative changes to destinations, durable subscriptions and connections. Each returns its count.
+
+use crate::api::address::DestinationKind;
+use crate::api::admin::{Destination, Failure};
+use crate::api::command::{Command, Subscribe};
+use crate::api::effect::Effect;
+use crate::api::ids::{ConnectionId, SubscriptionId};
+use crate::api::refusal::Refusal;
+use crate::broker::Broker;
+use crate::broker::subscriptions::durable::Terms;
+use crate::keyspace::durable;
+use crate::state::topic::collection::DurableKey;
+use crate::state::transaction::Target;
+
+impl Broker {
+    pub(super) fn create_destination(&mut self, destination: &Destination) -> Result<u64, Failure> {
+        let is_new = self.existing(destination).is_err();
+        // The record lets an empty destination survive a failover.
+        match self.ensure(destination)? {
+            Target::Queue(key) => self.outbox.touch_feed(key, &mut self.feeds[key]),
+            Target::Topic(key) => self.outbox.touch_topic(key, &mut self.topics),
+        }
+        Ok(is_new.into())
+    }
+
+    /// Finds or creates a destination. `create_destinations` restricts only clients.
+    fn ensure(&mut self, destination: &Destination) -> Result<Target, Refusal> {
+        let text = destination.to_string();
+        let address = self.parse(&text)?;
+        if self.existing(destination).is_err() {
+            self.check_name_syntax(&Command::Create {
+                address: text.clone(),
+                receipt: None,
+            })?;
+            self.check_destinations()?;
+            self.check_welcome(address)?;
+            match address.kind {
+                DestinationKind::Queue => _ = self.make_queue(address.name),
+                DestinationKind::Topic => _ = self.make_topic(address.name),
+            }
+        }
+        self.target(address)
+    }
+
+    pub(super) fn delete_destination(&mut self, destination: &Destination) -> Result<u64, Failure> {
+        match self.existing(destination)? {
+            Target::Queue(key) => Ok(self.delete_queue(key, false)?),
+            Target::Topic(key) if self.delete_topic(key) => Ok(0),
+            Target::Topic(_) => Err(Failure::Conflict(format!(
+                "{destination} has subscribers, durable subscriptions or open transactions: close or delete them first"
+            ))),
+        }
+    }
+
+    pub(super) fn close_connection(
+        &mut self,
+        connection: ConnectionId,
+        effects: &mut Vec<Effect>,
+    ) -> Result<u64, Failure> {
+        let known = self.clients.by_id.get(&connection).copied();
+        let key = known.ok_or_else(|| Failure::NotFound(format!("connection {}", connection.0)))?;
+        self.disconnect(key, effects);
+        effects.push(Effect::Replaced { connection });
+        Ok(1)
+    }
+
+    /// Unlike a subscribing client, it never replaces a subscription, which would delete its messages.
+    pub(super) fn create_durable(
+        &mut self,
+        key: (String, String),
+        topic: String,
+        selector: String,
+    ) -> Result<u64, Failure> {
+        self.check_name("the length of a client id", &key.0)?;
+        self.check_name("the length of a durable subscription's name", &key.1)?;
+        let kind = DestinationKind::Topic;
+        let topic = Destination { kind, name: topic };
+        let selector = self.selector(&Subscribe {
+            durable: Some(key.1.clone()),
+            selector: Some(selector),
+            ..Subscribe::plain(SubscriptionId(0), "")
+        })?;
+        let terms = Terms {
+            selector: selector.as_ref(),
+            no_local: false,
+            shared: false,
+        };
+        match (self.durables_by_name.get(&key), self.existing(&topic)) {
+            (None, _) => {}
+            (Some(DurableKey::ToOne(feed)), Ok(Target::Topic(topic)))
+                if self.is_same(*feed, topic, terms) =>
+            {
+                return Ok(0);
+            }
+            (Some(_), _) => {
+                return Err(Failure::Conflict(format!(
+                    "durable subscription {:?} of client id {:?} exists with another topic or selector: delete it first, or choose another name",
+                    key.1, key.0
+                )));
+            }
+        }
+        self.make_way(None, &key.1, terms)?;
+        let Target::Topic(topic) = self.ensure(&topic)? else {
+            unreachable!("the destination is a topic")
+        };
+        let record = durable::Record {
+            client_id: key.0,
+            name: key.1,
+            selector: terms.selector_text(),
+            activemq_selector: terms.has_activemq_selector(),
+            left_ms: self.now_ms,
+            ..durable::Record::default()
+        };
+        self.make_durable(record, topic, (terms.selector, None));
+        Ok(1)
+    }
+}

@@ -1,0 +1,172 @@
+//! Lists connections, consumers and durable subscriptions, closes connections and creates durable subscriptions.
+
+use replicamq_core::admin::{ConnectionStatus, ConsumerFilter, ConsumerStatus, Request};
+use replicamq_core::{ConnectionId, DurableStatus, Peer};
+use replicamq_proto::admin::v1 as wire;
+
+use super::{TURN_ENTRIES_MAX, affected, answer, count, destination, page, required, searcher};
+use crate::admin::query::{all_pages, durable_cursor};
+use crate::admin::{AdminError, AdminHandle, convert};
+
+impl AdminHandle {
+    pub(in crate::admin) async fn own_list_connections(
+        &self,
+        request: &wire::ListConnectionsRequest,
+    ) -> Result<wire::ListConnectionsResponse, AdminError> {
+        let epoch = self.query(|broker| Ok(broker.epoch())).await?;
+        let all = all_pages(|last: Option<ConnectionStatus>| {
+            let last = last.map(|last| last.id);
+            self.query(move |broker| Ok(broker.connections_after(last, TURN_ENTRIES_MAX)))
+        });
+        let is_found = searcher(&request.search);
+        let all = all.await?.into_iter().map(connection);
+        let found = all.filter(|one| is_found(&[&one.client_id, &one.user, &one.address]));
+        let (connections, total) = page(found.collect(), request.offset, request.limit);
+        Ok(wire::ListConnectionsResponse {
+            connections,
+            total,
+            epoch,
+        })
+    }
+
+    pub(in crate::admin) async fn own_close_connection(
+        &self,
+        request: &wire::CloseConnectionRequest,
+    ) -> Result<wire::Affected, AdminError> {
+        let wire::CloseConnectionRequest { id, epoch } = *request;
+        let pending = self.on_master(move |engine| {
+            if epoch != 0 && engine.node.broker().is_some_and(|one| one.epoch() != epoch) {
+                return Err(AdminError::NotFound(format!(
+                    "connection {id} of epoch {epoch} ended when the master changed: list the connections again"
+                )));
+            }
+            Ok(engine.request(Request::Close(ConnectionId(id))))
+        });
+        affected(&answer(pending.await?).await?)
+    }
+
+    pub(in crate::admin) async fn own_list_consumers(
+        &self,
+        request: &wire::ListConsumersRequest,
+    ) -> Result<wire::ListConsumersResponse, AdminError> {
+        let named = (!request.name.is_empty()).then(|| destination(&request.kind, &request.name));
+        let filter = ConsumerFilter {
+            destination: named.transpose()?,
+            connection: (request.connection != 0).then_some(ConnectionId(request.connection)),
+        };
+        let (mut all, mut last) = (Vec::new(), None);
+        loop {
+            let filter = filter.clone();
+            let next = self.query(move |broker| {
+                Ok(broker.consumers_after(&filter, last, TURN_ENTRIES_MAX)?)
+            });
+            let next = next.await?;
+            all.extend(next.consumers);
+            last = next.last;
+            if last.is_none() {
+                break;
+            }
+        }
+        let (shown, total) = page(all, request.offset, request.limit);
+        let consumers = shown.into_iter().map(consumer).collect();
+        Ok(wire::ListConsumersResponse { consumers, total })
+    }
+
+    pub(in crate::admin) async fn own_list_durables(
+        &self,
+        request: &wire::ListDurablesRequest,
+    ) -> Result<wire::ListDurablesResponse, AdminError> {
+        let mut all = all_pages(|last: Option<wire::DurableStatus>| {
+            self.durables_after(last.as_ref().map(durable_cursor), TURN_ENTRIES_MAX)
+        })
+        .await?;
+        let is_found = searcher(&request.search);
+        all.retain(|one| is_found(&[&one.client_id, &one.name, &one.topics]));
+        let (durables, total) = page(all, request.offset, request.limit);
+        Ok(wire::ListDurablesResponse { durables, total })
+    }
+
+    pub(in crate::admin) async fn durables_after(
+        &self,
+        last: Option<DurableStatus>,
+        limit: usize,
+    ) -> Result<Vec<wire::DurableStatus>, AdminError> {
+        self.query(move |broker| {
+            let statuses = broker.durables_after(last.as_ref(), limit).into_iter();
+            let detailed = statuses.map(|status| {
+                let details = broker.durable_details(&status);
+                wire::DurableStatus {
+                    connection: details.connection.map_or(0, |id| id.0),
+                    in_flight: details.in_flight,
+                    enqueued: details.enqueued,
+                    dequeued: details.dequeued,
+                    ..convert::durable(status)
+                }
+            });
+            Ok(detailed.collect())
+        })
+        .await
+    }
+
+    pub(in crate::admin) async fn own_create_durable(
+        &self,
+        request: &wire::CreateDurableRequest,
+    ) -> Result<wire::Affected, AdminError> {
+        let prefixes = ["/topic/", "topic://"].into_iter();
+        let mut names = prefixes.filter_map(|prefix| request.topic.strip_prefix(prefix));
+        self.commit(Request::CreateDurable {
+            client_id: required("client_id", &request.client_id)?,
+            name: required("name", &request.name)?,
+            topic: required("topic", names.next().unwrap_or(&request.topic))?,
+            selector: request.selector.clone(),
+        })
+        .await
+    }
+}
+
+fn address(peer: &Peer) -> String {
+    peer.address.map(|one| one.to_string()).unwrap_or_default()
+}
+
+/// The verified name, or else the one that the client gave.
+fn user(peer: &Peer) -> String {
+    let verified = peer.principal.as_ref().map(|one| &one.name);
+    verified.or(peer.user.as_ref()).cloned().unwrap_or_default()
+}
+
+fn connection(status: ConnectionStatus) -> wire::ConnectionStatus {
+    wire::ConnectionStatus {
+        id: status.id.0,
+        name: status.name.unwrap_or_default(),
+        client_id: status.client_id.unwrap_or_default(),
+        user: user(&status.peer),
+        address: address(&status.peer),
+        protocol: status.peer.protocol.to_owned(),
+        transport: status.peer.transport.to_owned(),
+        connected_ms: status.connected_ms,
+        consumers: count(status.consumers),
+        producers: count(status.producers),
+        in_flight: status.in_flight as u64,
+        is_blocked: status.is_blocked,
+    }
+}
+
+fn consumer(status: ConsumerStatus) -> wire::ConsumerStatus {
+    wire::ConsumerStatus {
+        id: status.id,
+        connection: status.connection.0,
+        client_id: status.client_id.unwrap_or_default(),
+        user: user(&status.peer),
+        address: address(&status.peer),
+        kind: status.destination.kind.as_str().to_owned(),
+        name: status.destination.name,
+        selector: status.selector,
+        durable: status.durable.unwrap_or_default(),
+        prefetch: status.prefetch,
+        in_flight: status.in_flight as u64,
+        dispatched: status.dispatched,
+        pending: status.pending,
+        is_exclusive: status.is_exclusive,
+        is_browser: status.is_browser,
+    }
+}

@@ -1,0 +1,233 @@
+//! Lists, describes, creates and deletes destinations, and sums them up.
+
+use std::time::Duration;
+
+use replicamq_core::DestinationStatus;
+use replicamq_core::admin::{Destination, DestinationDetails, Request, Response};
+use replicamq_proto::admin::v1 as wire;
+use replicamq_transport::clock;
+
+use super::{TURN_ENTRIES_MAX, count, destination, kind, page, searcher, stalls};
+use crate::admin::query::{all_pages, destination_cursor};
+use crate::admin::{AdminError, AdminHandle, convert};
+
+/// Reads of oldest messages that one call has under way.
+const AGE_READS_MAX: usize = 50;
+
+/// A call waits this long for all its ages. After that, those that only the store knows are reported as 0.
+const AGES_TIMEOUT: Duration = Duration::from_millis(1_500);
+
+/// A destination, and whether its age still has to be read.
+type Listed = (wire::DestinationStatus, bool);
+
+impl AdminHandle {
+    pub(in crate::admin) async fn own_list_destinations(
+        &self,
+        request: &wire::ListDestinationsRequest,
+    ) -> Result<wire::ListDestinationsResponse, AdminError> {
+        if !request.kind.is_empty() {
+            kind(&request.kind)?;
+        }
+        let key = sort_key(&request.sort)?;
+        let mut all = all_pages(|last: Option<Listed>| async move {
+            let last = last
+                .map(|(last, _)| destination_cursor(&last))
+                .transpose()?;
+            self.listed_after(last, TURN_ENTRIES_MAX).await
+        })
+        .await?;
+        let is_found = searcher(&request.search);
+        all.retain(|(one, _)| {
+            (request.kind.is_empty() || one.kind == request.kind) && is_found(&[&one.name])
+        });
+        if request.sort == "oldest_age_ms" {
+            self.read_ages(&mut all, AGES_TIMEOUT).await;
+        }
+        all.sort_by(|(a, _), (b, _)| {
+            let by_name = a.name.cmp(&b.name);
+            let order = key.map_or(by_name, |key| key(a).cmp(&key(b)));
+            let order = if request.descending {
+                order.reverse()
+            } else {
+                order
+            };
+            order.then(by_name)
+        });
+        let (mut shown, total) = page(all, request.offset, request.limit);
+        self.read_ages(&mut shown, AGES_TIMEOUT).await;
+        let destinations = shown.into_iter().map(|(one, _)| one).collect();
+        Ok(wire::ListDestinationsResponse {
+            destinations,
+            total,
+        })
+    }
+
+    /// A page for the `Destinations` call. `Status` reads many of these, so a slow disk must not hold one up for long.
+    pub(in crate::admin) async fn destinations_after(
+        &self,
+        last: Option<DestinationStatus>,
+        limit: usize,
+    ) -> Result<Vec<wire::DestinationStatus>, AdminError> {
+        let mut listed = self.listed_after(last, limit).await?;
+        self.read_ages(&mut listed, AGES_TIMEOUT / 20).await;
+        Ok(listed.into_iter().map(|(one, _)| one).collect())
+    }
+
+    async fn listed_after(
+        &self,
+        last: Option<DestinationStatus>,
+        limit: usize,
+    ) -> Result<Vec<Listed>, AdminError> {
+        let found = self.query(move |broker| {
+            let statuses = broker.destinations_after(last.as_ref(), limit).into_iter();
+            let detailed = statuses.map(|status| (broker.destination_details(&status), status));
+            Ok(detailed.collect::<Vec<_>>())
+        });
+        let found = found.await?.into_iter();
+        Ok(found
+            .map(|(details, status)| listed(status, &details))
+            .collect())
+    }
+
+    /// Fills in the ages that only the store knows. A destination whose read fails keeps the age 0.
+    async fn read_ages(&self, listed: &mut [Listed], timeout: Duration) {
+        let mut unknown: Vec<&mut Listed> = listed.iter_mut().filter(|one| one.1).collect();
+        let read = async {
+            for batch in unknown.chunks_mut(AGE_READS_MAX) {
+                let names = batch
+                    .iter()
+                    .map(|(one, _)| destination(&one.kind, &one.name));
+                let names = names.collect::<Result<Vec<Destination>, _>>()?;
+                let pending = self.on_master(|engine| {
+                    let requests = names.into_iter().map(Request::Oldest);
+                    Ok(requests.map(|one| engine.request(one)).collect::<Vec<_>>())
+                });
+                for (one, answer) in batch.iter_mut().zip(pending.await?) {
+                    if let Ok(Ok(Response::Oldest(arrival_ms))) = answer.await {
+                        (one.0.oldest_age_ms, one.1) = (age_ms(arrival_ms), false);
+                    }
+                }
+            }
+            Ok::<(), AdminError>(())
+        };
+        drop(tokio::time::timeout(timeout, read).await);
+    }
+
+    pub(in crate::admin) async fn own_get_destination(
+        &self,
+        request: &wire::DestinationRequest,
+    ) -> Result<wire::DestinationDetail, AdminError> {
+        let named = destination(&request.kind, &request.name)?;
+        let found = self.query(move |broker| {
+            let status = broker.destination(&named)?;
+            Ok((
+                broker.destination_details(&status),
+                status,
+                broker.stalls(&named)?,
+            ))
+        });
+        let (details, status, found) = found.await?;
+        let mut one = [listed(status, &details)];
+        self.read_ages(&mut one, AGES_TIMEOUT).await;
+        let [(status, _)] = one;
+        Ok(wire::DestinationDetail {
+            stalls: stalls::problems(&status, &found),
+            status: Some(status),
+        })
+    }
+
+    pub(in crate::admin) async fn own_create_destination(
+        &self,
+        request: &wire::DestinationRequest,
+    ) -> Result<wire::Affected, AdminError> {
+        let named = destination(&request.kind, &request.name)?;
+        self.commit(Request::Create(named)).await
+    }
+
+    pub(in crate::admin) async fn own_delete_destination(
+        &self,
+        request: &wire::DestinationRequest,
+    ) -> Result<wire::Affected, AdminError> {
+        let named = destination(&request.kind, &request.name)?;
+        self.commit(Request::Delete(named)).await
+    }
+
+    pub(in crate::admin) async fn own_totals(
+        &self,
+        _request: &wire::TotalsRequest,
+    ) -> Result<wire::BrokerTotals, AdminError> {
+        self.query(|broker| {
+            let totals = broker.totals();
+            Ok(wire::BrokerTotals {
+                broker_id: broker.broker_id().unwrap_or_default().to_owned(),
+                epoch: broker.epoch(),
+                queues: totals.queues,
+                topics: totals.topics,
+                durables: totals.durables,
+                connections: totals.connections,
+                connections_opened: totals.connections_opened,
+                consumers: totals.consumers,
+                producers: totals.producers,
+                depth: totals.depth,
+                in_flight: totals.in_flight,
+                enqueued: totals.enqueued,
+                dequeued: totals.dequeued,
+                scheduled: totals.scheduled,
+                dead_letters: totals.dead_letters,
+                blocked_producers: totals.blocked_producers,
+                memory_bytes: totals.memory_bytes,
+                memory_bytes_max: totals.memory_bytes_max,
+                store_bytes: totals.store_bytes,
+                store_bytes_max: totals.store_bytes_max,
+                temp_bytes_max: totals.temp_bytes_max,
+            })
+        })
+        .await
+    }
+}
+
+fn listed(status: DestinationStatus, details: &DestinationDetails) -> Listed {
+    let [min, average, max] = details.enqueue_times_ms;
+    let status = wire::DestinationStatus {
+        producers: count(details.producers),
+        expired: details.expired,
+        oldest_age_ms: details.oldest_ms.map_or(0, age_ms),
+        enqueue_time_min_ms: min,
+        enqueue_time_average_ms: average,
+        enqueue_time_max_ms: max,
+        bytes_max: details.bytes_max,
+        is_dead_letter_queue: details.is_dead_letter_queue,
+        ..convert::destination(status)
+    };
+    (status, details.oldest_ms.is_none())
+}
+
+/// At least 1 for a message, because 0 means that there is none.
+fn age_ms(arrival_ms: u64) -> u64 {
+    match arrival_ms {
+        0 => 0,
+        _ => clock::unix_ms().saturating_sub(arrival_ms).max(1),
+    }
+}
+
+type SortKey = fn(&wire::DestinationStatus) -> u64;
+
+/// `None` sorts by name.
+fn sort_key(name: &str) -> Result<Option<SortKey>, AdminError> {
+    Ok(Some(match name {
+        "" | "name" => return Ok(None),
+        "depth" => |one| one.depth,
+        "consumers" => |one| one.consumers.into(),
+        "producers" => |one| one.producers.into(),
+        "enqueued" => |one| one.enqueued,
+        "dequeued" => |one| one.dequeued,
+        "in_flight" => |one| one.in_flight,
+        "bytes" => |one| one.bytes,
+        "oldest_age_ms" => |one| one.oldest_age_ms,
+        other => {
+            return Err(AdminError::Invalid(format!(
+                "cannot sort by {other:?}: use name, depth, consumers, producers, enqueued, dequeued, in_flight, bytes or oldest_age_ms"
+            )));
+        }
+    }))
+}

@@ -1,0 +1,220 @@
+//! Puts the reasons why a destination is not moving into words, each with a remedy.
+
+use replicamq_core::admin::{ConsumerStatus, Stall};
+use replicamq_proto::admin::v1 as wire;
+
+/// A message that has been in flight for longer suggests a consumer that does not acknowledge.
+const UNACKNOWLEDGED_MS: u64 = 60_000;
+
+const SELECTOR_SHOWN_BYTES_MAX: usize = 200;
+
+const UNBLOCK: &str = "Check that the consumer acknowledges or commits its messages. If it is stuck, close its connection, which requeues them.";
+
+pub(super) fn problems(status: &wire::DestinationStatus, stalls: &[Stall]) -> Vec<wire::Problem> {
+    let mut problems: Vec<_> = stalls.iter().map(|one| describe(status, one)).collect();
+    let is_old = status.oldest_age_ms >= UNACKNOWLEDGED_MS;
+    if problems.is_empty() && is_old && status.in_flight > 0 && status.in_flight >= status.depth {
+        let summary = format!(
+            "Consumers have received {} without acknowledging, and the oldest arrived {} s ago.",
+            counted(status.in_flight, "message"),
+            status.oldest_age_ms / 1000
+        );
+        problems.push(problem("unacknowledged", "info", summary, UNBLOCK));
+    }
+    problems
+}
+
+fn problem(code: &str, severity: &str, summary: String, remedy: &str) -> wire::Problem {
+    wire::Problem {
+        code: code.to_owned(),
+        severity: severity.to_owned(),
+        summary,
+        remedy: remedy.to_owned(),
+    }
+}
+
+#[expect(clippy::too_many_lines, reason = "one table of texts")]
+fn describe(status: &wire::DestinationStatus, stall: &Stall) -> wire::Problem {
+    let messages = |count: usize| counted(count as u64, "message");
+    let (code, severity, summary, remedy) = match stall {
+        Stall::Paused => (
+            "paused",
+            "warning",
+            "The queue is paused, so its consumers receive nothing.".to_owned(),
+            "Resume the queue.",
+        ),
+        Stall::NoConsumer { messages } => (
+            "no_consumer",
+            if status.is_dead_letter_queue {
+                "info"
+            } else {
+                "warning"
+            },
+            format!(
+                "There is no consumer for {}.",
+                counted(*messages, "waiting message")
+            ),
+            if status.is_dead_letter_queue {
+                "Fix the cause of these dead letters and retry them, or delete them."
+            } else {
+                "Start a consumer, or check that it uses exactly this name and may read the queue."
+            },
+        ),
+        Stall::AwaitingConsumers => (
+            "awaiting_consumers",
+            "info",
+            "The policy delays the first delivery until more consumers have subscribed.".to_owned(),
+            "Start more consumers, or lower consumers_before_dispatch or time_before_dispatch in the policy.",
+        ),
+        Stall::PrefetchFull {
+            consumer,
+            consumers,
+        } => (
+            "prefetch_full",
+            "warning",
+            match consumers {
+                1 => format!("Consumer {} {}.", named(consumer), full(consumer)),
+                _ => format!(
+                    "All {consumers} consumers that could take a message are at their prefetch limit. For example, {} {}.",
+                    named(consumer),
+                    full(consumer)
+                ),
+            },
+            "Check that the consumers acknowledge or commit their messages. Add consumers if they are slow, or close the connection of one that is stuck.",
+        ),
+        Stall::OutstandingLimit { consumer } => (
+            "outstanding_limit",
+            "warning",
+            format!(
+                "Consumer {} receives nothing more, because unacknowledged messages have reached the broker's memory limit.",
+                named(consumer)
+            ),
+            "Acknowledge messages sooner, or lower the prefetch of consumers that receive large messages.",
+        ),
+        Stall::NoSelectorMatches { consumer, messages } => (
+            "no_selector_matches",
+            "warning",
+            format!(
+                "No consumer's selector matches the {}. Consumer {} selects: {}",
+                counted(*messages, "waiting message"),
+                named(consumer),
+                selector(consumer)
+            ),
+            "Compare the selectors with the properties of the messages. Start a consumer that selects them, or move or delete them.",
+        ),
+        Stall::Exclusive { consumer, is_full } => (
+            "exclusive_consumer",
+            "warning",
+            format!(
+                "Only the exclusive consumer {} may receive messages, and it {}",
+                named(consumer),
+                if *is_full {
+                    format!("{}.", full(consumer))
+                } else {
+                    format!("selects none of those that wait: {}", selector(consumer))
+                }
+            ),
+            "Check the exclusive consumer. If you close its connection, another consumer takes over.",
+        ),
+        Stall::GroupHeld {
+            consumer,
+            messages: count,
+        } => (
+            "group_held",
+            "warning",
+            format!(
+                "Consumer {} owns the message groups of {}, and {}.",
+                named(consumer),
+                counted(*count as u64, "waiting message"),
+                full(consumer)
+            ),
+            "Check that the consumer acknowledges its messages. If you close its connection, its groups move to other consumers.",
+        ),
+        Stall::RedeliveryDelay { messages: count } => (
+            "redelivery_delay",
+            "info",
+            format!(
+                "The redelivery delay holds back {} that a consumer rejected.",
+                messages(*count)
+            ),
+            "Find out why the consumer fails. The policy's redelivery_delay sets the time between attempts.",
+        ),
+        Stall::Prepared { messages: count } => (
+            "prepared_transaction",
+            "warning",
+            format!("Prepared XA transactions hold {}.", messages(*count)),
+            "Let the transaction manager recover them, or commit or roll them back with `replicamq transactions`.",
+        ),
+        Stall::ProducersBlocked {
+            connections,
+            reason,
+        } => (
+            "producers_blocked",
+            "critical",
+            format!(
+                "{} cannot send: {reason}.",
+                counted(*connections as u64, "connection")
+            ),
+            "Consume or purge messages, or raise the limit.",
+        ),
+        Stall::SlowSubscriber { consumer, dropped } => (
+            "slow_subscriber",
+            if *dropped > 0 { "warning" } else { "info" },
+            format!(
+                "Subscriber {} is behind by {} and has lost {dropped}.",
+                named(consumer),
+                counted(consumer.pending, "message")
+            ),
+            "Speed up the subscriber, raise pending_messages_max in the policy, or use a durable subscription.",
+        ),
+        Stall::InactiveDurable {
+            client_id,
+            name,
+            messages,
+        } => (
+            "inactive_durable",
+            "warning",
+            format!(
+                "Durable subscription {name:?} of client id {client_id:?} has no consumer, and keeps {}.",
+                counted(*messages, "message")
+            ),
+            "Start its consumer, or delete the subscription if it is no longer needed.",
+        ),
+    };
+    problem(code, severity, summary, remedy)
+}
+
+fn counted(count: u64, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}
+
+fn named(consumer: &ConsumerStatus) -> String {
+    let details = [
+        Some(format!("connection {}", consumer.connection.0)),
+        consumer
+            .client_id
+            .as_ref()
+            .map(|id| format!("client id {id:?}")),
+        consumer
+            .peer
+            .address
+            .map(|address| format!("from {address}")),
+    ];
+    let details: Vec<String> = details.into_iter().flatten().collect();
+    format!("{} ({})", consumer.id, details.join(", "))
+}
+
+fn full(consumer: &ConsumerStatus) -> String {
+    match consumer.prefetch {
+        0 => "has a prefetch of 0 and is not asking for a message".to_owned(),
+        prefetch => format!(
+            "has {} with a prefetch of {prefetch}",
+            counted(consumer.in_flight as u64, "unacknowledged message")
+        ),
+    }
+}
+
+fn selector(consumer: &ConsumerStatus) -> &str {
+    let text = &consumer.selector;
+    &text[..text.floor_char_boundary(SELECTOR_SHOWN_BYTES_MAX)]
+}
