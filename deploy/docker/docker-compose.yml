@@ -24,6 +24,7 @@ x-environment: &environment
   REPLICAMQ_REPLICAS: "3"
   REPLICAMQ_ZK_ADDRESS: zookeeper:2181
   REPLICAMQ_ZK_PATH: /replicamq
+  REPLICAMQ_ADMIN_LOGIN: "true"
   REPLICAMQ_BIND: tcp://0.0.0.0:61619
   REPLICAMQ_SECURITY_TOKEN: ${REPLICAMQ_SECURITY_TOKEN:?set a long random token in .env, the same for all brokers}
 

@@ -3,6 +3,7 @@
 import json
 import re
 import socket
+import subprocess
 from urllib.parse import urlencode
 
 import pytest
@@ -35,8 +36,7 @@ def guarded(tmp_path_factory):
 
 
 def audit(node, **fields):
-    lines = (json.loads(line) for line in node.log().splitlines() if '"audit"' in line)
-    events = (line.get("fields", line) for line in lines)
+    events = (json.loads(line) for line in node.log().splitlines() if '"target":"audit"' in line)
     return [event for event in events if fields.items() <= event.items()]
 
 
@@ -83,7 +83,7 @@ def test_only_tools_are_challenged(broker):
     assert (response.status, response.headers["WWW-Authenticate"]) == (401, None)
 
 
-def test_an_exposed_port_gets_a_generated_password_once(start_broker, private_network):
+def test_an_exposed_port_gets_a_generated_password_once(private_network, start_broker):
     broker = start_broker(f'admin = "tcp://0.0.0.0:{free_ports(1)[0]}"')
     password = until("the password", lambda: re.search(r"for the user admin: (\S+)", broker.log()))[1]
     remote = {"Host": "mq.example"}
@@ -96,6 +96,12 @@ def test_an_exposed_port_gets_a_generated_password_once(start_broker, private_ne
     assert broker.log().count(password) == 1
     assert broker.get("/api/v1/user", headers=remote, login=("admin", password)).status == 200
     assert broker.get("/api/v1/user", headers=remote).status == 401
+    node = ("--node", f"{private_network}:{broker.address('admin')[1]}")
+    curl = ["curl", "-s", "--noproxy", "*", "-H", "Host: localhost", "-u", "admin:admin", f"http://{node[1]}/api/v1/user"]
+    assert "wrong user name" in subprocess.run(curl, capture_output=True, text=True, check=True).stdout
+    assert replicamq("queue", "create", "a", *node).returncode == 0
+    assert "a login is required" in replicamq("queue", "browse", "a", *node).stderr
+    assert replicamq("queue", "browse", "a", *node, "--user", "admin", "--password", password).returncode == 0
     assert password not in (broker.folder / "data/console-password.sha256").read_text()
 
 
@@ -152,11 +158,11 @@ def test_changes_and_denials_are_audited_with_user_address_and_count(guarded, na
     assert sent.returncode == 0, sent.stderr
     guarded.request("POST", f"/api/v1/queues/{name}/move", {"to": f"{name}.2"}, login=login_of("mona"))
     guarded.request("POST", f"/api/v1/queues/{name}/move", {"to": f"{name}.2"}, login=login_of("otto"))
-    denied, done = audit(guarded, action="move messages", target=f"/queue/{name} to {name}.2")
+    denied, done = audit(guarded, action="move messages", object=f"/queue/{name} to {name}.2")
     assert (denied["user"], denied["message"]) == ("mona", "denied")
     assert (done["user"], done["count"], done["from"].split(":")[0]) == ("otto", count, "127.0.0.1")
     assert guarded.command("queue", "purge", f"{name}.2").returncode == 0
-    assert [line["count"] for line in audit(guarded, action="delete messages", user="admin") if name in line["target"]] == [count]
+    assert [line["count"] for line in audit(guarded, action="delete messages", user="admin") if name in line["object"]] == [count]
 
 
 def test_text_from_a_client_cannot_forge_an_audit_line(broker):
@@ -244,6 +250,15 @@ def test_grpc_is_open_until_a_login_is_required(broker, start_broker):
     assert (refused.returncode, "--user" in refused.stderr) == (1, True), refused.stderr
     assert closed.command("status", "--user", "admin", "--password", "wrong").returncode == 1
     assert closed.command("status", "--user", "admin", "--password", "admin").returncode == 0
+
+
+def test_a_web_page_cannot_reach_open_grpc(broker):
+    response = broker.request("POST", "/replicamq.admin.v1.Admin/Status", bytes(5), {"Content-Type": "application/grpc"})
+    assert response.status == 404
+
+
+def test_permission_rules_close_grpc(start_broker):
+    assert "a login is required" in start_broker('[[permission]]\nqueue = ">"\nread = "*"').command("status").stderr
 
 
 def test_replicas_forward_a_login_without_a_token(tmp_path):

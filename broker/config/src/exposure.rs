@@ -14,7 +14,7 @@ impl Config {
         {
             found.push((
                 format!(
-                    "admin listens on {} and its gRPC API needs no login: anyone who can reach it can read and delete messages",
+                    "admin listens on {} and its gRPC API needs no login: anyone who can reach it can move and delete messages",
                     admin.bind
                 ),
                 "set admin_login = true or a security_token",

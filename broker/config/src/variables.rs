@@ -7,7 +7,10 @@ use super::value::closest;
 const PREFIX: &str = "REPLICAMQ_";
 
 /// What the other commands and the scripts around them listen to.
-pub const OTHERS: [&str; 5] = [
+pub const OTHERS: [&str; 8] = [
+    "REPLICAMQ_ADMIN_PASSWORD",
+    "REPLICAMQ_ADMIN_PASSWORD_FILE",
+    "REPLICAMQ_ADMIN_USER",
     "REPLICAMQ_BIN",
     "REPLICAMQ_BROKER",
     "REPLICAMQ_CONFIG",

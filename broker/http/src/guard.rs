@@ -1,5 +1,4 @@
 //! The checks that every request passes, and the headers that every response gets.
-#![expect(dead_code, unused_imports, reason = "the routes are not there yet")]
 
 mod auth;
 mod session;

@@ -22,6 +22,7 @@ mod password;
 mod query;
 mod reload;
 mod server;
+mod source;
 mod transactions;
 
 use replicamq_core::{Decision, Operation, Progress, Xid};
@@ -34,13 +35,13 @@ use crate::run::engine::Engine;
 pub(crate) use self::board::Board;
 pub use self::caller::{Caller, Role};
 pub(crate) use self::convert::role_name;
-pub use self::guard::{Source, parse_authorization};
 pub use self::handle::{AdminError, AdminHandle};
 pub(crate) use self::library::Admin;
 pub use self::monitor::{DiskSpace, HistogramSnapshot, NodeMetrics, increase};
 pub(crate) use self::monitor::{Monitor, Outlook, Readiness};
 pub(crate) use self::server::listen;
 pub use self::server::{HttpRoutes, PeerInfo};
+pub use self::source::{Host, Source, parse_authorization};
 pub(crate) use self::transactions::Decisions;
 
 /// Questions that wait for the node loop.

@@ -7,7 +7,7 @@ use replicamq_config::{Config, Loaded, Refusal};
 use replicamq_transport::tls;
 
 pub use crate::admin::{
-    AdminError, AdminHandle, Caller, HttpRoutes, PeerInfo, Role, Source, parse_authorization,
+    AdminError, AdminHandle, Caller, Host, HttpRoutes, PeerInfo, Role, Source, parse_authorization,
 };
 pub use crate::admin::{DiskSpace, HistogramSnapshot, NodeMetrics, increase};
 pub use crate::auth::{LoginError, LoginFailures};

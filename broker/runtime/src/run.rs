@@ -26,7 +26,7 @@ mod operators;
 mod ports;
 pub(crate) mod progress;
 mod rejoin;
-mod repeats;
+pub(crate) mod repeats;
 pub(crate) mod start;
 pub(crate) mod without_master;
 

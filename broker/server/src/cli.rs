@@ -1,6 +1,7 @@
 //! The command line: its subcommands, and the runtime that each one needs.
 #![expect(clippy::doc_markdown, reason = "these comments are what --help prints")]
 
+mod generate;
 #[cfg(test)]
 mod reference;
 
@@ -56,6 +57,8 @@ enum Command {
     Drill(drill::DrillArgs),
     User(user::UserArgs),
     HashPassword(hash_password::HashPasswordArgs),
+    Completions(generate::CompletionsArgs),
+    Man(generate::ManArgs),
 }
 
 /// Run a standalone broker or a cluster node.
@@ -117,6 +120,10 @@ pub(crate) fn dispatch() -> anyhow::Result<ExitCode> {
         Command::Bench(args) => on_one_thread(bench::bench(args)),
         Command::Drill(args) => on_one_thread(drill::drill(args)),
         Command::User(args) => user::user(args).map(|()| ExitCode::SUCCESS),
+        Command::Completions(args) => {
+            generate::completions(&args, Cli::command()).map(|()| ExitCode::SUCCESS)
+        }
+        Command::Man(args) => generate::man(&args, Cli::command()).map(|()| ExitCode::SUCCESS),
         Command::HashPassword(args) => {
             hash_password::hash_password(&args).map(|()| ExitCode::SUCCESS)
         }

@@ -6,6 +6,9 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 /// Files that are not clients' sockets: those of log and store, and the connections of nodes and operators.
 const OWN_FILES: u64 = 1_024;
 
+/// The part of [`OWN_FILES`] for the admin port, which may also use the files that clients cannot.
+const ADMIN_FILES: usize = 256;
+
 /// Clients must not take the files that the log needs: a log that cannot be written ends the process.
 pub(crate) fn leave_files(config: &mut Config) {
     let files = raise_open_files();
@@ -18,6 +21,9 @@ pub(crate) fn leave_files(config: &mut Config) {
         );
         *wanted = places;
     }
+    let spare = places - *wanted;
+    let admin = &mut config.admin_access.connections_max;
+    *admin = (*admin).min(spare.saturating_add(ADMIN_FILES));
 }
 
 /// Lets this process open as many files as the system allows, and says how many that is.

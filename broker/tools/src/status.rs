@@ -2,6 +2,7 @@
 
 mod ask;
 mod events;
+mod login;
 mod report;
 
 use std::io;
@@ -74,6 +75,9 @@ pub struct NodeArgs {
 
     #[command(flatten)]
     token: TokenArgs,
+
+    #[command(flatten)]
+    login: login::LoginArgs,
 }
 
 impl NodeArgs {
@@ -83,12 +87,14 @@ impl NodeArgs {
             None => Access {
                 address: self.node.clone(),
                 token: None,
+                authorization: None,
             },
         };
         // The file of a node may leave it to what starts the node.
         if let Some(token) = self.token.token()? {
             access.token = Some(token);
         }
+        access.authorization = self.login.authorization()?;
         Ok(access)
     }
 }

@@ -20,7 +20,7 @@ impl Resolver {
             operator: groups(&self.keys.operator_groups),
             monitor: groups(&self.keys.monitor_groups),
         };
-        let is_restricted = !roles.is_empty();
+        let is_restricted = !roles.is_empty() || !self.keys.permission.is_empty();
         let requires_login = *self.keys.admin_login.get_or_insert(is_restricted);
         if is_restricted && !requires_login {
             let problem =

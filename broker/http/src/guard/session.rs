@@ -33,7 +33,6 @@ pub(crate) struct Sessions {
 #[derive(Debug, Serialize, Deserialize)]
 struct Claims {
     user: String,
-    groups: BTreeSet<String>,
     is_system: bool,
     /// Seconds since the Unix epoch.
     expires: u64,
@@ -58,7 +57,6 @@ impl Sessions {
         let caller = self.system.login(user, password, visit.source).await?;
         let claims = Claims {
             user: caller.principal.name.clone(),
-            groups: caller.principal.groups.clone(),
             is_system: caller.principal.is_system,
             expires: now() + LIFETIME.as_secs(),
             id: rand::random(),
@@ -144,7 +142,7 @@ impl Claims {
     fn principal(&self) -> Principal {
         Principal {
             is_system: self.is_system,
-            ..Principal::user(&self.user, &self.groups)
+            ..Principal::user(&self.user, [""; 0])
         }
     }
 }

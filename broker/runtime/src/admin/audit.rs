@@ -37,11 +37,11 @@ impl Change {
 
     fn log(&self, count: Option<u64>, reason: Option<&str>, outcome: &str) {
         let (user, from) = (self.caller.principal.name.as_str(), self.caller.origin());
-        let (via, action, target) = (self.caller.via.as_deref(), self.action, &*self.target);
+        let (via, action, object) = (self.caller.via.as_deref(), self.action, &*self.target);
         if reason.is_some() {
-            tracing::warn!(target: "audit", user, from, via, action, target, count, reason, "{outcome}");
+            tracing::warn!(target: "audit", user, from, via, action, object, count, reason, "{outcome}");
         } else {
-            tracing::info!(target: "audit", user, from, via, action, target, count, "{outcome}");
+            tracing::info!(target: "audit", user, from, via, action, object, count, "{outcome}");
         }
     }
 }

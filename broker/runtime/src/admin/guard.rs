@@ -1,30 +1,20 @@
 //! Authenticates the users of the admin port.
 
-use std::net::SocketAddr;
-use std::sync::{Arc, OnceLock, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
 
-use base64::Engine;
-use base64::prelude::BASE64_STANDARD;
 use replicamq_config::{Config, Roles, Secret};
 use replicamq_core::Principal;
+use replicamq_transport::clock;
 use sha2::{Digest, Sha256};
 use subtle::ConstantTimeEq;
 
 use super::password::{self, Hashed};
-use super::{Caller, Role};
+use super::{Caller, Role, Source};
 use crate::auth::{Authenticator, Credentials, LoginError};
+use crate::run::repeats::Repeats;
 
 /// The built-in user, whose password is the token, the generated password or `admin`.
-const ADMIN: &str = "admin";
-
-/// The source of a request.
-#[derive(Debug, Clone, Copy)]
-pub struct Source {
-    /// The peer of the connection.
-    pub address: SocketAddr,
-    /// The peer and the `Host` are loopback addresses, and no header shows a proxy.
-    pub is_local: bool,
-}
+pub(super) const ADMIN: &str = "admin";
 
 #[derive(Debug)]
 pub(super) struct Guard {
@@ -33,6 +23,8 @@ pub(super) struct Guard {
     /// Signs sessions if there is no token.
     random: Secret,
     generated: OnceLock<Hashed>,
+    /// Limits the log lines about refused requests, by address.
+    refusals: Mutex<Repeats>,
 }
 
 /// The part of the configuration that a reload replaces.
@@ -62,6 +54,7 @@ impl Guard {
                 .parse()
                 .expect("hex is a valid secret"),
             generated: OnceLock::new(),
+            refusals: Mutex::default(),
             settings: RwLock::new(Settings::of(config)),
         }
     }
@@ -142,8 +135,14 @@ impl Guard {
         password: &str,
         source: Source,
     ) -> Result<Caller, LoginError> {
-        if user == ADMIN && self.is_built_in_password(password, source) {
-            return Ok(Caller::system(ADMIN, Some(source.address)));
+        if user == ADMIN {
+            self.check_throttle(source)?;
+            if self.is_built_in_password(password, source) {
+                self.authenticator
+                    .throttle()
+                    .succeeded(source.address.ip(), ADMIN);
+                return Ok(Caller::system(ADMIN, Some(source.address)));
+            }
         }
         let credentials = Credentials {
             user: user.to_owned(),
@@ -153,6 +152,41 @@ impl Guard {
         };
         let principal = self.authenticator.authenticate(&credentials).await?;
         Ok(self.caller(principal, source))
+    }
+
+    /// Verifies a token, under the same rate limit as the password of the built-in user.
+    pub(super) fn login_with_token(
+        &self,
+        token: &[u8],
+        source: Source,
+    ) -> Result<Caller, LoginError> {
+        self.check_throttle(source)?;
+        if self.is_token(token) {
+            return Ok(Caller::system(ADMIN, Some(source.address)));
+        }
+        let token = String::from_utf8_lossy(token);
+        self.authenticator
+            .throttle()
+            .failed_with(source.address.ip(), ADMIN, &token);
+        Err(LoginError::Denied)
+    }
+
+    fn check_throttle(&self, source: Source) -> Result<(), LoginError> {
+        let throttle = self.authenticator.throttle();
+        let allowed = throttle.check(source.address.ip(), ADMIN);
+        allowed.map_err(LoginError::Throttled).inspect_err(|error| {
+            throttle.count(error);
+            self.log_refusal(source, "denied a login: too many failed logins");
+        })
+    }
+
+    /// Writes an audit line about a request without a user, unless there were several from its address lately.
+    pub(super) fn log_refusal(&self, source: Source, text: &str) {
+        let from = source.address.ip().to_string();
+        let mut refusals = self.refusals.lock().unwrap_or_else(PoisonError::into_inner);
+        if refusals.allow(&from, clock::monotonic_ms()) {
+            tracing::warn!(target: "audit", from, action = "login", "{text}");
+        }
     }
 
     pub(super) fn session_key(&self) -> [u8; 32] {
@@ -166,28 +200,20 @@ impl Guard {
         principal: Principal,
         source: Source,
     ) -> Option<(Caller, [u8; 32])> {
-        tokio::task::yield_now().await;
-        Some((self.caller(Arc::new(principal), source), [0; 32]))
+        if principal.is_system {
+            let generated = self.generated.get();
+            let may_log_in = self.token().is_some()
+                || self.is_unconfigured() && (source.is_local || generated.is_some());
+            let caller = Caller::system(ADMIN, Some(source.address));
+            return may_log_in.then(|| (caller, generated.copied().unwrap_or_default()));
+        }
+        let principal = self.authenticator.refresh(&principal).await?;
+        let fingerprint = self.authenticator.fingerprint(&principal.name).await?;
+        Some((self.caller(principal, source), fingerprint))
     }
 
     fn caller(&self, principal: Arc<Principal>, source: Source) -> Caller {
         let role = Role::of(&principal, &self.settings().roles);
         Caller::new(principal, role, Some(source.address))
     }
-}
-
-/// The user and the password in an `Authorization` header. A bearer token is a password of the built-in user.
-pub fn parse_authorization(value: &[u8]) -> Option<(String, String)> {
-    let (scheme, value) = str::from_utf8(value).ok()?.split_once(' ')?;
-    if scheme.eq_ignore_ascii_case("bearer") {
-        return Some((ADMIN.to_owned(), value.trim().to_owned()));
-    }
-    if !scheme.eq_ignore_ascii_case("basic") {
-        return None;
-    }
-    // Java and Python clients encode in ISO 8859-1.
-    let pair = String::from_utf8(BASE64_STANDARD.decode(value.trim()).ok()?)
-        .unwrap_or_else(|error| error.into_bytes().into_iter().map(char::from).collect());
-    let (user, password) = pair.split_once(':')?;
-    Some((user.to_owned(), password.to_owned()))
 }

@@ -16,8 +16,8 @@ use tonic::{Code, Request, Response, Status};
 
 use super::audit::Steps;
 use super::grpc::{CALLER, TOKEN};
-use super::guard::{Guard, Source};
-use super::{Asked, Caller, Job, Monitor, Reply, Role, transactions};
+use super::guard::Guard;
+use super::{Asked, Caller, Job, Monitor, Reply, Role, Source, transactions};
 use crate::auth::{Authenticator, LoginError};
 use crate::run::engine::Engine;
 use crate::run::progress::State;

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use anyhow::Context;
 use axum::Router;
 use axum::body::Body;
-use axum::http::{Request, header};
+use axum::http::{Request, Version, header};
 use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
@@ -185,8 +185,8 @@ where
         let content_type = request.headers().get(header::CONTENT_TYPE);
         let is_grpc =
             content_type.is_some_and(|one| one.as_bytes().starts_with(b"application/grpc"));
-        // Browsers cannot send this content type to another site without asking it first.
-        let router = if is_grpc {
+        // Browsers use HTTP/2 only with a valid certificate, so DNS rebinding cannot reach an open gRPC service.
+        let router = if is_grpc && request.version() == Version::HTTP_2 {
             &services.grpc
         } else {
             &services.http

@@ -77,13 +77,13 @@ fn write(event: &AuditEvent, count: u64) {
     let (user, connection) = (event.actor.user.as_str(), event.actor.connection.0);
     let from = event.actor.from.map(|from| from.to_string());
     let from = from.as_deref().unwrap_or("in-process");
-    let (action, target) = (event.action.name(), event.target.as_str());
+    let (action, object) = (event.action.name(), event.target.as_str());
     match event.outcome {
         AuditOutcome::Denied => {
-            tracing::warn!(target: "audit", user, from, action, target, count, connection, "denied");
+            tracing::warn!(target: "audit", user, from, action, object, count, connection, "denied");
         }
         AuditOutcome::Done { messages } => {
-            tracing::info!(target: "audit", user, from, action, target, count = messages, connection, "done");
+            tracing::info!(target: "audit", user, from, action, object, count = messages, connection, "done");
         }
     }
 }

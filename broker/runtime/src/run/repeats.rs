@@ -13,11 +13,11 @@ const TEXTS_MAX: usize = 64;
 
 /// When each text's next turn comes, as in a leaky bucket: saying it adds `EVERY_MS`.
 #[derive(Debug, Default)]
-pub(super) struct Repeats(BTreeMap<String, u64>);
+pub(crate) struct Repeats(BTreeMap<String, u64>);
 
 impl Repeats {
     /// Whether `text` may be said; saying it now is assumed.
-    pub(super) fn allow(&mut self, text: &str, now_ms: u64) -> bool {
+    pub(crate) fn allow(&mut self, text: &str, now_ms: u64) -> bool {
         if self.0.len() >= TEXTS_MAX {
             self.0.retain(|_, full_ms| *full_ms > now_ms);
         }

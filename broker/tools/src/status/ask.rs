@@ -26,6 +26,8 @@ const ANSWER_BYTES_MAX: usize = 64 << 20;
 pub struct Access {
     pub address: Address,
     pub token: Option<Secret>,
+    /// A user's Basic credentials, which take precedence over the token.
+    pub authorization: Option<Secret>,
 }
 
 /// Why a configuration file does not lead to a node.
@@ -51,6 +53,7 @@ impl Access {
         Ok(Self {
             address,
             token: config.security_token,
+            authorization: None,
         })
     }
 }
@@ -70,6 +73,11 @@ pub enum AskError {
         "{address} does not accept this security token: every node and tool of a cluster needs the same one"
     )]
     TokenRefused { address: String },
+    #[error(
+        "{address} refused the login, which is set with --user and --password-file: {}",
+        escape(reason)
+    )]
+    Login { address: String, reason: String },
     #[error("{}", escape(reason))]
     Refused { reason: String },
     #[error(
@@ -160,13 +168,17 @@ async fn connect<T>(
         .await
         .map_err(|error| unreachable(&error))?;
     let mut request = Request::new(request);
-    if let Some(token) = &access.token {
+    let credentials = [
+        ("authorization", &access.authorization),
+        ("replicamq-token", &access.token),
+    ];
+    if let Some((name, Some(token))) = credentials.iter().find(|(_, secret)| secret.is_some()) {
         let mut value =
             AsciiMetadataValue::try_from(token.reveal()).map_err(|_| AskError::TokenRefused {
                 address: address.clone(),
             })?;
         value.set_sensitive(true);
-        request.metadata_mut().insert("replicamq-token", value);
+        request.metadata_mut().insert(*name, value);
     }
     let client = AdminClient::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX);
     Ok((client, request))
@@ -176,13 +188,19 @@ fn answer<T>(access: &Access, answer: Result<Response<T>, Status>) -> Result<T, 
     answer.map(Response::into_inner).map_err(|status| {
         let address = access.address.authority();
         match status.code() {
-            Code::Unauthenticated | Code::PermissionDenied if access.token.is_none() => {
-                AskError::TokenWanted { address }
+            Code::Unauthenticated if !status.message().contains("security_token") => {
+                AskError::Login {
+                    address,
+                    reason: status.message().to_owned(),
+                }
             }
-            Code::Unauthenticated | Code::PermissionDenied => AskError::TokenRefused { address },
-            Code::FailedPrecondition => AskError::Refused {
-                reason: status.message().to_owned(),
-            },
+            Code::Unauthenticated if access.token.is_none() => AskError::TokenWanted { address },
+            Code::Unauthenticated => AskError::TokenRefused { address },
+            Code::PermissionDenied | Code::ResourceExhausted | Code::FailedPrecondition => {
+                AskError::Refused {
+                    reason: status.message().to_owned(),
+                }
+            }
             Code::Unimplemented => AskError::OtherPort {
                 address,
                 reason: "it does not implement the status call".to_owned(),
@@ -234,6 +252,7 @@ mod tests {
         let access = Access {
             address: stomp.local_addr().unwrap().to_string().parse().unwrap(),
             token: None,
+            authorization: None,
         };
         let server = async {
             let (mut stream, _) = stomp.accept().await.unwrap();

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use axum::extract::{Request, State};
+use axum::http::header::AUTHORIZATION;
 use axum::http::request::Parts;
 use axum::middleware::Next;
 use axum::response::Response;
@@ -14,7 +15,8 @@ use replicamq_quorum::NodeId;
 use tonic::Status;
 use tonic::metadata::MetadataMap;
 
-use crate::admin::{AdminHandle, Caller, PeerInfo, Role};
+use crate::admin::{AdminHandle, Caller, PeerInfo, Role, Source, parse_authorization};
+use crate::auth::LoginError;
 
 /// The metadata entry with the security token.
 pub(in crate::admin) const TOKEN: &str = "replicamq-token";
@@ -56,10 +58,12 @@ fn is_anonymous_health_check(admin: &AdminHandle, parts: &Parts) -> bool {
 
 async fn caller(admin: &AdminHandle, parts: &Parts, peer: &PeerInfo) -> Result<Caller, Status> {
     let guard = &admin.shared.guard;
-    let token = parts.headers.get(TOKEN);
+    let source = Source::of(parts, peer.address);
+    let token = parts.headers.get(TOKEN).filter(|_| guard.token().is_some());
     let has_token = token.is_some_and(|token| guard.is_token(token.as_bytes()));
     if let Some(forwarded) = forwarded(parts)
-        && (has_token || guard.token().is_none() && is_member(admin, &forwarded).await)
+        && (has_token || guard.token().is_none())
+        && is_member(admin, &forwarded).await
     {
         let principal = Arc::new(Principal::user(&forwarded.user, [""; 0]));
         let role = Role::named(&forwarded.role);
@@ -67,17 +71,66 @@ async fn caller(admin: &AdminHandle, parts: &Parts, peer: &PeerInfo) -> Result<C
         caller.via = Some(forwarded.node);
         return Ok(caller);
     }
-    if has_token {
-        return Ok(Caller::system("admin", Some(peer.address)));
+    let authorization = parts.headers.get(AUTHORIZATION);
+    if let Some((user, password)) =
+        authorization.and_then(|value| parse_authorization(value.as_bytes()))
+    {
+        return guard
+            .login(&user, &password, source)
+            .await
+            .map_err(|error| refusal(&error));
     }
-    if guard.is_open() {
-        return Ok(Caller::system("anonymous", Some(peer.address)));
+    if let Some(token) = token {
+        match guard.login_with_token(token.as_bytes(), source) {
+            Err(LoginError::Denied) => {}
+            verified => {
+                return verified
+                    .map(|caller| narrowed(caller, parts))
+                    .map_err(|error| refusal(&error));
+            }
+        }
     }
-    let from = peer.address.ip().to_string();
-    tracing::warn!(target: "audit", from, "refused a status request with a wrong or missing security_token");
-    Err(Status::unauthenticated(
-        "wrong or missing token: a status request needs the security_token of the queried node",
-    ))
+    if guard.token().is_some() {
+        guard.log_refusal(
+            source,
+            "refused a status request with a wrong or missing security_token",
+        );
+        return Err(Status::unauthenticated(
+            "wrong or missing token: a status request needs the security_token of the queried node",
+        ));
+    }
+    // Release 0.1.0 let anybody administer a broker without a token, but not read or send messages.
+    let is_messaging = matches!(parts.uri.path().rsplit('/').next(), Some("Browse" | "Send"));
+    let has_default_login = source.is_local && !guard.authenticator.has_users();
+    if guard.is_open() && (!is_messaging || has_default_login) {
+        return Ok(narrowed(
+            Caller::system("anonymous", Some(peer.address)),
+            parts,
+        ));
+    }
+    guard.log_refusal(source, "refused an admin request without a login");
+    Err(Status::unauthenticated(format!(
+        "a login is required. {}",
+        guard.login_hint()
+    )))
+}
+
+fn refusal(error: &LoginError) -> Status {
+    let message = error.to_string();
+    match error {
+        LoginError::Denied => Status::unauthenticated(message),
+        LoginError::Throttled(_) => Status::resource_exhausted(message),
+        LoginError::Unavailable(_) => Status::unavailable(message),
+    }
+}
+
+/// Applies the role of a forwarded request whose node is not known. Its claim of a user is not trusted.
+fn narrowed(mut caller: Caller, parts: &Parts) -> Caller {
+    if let Some(forwarded) = forwarded(parts) {
+        caller.role = Role::named(&forwarded.role);
+        caller.via = Some(forwarded.node);
+    }
+    caller
 }
 
 fn forwarded(parts: &Parts) -> Option<ForwardedCaller> {
@@ -86,7 +139,7 @@ fn forwarded(parts: &Parts) -> Option<ForwardedCaller> {
     ForwardedCaller::decode(metadata.get_bin(CALLER)?.to_bytes().ok()?).ok()
 }
 
-/// Without a token, nodes know each other by the random process ids in ZooKeeper, as on the replication port.
+/// Nodes know each other by the random process ids in ZooKeeper, as on the replication port.
 async fn is_member(admin: &AdminHandle, forwarded: &ForwardedCaller) -> bool {
     let (node, process) = (NodeId::new(&forwarded.node), forwarded.process.clone());
     let is_member = admin.on_node(move |engine| Ok(engine.is_member(&node, &process)));

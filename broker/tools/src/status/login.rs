@@ -1,0 +1,56 @@
+//! The user and password of an admin command.
+
+use std::path::PathBuf;
+
+use anyhow::bail;
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
+use clap::Args;
+use replicamq_config::{self as config, Secret};
+
+#[derive(Debug, Clone, Args)]
+pub(super) struct LoginArgs {
+    /// Log in as this user instead of with the security token
+    #[arg(long, env = "REPLICAMQ_ADMIN_USER", value_name = "NAME")]
+    user: Option<String>,
+
+    /// The password of --user
+    #[arg(
+        long,
+        env = "REPLICAMQ_ADMIN_PASSWORD",
+        hide_env_values = true,
+        value_name = "SECRET"
+    )]
+    password: Option<Secret>,
+
+    /// A file that holds the password of --user
+    #[arg(
+        long,
+        env = "REPLICAMQ_ADMIN_PASSWORD_FILE",
+        value_name = "FILE",
+        conflicts_with = "password"
+    )]
+    password_file: Option<PathBuf>,
+}
+
+impl LoginArgs {
+    /// The value of the `authorization` header, if a user is given.
+    pub(super) fn authorization(&self) -> anyhow::Result<Option<Secret>> {
+        let from_file = self.password_file.as_deref().map(config::read_secret_file);
+        let password = from_file.transpose()?.or_else(|| self.password.clone());
+        let (user, password) = match (&self.user, password) {
+            (None, None) => return Ok(None),
+            (Some(user), Some(password)) => (user, password),
+            (None, Some(_)) => bail!("a password needs --user"),
+            (Some(_), None) => {
+                bail!("--user needs --password-file, --password or REPLICAMQ_ADMIN_PASSWORD")
+            }
+        };
+        let pair = BASE64_STANDARD.encode(format!("{user}:{}", password.reveal()));
+        Ok(Some(
+            format!("Basic {pair}")
+                .parse()
+                .map_err(anyhow::Error::msg)?,
+        ))
+    }
+}
