@@ -1,9 +1,155 @@
-//! The web console at `/admin/`.
+//! The web console at `/admin/`: pages rendered on the server, which a small script keeps current.
+//!
+//! A GET request never changes anything. Names travel in the query, because browsers normalize `..` in a path.
+
+mod action;
+mod assets;
+mod body;
+mod bulk;
+mod chart;
+mod clients;
+mod dead_letters;
+mod destinations;
+mod format;
+mod link;
+mod login;
+mod messages;
+mod old_links;
+mod outcome;
+mod overview;
+mod page;
+mod pending;
+mod prompt;
+mod send;
+mod table;
+mod text;
 
 use axum::Router;
+use axum::extract::{Request, State};
+use axum::http::{Method, StatusCode};
+use axum::response::{IntoResponse, Redirect, Response};
+use axum::routing::{any, get, post};
+use replicamq::host::{AdminHandle, Role};
 
+use self::link::Link;
+use self::outcome::Outcome;
+use self::page::{Page, Reply, Section};
 use crate::App;
+use crate::error::HttpError;
+use crate::guard::{Auth, Visit};
+
+/// The limit for a submitted form, which may hold a message.
+const FORM_BYTES_MAX: usize = 8 << 20;
+
+/// Marks the requests of the console's script.
+const BACKGROUND: &str = "x-console-background";
 
 pub(crate) fn routes() -> Router<App> {
+    let home = get(async || Redirect::to("/admin/"));
     Router::new()
+        .route("/", home.clone())
+        .route("/admin", home)
+        .route("/admin/login", get(login::show).post(login::submit))
+        .route("/admin/logout", post(login::logout))
+        .route("/admin/", any(serve))
+        .route("/admin/{*page}", any(serve))
+        .merge(assets::routes())
+}
+
+/// An authenticated request for a page.
+#[derive(Debug)]
+struct Context {
+    admin: AdminHandle,
+    /// The requested page and its query.
+    here: Link,
+}
+
+impl Context {
+    fn can_operate(&self) -> bool {
+        self.admin.caller().has(Role::Operator)
+    }
+
+    fn is_admin(&self) -> bool {
+        self.admin.caller().has(Role::Admin)
+    }
+
+    /// The confirmation of an action, which returns to this page.
+    fn action(&self, name: &str) -> Link {
+        Link::action(name).with("back", &self.here)
+    }
+}
+
+async fn serve(
+    State(app): State<App>,
+    auth: Result<Auth, HttpError>,
+    visit: Visit,
+    request: Request,
+) -> Response {
+    let (parts, body) = request.into_parts();
+    let here = Link::of(&parts.uri);
+    let admin = match auth {
+        Ok(Auth(admin)) => admin,
+        Err(error) if visit.is_browser => return login::demand(&app, &here, &error),
+        Err(error) => return error.into_response(),
+    };
+    let cx = Context { admin, here };
+    let reply = match parts.method {
+        Method::GET | Method::HEAD => Box::pin(show(&cx)).await,
+        Method::POST => Box::pin(submit(&cx, body)).await,
+        _ => Err(not_allowed()),
+    };
+    let mut page = match reply {
+        Ok(Reply::Page(page)) => page,
+        Ok(Reply::Done(outcome, next)) => return outcome.redirect(&cx.admin, &next),
+        Ok(Reply::Other(response)) => return response,
+        Err(error) => Page::error(&cx, &error, parts.method.is_safe()),
+    };
+    let is_background = parts.headers.contains_key(BACKGROUND);
+    let stored = Outcome::read(&cx.admin, &parts.headers).filter(|_| !is_background);
+    let removal = stored.is_some().then(Outcome::removal);
+    page.outcome = page.outcome.or(stored);
+    (removal, page.render(&cx)).into_response()
+}
+
+async fn show(cx: &Context) -> Result<Reply, HttpError> {
+    let page = match cx.here.page() {
+        "" => Box::pin(overview::overview(cx)).await,
+        "nodes" => overview::nodes(cx).await,
+        "queues" => destinations::list(cx, Section::Queues).await,
+        "topics" => destinations::list(cx, Section::Topics).await,
+        "queue" => destinations::detail(cx, Section::Queues).await,
+        "topic" => destinations::detail(cx, Section::Topics).await,
+        "messages" => messages::list(cx).await,
+        "message" => messages::detail(cx).await,
+        "body" => return messages::download(cx).await.map(Reply::Other),
+        "dead-letters" => dead_letters::show(cx).await,
+        "send" => send::show(cx),
+        "connections" => clients::connections(cx).await,
+        "consumers" => clients::consumers(cx).await,
+        "subscriptions" => clients::durables(cx).await,
+        "scheduled" => pending::scheduled(cx).await,
+        "transactions" => pending::transactions(cx).await,
+        "action" => prompt::show(cx).await,
+        _ => return old_links::redirect(cx).await.map(Reply::Other),
+    };
+    page.map(Reply::Page)
+}
+
+async fn submit(cx: &Context, body: axum::body::Body) -> Result<Reply, HttpError> {
+    let body = axum::body::to_bytes(body, FORM_BYTES_MAX).await;
+    let body = body.map_err(|_| {
+        let message = "the form is larger than 8 MiB: send large messages with a messaging client";
+        HttpError::new(StatusCode::PAYLOAD_TOO_LARGE, message)
+    })?;
+    let form = link::Params::parse(&body);
+    match cx.here.page() {
+        "action" => action::submit(cx, &form).await,
+        "send" => send::submit(cx, &form).await.map(Reply::Page),
+        _ => Err(not_allowed()),
+    }
+}
+
+fn not_allowed() -> HttpError {
+    let message = "this page does not accept the method: scripts make changes through /api/v1";
+    HttpError::new(StatusCode::METHOD_NOT_ALLOWED, message)
 }

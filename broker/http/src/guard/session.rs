@@ -102,12 +102,8 @@ impl Sessions {
     /// The claims of a current session that this cluster issued, and the signature that ties it to the user's password.
     /// The claims have their own signature, so that a forged cookie causes no lookup of a user.
     fn read(&self, headers: &HeaderMap) -> Option<(Claims, Hmac<Sha256>, Vec<u8>)> {
-        let name = self.cookie_name();
-        let lines = headers.get_all(header::COOKIE).into_iter();
-        let lines = lines.map(|line| String::from_utf8_lossy(line.as_bytes()));
-        let mut cookies = lines.flat_map(Cookie::split_parse).flatten();
-        let cookie = cookies.find(|cookie| cookie.name() == name)?;
-        let (payload, signatures) = cookie.value().split_once('.')?;
+        let value = cookie_value(headers, &self.cookie_name())?;
+        let (payload, signatures) = value.split_once('.')?;
         let (proof, signature) = signatures.split_once('.')?;
         let mac = self.mac(payload);
         mac.clone().verify_slice(&BASE64.decode(proof).ok()?).ok()?;
@@ -145,6 +141,14 @@ impl Claims {
             ..Principal::user(&self.user, [""; 0])
         }
     }
+}
+
+pub(crate) fn cookie_value(headers: &HeaderMap, name: &str) -> Option<String> {
+    let lines = headers.get_all(header::COOKIE).into_iter();
+    let lines = lines.map(|line| String::from_utf8_lossy(line.as_bytes()));
+    let mut cookies = lines.flat_map(Cookie::split_parse).flatten();
+    let cookie = cookies.find(|cookie| cookie.name() == name)?;
+    Some(cookie.value().to_owned())
 }
 
 fn header_value(cookie: &Cookie<'_>) -> HeaderValue {

@@ -17,6 +17,9 @@ const AGE_READS_MAX: usize = 50;
 /// A call waits this long for all its ages. After that, those that only the store knows are reported as 0.
 const AGES_TIMEOUT: Duration = Duration::from_millis(1_500);
 
+/// The `kind` that lists only dead-letter queues.
+const DEAD_LETTER_QUEUE: &str = "dead_letter_queue";
+
 /// A destination, and whether its age still has to be read.
 type Listed = (wire::DestinationStatus, bool);
 
@@ -25,7 +28,7 @@ impl AdminHandle {
         &self,
         request: &wire::ListDestinationsRequest,
     ) -> Result<wire::ListDestinationsResponse, AdminError> {
-        if !request.kind.is_empty() {
+        if !matches!(request.kind.as_str(), "" | DEAD_LETTER_QUEUE) {
             kind(&request.kind)?;
         }
         let key = sort_key(&request.sort)?;
@@ -38,7 +41,12 @@ impl AdminHandle {
         .await?;
         let is_found = searcher(&request.search);
         all.retain(|(one, _)| {
-            (request.kind.is_empty() || one.kind == request.kind) && is_found(&[&one.name])
+            let is_of_kind = match request.kind.as_str() {
+                "" => true,
+                DEAD_LETTER_QUEUE => one.is_dead_letter_queue,
+                kind => one.kind == kind,
+            };
+            is_of_kind && is_found(&[&one.name])
         });
         if request.sort == "oldest_age_ms" {
             self.read_ages(&mut all, AGES_TIMEOUT).await;

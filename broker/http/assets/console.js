@@ -1,0 +1,263 @@
+// Adds live updates, dialogs and shortcuts to pages that also work without it.
+// All markup comes from the server: this file never builds HTML from text.
+"use strict";
+
+const REFRESH_MS = 2000;
+const REFRESH_TIMEOUT_MS = 8000;
+const SEARCH_DELAY_MS = 200;
+// In Base64 and form encoding, a file of this size stays within the server's limit for a form.
+const FILE_BYTES_MAX = 4 << 20;
+const LOGIN = "/admin/login";
+
+const root = document.documentElement;
+const byId = (id) => document.getElementById(id);
+
+/** Calls the handler for events from within elements that match the selector, including elements that are added later. */
+function on(type, selector, handler) {
+  document.addEventListener(type, (event) => {
+    const target = event.target.closest?.(selector);
+    if (target) handler(target, event);
+  });
+}
+
+async function load(url, options) {
+  const response = await fetch(url, { headers: { "X-Console-Background": "1" }, ...options });
+  const page = new DOMParser().parseFromString(await response.text(), "text/html");
+  return { response, page };
+}
+
+// Theme
+
+root.classList.add("scripted");
+try {
+  if (localStorage.theme) root.dataset.theme = localStorage.theme;
+} catch {
+  // Storage is disabled, so the system's preference applies.
+}
+
+on("click", "#theme", () => {
+  const system = matchMedia("(prefers-color-scheme: dark)").matches ? "dark" : "light";
+  const chosen = (root.dataset.theme || system) === "dark" ? "light" : "dark";
+  // Switching back to the system's theme follows the system again.
+  root.dataset.theme = chosen === system ? "" : chosen;
+  try {
+    localStorage.theme = root.dataset.theme;
+  } catch {
+    // The choice lasts until the next page.
+  }
+});
+
+// Live updates
+
+const keyOf = (node) => `${node.nodeName} ${node.id || node.dataset?.key || ""}`;
+
+/** Whether the user is selecting text in this card, or reading values off this chart. */
+function isInUse(element) {
+  if (element.matches(".chart") && element.querySelector("svg:hover")) return true;
+  const selection = getSelection();
+  return element.matches(".card, .notice, .heading") && !selection.isCollapsed && selection.containsNode(element, true);
+}
+
+/** Makes `current` equal to `fresh` and keeps its nodes where possible, which preserves focus, scrolling and typed text. */
+function morph(current, fresh) {
+  if (current.isEqualNode(fresh)) return;
+  if (current.nodeType !== Node.ELEMENT_NODE) {
+    current.nodeValue = fresh.nodeValue;
+    return;
+  }
+  if (isInUse(current)) return;
+  for (const name of current.getAttributeNames()) {
+    if (!fresh.hasAttribute(name)) current.removeAttribute(name);
+  }
+  for (const { name, value } of fresh.attributes) {
+    if (current.getAttribute(name) !== value) current.setAttribute(name, value);
+  }
+  const unused = Map.groupBy(current.childNodes, keyOf);
+  const children = [...fresh.childNodes].map((child) => {
+    const match = unused.get(keyOf(child))?.shift();
+    if (match) morph(match, child);
+    return match ?? child;
+  });
+  for (const node of [...unused.values()].flat()) node.remove();
+  // Moving a node takes its focus away, so the others are arranged around the one that has it.
+  const pivot = children.findIndex((child) => child.contains(document.activeElement));
+  let next = null;
+  for (const [index, child] of [...children.entries()].reverse()) {
+    if (index !== pivot && (child.parentNode !== current || child.nextSibling !== next)) current.insertBefore(child, next);
+    next = child;
+  }
+}
+
+function showBanner(text, isStale) {
+  const label = byId("banner").querySelector("span");
+  if (label.textContent !== text) label.textContent = text;
+  byId("banner").hidden = !text;
+  byId("content").classList.toggle("stale", isStale);
+}
+
+let timer;
+let latestRefresh = 0;
+
+function scheduleRefresh(delay) {
+  clearTimeout(timer);
+  if (!document.hidden && byId("content")?.hasAttribute("data-live")) timer = setTimeout(refresh, delay);
+}
+
+async function refresh() {
+  const number = ++latestRefresh;
+  const { response, page } = await load(location.href, { signal: AbortSignal.timeout(REFRESH_TIMEOUT_MS) }).catch(() => ({}));
+  if (number !== latestRefresh) return;
+  const content = page?.getElementById("content");
+  if (response && new URL(response.url).pathname === LOGIN) {
+    location.assign(response.url);
+  } else if (!content) {
+    showBanner("This node does not answer. The page will update when it is back. The other nodes serve the same console.", true);
+  } else if (response.status === 503 && !byId("reason")) {
+    showBanner(`Waiting for a master. ${page.getElementById("reason").textContent}`, true);
+  } else {
+    morph(byId("content"), content);
+    document.title = page.title;
+    showBanner(page.querySelector("#banner span").textContent, false);
+  }
+  scheduleRefresh(REFRESH_MS);
+}
+
+addEventListener("pageshow", () => scheduleRefresh(REFRESH_MS));
+document.addEventListener("visibilitychange", () => scheduleRefresh(0));
+
+function urlOf(form, submitter) {
+  return `${form.getAttribute("action") ?? location.pathname}?${new URLSearchParams(new FormData(form, submitter))}`;
+}
+
+on("input", "form[data-instant]", (form) => {
+  history.replaceState(null, "", urlOf(form));
+  latestRefresh++;
+  scheduleRefresh(SEARCH_DELAY_MS);
+});
+
+// Dialogs
+
+function showPrompt(prompt) {
+  const dialog = byId("dialog");
+  dialog.replaceChildren(prompt);
+  if (!dialog.open) dialog.showModal();
+  prompt.querySelector("[autofocus]")?.focus();
+  if (prompt.hasAttribute("data-continue")) prompt.requestSubmit();
+}
+
+async function openDialog(url) {
+  const { page } = await load(url).catch(() => ({}));
+  const prompt = page?.getElementById("prompt");
+  if (prompt) showPrompt(prompt);
+  else location.assign(url);
+}
+
+on("click", "a[data-dialog]", (link, event) => {
+  if (event.ctrlKey || event.metaKey || event.shiftKey) return;
+  event.preventDefault();
+  openDialog(link.href);
+});
+
+on("submit", "form[data-dialog]", (form, event) => {
+  event.preventDefault();
+  openDialog(urlOf(form, event.submitter));
+});
+
+on("click", "dialog [data-cancel]", (_, event) => {
+  event.preventDefault();
+  byId("dialog").close();
+});
+
+on("submit", "#prompt", async (form, event) => {
+  event.preventDefault();
+  const button = form.querySelector("button");
+  button.disabled = true;
+  const body = new URLSearchParams(new FormData(form));
+  const { response, page } = await load(form.action, { method: "POST", body }).catch(() => ({}));
+  const prompt = page?.getElementById("prompt");
+  if (response?.redirected) {
+    location.assign(new URL(response.url).pathname === LOGIN ? location.href : response.url);
+  } else if (form.closest("dialog:not([open])")) {
+    // Closing the dialog stops a long operation.
+    location.reload();
+  } else if (prompt) {
+    if (!form.closest("dialog")) form.remove();
+    showPrompt(prompt);
+  } else {
+    const alert = form.querySelector("[role=alert]");
+    const unknown = "The node did not answer, so the action may or may not have happened. Check before you repeat it.";
+    alert.textContent = page?.getElementById("reason")?.textContent ?? unknown;
+    alert.hidden = false;
+    button.disabled = false;
+  }
+});
+
+// Charts
+
+on("pointermove", ".chart svg", (svg, event) => {
+  const chart = svg.closest(".chart");
+  const points = chart.dataset.points.split(",").filter(Boolean).map((point) => point.split(" "));
+  if (!points.length) return;
+  const box = svg.getBoundingClientRect();
+  const distance = ([x]) => Math.abs(x - ((event.clientX - box.left) / box.width) * svg.viewBox.baseVal.width);
+  const [x, time, ...values] = points.reduce((best, point) => (distance(point) < distance(best) ? point : best));
+  chart.querySelector(".cursor").setAttribute("d", `M${x} 0V100`);
+  chart.querySelector(".moment").textContent = new Date(Number(time)).toLocaleTimeString();
+  chart.querySelectorAll("[data-latest]").forEach((label, index) => (label.textContent = values[index]));
+});
+
+on("pointerout", ".chart svg", (svg) => {
+  const chart = svg.closest(".chart");
+  chart.querySelector(".cursor").removeAttribute("d");
+  chart.querySelector(".moment").textContent = "";
+  for (const label of chart.querySelectorAll("[data-latest]")) label.textContent = label.dataset.latest;
+});
+
+// Forms and keys
+
+function countSelected() {
+  const boxes = [...document.querySelectorAll("input[form=selection]")];
+  if (!boxes.length) return;
+  const count = boxes.filter((box) => box.checked).length;
+  document.querySelector("#selection output").value = count;
+  byId("select-all").checked = count === boxes.length;
+  byId("select-all").indeterminate = count > 0 && count < boxes.length;
+}
+
+on("change", "#select-all", (all) => {
+  for (const box of document.querySelectorAll("input[form=selection]")) box.checked = all.checked;
+});
+on("change", ".check input", countSelected);
+addEventListener("pageshow", countSelected);
+
+on("click", "[data-add-row]", (button) => {
+  const row = button.previousElementSibling.cloneNode(true);
+  for (const input of row.querySelectorAll("input")) input.value = "";
+  button.before(row);
+  row.querySelector("input").focus();
+});
+
+on("change", "#file", (input) => {
+  const [file] = input.files;
+  if (!file) return;
+  if (file.size > FILE_BYTES_MAX) {
+    input.value = "";
+    showBanner("The file is larger than 4 MiB. Send it with a messaging client.", false);
+    return;
+  }
+  const reader = new FileReader();
+  reader.onload = () => (input.form.elements.data.value = reader.result.split(",")[1] ?? "");
+  reader.readAsDataURL(file);
+  showBanner("", false);
+});
+
+on("click", "#menu", (button) => (button.ariaExpanded = button.ariaExpanded !== "true"));
+
+on("keydown", "body", (_, event) => {
+  const search = document.querySelector("input[type=search]");
+  const isTyping = event.target.matches("input:not([type=checkbox]), textarea, select");
+  if (event.key !== "/" || !search || isTyping || event.ctrlKey || event.metaKey) return;
+  event.preventDefault();
+  search.focus();
+  search.select();
+});

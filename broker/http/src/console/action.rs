@@ -1,0 +1,188 @@
+//! Performs a confirmed action. The query names its subject, and the form has the values that the user entered.
+
+use replicamq::host::AdminError;
+use replicamq_proto::admin::v1 as wire;
+
+use super::bulk::Progress;
+use super::link::{Link, Params};
+use super::outcome::Outcome;
+use super::page::Reply;
+use super::prompt::{self, Action, Prompt};
+use super::{Context, format, messages, text};
+use crate::error::HttpError;
+
+pub(super) async fn submit(cx: &Context, form: &Params) -> Result<Reply, HttpError> {
+    let action = Action::requested(cx)?;
+    let mut prompt = Prompt::new(cx, action, form);
+    let back = Link::local(cx.here.get("back"));
+    let kind = prompt::kind(cx);
+    let result = match action.name {
+        "purge" | "delete" | "move" | "copy" | "retry" => {
+            let mut progress = Progress::of(form);
+            match progress.advance(cx, form).await {
+                Ok(()) if progress.sums.is_done => Ok((progress.outcome(cx, form), back)),
+                Ok(()) => {
+                    prompt.progress = Some(progress);
+                    return Ok(Reply::Page(prompt.page()));
+                }
+                Err(error) if progress.sums.done == 0 => Err(error),
+                Err(error) => {
+                    let mut outcome = progress.outcome(cx, form);
+                    let reason = format!("The operation then failed: {}.", error.message);
+                    outcome.lines.push(reason);
+                    outcome.is_complete = false;
+                    Ok((outcome, back))
+                }
+            }
+        }
+        "reload" => reload(cx).await.map(|outcome| (outcome, back)),
+        name => {
+            let next = match name {
+                "create" => Link::named(kind, form.get("name")),
+                "delete-destination" => Link::to(&format!("{kind}s")),
+                _ => back,
+            };
+            let report = match name {
+                "create" | "delete-destination" | "pause" | "resume" => {
+                    on_destination(cx, name, form).await
+                }
+                "create-durable" | "delete-durable" => on_durable(cx, name, form).await,
+                _ => on_broker(cx, name).await,
+            };
+            let done = report.map(|report| (Outcome::new(true, report), next));
+            done.map_err(HttpError::from)
+        }
+    };
+    Ok(match result {
+        Ok((outcome, next)) => Reply::Done(outcome, next),
+        Err(error) => {
+            prompt.error = text::sentence(&error.message);
+            let mut page = prompt.page();
+            page.status = error.status;
+            Reply::Page(page)
+        }
+    })
+}
+
+async fn on_destination(cx: &Context, action: &str, form: &Params) -> Result<String, AdminError> {
+    let (kind, name) = (prompt::kind(cx), cx.here.get("name"));
+    let named = |name: &str| wire::DestinationRequest {
+        kind: kind.to_owned(),
+        name: name.to_owned(),
+    };
+    let (change, verb) = match action {
+        "create" => {
+            let name = form.get("name");
+            return match cx.admin.create_destination(named(name)).await?.count {
+                0 => Ok(format!("The {kind} {name} already exists.")),
+                _ => Ok(format!("Created the {kind} {name}.")),
+            };
+        }
+        "delete-destination" => {
+            let deleted = cx.admin.delete_destination(named(name)).await?;
+            let count = format::counted(deleted.count, "message");
+            return Ok(format!("Deleted the {kind} {name} with {count}."));
+        }
+        "pause" => (wire::QueueAction::Pause, "Paused"),
+        _ => (wire::QueueAction::Resume, "Resumed"),
+    };
+    let request = wire::OperateRequest {
+        queue: messages::address(cx),
+        action: change.into(),
+        ..Default::default()
+    };
+    cx.admin.operate_to_end(request).await?;
+    Ok(format!("{verb} the queue {name}."))
+}
+
+async fn on_durable(cx: &Context, action: &str, form: &Params) -> Result<String, AdminError> {
+    if action == "create-durable" {
+        let name = form.get("name");
+        let request = wire::CreateDurableRequest {
+            client_id: form.get("client_id").to_owned(),
+            name: name.to_owned(),
+            topic: form.get("topic").to_owned(),
+            selector: form.get("selector").to_owned(),
+        };
+        return match cx.admin.create_durable(request).await?.count {
+            0 => Ok(format!("The subscription {name} already exists.")),
+            _ => Ok(format!("Created the subscription {name}.")),
+        };
+    }
+    let name = cx.here.get("name");
+    let request = wire::OperateRequest {
+        queue: name.to_owned(),
+        client_id: cx.here.get("client_id").to_owned(),
+        action: wire::QueueAction::DeleteDurable.into(),
+        ..Default::default()
+    };
+    let count = format::counted(cx.admin.operate_to_end(request).await?.done, "message");
+    Ok(format!("Deleted the subscription {name} with {count}."))
+}
+
+async fn on_broker(cx: &Context, action: &str) -> Result<String, AdminError> {
+    let get = |key| cx.here.get(key).to_owned();
+    match action {
+        "close" => {
+            let [id, epoch] = ["id", "epoch"].map(|key| cx.here.query.number(key));
+            let request = wire::CloseConnectionRequest { id, epoch };
+            let count = cx.admin.close_connection(request).await?.count;
+            Ok(format!("Closed {}.", format::counted(count, "connection")))
+        }
+        "delete-job" | "delete-jobs" => {
+            let (id, all) = (get("id"), action == "delete-jobs");
+            let request = wire::DeleteScheduledRequest { id, all };
+            let count = cx.admin.delete_scheduled(request).await?.count;
+            let count = format::counted(count, "scheduled message");
+            Ok(format!("Deleted {count}."))
+        }
+        "transfer" => {
+            let request = wire::TransferRequest {
+                to: get("to"),
+                ..Default::default()
+            };
+            let wire::TransferResponse { from, to, .. } = cx.admin.transfer(request).await?;
+            Ok(format!(
+                "Began to transfer the master role from {from} to {to}."
+            ))
+        }
+        _ if get("xid").is_empty() => Err(AdminError::Invalid("no transaction is named".into())),
+        decision => {
+            let request = wire::TransactionsRequest {
+                xid: get("xid"),
+                decision: decision.to_owned(),
+                local: false,
+            };
+            cx.admin.transactions(request).await?;
+            let verb = match decision {
+                "commit" => "Committed",
+                "rollback" => "Rolled back",
+                _ => "Forgot",
+            };
+            Ok(format!("{verb} 1 transaction."))
+        }
+    }
+}
+
+async fn reload(cx: &Context) -> Result<Outcome, HttpError> {
+    let nodes = cx.admin.reload(wire::ReloadRequest::default()).await?.nodes;
+    let reloaded = nodes.iter().filter(|node| node.error.is_empty()).count();
+    let total = format::counted(nodes.len() as u64, "node");
+    let mut outcome = Outcome::new(true, format!("Reloaded {reloaded} of {total}."));
+    for node in nodes {
+        let mut report = match (node.error.is_empty(), node.applied.is_empty()) {
+            (false, _) => node.error.clone(),
+            (true, true) => "nothing to apply".to_owned(),
+            (true, false) => format!("applied {}", node.applied.join(", ")),
+        };
+        if !node.needs_restart.is_empty() {
+            report = format!(
+                "{report}; restart to apply {}",
+                node.needs_restart.join(", ")
+            );
+        }
+        outcome.is_complete &= node.error.is_empty() && node.needs_restart.is_empty();
+        outcome.lines.push(format!("{}: {report}", node.node));
+    }
+    Ok(outcome)
+}

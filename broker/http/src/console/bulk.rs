@@ -1,0 +1,178 @@
+//! Deletes, moves, copies and retries messages: those that the parameters `at` name, or all that match `selector`.
+//!
+//! A long operation is split over several requests. The form carries its progress, and the script resubmits it.
+
+use std::time::Duration;
+
+use replicamq::host::AdminError;
+use replicamq_proto::admin::v1 as wire;
+use replicamq_transport::clock;
+
+use super::link::Params;
+use super::outcome::Outcome;
+use super::{Context, destinations, format, messages, table};
+use crate::error::HttpError;
+
+/// How long one request works before it reports progress.
+const ROUND_TIME: Duration = Duration::from_secs(2);
+
+/// How long a confirmation counts the matching messages.
+const COUNT_TIME: Duration = Duration::from_millis(500);
+
+#[derive(Debug, Default)]
+pub(super) struct Progress {
+    pub(super) sums: wire::OperateResponse,
+    /// Selected messages that had left the queue.
+    missing: u64,
+}
+
+impl Progress {
+    /// Only a submitted form can supply these numbers, never a link.
+    pub(super) fn of(form: &Params) -> Self {
+        let sums = wire::OperateResponse {
+            done: form.number("done"),
+            in_flight: form.number("in_flight"),
+            homeless: form.number("homeless"),
+            next: form.number("next"),
+            end: form.number("end"),
+            is_done: false,
+        };
+        Self { sums, missing: 0 }
+    }
+
+    pub(super) fn fields(&self) -> [(&'static str, u64); 5] {
+        [
+            ("done", self.sums.done),
+            ("in_flight", self.sums.in_flight),
+            ("homeless", self.sums.homeless),
+            ("next", self.sums.next),
+            ("end", self.sums.end),
+        ]
+    }
+
+    fn add(&mut self, step: wire::OperateResponse) {
+        self.sums = wire::OperateResponse {
+            done: self.sums.done.saturating_add(step.done),
+            in_flight: self.sums.in_flight.saturating_add(step.in_flight),
+            homeless: self.sums.homeless.saturating_add(step.homeless),
+            ..step
+        };
+    }
+
+    /// Works until the operation is complete or the time is up. After an error, the counts are those confirmed so far.
+    pub(super) async fn advance(&mut self, cx: &Context, form: &Params) -> Result<(), HttpError> {
+        let request = request(cx, form.get("to"));
+        let selected = selected(cx)?;
+        if selected.is_empty() {
+            return Ok(self.run(cx, request, ROUND_TIME).await?);
+        }
+        for reference in selected {
+            let Some(message) = messages::find(cx, reference, 0).await? else {
+                self.missing += 1;
+                continue;
+            };
+            let one = wire::OperateRequest {
+                next: message.position,
+                end: message.position + 1,
+                messages_max: 1,
+                selector: String::new(),
+                ..request.clone()
+            };
+            self.add(cx.admin.operate_to_end(one).await?);
+        }
+        self.sums.is_done = true;
+        Ok(())
+    }
+
+    async fn run(
+        &mut self,
+        cx: &Context,
+        mut request: wire::OperateRequest,
+        time: Duration,
+    ) -> Result<(), AdminError> {
+        let deadline = clock::now() + time;
+        while !self.sums.is_done && clock::now() < deadline {
+            (request.next, request.end) = (self.sums.next, self.sums.end);
+            self.add(cx.admin.operate(request.clone()).await?);
+        }
+        Ok(())
+    }
+
+    pub(super) fn outcome(&self, cx: &Context, form: &Params) -> Outcome {
+        let (done, to) = (format::counted(self.sums.done, "message"), form.get("to"));
+        let mut lines = vec![match cx.here.get("do") {
+            "move" => format!("Moved {done} to {to}."),
+            "copy" => format!("Copied {done} to {to}."),
+            "retry" => format!("Retried {done}."),
+            _ => format!("Deleted {done}."),
+        }];
+        let skipped = [
+            (self.sums.in_flight, "held by consumers"),
+            (self.sums.homeless, "without a recorded origin"),
+            (self.missing, "that had already left the queue"),
+        ];
+        for (count, reason) in skipped.into_iter().filter(|(count, _)| *count > 0) {
+            let count = format::counted(count, "message");
+            lines.push(format!("Skipped {count} {reason}."));
+        }
+        Outcome {
+            is_complete: lines.len() == 1,
+            lines,
+        }
+    }
+}
+
+/// The number of messages that the request would affect, as text.
+pub(super) async fn estimate(cx: &Context) -> Result<String, HttpError> {
+    let selected = selected(cx)?;
+    if !selected.is_empty() {
+        return Ok(format!("{} selected", selected.len()));
+    }
+    if cx.here.get("selector").trim().is_empty() {
+        let (queue, _) = destinations::find(cx, "queue", cx.here.get("name")).await?;
+        return Ok(format!("All {}", format::count(queue.depth)));
+    }
+    let mut request = request(cx, "");
+    request.set_action(wire::QueueAction::DeleteMessages);
+    request.dry_run = true;
+    let mut counted = Progress::default();
+    counted.run(cx, request, COUNT_TIME).await?;
+    let prefix = if counted.sums.is_done {
+        ""
+    } else {
+        "At least "
+    };
+    let count = format::count(counted.sums.done);
+    Ok(format!("{prefix}{count} matching"))
+}
+
+/// An empty selection must not be mistaken for the whole queue, so that needs the parameter `all` or a selector.
+fn selected(cx: &Context) -> Result<Vec<&str>, HttpError> {
+    let selected = cx.here.query.all("at");
+    let is_all = cx.here.get("do") == "purge" || !cx.here.get("all").is_empty();
+    if selected.is_empty() && cx.here.get("selector").trim().is_empty() && !is_all {
+        return Err(HttpError::bad_request("no message is selected"));
+    }
+    if selected.len() > table::ROWS as usize {
+        let reason = "too many messages are selected: use a selector";
+        return Err(HttpError::bad_request(reason));
+    }
+    Ok(selected)
+}
+
+fn request(cx: &Context, to: &str) -> wire::OperateRequest {
+    let action = match cx.here.get("do") {
+        "move" => wire::QueueAction::Move,
+        "copy" => wire::QueueAction::Copy,
+        "retry" => wire::QueueAction::Retry,
+        _ => wire::QueueAction::DeleteMessages,
+    };
+    wire::OperateRequest {
+        queue: messages::address(cx),
+        action: action.into(),
+        to: to.to_owned(),
+        selector: cx.here.get("selector").to_owned(),
+        messages_max: u64::MAX,
+        ..Default::default()
+    }
+}

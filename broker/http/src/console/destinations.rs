@@ -1,0 +1,106 @@
+//! The lists of queues and topics, and the page of one destination.
+
+use askama::Template;
+use replicamq_proto::admin::v1 as wire;
+
+use super::chart::{Chart, charts};
+use super::link::Link;
+use super::page::{Page, Section};
+use super::table::{self, Column, Pager};
+use super::{Context, format, text};
+use crate::error::HttpError;
+
+/// A destination's page shows this many consumers, and links to the rest.
+const CONSUMERS_SHOWN: u32 = 10;
+
+#[derive(Template)]
+#[template(path = "destinations.html")]
+struct List<'a> {
+    cx: &'a Context,
+    kind: &'static str,
+    title: &'static str,
+    rows: Vec<wire::DestinationStatus>,
+    pager: Pager,
+}
+
+#[derive(Template)]
+#[template(path = "destination.html")]
+struct Detail<'a> {
+    cx: &'a Context,
+    destination: &'a wire::DestinationStatus,
+    stalls: Vec<wire::Problem>,
+    charts: Vec<Chart>,
+    consumers: wire::ListConsumersResponse,
+}
+
+fn kind_of(section: Section) -> (&'static str, &'static str) {
+    match section {
+        Section::Topics => ("topic", "Topics"),
+        _ => ("queue", "Queues"),
+    }
+}
+
+pub(super) async fn list(cx: &Context, section: Section) -> Result<Page, HttpError> {
+    let (kind, title) = kind_of(section);
+    let request = wire::ListDestinationsRequest {
+        kind: kind.to_owned(),
+        search: cx.here.get("search").to_owned(),
+        sort: cx.here.get("sort").to_owned(),
+        descending: cx.here.get("order") == "desc",
+        offset: table::offset(&cx.here),
+        limit: table::ROWS,
+    };
+    let found = cx.admin.list_destinations(request).await?;
+    let content = List {
+        cx,
+        kind,
+        title,
+        rows: found.destinations,
+        pager: Pager::numbered(&cx.here, found.total),
+    };
+    Ok(Page::live(section, title, &content))
+}
+
+pub(super) async fn detail(cx: &Context, section: Section) -> Result<Page, HttpError> {
+    let (kind, name) = (kind_of(section).0, cx.here.get("name"));
+    let (destination, stalls) = find(cx, kind, name).await?;
+    let request = wire::ListConsumersRequest {
+        kind: kind.to_owned(),
+        name: name.to_owned(),
+        limit: CONSUMERS_SHOWN,
+        ..Default::default()
+    };
+    let content = Detail {
+        cx,
+        destination: &destination,
+        stalls,
+        consumers: cx.admin.list_consumers(request).await?,
+        charts: charts(cx, kind, name).await,
+    };
+    Ok(Page::live(section, name, &content))
+}
+
+/// A destination, and the reasons why its messages are not moving.
+pub(super) async fn find(
+    cx: &Context,
+    kind: &str,
+    name: &str,
+) -> Result<(wire::DestinationStatus, Vec<wire::Problem>), HttpError> {
+    let request = wire::DestinationRequest {
+        kind: kind.to_owned(),
+        name: name.to_owned(),
+    };
+    let detail = cx.admin.get_destination(request).await?;
+    Ok((detail.status.unwrap_or_default(), detail.stalls))
+}
+
+impl Detail<'_> {
+    #[expect(
+        clippy::cast_possible_truncation,
+        clippy::cast_sign_loss,
+        reason = "the cast saturates"
+    )]
+    fn average_wait(&self) -> String {
+        format::duration(self.destination.enqueue_time_average_ms.round() as u64)
+    }
+}

@@ -1,0 +1,131 @@
+//! The overview and the page of the nodes. Both work without a master.
+
+use askama::Template;
+use replicamq_proto::admin::v1 as wire;
+
+use super::chart::{Chart, charts};
+use super::link::Link;
+use super::page::{Page, Section};
+use super::{Context, format, text};
+use crate::error::HttpError;
+
+/// The rows of the overview's short lists.
+const SUMMARY_ROWS: u32 = 5;
+
+#[derive(Template)]
+#[template(path = "overview.html")]
+struct Overview<'a> {
+    status: &'a wire::StatusResponse,
+    totals: Option<wire::BrokerTotals>,
+    charts: Vec<Chart>,
+    deepest: Vec<wire::DestinationStatus>,
+    elections: &'a [wire::Election],
+}
+
+#[derive(Template)]
+#[template(path = "nodes.html")]
+struct Nodes<'a> {
+    cx: &'a Context,
+    status: &'a wire::StatusResponse,
+    totals: Option<wire::BrokerTotals>,
+}
+
+pub(super) async fn overview(cx: &Context) -> Result<Page, HttpError> {
+    let request = wire::ListDestinationsRequest {
+        kind: "queue".to_owned(),
+        sort: "depth".to_owned(),
+        descending: true,
+        limit: SUMMARY_ROWS,
+        ..Default::default()
+    };
+    // Concurrent, so that a silent master costs one timeout.
+    let (status, totals, deepest, charts) = tokio::join!(
+        status(cx),
+        totals(cx),
+        patience(cx.admin.list_destinations(request)),
+        charts(cx, "", ""),
+    );
+    let status = status?;
+    let mut deepest = deepest.unwrap_or_default().destinations;
+    deepest.retain(|queue| queue.depth > 0);
+    let elections = &status.recent_elections;
+    let content = Overview {
+        status: &status,
+        totals,
+        charts,
+        deepest,
+        elections: &elections[..elections.len().min(SUMMARY_ROWS as usize)],
+    };
+    let page = Page::live(Section::Overview, "Overview", &content);
+    Ok(with_alert(page, &status))
+}
+
+pub(super) async fn nodes(cx: &Context) -> Result<Page, HttpError> {
+    let (status, totals) = tokio::join!(status(cx), totals(cx));
+    let status = &status?;
+    let page = Page::live(Section::Nodes, "Nodes", &Nodes { cx, status, totals });
+    Ok(with_alert(page, status))
+}
+
+async fn status(cx: &Context) -> Result<wire::StatusResponse, HttpError> {
+    let request = wire::StatusRequest {
+        without_destinations: true,
+        ..Default::default()
+    };
+    Ok(cx.admin.status(request).await?)
+}
+
+async fn totals(cx: &Context) -> Option<wire::BrokerTotals> {
+    patience(cx.admin.totals(wire::TotalsRequest {})).await
+}
+
+/// Waits for an optional part of the page no longer than `status` waits for the master.
+async fn patience<T, E>(call: impl Future<Output = Result<T, E>>) -> Option<T> {
+    let answer = tokio::time::timeout(std::time::Duration::from_secs(2), call).await;
+    answer.ok()?.ok()
+}
+
+fn with_alert(mut page: Page, status: &wire::StatusResponse) -> Page {
+    if status.master.is_empty() {
+        page.alert = format!("There is no master. {}", text::sentence(&status.no_master));
+    } else if !status.incomplete.is_empty() {
+        page.alert = text::sentence(&status.incomplete);
+    }
+    page
+}
+
+fn is_clustered(status: &wire::StatusResponse) -> bool {
+    status.zookeeper != "standalone"
+}
+
+/// The label and the CSS class of a member's role.
+fn role(member: &wire::MemberStatus) -> (&str, &'static str) {
+    match member.role.as_str() {
+        "master" => ("Master", "accent"),
+        "replica" if member.connected => ("Replica", "good"),
+        "replica" => ("Replica", "plain"),
+        "unfilled" => ("Resynchronizing", "warning"),
+        "candidate" => ("Candidate", "warning"),
+        "electing" => ("Electing", "warning"),
+        "absent" => ("Down", "critical"),
+        other => (other, "plain"),
+    }
+}
+
+fn lag(member: &wire::MemberStatus) -> String {
+    match (member.connected, member.lag_entries) {
+        _ if member.role == "absent" => "Not reachable".to_owned(),
+        (false, _) => "Not connected to a master".to_owned(),
+        _ if !matches!(member.role.as_str(), "replica" | "unfilled") => "No master".to_owned(),
+        (true, 0) if member.role == "unfilled" => "Receiving a snapshot".to_owned(),
+        (true, 0) => "Caught up".to_owned(),
+        (true, _) => {
+            let (bytes, time) = (member.lag_bytes, member.lag_ms);
+            format!(
+                "{}, {} behind",
+                format::bytes(bytes),
+                format::duration(time)
+            )
+        }
+    }
+}
