@@ -7,6 +7,7 @@ import signal
 import socket
 import subprocess
 import time
+import tomllib
 from pathlib import Path
 
 STATUS_SECONDS = 30
@@ -39,6 +40,12 @@ def ask(configuration: Path) -> dict | None:
     command = [str(binary()), "status", "--config", str(configuration), "--json"]
     answer = subprocess.run(command, env=clean_environment(), capture_output=True, text=True, timeout=30)
     return json.loads(answer.stdout) if answer.returncode == 0 else None
+
+
+def console_urls(folder: Path) -> list[str]:
+    """The address of the console on each node of a local cluster."""
+    nodes = (tomllib.loads(path.read_text()) for path in sorted(folder.glob("node-*.toml")))
+    return [node["admin"].replace("tcp://", "http://").replace("ssl://", "https://") + "/admin/" for node in nodes]
 
 
 def free_ports(count: int) -> list[int]:
