@@ -3,6 +3,7 @@
 import base64
 import http.client
 import json
+import signal
 import subprocess
 import time
 import tomllib
@@ -127,6 +128,13 @@ class Standalone(Node):
         until("the broker serves", lambda: process.poll() is not None or b"listening for STOMP" in path.read_bytes()[offset:])
         assert process.poll() is None, self.log()
         return self
+
+    def reload(self) -> None:
+        """Sends SIGHUP, and waits until the changes apply."""
+        assert self.process
+        before = self.log().count("reloaded the configuration")
+        self.process.send_signal(signal.SIGHUP)
+        until("the broker reloads", lambda: self.log().count("reloaded the configuration") > before)
 
     def stop(self) -> None:
         """Fails if the broker has crashed."""

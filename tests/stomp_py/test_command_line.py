@@ -100,7 +100,7 @@ def test_sighup_is_logged_and_survived(broker: Broker) -> None:
     broker.logged(r"starting ReplicaMQ \d+\.\d+\.\d+")
     for _ in range(2):
         broker.process.send_signal(signal.SIGHUP)
-        broker.logged("ignoring SIGHUP")
+        broker.logged("reloaded the configuration")
         broker.run("send", "orders", "x")
     broker.stop()
     assert broker.process.returncode == 0

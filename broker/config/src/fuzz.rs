@@ -2,6 +2,8 @@
 //! Refused with words, or a configuration within the bounds that its keys state. See
 //! `replicamq-fuzzing`.
 
+mod identity;
+
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
 use std::path::{Path, PathBuf};
@@ -14,6 +16,7 @@ use super::keys::{KEYS, Keys};
 use super::origin::Origins;
 use super::resolve::{Surroundings, resolve};
 use super::{Config, Listen, Loaded, Refusal, file, variables};
+pub use identity::identity;
 
 const FLAGS_MAX: usize = 4;
 const VARIABLES_MAX: usize = 3;

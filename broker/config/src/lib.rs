@@ -29,6 +29,7 @@ mod quoted;
 mod refusal;
 mod resolve;
 mod secrets;
+mod settings;
 mod show;
 mod store;
 mod text;
@@ -57,6 +58,7 @@ pub use keys::KEYS;
 pub use keys::Keys;
 pub use policy::reference as policy_reference;
 pub use refusal::Refusal;
+pub use settings::{Reloaded, Settings};
 pub use store::StoreKind;
 pub use text::{
     BOM, decode_text, has_utf16_bom, is_utf16, read_text, split_option, text_lines, trim_text,
@@ -112,6 +114,8 @@ pub struct Config {
     /// A filter that parses.
     pub log: String,
     pub log_format: LogFormat,
+    /// The keys from which the other fields were derived.
+    pub settings: Settings,
 }
 
 /// A listener.

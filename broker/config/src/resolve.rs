@@ -113,7 +113,6 @@ impl Resolver {
             None
         };
         let intervals = self.intervals(cluster.is_some())?;
-        let policies = self.policies()?;
         let log = self.keys.log.get_or_insert_with(|| LOG.to_owned()).clone();
         let log = self.filter(&log)?;
         let is_told = cluster.is_some();
@@ -135,13 +134,14 @@ impl Resolver {
             admin_access,
             intervals,
             limits,
-            policies,
+            policies: self.policies()?,
             permissions: self.permissions()?,
             populate_jmsx_user_id: *self.keys.populate_jmsx_user_id.get_or_insert(false),
             broker_name: self.keys.broker_name.clone().map(|name| name.0),
             compatibility: self.keys.compatibility.get_or_insert_default().0,
             log,
             log_format: *self.keys.log_format.get_or_insert(LogFormat::Text),
+            settings: crate::Settings::of(&self.keys),
         };
         self.check_ports(&config)?;
         let exposures = config.exposures().into_iter();

@@ -10,6 +10,7 @@ mod calls;
 mod convert;
 #[cfg(feature = "rocksdb")]
 mod directory;
+mod drift;
 mod grpc;
 mod guard;
 mod handle;

@@ -26,6 +26,7 @@ use sha2::{Digest, Sha256};
 use tokio::sync::{Semaphore, watch};
 
 use expiring::Expiring;
+pub(crate) use files::UsersSummary;
 use files::{Account, Files};
 use ldap::Directory;
 pub(crate) use sources::{Sources, check};
@@ -80,8 +81,9 @@ pub(crate) struct Grant {
 enum Evidence {
     Anonymous,
     Certificate(Dn),
-    /// With the name as the client wrote it, which finds the same LDAP entry again.
-    Password(String, Fingerprint),
+    File(Fingerprint),
+    /// With the name as the client wrote it, which finds the same entry again.
+    Directory(String, Fingerprint),
 }
 
 impl fmt::Debug for Grant {
@@ -151,6 +153,10 @@ impl Authenticator {
         let mut sources = self.sources.subscribe();
         // The sender is a field of `self`, so the wait cannot fail.
         drop(sources.wait_for(|(_, now)| *now > generation).await);
+    }
+
+    pub(crate) async fn summary(&self) -> UsersSummary {
+        self.sources().0.files.get().await.summary
     }
 
     fn sources(&self) -> (Arc<Sources>, u64) {
@@ -227,7 +233,10 @@ impl Authenticator {
             _ => self.check_files(&files, &attempt, password).await?,
         };
         self.throttle.succeeded(credentials.from, user);
-        let evidence = Evidence::Password(user.clone(), identity.fingerprint);
+        let evidence = match account {
+            Some(_) => Evidence::File(identity.fingerprint),
+            None => Evidence::Directory(user.clone(), identity.fingerprint),
+        };
         Ok((identity.principal, evidence))
     }
 
@@ -299,10 +308,12 @@ impl Authenticator {
                 let holder = holder.filter(|holder| holder.name == grant.principal.name);
                 holder.ok_or("the certificate does not identify this user")?
             }
-            Evidence::Password(name, fingerprint) => match sources.identity(name).await {
-                Ok(None) => return Err("the user was removed"),
-                Ok(Some(now)) if now.fingerprint == *fingerprint => now.principal,
-                Ok(Some(_)) => return Err("the password was changed"),
+            Evidence::File(fingerprint) => {
+                let now = sources.files.get().await.identity(&grant.principal.name);
+                with_same_password(now, fingerprint)?
+            }
+            Evidence::Directory(name, fingerprint) => match sources.identity(name).await {
+                Ok(now) => with_same_password(now, fingerprint)?,
                 Err(_) => (*grant.principal).clone(),
             },
         };
@@ -324,6 +335,17 @@ impl Authenticator {
     /// It allows guessing a password of `users.properties`, so it must not leave the process except inside a keyed hash.
     pub(crate) async fn fingerprint(&self, name: &str) -> Option<Fingerprint> {
         Some(self.sources().0.identity(name).await.ok()??.fingerprint)
+    }
+}
+
+fn with_same_password(
+    now: Option<Identity>,
+    before: &Fingerprint,
+) -> Result<Principal, &'static str> {
+    match now {
+        None => Err("the user was removed"),
+        Some(now) if now.fingerprint == *before => Ok(now.principal),
+        Some(_) => Err("the password was changed"),
     }
 }
 

@@ -48,6 +48,7 @@ impl Broker {
         config: Config,
         observer: Option<Arc<dyn crate::host::Observer>>,
         http: Option<HttpRoutes>,
+        source: Arc<dyn crate::host::ConfigSource>,
     ) -> Result<Self, Error> {
         let failed = |error| Error::Failed(format!("start the broker's thread: {error}"));
         let moderation = Arc::new(Moderation::default());
@@ -60,7 +61,7 @@ impl Broker {
         let (state_sender, state) = watch::channel(State::default());
         let (asking, asked) = mpsc::channel(ASKED_MAX);
         let authenticator = Arc::new(Authenticator::new(&config).map_err(Error::of_node)?);
-        let admin = AdminHandle::new(asking, &config, state.clone(), authenticator);
+        let admin = AdminHandle::new(asking, &config, state.clone(), authenticator, source);
         let progress = Progress {
             state: state_sender,
             observer,

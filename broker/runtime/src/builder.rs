@@ -1,6 +1,7 @@
 //! Collects the configuration of an embedded broker and starts it.
 
 use std::path::Path;
+use std::sync::Arc;
 
 use replicamq_config::{Embedded, StoreKind};
 
@@ -124,7 +125,7 @@ impl Builder {
             tracing::warn!("{warning}");
         }
         let is_standalone = loaded.config.cluster.is_none();
-        let broker = Broker::launch(loaded.config, None, None)?;
+        let broker = Broker::launch(loaded.config, None, None, Arc::new(self.sources))?;
         if is_standalone {
             broker.wait_until_master().await?;
         } else {

@@ -3,7 +3,8 @@
 use std::fmt::Debug;
 use std::sync::Arc;
 
-use replicamq_config::{Config, Loaded, Refusal};
+use replicamq_config::{Config, Embedded, Loaded, Refusal};
+use replicamq_proto::admin::v1::ReloadRequest;
 use replicamq_transport::tls;
 
 pub use crate::admin::{
@@ -22,6 +23,21 @@ pub trait Observer: Debug + Send + Sync {
 
     /// A line for operators that describes the node's state.
     fn status(&self, text: &str);
+}
+
+/// The origin of a broker's configuration, for reloads.
+pub trait ConfigSource: Debug + Send + Sync {
+    /// Reads the configuration again. It may block.
+    fn load(&self) -> anyhow::Result<Loaded>;
+
+    /// Applies the part of a reloaded configuration that belongs to the host, such as the log filter.
+    fn applied(&self, _config: &Config) {}
+}
+
+impl ConfigSource for Embedded {
+    fn load(&self) -> anyhow::Result<Loaded> {
+        Ok(Self::load(self)?)
+    }
 }
 
 /// Completes a configuration from the data directory, and checks the files that it names.
@@ -43,6 +59,17 @@ pub fn launch(
     config: Config,
     observer: Arc<dyn Observer>,
     http: HttpRoutes,
+    source: Arc<dyn ConfigSource>,
 ) -> Result<Broker, Error> {
-    Broker::launch(config, Some(observer), Some(http))
+    Broker::launch(config, Some(observer), Some(http), source)
+}
+
+/// Reloads this node's configuration, and logs the outcome. `user` names the cause in the audit log.
+pub async fn reload(broker: &Broker, user: &str) {
+    let admin = broker.admin().handle.acting_for(Caller::system(user, None));
+    let request = ReloadRequest {
+        local: true,
+        dry_run: false,
+    };
+    drop(admin.reload(request).await);
 }

@@ -26,6 +26,7 @@ mod operators;
 mod ports;
 pub(crate) mod progress;
 mod rejoin;
+pub(crate) mod reloads;
 pub(crate) mod repeats;
 pub(crate) mod start;
 pub(crate) mod without_master;
@@ -69,6 +70,7 @@ struct Process {
     moderation: Arc<Moderation>,
     monitor: Arc<Monitor>,
     progress: Progress,
+    reloads: reloads::Reloads,
     /// The life before this one ended because its store was damaged.
     damaged: bool,
 }
@@ -97,6 +99,9 @@ pub(crate) async fn serve(
         };
         tracing::info!(%address, "admin listening on {address}; query it with `replicamq status --node {reachable}`");
     }
+    if config.cluster.is_some() {
+        tasks.spawn(controls.admin.clone().watch_digest());
+    }
     let incarnation = controls.admin.incarnation().to_owned();
     let (addresses, told) = watch::channel(Addresses::default());
     let addresses = config.update_cluster_clients.then_some(addresses);
@@ -124,6 +129,7 @@ pub(crate) async fn serve(
         asked: controls.asked,
         moderation,
         monitor: Arc::clone(controls.admin.monitor()),
+        reloads: controls.admin.reloads(),
         progress: controls.progress,
         damaged: false,
     };

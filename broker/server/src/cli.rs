@@ -17,9 +17,10 @@ use tokio::runtime::Builder;
 use replicamq::host;
 use replicamq_config as config;
 use replicamq_tools::{
-    bench, check, client, drill, durable, queue, status, terminal, transactions,
+    bench, check, client, drill, durable, queue, reload, status, terminal, transactions,
 };
 
+use crate::source::{Arguments, Source};
 use crate::systemd::Systemd;
 use crate::{cluster, hash_password, logging, open_files, signals, user};
 
@@ -55,6 +56,7 @@ enum Command {
     Cluster(cluster::ClusterArgs),
     Bench(bench::BenchArgs),
     Drill(drill::DrillArgs),
+    Reload(reload::ReloadArgs),
     User(user::UserArgs),
     HashPassword(hash_password::HashPasswordArgs),
     Completions(generate::CompletionsArgs),
@@ -119,6 +121,7 @@ pub(crate) fn dispatch() -> anyhow::Result<ExitCode> {
         Command::Cluster(args) => on_one_thread(cluster::cluster(args)),
         Command::Bench(args) => on_one_thread(bench::bench(args)),
         Command::Drill(args) => on_one_thread(drill::drill(args)),
+        Command::Reload(args) => on_one_thread(reload::reload(args)),
         Command::User(args) => user::user(args).map(|()| ExitCode::SUCCESS),
         Command::Completions(args) => {
             generate::completions(&args, Cli::command()).map(|()| ExitCode::SUCCESS)
@@ -150,7 +153,12 @@ fn on_one_thread(command: impl Future<Output = anyhow::Result<()>>) -> anyhow::R
 }
 
 fn serve(args: ServeArgs, matches: &ArgMatches) -> anyhow::Result<ExitCode> {
-    let mut loaded = config::load(args.keys, matches, args.config.as_deref())?;
+    let arguments = Arguments {
+        keys: args.keys,
+        matches: matches.clone(),
+        file: args.config,
+    };
+    let mut loaded = arguments.load()?;
     host::prepare(&mut loaded)?;
     if args.check_config {
         let shown = loaded.to_toml();
@@ -163,7 +171,8 @@ fn serve(args: ServeArgs, matches: &ArgMatches) -> anyhow::Result<ExitCode> {
         }
         return Ok(ExitCode::SUCCESS);
     }
-    logging::start(&loaded.config.log, loaded.config.log_format)?;
+    let filter = logging::start(&loaded.config.log, loaded.config.log_format)?;
+    let source = Arc::new(Source::new(arguments, filter));
     tracing::info!("starting ReplicaMQ {}", env!("CARGO_PKG_VERSION"));
     for warning in &loaded.warnings {
         tracing::warn!("{warning}");
@@ -171,9 +180,22 @@ fn serve(args: ServeArgs, matches: &ArgMatches) -> anyhow::Result<ExitCode> {
     open_files::leave_files(&mut loaded.config);
     on_one_thread(async {
         let told_to_stop = signals::until_told_to_stop()?;
-        let broker = host::launch(loaded.config, Arc::new(Systemd), replicamq_http::routes)?;
-        // Both arms only wait.
+        let mut hangups = signals::hangups()?;
+        let broker = host::launch(
+            loaded.config,
+            Arc::new(Systemd),
+            replicamq_http::routes,
+            source,
+        )?;
+        let reloads = async {
+            while hangups.recv().await.is_some() {
+                host::reload(&broker, "SIGHUP").await;
+            }
+            std::future::pending().await
+        };
+        // A reload that is cancelled has been applied completely or not at all.
         tokio::select! {
+            never = reloads => never,
             failed = broker.stopped() => Ok(failed?),
             () = told_to_stop => Ok(broker.shutdown().await?),
         }

@@ -3,26 +3,42 @@
 use std::io::{self, Write};
 
 use anyhow::{Context, anyhow};
-use tracing_subscriber::EnvFilter;
+use tracing_subscriber::layer::SubscriberExt;
+use tracing_subscriber::util::SubscriberInitExt;
+use tracing_subscriber::{EnvFilter, Registry, fmt, reload};
 
 use replicamq_config::LogFormat;
 use replicamq_tools::terminal;
 
+/// Changes the filter of the running logger.
+pub(crate) struct Filter(reload::Handle<EnvFilter, Registry>);
+
+impl Filter {
+    pub(crate) fn replace(&self, filter: &str) {
+        let filter = EnvFilter::try_new(filter).map_err(anyhow::Error::from);
+        if let Err(error) = filter.and_then(|filter| Ok(self.0.reload(filter)?)) {
+            tracing::error!("cannot change the log filter: {error}");
+        }
+    }
+}
+
 /// Starts logging; once in a process. The filter was checked with the configuration.
-pub(crate) fn start(filter: &str, format: LogFormat) -> anyhow::Result<()> {
+pub(crate) fn start(filter: &str, format: LogFormat) -> anyhow::Result<Filter> {
     let filter = EnvFilter::try_new(filter).context("read the log filter")?;
     let has_color = terminal::watched();
-    let builder = tracing_subscriber::fmt()
-        .with_env_filter(filter)
+    let (filter, handle) = reload::Layer::new(filter);
+    let registry = Registry::default().with(filter);
+    let lines = fmt::layer()
         .with_writer(move || Escaping { has_color })
         // They would go to stderr, too, and panic where that cannot be written.
         .log_internal_errors(false)
         .with_ansi(has_color);
     let started = match format {
-        LogFormat::Text => builder.try_init(),
-        LogFormat::Json => builder.json().flatten_event(true).try_init(),
+        LogFormat::Text => registry.with(lines).try_init(),
+        LogFormat::Json => registry.with(lines.json().flatten_event(true)).try_init(),
     };
-    started.map_err(|error| anyhow!("start logging: {error}"))
+    started.map_err(|error| anyhow!("start logging: {error}"))?;
+    Ok(Filter(handle))
 }
 
 /// Writes to stderr, and keeps each event on one line whatever text of clients it contains.

@@ -9,6 +9,7 @@ mod hash_password;
 mod logging;
 mod open_files;
 mod signals;
+mod source;
 mod systemd;
 mod user;
 

@@ -9,6 +9,7 @@ pub mod client;
 pub mod drill;
 pub mod durable;
 pub mod queue;
+pub mod reload;
 pub mod status;
 pub mod terminal;
 pub mod transactions;

@@ -13,6 +13,7 @@ use clap::Args;
 use tokio::time::sleep;
 
 pub(crate) use ask::health;
+pub(crate) use ask::reload;
 pub use ask::{Access, AskError, ask, durables, operate, transactions, transfer};
 pub use events::{Election, Problem};
 pub use report::{Destination, Report, role_label};

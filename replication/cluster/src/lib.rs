@@ -24,7 +24,7 @@ pub use convert::Malformed;
 pub use incoming::accept;
 pub use links::{LinkConfig, LinkError, LinkEvent, LinkEvents, Links};
 #[doc(hidden)]
-pub use membership::DiskUsage;
+pub use membership::{AccessDigest, DiskUsage};
 pub use membership::{
     ClusterView, KeeperAccess, MemberInfo, Membership, MembershipConfig, MembershipEvent,
     OperateError, Operator, Past, Place, RefusedMembership, Standing,

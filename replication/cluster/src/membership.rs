@@ -144,6 +144,24 @@ pub struct MemberInfo {
     /// Its disk usage. Release 0.1.0 advertises none.
     #[doc(hidden)]
     pub disk: DiskUsage,
+    /// Release 0.1.0 advertises none.
+    #[doc(hidden)]
+    pub access: Option<AccessDigest>,
+}
+
+/// Digests of a node's users and rules, for comparison with other nodes. They reveal nothing about passwords.
+#[doc(hidden)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[serde(default)]
+pub struct AccessDigest {
+    /// Users, their groups and the login settings.
+    pub users: String,
+    /// The number of users that files define.
+    pub user_count: u64,
+    /// Permission rules and roles.
+    pub rules: String,
+    /// Destination policies.
+    pub policies: String,
 }
 
 /// What a node advertises about its disk.
@@ -310,6 +328,7 @@ struct Advert {
     durable: Position,
     past: Past,
     disk: DiskUsage,
+    access: Option<AccessDigest>,
 }
 
 /// The membership of this node. Dropping it closes the session.
@@ -342,6 +361,7 @@ impl Membership {
             durable: Position::default(),
             past: Past::default(),
             disk: DiskUsage::default(),
+            access: None,
         });
         let (filled, is_filled) = watch::channel(false);
         let needs_election = watch::Sender::new(false);
@@ -401,6 +421,13 @@ impl Membership {
     pub fn advertise_disk(&self, disk: DiskUsage) {
         self.advert
             .send_if_modified(|advert| std::mem::replace(&mut advert.disk, disk) != disk);
+    }
+
+    /// Publishes the digest of this node's users and rules, within a second.
+    #[doc(hidden)]
+    pub fn advertise_access(&self, access: AccessDigest) {
+        self.advert
+            .send_modify(|advert| advert.access = Some(access));
     }
 
     /// While the node has no master, a disconnected session is replaced as soon as a new one can be had.

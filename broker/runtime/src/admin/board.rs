@@ -142,10 +142,16 @@ impl Board {
             no_master: without_master::reason(quorum),
             writable_format: node.writable_format(),
             discarded: convert::discarded(node),
+            problems: super::drift::problems(&self.members, serving.as_ref()),
             ..Default::default()
         };
         let master = self.master();
         Answer { status, master }
+    }
+
+    /// `None` for an absent node, and empty for one without an admin port.
+    pub(crate) fn admin_address(&self, node: &NodeId) -> Option<String> {
+        Some(self.members.get(node)?.admin_address.clone())
     }
 
     /// The admin connector of the master that this node follows.

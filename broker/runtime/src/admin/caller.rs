@@ -83,7 +83,7 @@ impl Caller {
     }
 
     /// A caller with every right.
-    pub(super) fn system(name: &str, address: Option<SocketAddr>) -> Self {
+    pub(crate) fn system(name: &str, address: Option<SocketAddr>) -> Self {
         let principal = Arc::new(Principal::system(name));
         Self::new(principal, Some(Role::Admin), address)
     }

@@ -112,10 +112,12 @@ impl AdminHandle {
         };
         let change = self.authorize(Role::Admin, "reload", scope.to_owned())?;
         let answer = self.own_reload(&request).await;
-        change.record(answer.as_ref().map(|done| {
-            let reloaded = done.nodes.iter().filter(|node| node.error.is_empty());
-            reloaded.count() as u64
-        }));
-        answer
+        let reloaded = answer.nodes.iter().filter(|node| node.error.is_empty());
+        match reloaded.count() {
+            _ if request.dry_run => {}
+            0 => change.record(Err(&AdminError::Refused("no node was reloaded".to_owned()))),
+            count => change.record(Ok(count as u64)),
+        }
+        Ok(answer)
     }
 }

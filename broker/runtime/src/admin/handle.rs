@@ -17,6 +17,7 @@ use tonic::{Code, Request, Response, Status};
 use super::audit::Steps;
 use super::grpc::{CALLER, TOKEN};
 use super::guard::Guard;
+use super::reload::Reloader;
 use super::{Asked, Caller, Job, Monitor, Reply, Role, Source, transactions};
 use crate::auth::{Authenticator, LoginError};
 use crate::run::engine::Engine;
@@ -102,6 +103,7 @@ pub(super) struct Shared {
     incarnation: String,
     pub(super) guard: Guard,
     pub(super) steps: Steps,
+    pub(super) reloader: Reloader,
     monitor: Arc<Monitor>,
     #[cfg(feature = "rocksdb")]
     pub(super) directory: Option<super::directory::DataDirectory>,
@@ -114,6 +116,7 @@ impl AdminHandle {
         config: &Config,
         state: watch::Receiver<State>,
         authenticator: Arc<Authenticator>,
+        source: Arc<dyn crate::host::ConfigSource>,
     ) -> Self {
         let shared = Shared {
             asked,
@@ -122,6 +125,7 @@ impl AdminHandle {
             incarnation: format!("{:016x}", rand::random::<u64>()),
             guard: Guard::new(config, authenticator),
             steps: Steps::default(),
+            reloader: Reloader::new(config, source),
             monitor: Arc::new(Monitor::new()),
             #[cfg(feature = "rocksdb")]
             directory: super::directory::DataDirectory::of(config),

@@ -25,7 +25,7 @@ use crate::Error;
 /// ```
 #[derive(Debug, Clone)]
 pub struct Admin {
-    handle: AdminHandle,
+    pub(crate) handle: AdminHandle,
     runtime: Handle,
 }
 

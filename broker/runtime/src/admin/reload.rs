@@ -1,15 +1,259 @@
-//! Reloads the configuration of every node.
-#![expect(clippy::unused_async, reason = "no call is answered yet")]
+//! Reloads the configuration of one node or of every node.
+//!
+//! A node applies a configuration completely or not at all. A reload of every node first has each of them validate its
+//! files, and changes nothing if any are invalid. An unreachable node does not hold up the others.
 
-use replicamq_proto::admin::v1 as wire;
+use std::sync::Arc;
+use std::time::Duration;
 
-use super::{AdminError, AdminHandle};
+use futures::future::join_all;
+use replicamq_cluster::AccessDigest;
+use replicamq_config::{Config, Reloaded};
+use replicamq_proto::admin::v1::{NodeReload, ReloadRequest, ReloadResponse};
+use tokio::sync::{Mutex, watch};
+use tokio::time::{sleep, timeout};
+
+use super::handle::forwarded;
+use super::{AdminError, AdminHandle, drift};
+use crate::auth::Sources;
+use crate::host::{self, ConfigSource};
+use crate::run::reloads::Reloads;
+
+/// How long a node has for each of the two steps, and its loop for an answer.
+const NODE_TIMEOUT: Duration = Duration::from_secs(5);
+const LOOP_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// How often a cluster node checks whether its user files have changed.
+const DIGEST_INTERVAL: Duration = Duration::from_secs(1);
+
+#[derive(Debug)]
+pub(super) struct Reloader {
+    source: Arc<dyn ConfigSource>,
+    /// Held from reading the files until they are applied.
+    turn: Mutex<()>,
+    config: watch::Sender<Arc<Config>>,
+    digest: watch::Sender<Option<AccessDigest>>,
+}
+
+impl Reloader {
+    pub(super) fn new(config: &Config, source: Arc<dyn ConfigSource>) -> Self {
+        Self {
+            source,
+            turn: Mutex::default(),
+            config: watch::Sender::new(Arc::new(config.clone())),
+            digest: watch::Sender::new(None),
+        }
+    }
+}
+
+/// A valid configuration that has not been applied.
+struct Prepared {
+    reloaded: Reloaded,
+    sources: Sources,
+    warnings: Vec<String>,
+}
+
+/// Blocks while it reads files.
+fn prepare(source: &dyn ConfigSource, running: &Config) -> anyhow::Result<Prepared> {
+    let mut loaded = source.load()?;
+    host::prepare(&mut loaded)?;
+    let reloaded = running.reloaded(loaded.config);
+    let reloaded = reloaded.map_err(anyhow::Error::msg)?;
+    Ok(Prepared {
+        sources: Sources::load(&reloaded.config.authentication)?,
+        reloaded,
+        warnings: loaded.warnings,
+    })
+}
+
+fn failed(node: &str, error: String) -> NodeReload {
+    NodeReload {
+        node: node.to_owned(),
+        error,
+        ..NodeReload::default()
+    }
+}
 
 impl AdminHandle {
-    pub(super) async fn own_reload(
-        &self,
-        _request: &wire::ReloadRequest,
-    ) -> Result<wire::ReloadResponse, AdminError> {
-        Err(AdminError::Refused("this call is not available".to_owned()))
+    /// The configuration in force, with the changes of all reloads.
+    pub fn current_config(&self) -> Arc<Config> {
+        Arc::clone(&self.shared.reloader.config.borrow())
     }
+
+    pub(crate) fn reloads(&self) -> Reloads {
+        let reloader = &self.shared.reloader;
+        Reloads::new(reloader.config.subscribe(), reloader.digest.subscribe())
+    }
+
+    /// Keeps the advertised digest up to date, also on a replica, where no login notices a changed file.
+    pub(crate) async fn watch_digest(self) {
+        loop {
+            self.update_digest().await;
+            sleep(DIGEST_INTERVAL).await;
+        }
+    }
+
+    async fn update_digest(&self) {
+        let users = self.authenticator().summary().await;
+        let new = Some(drift::digest(&self.current_config(), users));
+        let digest = &self.shared.reloader.digest;
+        digest.send_if_modified(|old| std::mem::replace(old, new.clone()) != new);
+    }
+
+    pub(super) async fn own_reload(&self, request: &ReloadRequest) -> ReloadResponse {
+        let mut nodes = if request.local || self.config().cluster.is_none() {
+            vec![self.reload_here(request.dry_run).await]
+        } else {
+            self.reload_everywhere(request.dry_run).await
+        };
+        nodes.sort_by(|left, right| left.node.cmp(&right.node));
+        ReloadResponse { nodes }
+    }
+
+    async fn reload_everywhere(&self, dry_run: bool) -> Vec<NodeReload> {
+        let peers = timeout(LOOP_TIMEOUT, self.on_node(|engine| Ok(engine.peers())));
+        let (mut reachable, mut unreachable) = (Vec::new(), Vec::new());
+        let peers = peers.await.ok().and_then(Result::ok).unwrap_or_else(|| {
+            let reason =
+                "unknown, because this node has not joined its cluster: reload them with --local";
+            unreachable.push(failed("other nodes", reason.to_owned()));
+            Vec::new()
+        });
+        let checks = peers.iter().map(|peer| self.reload_peer(peer, true));
+        let (own, checks) = tokio::join!(self.reload_here(true), join_all(checks));
+        let mut nodes = vec![own];
+        for (peer, check) in peers.iter().zip(checks) {
+            match check {
+                Ok(check) => {
+                    nodes.push(check);
+                    reachable.push(peer);
+                }
+                Err(failure) => unreachable.push(failure),
+            }
+        }
+        let invalid = nodes.iter().find(|node| !node.error.is_empty());
+        match invalid.map(|node| node.node.clone()) {
+            _ if dry_run => {}
+            Some(invalid) => {
+                for node in nodes.iter_mut().filter(|node| node.error.is_empty()) {
+                    let reason = format!("skipped, because {invalid} cannot load its files");
+                    *node = failed(&node.node, reason);
+                }
+            }
+            None => {
+                let others = reachable.iter().map(|peer| self.reload_peer(peer, false));
+                let others = join_all(others).await.into_iter();
+                nodes = others
+                    .map(|it| it.unwrap_or_else(|failure| failure))
+                    .collect();
+                nodes.push(self.reload_here(false).await);
+            }
+        }
+        nodes.extend(unreachable);
+        nodes
+    }
+
+    /// Fails if the node cannot be asked. Its own verdict is in the success case.
+    async fn reload_peer(
+        &self,
+        (node, address): &(String, Option<String>),
+        dry_run: bool,
+    ) -> Result<NodeReload, NodeReload> {
+        let unreachable = |reason: &str| failed(node, reason.to_owned());
+        let address = match address.as_deref() {
+            None => {
+                return Err(unreachable(
+                    "it is absent; it reads its own files when it starts",
+                ));
+            }
+            Some("") => return Err(unreachable("it has no admin port: send it SIGHUP")),
+            Some(address) => address,
+        };
+        let request = ReloadRequest {
+            local: true,
+            dry_run,
+        };
+        let answer: Result<_, AdminError> = async {
+            let (mut client, request) = self.to_node(address, request, NODE_TIMEOUT).await?;
+            forwarded(client.reload(request).await)
+        }
+        .await;
+        match answer.map(|mut answer| answer.nodes.pop()) {
+            Ok(Some(result)) if result.node == *node => Ok(result),
+            Ok(_) => Err(unreachable(&format!(
+                "its admin address {address} leads to another node: correct its advertise_admin"
+            ))),
+            Err(error) if error.is_unimplemented() => {
+                Err(unreachable("its version cannot reload: restart it"))
+            }
+            Err(error) => {
+                let error = error.to_string().replace("the master at", "the node at");
+                Err(unreachable(&format!(
+                    "{error}; reload again, or send it SIGHUP"
+                )))
+            }
+        }
+    }
+
+    async fn reload_here(&self, dry_run: bool) -> NodeReload {
+        let (reloader, node) = (&self.shared.reloader, &self.config().node);
+        let _turn = reloader.turn.lock().await;
+        let (source, running) = (Arc::clone(&reloader.source), self.current_config());
+        let prepared = tokio::task::spawn_blocking(move || prepare(&*source, &running)).await;
+        let prepared = match prepared.unwrap_or_else(|panic| Err(panic.into())) {
+            Ok(prepared) => prepared,
+            Err(error) => {
+                let error = format!("{error:#}");
+                tracing::error!("cannot reload, so nothing was changed: {error}");
+                return failed(node, error);
+            }
+        };
+        let reloaded = &prepared.reloaded;
+        let users = self.authenticator().has_users().then_some(&"users");
+        let applied = users.into_iter().chain(&reloaded.applied);
+        let result = NodeReload {
+            node: node.clone(),
+            error: String::new(),
+            applied: applied.map(ToString::to_string).collect(),
+            needs_restart: reloaded
+                .needs_restart
+                .iter()
+                .map(ToString::to_string)
+                .collect(),
+            warnings: prepared.warnings,
+        };
+        if !dry_run {
+            self.apply(prepared.reloaded.config, prepared.sources).await;
+            log(&result);
+        }
+        result
+    }
+
+    /// Everything takes effect before the first wait, so a cancelled request cannot leave a part of it undone.
+    async fn apply(&self, config: Config, sources: Sources) {
+        let reloader = &self.shared.reloader;
+        self.reconfigure(&config);
+        reloader.source.applied(&config);
+        reloader.config.send_replace(Arc::new(config));
+        self.authenticator().replace(sources);
+        self.update_digest().await;
+        // The node loop takes the rules at its next tick anyway. Waiting means that they apply once the caller has its answer.
+        let applied = self.on_node(|engine| {
+            engine.apply_reloads();
+            Ok(())
+        });
+        drop(timeout(LOOP_TIMEOUT, applied).await);
+    }
+}
+
+fn log(result: &NodeReload) {
+    for warning in &result.warnings {
+        tracing::warn!("{warning}");
+    }
+    if !result.needs_restart.is_empty() {
+        let keys = result.needs_restart.join(", ");
+        tracing::warn!("these changes take effect after a restart: {keys}");
+    }
+    let applied = result.applied.join(", ");
+    tracing::info!(applied, "reloaded the configuration");
 }

@@ -57,6 +57,16 @@ impl Subjects {
         Ok(Self::Listed { exact, patterns })
     }
 
+    /// Each subject or pattern, with its user.
+    pub(super) fn entries(&self) -> Vec<(String, &str)> {
+        let Self::Listed { exact, patterns } = self else {
+            return vec![("any CN".to_owned(), "")];
+        };
+        let exact = exact.iter().map(|(dn, user)| (dn.to_string(), &**user));
+        let patterns = patterns.iter().map(|(it, user)| (it.to_string(), &**user));
+        exact.chain(patterns).collect()
+    }
+
     pub(super) fn user<'a>(&'a self, subject: &'a Dn) -> Option<&'a str> {
         match self {
             Self::CommonName => subject.common_name().filter(|name| !name.is_empty()),

@@ -30,8 +30,16 @@ impl Account {
     }
 }
 
+/// Equal on nodes whose files define the same users and groups. It may be published.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct UsersSummary {
+    pub(crate) digest: Fingerprint,
+    pub(crate) count: u64,
+}
+
 #[derive(Default)]
 pub(super) struct Files {
+    pub(super) summary: UsersSummary,
     accounts: BTreeMap<String, Account>,
     /// By user name.
     groups: BTreeMap<String, BTreeSet<String>>,
@@ -69,7 +77,39 @@ impl Files {
                 properties.map(|it| format!("users_properties = {} {denied}", it.display())),
             );
         }
+        files.summary = files.summarize();
         Ok(files)
+    }
+
+    /// A hash includes a random salt, so its digest does not help to guess the password. The digest of a plain password
+    /// would, and is left out.
+    fn summarize(&self) -> UsersSummary {
+        let mut facts = Vec::new();
+        for (name, account) in &self.accounts {
+            facts.push(match account {
+                Account::Hashed(hash) => ["hash", name, hash],
+                Account::Plain(_) => ["plain", name, ""],
+            });
+        }
+        let subjects = self
+            .subjects
+            .as_ref()
+            .map(Subjects::entries)
+            .unwrap_or_default();
+        facts.extend(
+            subjects
+                .iter()
+                .map(|(subject, name)| ["subject", name, subject]),
+        );
+        let count = facts.len() as u64;
+        for (name, groups) in &self.groups {
+            facts.extend(groups.iter().map(|group| ["group", name, group]));
+        }
+        let parts: Vec<&[u8]> = facts.iter().flatten().map(|it| it.as_bytes()).collect();
+        UsersSummary {
+            digest: digest(&parts),
+            count,
+        }
     }
 
     fn read_users(&mut self, path: &Path) -> Result<(), Invalid> {
@@ -104,6 +144,8 @@ impl Files {
                 warn("has no password, so its user cannot log in");
             } else if trimmed != password {
                 warn("has whitespace around the password, which counts as part of it");
+            } else if password.starts_with('"') && password.ends_with('"') {
+                warn("has quotes around the password, which count as part of it");
             }
             let account = Account::Plain(digest(&[password.as_bytes()]));
             self.accounts.insert(name, account);

@@ -132,12 +132,7 @@ impl Throttle {
         self.check_network(&client, now_ms)
     }
 
-    /// Records a wrong password that the caller has checked itself.
-    pub(crate) fn failed(&self, from: impl Into<Option<IpAddr>>, user: &str) {
-        self.failed_with(from, user, &rand::random::<u128>().to_string());
-    }
-
-    /// Like [`Self::failed`], but repetitions of one password count toward the limit once.
+    /// Records a wrong password that the caller has checked itself. Its repetitions count toward the limit once.
     pub(crate) fn failed_with(&self, from: impl Into<Option<IpAddr>>, user: &str, password: &str) {
         let attempt = Attempt {
             from: from.into(),
@@ -284,9 +279,9 @@ mod tests {
     #[test]
     fn guesses_block_only_that_user_at_that_network_until_the_bucket_drains() {
         let (throttle, guesser) = (throttle(3), ip("2001:db8::1"));
-        for _ in 0..3 {
+        for guess in ["a", "b", "c"] {
             assert_eq!(throttle.check(guesser, "shop"), Ok(()));
-            throttle.failed(guesser, "shop");
+            throttle.failed_with(guesser, "shop", guess);
             throttle.succeeded(guesser, "shop");
         }
         let wait = Err(Duration::from_secs(20));
@@ -296,7 +291,7 @@ mod tests {
         assert_eq!(throttle.check(ip("2001:db8:0:1::1"), "shop"), Ok(()));
         NOW_MS.set(20_000);
         assert_eq!(throttle.check(guesser, "shop"), Ok(()));
-        throttle.failed(guesser, "shop");
+        throttle.failed_with(guesser, "shop", "d");
         assert_eq!(throttle.check(guesser, "shop"), wait);
         throttle.set_limit(0);
         assert_eq!(throttle.check(guesser, "shop"), Ok(()));
@@ -320,7 +315,7 @@ mod tests {
         throttle.succeeded(from, "shop");
         for number in 0..20 {
             assert_eq!(throttle.check(from, "new"), Ok(()));
-            throttle.failed(from, &format!("user{number}"));
+            throttle.failed_with(from, &format!("user{number}"), "guess");
         }
         assert!(throttle.check(ip("::ffff:10.0.0.1"), "new").is_err());
         assert_eq!(throttle.check(from, "shop"), Ok(()));

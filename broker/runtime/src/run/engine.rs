@@ -96,6 +96,7 @@ pub(crate) struct Engine {
     pub(super) client_audit: ClientAudit,
     pub(super) reminder: Reminder,
     pub(super) repeats: Repeats,
+    pub(super) reloads: super::reloads::Reloads,
     /// What a scrub found, while the others cannot do without this copy.
     pub(super) rotten: Option<Fault>,
     /// What ends this life of the node, and how long a master waits first for others to be known that can fill it.
@@ -258,6 +259,7 @@ impl Engine {
     }
 
     fn on_tick(&mut self) {
+        self.apply_reloads();
         self.on_quorum(QuorumEvent::Tick);
         self.advertise();
         self.observe_state();

@@ -132,6 +132,7 @@ impl Process {
             discards: DiscardLog::default(),
             reminder: Reminder::default(),
             repeats: Repeats::default(),
+            reloads: self.reloads.clone(),
             client_audit: ClientAudit::default(),
             rotten: None,
             fatal: None,
@@ -140,6 +141,7 @@ impl Process {
             last_operator: 0,
             effects: Vec::new(),
         };
+        engine.apply_reloads();
         let ended = engine.run(&mut self.stop, &mut self.asked).await;
         drop(engine.probe);
         let repairable = self.config.cluster.is_some() && engine.node.quorum().is_filled();

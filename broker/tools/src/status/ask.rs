@@ -151,9 +151,31 @@ pub async fn transactions(
     answer(access, client.transactions(request).await)
 }
 
+/// The node asks every other node twice, and may wait for each.
+pub(crate) async fn reload(
+    access: &Access,
+    request: replicamq_proto::admin::v1::ReloadRequest,
+) -> Result<replicamq_proto::admin::v1::ReloadResponse, AskError> {
+    let (mut client, request) = connect_within(access, request, TIMEOUT * 6).await?;
+    match client.reload(request).await {
+        Err(status) if status.code() == Code::Unimplemented => Err(AskError::Refused {
+            reason: "this node's version cannot reload: restart it".to_owned(),
+        }),
+        response => answer(access, response),
+    }
+}
+
 async fn connect<T>(
     access: &Access,
     request: T,
+) -> Result<(AdminClient<Channel>, Request<T>), AskError> {
+    connect_within(access, request, TIMEOUT).await
+}
+
+async fn connect_within<T>(
+    access: &Access,
+    request: T,
+    timeout: Duration,
 ) -> Result<(AdminClient<Channel>, Request<T>), AskError> {
     let address = access.address.authority();
     let unreachable = |error: &dyn std::error::Error| AskError::Unreachable {
@@ -163,7 +185,7 @@ async fn connect<T>(
     let channel = Endpoint::from_shared(format!("http://{address}"))
         .map_err(|error| unreachable(&error))?
         .connect_timeout(TIMEOUT)
-        .timeout(TIMEOUT)
+        .timeout(timeout)
         .connect()
         .await
         .map_err(|error| unreachable(&error))?;

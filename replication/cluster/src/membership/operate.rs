@@ -454,6 +454,7 @@ mod tests {
         };
         let member = |role: &str, store: &str| MemberNode {
             keyspace_format: None,
+            access: None,
             disk: crate::DiskUsage::default(),
             node: "c".to_owned(),
             role: role.to_owned(),

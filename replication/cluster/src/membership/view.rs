@@ -259,5 +259,6 @@ fn info(member: MemberNode) -> MemberInfo {
         role: member.role,
         keyspace_format: member.keyspace_format,
         disk: member.disk,
+        access: member.access,
     }
 }

@@ -205,6 +205,8 @@ pub(super) struct MemberNode {
     pub(super) keyspace_format: Option<u32>,
     #[serde(default)]
     pub(super) disk: DiskUsage,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) access: Option<super::AccessDigest>,
 }
 
 /// A position in the log.
@@ -243,6 +245,7 @@ impl MemberNode {
             store: config.store.clone(),
             keyspace_format: Some(config.keyspace_format),
             disk: advert.disk,
+            access: advert.access.clone(),
         }
     }
 

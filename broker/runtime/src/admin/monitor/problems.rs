@@ -18,7 +18,10 @@ const ELECTIONS_FREQUENT: usize = 4;
 const ELECTIONS_WINDOW_MINUTES: u64 = 10;
 
 /// The problems that every node derives itself, so a replica does not copy them from the master.
-const DERIVED: [&str; 11] = [
+const DERIVED: [&str; 14] = [
+    "users_differ",
+    "rules_differ",
+    "policies_differ",
     "no_master",
     "master_unreachable",
     "no_spare_node",

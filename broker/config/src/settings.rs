@@ -1,0 +1,161 @@
+//! The effective settings as text, for comparing two configurations and for applying one to a running node.
+
+use std::collections::BTreeMap;
+
+use serde_json::Value;
+
+use crate::Config;
+use crate::keys::{KEYS, Keys};
+
+/// Besides these, a reload applies the keys that start with `ldap_`.
+const RELOADABLE: [&str; 14] = [
+    "admin_groups",
+    "admin_login",
+    "anonymous_access",
+    "certificate_login",
+    "certificate_users",
+    "groups_properties",
+    "log",
+    "login_failures_max",
+    "monitor_groups",
+    "operator_groups",
+    "permission",
+    "policy",
+    "users_file",
+    "users_properties",
+];
+
+/// The value of each key that has one, and the `policy` and `permission` tables. Secrets are redacted.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Settings(BTreeMap<&'static str, String>);
+
+impl Settings {
+    pub(super) fn of(keys: &Keys) -> Self {
+        let mut values = serde_json::to_value(keys).expect("keys are text and numbers");
+        values["policy"] = tables(&keys.policy);
+        values["permission"] = tables(&keys.permission);
+        let set = names().filter(|name| !values[name].is_null());
+        Self(set.map(|name| (name, values[name].to_string())).collect())
+    }
+
+    /// Empty for a key without a value.
+    pub fn get(&self, key: &str) -> &str {
+        self.0.get(key).map_or("", String::as_str)
+    }
+}
+
+fn names() -> impl Iterator<Item = &'static str> {
+    let keys = KEYS.iter().map(|(name, _)| *name);
+    keys.chain(["policy", "permission"])
+}
+
+/// Leaves unset fields out, so that a release with more of them gives the same text.
+fn tables(tables: &[impl serde::Serialize]) -> Value {
+    let table = |table| {
+        let mut value = serde_json::to_value(table).expect("settings are text and numbers");
+        if let Some(fields) = value.as_object_mut() {
+            fields.retain(|_, value| !value.is_null());
+        }
+        value
+    };
+    tables.iter().map(table).collect()
+}
+
+fn is_reloadable(key: &str) -> bool {
+    key.starts_with("ldap_") || RELOADABLE.contains(&key)
+}
+
+/// The outcome of applying a new configuration to a running node.
+#[derive(Debug)]
+pub struct Reloaded {
+    /// The running configuration with the reloadable settings of the new one.
+    pub config: Config,
+    /// The changed keys that `config` has taken over.
+    pub applied: Vec<&'static str>,
+    /// The changed keys that it has not.
+    pub needs_restart: Vec<&'static str>,
+}
+
+impl Config {
+    /// Fails if `new` turns authentication on or off, because its rules would then meet the wrong identities.
+    pub fn reloaded(&self, new: Self) -> Result<Reloaded, &'static str> {
+        if self.authentication.is_required() != new.authentication.is_required() {
+            return Err("turning authentication on or off needs a restart");
+        }
+        let is_changed = |key: &&str| {
+            self.settings.get(key) != new.settings.get(key) || self.secret_differs(&new, key)
+        };
+        let (applied, needs_restart): (Vec<_>, _) = names()
+            .filter(is_changed)
+            .partition(|key| is_reloadable(key));
+        let mut config = Self {
+            logins: new.logins,
+            authentication: new.authentication,
+            policies: new.policies,
+            permissions: new.permissions,
+            log: new.log,
+            ..self.clone()
+        };
+        config.admin_access.roles = new.admin_access.roles;
+        config.admin_access.requires_login = new.admin_access.requires_login;
+        let settings = &mut config.settings.0;
+        settings.retain(|key, _| !is_reloadable(key));
+        settings.extend(
+            new.settings
+                .0
+                .into_iter()
+                .filter(|(key, _)| is_reloadable(key)),
+        );
+        Ok(Reloaded {
+            config,
+            applied,
+            needs_restart,
+        })
+    }
+
+    fn secret_differs(&self, new: &Self, key: &str) -> bool {
+        let zk_password = |config: &Self| config.cluster.as_ref()?.zk_password.clone();
+        let ldap_password = |config: &Self| Some(config.authentication.ldap.clone()?.bind?.1);
+        match key {
+            "security_token" => self.security_token != new.security_token,
+            "zk_password" => zk_password(self) != zk_password(new),
+            "ldap_bind_password_file" => ldap_password(self) != ldap_password(new),
+            _ => false,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Embedded;
+
+    fn config(toml: &str) -> Config {
+        let embedded = Embedded {
+            texts: vec![format!("store = 'memory'\n{toml}")],
+            ..Embedded::default()
+        };
+        embedded.load().unwrap().config
+    }
+
+    #[test]
+    fn a_key_that_needs_a_restart_is_reported_by_every_reload() {
+        let text =
+            "log = 'debug'\nconnections_max = 7\n[[policy]]\nqueue = 'a'\nqueue_messages_max = 1";
+        let running = config("");
+        let first = running.reloaded(config(text)).unwrap();
+        assert_eq!(first.applied, ["log", "policy"]);
+        assert_eq!(first.config.policies, config(text).policies);
+        assert_eq!(first.config.limits, running.limits);
+        let second = first.config.reloaded(config(text)).unwrap();
+        assert!(second.applied.is_empty());
+        assert_eq!(second.needs_restart, ["connections_max"]);
+    }
+
+    #[test]
+    fn every_reloadable_key_exists() {
+        for key in RELOADABLE {
+            assert!(names().any(|name| name == key), "{key}");
+        }
+    }
+}

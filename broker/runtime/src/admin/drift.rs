@@ -1,0 +1,97 @@
+//! Finds nodes whose users or rules differ from the master's, by the digests that they advertise in ZooKeeper.
+
+use std::collections::BTreeMap;
+
+use replicamq_cluster::{AccessDigest, MemberInfo};
+use replicamq_config::Config;
+use replicamq_proto::admin::v1 as wire;
+use replicamq_quorum::NodeId;
+
+use crate::auth::{UsersSummary, digest as hash};
+
+const RULES: [&str; 5] = [
+    "permission",
+    "populate_jmsx_user_id",
+    "admin_groups",
+    "operator_groups",
+    "monitor_groups",
+];
+
+/// The settings that decide who can log in. Paths and server addresses may differ between nodes.
+const LOGINS: [&str; 8] = [
+    "anonymous_access",
+    "ldap_user_base",
+    "ldap_user_filter",
+    "ldap_user_group_attribute",
+    "ldap_group_base",
+    "ldap_group_filter",
+    "ldap_nested_group_filter",
+    "ldap_group_attribute",
+];
+
+pub(super) fn digest(config: &Config, users: UsersSummary) -> AccessDigest {
+    let of = |keys: &[&str], more: &[u8]| {
+        let values = keys.iter().map(|key| config.settings.get(key).as_bytes());
+        let hash = hash(&values.chain([more]).collect::<Vec<_>>());
+        format!("{:016x}", u64::from_be_bytes(hash.as_chunks().0[0]))
+    };
+    AccessDigest {
+        users: of(&LOGINS, &users.digest),
+        user_count: users.count,
+        rules: of(&RULES, &[]),
+        policies: of(&["policy"], &[]),
+    }
+}
+
+/// Compares each member with the master, or with the first member. Release 0.1.0 advertises no digest and is left out.
+pub(super) fn problems(
+    members: &BTreeMap<NodeId, MemberInfo>,
+    master: Option<&NodeId>,
+) -> Vec<wire::Problem> {
+    let members = members.iter();
+    let digests: BTreeMap<_, _> = members
+        .filter_map(|(node, info)| Some((node, info.access.as_ref()?)))
+        .collect();
+    let masters = master.and_then(|master| digests.get_key_value(master));
+    let Some((reference, expected)) = masters.or(digests.first_key_value()) else {
+        return Vec::new();
+    };
+    let mut problems = Vec::new();
+    for (node, own) in &digests {
+        let mut add = |code: &str, subject: &str, consequence: &str| {
+            problems.push(wire::Problem {
+                code: code.to_owned(),
+                severity: "warning".to_owned(),
+                summary: format!("The {subject} of {node} differ from those of {reference}. After a failover, {consequence}."),
+                remedy: "Copy the same files to every node, and run `replicamq reload`.".to_owned(),
+            });
+        };
+        if own.users != expected.users {
+            let (count, masters) = (own.user_count, expected.user_count);
+            let consequence = if count > masters {
+                format!(
+                    "a removed user could log in again: it has {count} users instead of {masters}"
+                )
+            } else {
+                "a revoked login or group could be valid again, or a new one could be missing"
+                    .to_owned()
+            };
+            add("users_differ", "users", &consequence);
+        }
+        if own.rules != expected.rules {
+            add(
+                "rules_differ",
+                "permission rules or roles",
+                "users would have other rights",
+            );
+        }
+        if own.policies != expected.policies {
+            add(
+                "policies_differ",
+                "policies",
+                "destinations would behave differently",
+            );
+        }
+    }
+    problems
+}

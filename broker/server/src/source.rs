@@ -1,0 +1,73 @@
+//! The configuration of `replicamq serve`, which a reload reads again with the same flags and variables.
+
+use std::fs;
+use std::path::PathBuf;
+
+use anyhow::ensure;
+use clap::ArgMatches;
+use replicamq::host::ConfigSource;
+use replicamq_config::{self as config, Config, Keys, Loaded};
+
+use crate::logging::Filter;
+
+pub(crate) struct Arguments {
+    pub(crate) keys: Keys,
+    pub(crate) matches: ArgMatches,
+    pub(crate) file: Option<PathBuf>,
+}
+
+impl Arguments {
+    pub(crate) fn load(&self) -> Result<Loaded, config::Refusal> {
+        config::load(self.keys.clone(), &self.matches, self.file.as_deref())
+    }
+
+    fn is_file_empty(&self) -> bool {
+        let file = self.file.as_ref().and_then(|path| fs::metadata(path).ok());
+        file.is_some_and(|file| file.len() == 0)
+    }
+}
+
+pub(crate) struct Source {
+    arguments: Arguments,
+    filter: Filter,
+    was_file_empty: bool,
+}
+
+impl Source {
+    pub(crate) fn new(arguments: Arguments, filter: Filter) -> Self {
+        Self {
+            was_file_empty: arguments.is_file_empty(),
+            arguments,
+            filter,
+        }
+    }
+}
+
+/// The raw arguments may contain secrets.
+impl std::fmt::Debug for Source {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Source").finish_non_exhaustive()
+    }
+}
+
+impl ConfigSource for Source {
+    /// A drained pipe or a truncated file would read as a valid configuration without any rules.
+    fn load(&self) -> anyhow::Result<Loaded> {
+        if let Some(path) = &self.arguments.file {
+            let shown = path.display();
+            ensure!(
+                path.is_file() || !path.exists(),
+                "{shown} is not a regular file, so it cannot be read again: restart the broker"
+            );
+            ensure!(
+                self.was_file_empty || !self.arguments.is_file_empty(),
+                "{shown} is empty: restore its content"
+            );
+        }
+        Ok(self.arguments.load()?)
+    }
+
+    fn applied(&self, config: &Config) {
+        self.filter.replace(&config.log);
+    }
+}

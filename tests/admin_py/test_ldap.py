@@ -1,0 +1,156 @@
+"""Logins against a real OpenLDAP server."""
+
+import socket
+from contextlib import closing
+
+import pytest
+
+from brokers import Standalone, replicamq, until
+from cluster_handle import free_ports
+from logins import connect, is_member, java_logins, log_in, may_send, rules
+from slapd import BASE, MANAGER, MANAGER_PASSWORD, Slapd, dn, group, person
+
+WRONG = "the password is wrong"
+UNAVAILABLE = "cannot use its LDAP server"
+ODD = "o(d*d), {1}"
+GROUPS = ("orders", "staff", "admins", "extra")
+
+
+@pytest.fixture(scope="module")
+def slapd(tmp_path_factory):
+    with closing(Slapd(tmp_path_factory.mktemp("slapd"))) as server:
+        server.change(
+            f"dn: {BASE}\nobjectClass: domain\ndc: example\n",
+            *(
+                f"dn: ou={unit},{BASE}\nobjectClass: organizationalUnit\nou: {unit}\n"
+                for unit in ("people", "groups", "other")
+            ),
+            *(person(user, "secret") for user in ("alice", "local", "leaver", "changer", ODD)),
+            group("orders", f"{dn('alice')}\nmember: {dn(ODD)}\nmember: cn=staff,ou=groups,{BASE}"),
+            group("staff", f"cn=orders,ou=groups,{BASE}"),
+            group("admins", dn("alice"), "other"),
+        )
+        yield server
+
+
+def keys(slapd, **changed):
+    values = {
+        "ldap_url": slapd.url,
+        "ldap_bind_dn": MANAGER,
+        "ldap_bind_password_file": slapd.folder / "password",
+        "ldap_user_base": f"ou=people,{BASE}",
+        "ldap_group_base": f"ou=groups,{BASE}",
+        "ldap_timeout": "30s",
+        "users_properties": slapd.folder / "users.properties",
+        "groups_properties": slapd.folder / "groups.properties",
+        "populate_jmsx_user_id": "true",
+        "monitor_groups": "orders",
+    }
+    return "".join(f'{key} = "{value}"\n' for key, value in (values | changed).items()) + rules(*GROUPS)
+
+
+@pytest.fixture(scope="module")
+def shared(slapd, tmp_path_factory):
+    (slapd.folder / "users.properties").write_text("local=own\n")
+    (slapd.folder / "groups.properties").write_text("extra=alice\n")
+    with Standalone(tmp_path_factory.mktemp("ldap"), keys(slapd)) as node:
+        yield node, node.configuration.read_text().split("ldap_url")[0]
+
+
+@pytest.fixture
+def configure(slapd, shared):
+    """Reloads the shared broker with changed keys, which also empties its cache."""
+    node, fixed = shared
+
+    def reload(**changed):
+        node.configuration.write_text(fixed + keys(slapd, **changed))
+        node.reload()
+        return node
+
+    return reload
+
+
+@pytest.mark.parametrize(
+    ("changed", "groups"),
+    [
+        ({}, {"orders", "extra"}),
+        ({"ldap_nested_group_filter": "member={0}"}, {"orders", "staff", "extra"}),
+        ({"ldap_group_filter": "(cn={1})", "ldap_user_group_attribute": "memberof"}, {"orders", "extra"}),
+    ],
+)
+def test_groups_come_from_a_search_or_an_attribute(configure, changed, groups):
+    node = configure(**changed)
+    assert {one for one in GROUPS if is_member(node, one, "alice", "secret")} == groups
+
+
+def test_a_password_is_verified_once_for_clients_and_http(configure, slapd):
+    node, before = configure(), slapd.binds("alice")
+    assert [log_in(node, "alice", "secret") for _ in range(2)] == ["alice"] * 2
+    assert node.get("/metrics", login=("alice", "secret")).status == 200
+    assert slapd.binds("alice") == before + 1
+    assert WRONG in log_in(node, "alice", "wrong")
+
+
+def test_names_stay_text_and_an_empty_password_is_refused(configure):
+    node = configure()
+    assert log_in(node, ODD, "secret") == ODD
+    assert is_member(node, "orders", ODD, "secret")
+    for user, password in [("ali*", "secret"), ("alice)(uid=*", "secret"), ("\\61lice", "secret"), ("alice", "")]:
+        assert WRONG in log_in(node, user, password), user
+
+
+def test_another_spelling_gives_no_other_identity(configure):
+    node = configure()
+    assert log_in(node, "ALICE", "secret") == "alice"
+    assert log_in(node, "local", "own") == "local"
+    assert all(WRONG in log_in(node, user, "secret") for user in ("local", "LOCAL"))
+    assert WRONG in log_in(configure(ldap_user_filter="(cn={0})"), "Same", "secret")
+
+
+@pytest.mark.parametrize("start_tls", [False, True])
+def test_tls_needs_the_right_authority(configure, slapd, start_tls):
+    secure = {"ldap_start_tls": "true"} if start_tls else {"ldap_url": slapd.secure_url}
+    assert log_in(configure(**secure, ldap_ca=slapd.folder / "ca.pem"), "alice", "secret") == "alice"
+    assert UNAVAILABLE in log_in(configure(**secure, ldap_ca=slapd.folder / "orders.pem"), "alice", "secret")
+
+
+def test_an_outage_fails_new_logins_only_and_the_next_server_is_tried(configure, slapd):
+    closed = f"ldap://127.0.0.1:{free_ports(1)[0]}"
+    with socket.create_server(("127.0.0.1", 0)) as silent, connect(configure(), "alice", "secret") as client:
+        node = configure(ldap_url=f"{closed},ldap://127.0.0.1:{silent.getsockname()[1]}", ldap_timeout="100ms")
+        assert UNAVAILABLE in log_in(node, "alice", "secret")
+        assert "did not answer within ldap_timeout" in node.log()
+        assert java_logins(node, "alice:secret", "local:own") == ["JMSException", "ok"]
+        assert may_send(client, "orders")
+    assert log_in(configure(ldap_url=f"{closed} {slapd.url}"), "alice", "secret") == "alice"
+
+
+def test_a_reload_rechecks_connections_against_the_directory(configure, slapd):
+    node = configure()
+    with (
+        connect(node, "leaver", "secret") as leaver,
+        connect(node, "changer", "secret") as changer,
+        connect(node, "alice", "secret") as alice,
+    ):
+        slapd.change(
+            f"dn: {dn('leaver')}\nchangetype: delete\n",
+            f"dn: {dn('changer')}\nchangetype: modify\nreplace: userPassword\nuserPassword: new\n",
+        )
+        node.reload()
+        until("both are disconnected", lambda: leaver.inbox.gone and changer.inbox.gone)
+        assert may_send(alice, "orders")
+
+
+def test_an_outage_does_not_keep_a_removed_local_user_connected(configure, slapd):
+    with connect(configure(), "local", "own") as client:
+        configure(ldap_url=f"ldap://127.0.0.1:{free_ports(1)[0]}", users_properties=slapd.folder / "groups.properties")
+        until("it is disconnected", lambda: client.inbox.gone)
+
+
+def test_configuration_errors_are_explained_without_the_password(configure, slapd):
+    node = configure(ldap_bind_dn=f"cn=nobody,{BASE}")
+    assert UNAVAILABLE in log_in(node, "alice", "secret")
+    assert "check ldap_bind_dn" in node.log()
+    checked = replicamq("serve", "--check-config", "--config", node.configuration, "--ldap-user-filter", "(&(uid={0})")
+    assert (checked.returncode, "not a valid LDAP filter" in checked.stderr) == (2, True)
+    assert MANAGER_PASSWORD not in node.log() + node.command("serve", "--check-config").stdout
