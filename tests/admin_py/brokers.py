@@ -119,13 +119,13 @@ class Standalone(Node):
         lines = [f'{key} = "{value}"\n' for key, value in keys.items() if key not in given]
         self.configuration.write_text("".join(lines) + configuration + "\n")
 
-    def start(self) -> Self:
+    def start(self, ready: bytes = b"listening for STOMP") -> Self:
         path = self.configuration.with_suffix(".log")
         with path.open("ab") as log:
             offset = log.tell()
             command = [str(binary()), "serve", "--config", str(self.configuration)]
             process = self.process = subprocess.Popen(command, env=clean_environment(), stdout=log, stderr=log)
-        until("the broker serves", lambda: process.poll() is not None or b"listening for STOMP" in path.read_bytes()[offset:])
+        until("the broker serves", lambda: process.poll() is not None or ready in path.read_bytes()[offset:])
         assert process.poll() is None, self.log()
         return self
 

@@ -127,6 +127,7 @@ impl Collector for Scrape {
             "The time to sync the log.",
             &node.syncs,
         )?;
+        out.refusals(node)?;
         if let Some(disk) = node.disk {
             let help = "The size of the data directory's file system.";
             out.gauge("disk_size_bytes", help, Count(disk.size_bytes))?;
@@ -151,6 +152,23 @@ type Labels<'a, const N: usize> = [(&'static str, &'a str); N];
 struct Writer<'a>(DescriptorEncoder<'a>);
 
 impl Writer<'_> {
+    fn refusals(&mut self, node: &NodeMetrics) -> fmt::Result {
+        let logins = [
+            ("denied", node.login_failures.denied),
+            ("throttled", node.login_failures.throttled),
+            ("unavailable", node.login_failures.unavailable),
+        ];
+        let logins = logins.map(|(reason, count)| ([("reason", reason)], Count(count)));
+        self.family(("login_failures", Counter, "Failed logins."), logins)?;
+        let denials = [
+            ("client", node.client_denials),
+            ("admin", node.admin_denials),
+        ];
+        let denials = denials.map(|(source, count)| ([("source", source)], Count(count)));
+        let help = "Requests that were refused for lack of a right.";
+        self.family(("denials", Counter, help), denials)
+    }
+
     fn node(&mut self, status: &StatusResponse) -> fmt::Result {
         let identity = [
             ("broker", &*status.broker_name),

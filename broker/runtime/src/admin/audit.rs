@@ -1,6 +1,7 @@
 //! Checks a caller's role, and writes the audit lines of administrative changes and denials.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -142,6 +143,7 @@ impl AdminHandle {
     pub fn deny(&self, action: &'static str, target: &str, reason: &str) -> AdminError {
         let change = self.change(action, target.to_owned());
         change.log(None, Some(reason), "denied");
+        self.monitor().admin_denials.fetch_add(1, Ordering::Relaxed);
         AdminError::Denied(reason.to_owned())
     }
 

@@ -10,6 +10,7 @@ mod metrics;
 mod problems;
 mod vitals;
 
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use replicamq_transport::clock;
@@ -30,6 +31,10 @@ pub(crate) struct Monitor {
     pub(crate) commits: Histogram,
     /// Syncs of the log.
     pub(crate) syncs: Arc<Histogram>,
+    /// Refusals by permission rules.
+    pub(crate) client_denials: AtomicU64,
+    /// Refusals on the admin port.
+    pub(super) admin_denials: AtomicU64,
     vitals: Mutex<Vitals>,
     elections: Mutex<Elections>,
     charts: Mutex<Charts>,
@@ -41,6 +46,8 @@ impl Monitor {
             started_ms: clock::unix_ms(),
             commits: Histogram::default(),
             syncs: Arc::default(),
+            client_denials: AtomicU64::new(0),
+            admin_denials: AtomicU64::new(0),
             vitals: Mutex::new(Vitals::new(clock::monotonic_ms())),
             elections: Mutex::default(),
             charts: Mutex::default(),

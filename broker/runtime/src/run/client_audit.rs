@@ -25,7 +25,7 @@ struct Interval {
 #[derive(Debug, Default)]
 pub(super) struct ClientAudit {
     intervals: BTreeMap<Client, Interval>,
-    /// Denials since the node started, including the summarized ones.
+    /// Denials that the metrics have not taken yet, including the summarized ones.
     pub(super) denials: u64,
 }
 

@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use replicamq_quorum::{Effect, Event, Message, Role, Sequence};
@@ -131,6 +132,8 @@ impl Engine {
         };
         let monitor = &self.probe.monitor;
         monitor.vitals().report(readiness, now.monotonic_ms);
+        let denials = std::mem::take(&mut self.client_audit.denials);
+        monitor.client_denials.fetch_add(denials, Ordering::Relaxed);
         if self.is_standalone() {
             return;
         }

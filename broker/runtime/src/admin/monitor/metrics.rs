@@ -1,5 +1,6 @@
 //! Gathers the numbers that a node reports about itself to a metrics system.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use replicamq_proto::admin::v1 as wire;
@@ -7,6 +8,7 @@ use tokio::time::timeout;
 
 use super::HistogramSnapshot;
 use crate::admin::{AdminError, AdminHandle};
+use crate::auth::LoginFailures;
 
 /// A node loop that takes longer is left out, so that the scrape can still report its health.
 const NODE_TIMEOUT: Duration = Duration::from_secs(4);
@@ -24,6 +26,12 @@ pub struct NodeMetrics {
     pub disk: Option<DiskSpace>,
     /// The elections that ended since the process started.
     pub elections: u64,
+    /// On the client ports and the admin port.
+    pub login_failures: LoginFailures,
+    /// Requests that permission rules refused.
+    pub client_denials: u64,
+    /// Requests on the admin port that the caller had no right to make.
+    pub admin_denials: u64,
     /// The times from proposing a log entry to its commit.
     pub commits: HistogramSnapshot,
     /// The durations of syncs of the log.
@@ -64,6 +72,9 @@ impl AdminHandle {
             totals: totals.flatten(),
             disk,
             elections,
+            login_failures: self.login_failures(),
+            client_denials: monitor.client_denials.load(Ordering::Relaxed),
+            admin_denials: monitor.admin_denials.load(Ordering::Relaxed),
             commits: monitor.commits.snapshot(),
             syncs: monitor.syncs.snapshot(),
         })

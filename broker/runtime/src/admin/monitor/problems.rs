@@ -78,6 +78,12 @@ impl AdminHandle {
     }
 }
 
+fn near_limit(what: &str, used: u64, limit: u64) -> Option<String> {
+    let is_near = limit > 0 && u128::from(used) * 100 >= u128::from(limit) * NEARLY_FULL_PERCENT;
+    let (used, limit) = (ByteSize(used), ByteSize(limit));
+    is_near.then(|| format!("Messages take {used} of the {what} limit of {limit}."))
+}
+
 fn sentence(phrase: &str) -> String {
     let mut sentence = format!("{phrase}.");
     if let Some(first) = sentence.get_mut(..1) {
@@ -237,18 +243,14 @@ impl Problems {
     }
 
     fn of_usage(&mut self, totals: &wire::BrokerTotals) {
-        let mut check = |what: &str, used: u64, limit: u64| {
-            if limit > 0 && u128::from(used) * 100 >= u128::from(limit) * NEARLY_FULL_PERCENT {
-                let (used, limit) = (ByteSize(used), ByteSize(limit));
-                let summary = format!("Messages take {used} of the {what} limit of {limit}.");
-                let remedy = format!(
-                    "Consume or purge messages, or raise {what}_bytes_max. Producers block at the limit."
-                );
-                self.add(WARNING, &format!("{what}_near_limit"), summary, &remedy);
-            }
-        };
-        check("store", totals.store_bytes, totals.store_bytes_max);
-        check("memory", totals.memory_bytes, totals.memory_bytes_max);
+        if let Some(summary) = near_limit("store", totals.store_bytes, totals.store_bytes_max) {
+            let remedy = "Consume or purge messages, or raise store_bytes_max. Producers block at the limit.";
+            self.add(WARNING, "store_near_limit", summary, remedy);
+        }
+        if let Some(summary) = near_limit("memory", totals.memory_bytes, totals.memory_bytes_max) {
+            let remedy = "Find the slow consumers, or raise memory_bytes_max. Further non-persistent messages go to the store.";
+            self.add(INFO, "memory_near_limit", summary, remedy);
+        }
         if totals.dead_letters > 0 {
             let summary = format!(
                 "{} message(s) wait in dead-letter queues.",

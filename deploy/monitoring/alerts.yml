@@ -1,0 +1,162 @@
+# Alert rules for ReplicaMQ. They assume one job for each cluster, with a name that begins with "replicamq".
+# After a change, run `promtool test rules alerts_test.yml`.
+
+groups:
+  - name: replicamq
+    rules:
+      - alert: ReplicaMQNoMaster
+        expr: count by (job) (up{job=~"replicamq.*"}) unless on (job) (replicamq_master == 1)
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.job }} has no master, so clients are not served."
+          description: "Run `replicamq status` on any node for the reason."
+
+      - alert: ReplicaMQNodeDown
+        expr: up{job=~"replicamq.*"} == 0 or replicamq_live == 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is down or stuck."
+          description: "Start or restart the node. If it runs, check the scrape's address and login."
+
+      - alert: ReplicaMQNodeNotReady
+        expr: replicamq_ready == 0 and on (job) (replicamq_master == 1)
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is not in sync."
+          description: "Run `replicamq check` on the node for the reason."
+
+      - alert: ReplicaMQNoSpareNode
+        expr: replicamq_nodes_in_sync <= floor(replicamq_cluster_nodes / 2) + 1 and replicamq_cluster_nodes > 2
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "One more failure stops {{ $labels.job }}."
+          description: "Bring the other nodes back before you stop or restart any node."
+
+      - alert: ReplicaMQReplicaLagging
+        expr: replicamq_replica_lag_seconds > 30 and replicamq_replica_in_sync == 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.replica }} is behind the master."
+          description: "Check the replica's disk and its network link to the master."
+
+      - alert: ReplicaMQZooKeeperUnreachable
+        expr: replicamq_zookeeper_connected == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot reach ZooKeeper, so it cannot be elected."
+          description: "Start ZooKeeper, or correct zk_address."
+
+      - alert: ReplicaMQFrequentElections
+        expr: max by (job) (increase(replicamq_elections_total[15m])) > 4
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} changes its master often."
+          description: "`replicamq status` shows the causes. Check for overloaded machines, slow disks and packet loss."
+
+      - alert: ReplicaMQDiskLow
+        expr: replicamq_disk_free_bytes / replicamq_disk_size_bytes < 0.15
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Less than 15 % of the disk of {{ $labels.instance }} is free."
+          description: "Consume or purge messages, or enlarge the volume."
+
+      - alert: ReplicaMQDiskFull
+        expr: replicamq_disk_short == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has no space for more messages."
+          description: "Consume or purge messages, or free space. Never delete files in the data directory."
+
+      - alert: ReplicaMQStoreNearLimit
+        expr: replicamq_store_usage_bytes / (replicamq_store_limit_bytes > 0) > 0.9
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} uses over 90 % of store_bytes_max."
+          description: "Consume or purge messages, or raise the limit."
+
+      - alert: ReplicaMQMemoryNearLimit
+        expr: replicamq_memory_usage_bytes / (replicamq_memory_limit_bytes > 0) > 0.9
+        for: 5m
+        labels: {severity: info}
+        annotations:
+          summary: "{{ $labels.job }} uses over 90 % of memory_bytes_max."
+          description: "Find the slow consumers of non-persistent messages, or raise the limit."
+
+      - alert: ReplicaMQProducersBlocked
+        expr: replicamq_blocked_producers > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Flow control blocks producers of {{ $labels.job }}."
+          description: "`replicamq status` names the producers and the limit."
+
+      - alert: ReplicaMQQueueWithoutConsumer
+        expr: >-
+          replicamq_destination_messages{kind="queue"} > 0
+          and replicamq_destination_consumers == 0
+          and replicamq_destination_dead_letter_queue == 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Messages wait in {{ $labels.destination }}, which has no consumer."
+          description: "Start the consumer, or purge the queue."
+
+      - alert: ReplicaMQOldMessages
+        expr: >-
+          replicamq_destination_oldest_message_age_seconds{kind="queue"} > 900
+          and replicamq_destination_consumers > 0
+          and replicamq_destination_dead_letter_queue == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A message has waited in {{ $labels.destination }} for over 15 minutes."
+          description: "The queue's page in the console says why it is not moving."
+
+      - alert: ReplicaMQDeadLetters
+        expr: replicamq_dead_letters > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Messages wait in the dead-letter queues of {{ $labels.job }}."
+          description: "The console groups them by cause. Retry or delete them."
+
+      - alert: ReplicaMQFailedLogins
+        expr: sum by (job) (increase(replicamq_login_failures_total[10m])) > 50
+        labels: {severity: warning}
+        annotations:
+          summary: "Many logins to {{ $labels.job }} fail."
+          description: "The audit log names the users and their addresses."
+
+      - alert: ReplicaMQMessagesDiscarded
+        expr: >-
+          sum by (job, reason) (increase(
+          replicamq_discarded_total{reason=~"expired|rejected|slow_subscriber|temporary_gone|producer_gone|refused|failover"}[10m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} discards messages ({{ $labels.reason }})."
+          description: "The master's log names the destination, and docs/monitoring.md explains the reason."
+
+      - alert: ReplicaMQSlowCommits
+        expr: histogram_quantile(0.99, rate(replicamq_commit_duration_seconds_bucket[5m])) > 0.5
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Commits of {{ $labels.instance }} are slow."
+          description: "Compare the nodes' fsync times, and check the network between them."
+
+      - alert: ReplicaMQSlowDisk
+        expr: histogram_quantile(0.99, rate(replicamq_fsync_duration_seconds_bucket[5m])) > 0.25
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} syncs slowly."
+          description: "Check the disk's health and its other users."

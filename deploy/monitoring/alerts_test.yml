@@ -1,0 +1,278 @@
+# Each alert is silent at one time and fires at a later one. Run `promtool test rules alerts_test.yml`.
+
+rule_files:
+  - alerts.yml
+
+tests:
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="replicamq", instance="a"}', values: 1x30}
+      - {series: 'up{job="replicamq", instance="b"}', values: 1x30}
+      - {series: 'replicamq_master{job="replicamq", instance="a"}', values: 1x9 0x20}
+      - {series: 'replicamq_master{job="replicamq", instance="b"}', values: 0x30}
+    alert_rule_test:
+      - {alertname: ReplicaMQNoMaster, eval_time: 9m}
+      - alertname: ReplicaMQNoMaster
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {job: replicamq, severity: critical}
+            exp_annotations:
+              summary: "replicamq has no master, so clients are not served."
+              description: "Run `replicamq status` on any node for the reason."
+
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="replicamq", instance="a"}', values: 1x9 0x20}
+      - {series: 'up{job="other", instance="a"}', values: 0x30}
+    alert_rule_test:
+      - {alertname: ReplicaMQNodeDown, eval_time: 11m}
+      - alertname: ReplicaMQNodeDown
+        eval_time: 13m
+        exp_alerts:
+          - exp_labels: {job: replicamq, instance: a, severity: warning}
+            exp_annotations:
+              summary: "a is down or stuck."
+              description: "Start or restart the node. If it runs, check the scrape's address and login."
+
+  - interval: 1m
+    input_series:
+      - {series: 'replicamq_ready{job="replicamq", instance="a"}', values: 0x30}
+      - {series: 'replicamq_master{job="replicamq", instance="b"}', values: 1x30}
+    alert_rule_test:
+      - {alertname: ReplicaMQNodeNotReady, eval_time: 14m}
+      - alertname: ReplicaMQNodeNotReady
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {job: replicamq, instance: a, severity: warning}
+            exp_annotations:
+              summary: "a is not in sync."
+              description: "Run `replicamq check` on the node for the reason."
+
+  - interval: 1m
+    input_series:
+      - {series: 'replicamq_nodes_in_sync{job="replicamq", instance="a"}', values: 3x9 2x20}
+      - {series: 'replicamq_cluster_nodes{job="replicamq", instance="a"}', values: 3x30}
+      - {series: 'replicamq_nodes_in_sync{job="alone", instance="a"}', values: 1x30}
+      - {series: 'replicamq_cluster_nodes{job="alone", instance="a"}', values: 1x30}
+    alert_rule_test:
+      - {alertname: ReplicaMQNoSpareNode, eval_time: 14m}
+      - alertname: ReplicaMQNoSpareNode
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {job: replicamq, instance: a, severity: warning}
+            exp_annotations:
+              summary: "One more failure stops replicamq."
+              description: "Bring the other nodes back before you stop or restart any node."
+
+  - interval: 1m
+    input_series:
+      - {series: 'replicamq_replica_lag_seconds{job="replicamq", instance="a", replica="b"}', values: 0x9 60+60x20}
+      - {series: 'replicamq_replica_in_sync{job="replicamq", instance="a", replica="b"}', values: 1x9 0x20}
+    alert_rule_test:
+      - {alertname: ReplicaMQReplicaLagging, eval_time: 11m}
+      - alertname: ReplicaMQReplicaLagging
+        eval_time: 13m
+        exp_alerts:
+          - exp_labels: {job: replicamq, instance: a, replica: b, severity: warning}
+            exp_annotations:
+              summary: "b is behind the master."
+              description: "Check the replica's disk and its network link to the master."
+
+  - interval: 1m
+    input_series:
+      - {series: 'replicamq_zookeeper_connected{job="replicamq", instance="a"}', values: 1x9 0x20}
+    alert_rule_test:
+      - {alertname: ReplicaMQZooKeeperUnreachable, eval_time: 11m}
+      - alertname: ReplicaMQZooKeeperUnreachable
+        eval_time: 13m
+        exp_alerts:
+          - exp_labels: {job: replicamq, instance: a, severity: critical}
+            exp_annotations:
+              summary: "a cannot reach ZooKeeper, so it cannot be elected."
+              description: "Start ZooKeeper, or correct zk_address."
+
+  - interval: 1m
+    input_series:
+      - {series: 'replicamq_elections_total{job="replicamq", instance="a"}', values: 0 1 2 3x17 4+1x10}
+    alert_rule_test:
+      - {alertname: ReplicaMQFrequentElections, eval_time: 15m}
+      - alertname: ReplicaMQFrequentElections
+        eval_time: 27m
+        exp_alerts:
+          - exp_labels: {job: replicamq, severity: warning}
+            exp_annotations:
+              summary: "replicamq changes its master often."
+              description: "`replicamq status` shows the causes. Check for overloaded machines, slow disks and packet loss."
+
+  - interval: 1m
+    input_series:
+      - {series: 'replicamq_disk_free_bytes{job="replicamq", instance="a"}', values: 16x9 14x20}
+      - {series: 'replicamq_disk_size_bytes{job="replicamq", instance="a"}', values: 100x30}
+    alert_rule_test:
+      - {alertname: ReplicaMQDiskLow, eval_time: 19m}
+      - alertname: ReplicaMQDiskLow
+        eval_time: 21m
+        exp_alerts:
+          - exp_labels: {job: replicamq, instance: a, severity: warning}
+            exp_annotations:
+              summary: "Less than 15 % of the disk of a is free."
+              description: "Consume or purge messages, or enlarge the volume."
+
+  - interval: 1m
+    input_series:
+      - {series: 'replicamq_disk_short{job="replicamq", instance="a"}', values: 0x9 1x20}
+    alert_rule_test:
+      - {alertname: ReplicaMQDiskFull, eval_time: 10m}
+      - alertname: ReplicaMQDiskFull
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {job: replicamq, instance: a, severity: critical}
+            exp_annotations:
+              summary: "a has no space for more messages."
+              description: "Consume or purge messages, or free space. Never delete files in the data directory."
+
+  - interval: 1m
+    input_series:
+      - {series: 'replicamq_store_usage_bytes{job="replicamq", instance="a"}', values: 89x9 91x20}
+      - {series: 'replicamq_store_limit_bytes{job="replicamq", instance="a"}', values: 100x30}
+      - {series: 'replicamq_store_usage_bytes{job="unlimited", instance="a"}', values: 5x30}
+      - {series: 'replicamq_store_limit_bytes{job="unlimited", instance="a"}', values: 0x30}
+    alert_rule_test:
+      - {alertname: ReplicaMQStoreNearLimit, eval_time: 14m}
+      - alertname: ReplicaMQStoreNearLimit
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {job: replicamq, instance: a, severity: warning}
+            exp_annotations:
+              summary: "replicamq uses over 90 % of store_bytes_max."
+              description: "Consume or purge messages, or raise the limit."
+
+  - interval: 1m
+    input_series:
+      - {series: 'replicamq_memory_usage_bytes{job="replicamq", instance="a"}', values: 89x9 91x20}
+      - {series: 'replicamq_memory_limit_bytes{job="replicamq", instance="a"}', values: 100x30}
+    alert_rule_test:
+      - {alertname: ReplicaMQMemoryNearLimit, eval_time: 14m}
+      - alertname: ReplicaMQMemoryNearLimit
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {job: replicamq, instance: a, severity: info}
+            exp_annotations:
+              summary: "replicamq uses over 90 % of memory_bytes_max."
+              description: "Find the slow consumers of non-persistent messages, or raise the limit."
+
+  - interval: 1m
+    input_series:
+      - {series: 'replicamq_blocked_producers{job="replicamq", instance="a"}', values: 0x9 2x20}
+    alert_rule_test:
+      - {alertname: ReplicaMQProducersBlocked, eval_time: 14m}
+      - alertname: ReplicaMQProducersBlocked
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {job: replicamq, instance: a, severity: warning}
+            exp_annotations:
+              summary: "Flow control blocks producers of replicamq."
+              description: "`replicamq status` names the producers and the limit."
+
+  - interval: 1m
+    input_series:
+      - {series: 'replicamq_destination_messages{job="replicamq", instance="a", kind="queue", destination="orders"}', values: 5x30}
+      - {series: 'replicamq_destination_consumers{job="replicamq", instance="a", kind="queue", destination="orders"}', values: 1x4 0x25}
+      - {series: 'replicamq_destination_dead_letter_queue{job="replicamq", instance="a", kind="queue", destination="orders"}', values: 0x30}
+      - {series: 'replicamq_destination_messages{job="replicamq", instance="a", kind="queue", destination="DLQ"}', values: 5x30}
+      - {series: 'replicamq_destination_consumers{job="replicamq", instance="a", kind="queue", destination="DLQ"}', values: 1x4 0x25}
+      - {series: 'replicamq_destination_dead_letter_queue{job="replicamq", instance="a", kind="queue", destination="DLQ"}', values: 1x30}
+    alert_rule_test:
+      - {alertname: ReplicaMQQueueWithoutConsumer, eval_time: 19m}
+      - alertname: ReplicaMQQueueWithoutConsumer
+        eval_time: 21m
+        exp_alerts:
+          - exp_labels: {job: replicamq, instance: a, kind: queue, destination: orders, severity: warning}
+            exp_annotations:
+              summary: "Messages wait in orders, which has no consumer."
+              description: "Start the consumer, or purge the queue."
+
+  - interval: 1m
+    input_series:
+      - {series: 'replicamq_destination_oldest_message_age_seconds{job="replicamq", instance="a", kind="queue", destination="orders"}', values: 0+60x30}
+      - {series: 'replicamq_destination_consumers{job="replicamq", instance="a", kind="queue", destination="orders"}', values: 1x30}
+      - {series: 'replicamq_destination_dead_letter_queue{job="replicamq", instance="a", kind="queue", destination="orders"}', values: 0x30}
+    alert_rule_test:
+      - {alertname: ReplicaMQOldMessages, eval_time: 20m}
+      - alertname: ReplicaMQOldMessages
+        eval_time: 22m
+        exp_alerts:
+          - exp_labels: {job: replicamq, instance: a, kind: queue, destination: orders, severity: warning}
+            exp_annotations:
+              summary: "A message has waited in orders for over 15 minutes."
+              description: "The queue's page in the console says why it is not moving."
+
+  - interval: 1m
+    input_series:
+      - {series: 'replicamq_dead_letters{job="replicamq", instance="a"}', values: 0x9 1x20}
+    alert_rule_test:
+      - {alertname: ReplicaMQDeadLetters, eval_time: 14m}
+      - alertname: ReplicaMQDeadLetters
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {job: replicamq, instance: a, severity: warning}
+            exp_annotations:
+              summary: "Messages wait in the dead-letter queues of replicamq."
+              description: "The console groups them by cause. Retry or delete them."
+
+  - interval: 1m
+    input_series:
+      - {series: 'replicamq_login_failures_total{job="replicamq", instance="a", reason="denied"}', values: 0+1x10 30+20x19}
+    alert_rule_test:
+      - {alertname: ReplicaMQFailedLogins, eval_time: 10m}
+      - alertname: ReplicaMQFailedLogins
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {job: replicamq, severity: warning}
+            exp_annotations:
+              summary: "Many logins to replicamq fail."
+              description: "The audit log names the users and their addresses."
+
+  - interval: 1m
+    input_series:
+      - {series: 'replicamq_discarded_total{job="replicamq", instance="a", reason="rejected"}', values: 0x9 1x20}
+      - {series: 'replicamq_discarded_total{job="replicamq", instance="a", reason="purged"}', values: 0+5x30}
+    alert_rule_test:
+      - {alertname: ReplicaMQMessagesDiscarded, eval_time: 9m}
+      - alertname: ReplicaMQMessagesDiscarded
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {job: replicamq, reason: rejected, severity: warning}
+            exp_annotations:
+              summary: "replicamq discards messages (rejected)."
+              description: "The master's log names the destination, and docs/monitoring.md explains the reason."
+
+  - interval: 1m
+    input_series:
+      - {series: 'replicamq_commit_duration_seconds_bucket{job="replicamq", instance="a", le="0.1"}', values: 0+100x9 900x20}
+      - {series: 'replicamq_commit_duration_seconds_bucket{job="replicamq", instance="a", le="1.0"}', values: 0+100x30}
+      - {series: 'replicamq_commit_duration_seconds_bucket{job="replicamq", instance="a", le="+Inf"}', values: 0+100x30}
+    alert_rule_test:
+      - {alertname: ReplicaMQSlowCommits, eval_time: 19m}
+      - alertname: ReplicaMQSlowCommits
+        eval_time: 22m
+        exp_alerts:
+          - exp_labels: {job: replicamq, instance: a, severity: warning}
+            exp_annotations:
+              summary: "Commits of a are slow."
+              description: "Compare the nodes' fsync times, and check the network between them."
+
+  - interval: 1m
+    input_series:
+      - {series: 'replicamq_fsync_duration_seconds_bucket{job="replicamq", instance="a", le="0.1"}', values: 0+100x9 900x20}
+      - {series: 'replicamq_fsync_duration_seconds_bucket{job="replicamq", instance="a", le="1.0"}', values: 0+100x30}
+      - {series: 'replicamq_fsync_duration_seconds_bucket{job="replicamq", instance="a", le="+Inf"}', values: 0+100x30}
+    alert_rule_test:
+      - {alertname: ReplicaMQSlowDisk, eval_time: 19m}
+      - alertname: ReplicaMQSlowDisk
+        eval_time: 22m
+        exp_alerts:
+          - exp_labels: {job: replicamq, instance: a, severity: warning}
+            exp_annotations:
+              summary: "The disk of a syncs slowly."
+              description: "Check the disk's health and its other users."

@@ -1,0 +1,146 @@
+"""/metrics, and the alert rules and the dashboard in deploy/monitoring."""
+
+import json
+import re
+
+import pytest
+from brokers import replicamq, until
+from client import Client
+from prometheus import MONITORING, promtool, scraping
+
+ODD_NAME = 'a"} 1 x{y="\\n\\ ü漢 <b>'
+
+
+def series(node, name, login=True):
+    """The values of one metric, by the text of their labels."""
+    found = re.findall(
+        rf"^replicamq_{name}(?:\{{(.*)\}})? (\S+)$", node.get("/metrics", login=login).text, re.MULTILINE
+    )
+    return {labels: float(value) for labels, value in found}
+
+
+@pytest.fixture(scope="module")
+def prometheus(cluster, tmp_path_factory):
+    cluster.complete()
+    with scraping(tmp_path_factory.mktemp("prometheus"), list(cluster.nodes.values())) as server:
+        until("every node is scraped", lambda: len(server.query("up == 1")) == 3)
+        yield server
+
+
+@pytest.fixture
+def client(cluster):
+    connected = Client(cluster.master_node().address("stomp"))
+    yield connected
+    connected.close()
+
+
+def test_metrics_need_a_login_and_take_a_bearer_token(cluster):
+    node = cluster.master_node()
+    assert node.get("/metrics", login=False).status == 401
+    response = node.get("/metrics", login=False, headers={"Authorization": f"Bearer {node.login[1]}"})
+    assert response.status == 200 and response.headers["Content-Type"].startswith("text/plain; version=0.0.4")
+
+
+def test_promtool_accepts_the_metrics_and_the_manual_names_them_all(cluster, client, name):
+    client.send(f"/queue/{name}", "x")
+    manual = (MONITORING / "../../docs/monitoring.md").read_text()
+    for node in cluster.nodes.values():
+        text = node.get("/metrics").text
+        promtool("check", "metrics", stdin=text)
+        names = re.findall(r"^# TYPE replicamq_(\w+)", text, re.MULTILINE)
+        assert len(names) > 10 and [one for one in names if f"`{one}`" not in manual] == []
+
+
+def test_every_alert_has_a_passing_test():
+    promtool("test", "rules", MONITORING / "alerts_test.yml")
+    alerts = set(re.findall(r"alert: (\w+)", (MONITORING / "alerts.yml").read_text()))
+    assert alerts == set(re.findall(r"- alertname: (\w+)", (MONITORING / "alerts_test.yml").read_text()))
+
+
+def test_destinations_beyond_the_limit_are_summed_and_temporary_ones_have_no_series(start_broker):
+    node = start_broker("metrics_destinations_max = 3")
+    client = Client(node.address("stomp"))
+    client.subscribe("/temp-queue/replies")
+    client.send("/temp-queue/replies", "x")
+    client.send("/queue/q5", "x")
+    assert list(series(node, "destination_messages")) == ['kind="queue",destination="q5"']
+    for depth in range(1, 5):
+        for _ in range(depth):
+            client.send(f"/queue/q{depth}", "x")
+    depths = {labels.split('"')[3]: depth for labels, depth in series(node, "destination_messages").items()}
+    assert depths == {"q5": 1, "q4": 4, "q3": 3, ">": 3}
+    assert series(node, "commit_duration_seconds_count")[""] >= 11
+    assert series(node, "fsync_duration_seconds_count")[""] >= 11
+    assert series(node, "fsync_duration_seconds_sum")[""] > 0
+    client.close()
+
+
+def test_a_monitor_sees_failed_logins_and_denials(start_broker, tmp_path):
+    users = tmp_path / "users"
+    users.write_text(replicamq("hash-password", "watcher", "--groups", "monitors", stdin="secret").stdout)
+    node = start_broker(
+        f'users_file = "{users}"\nmonitor_groups = "monitors"\n[[permission]]\nqueue = "open"\nread = "monitors"'
+    )
+    login = ("watcher", "secret")
+    assert node.get("/metrics", login=("watcher", "wrong")).status == 401
+    assert node.request("DELETE", "/api/v1/queues/open", login=login).status == 403
+    client = Client(node.address("stomp"), username="watcher", passcode="secret")
+    client.connection.send("/queue/closed", "x")
+    client.expect_error()
+    until("both denials", lambda: series(node, "denials_total", login) == {'source="client"': 1, 'source="admin"': 1})
+    assert series(node, "login_failures_total", login)['reason="denied"'] == 1
+
+
+def test_names_stay_text_and_sums_over_nodes_count_a_message_once(prometheus, client):
+    for _ in range(3):
+        client.send(f"/queue/{ODD_NAME}", "x")
+    depth = f"sum(replicamq_destination_messages{{destination={json.dumps(ODD_NAME, ensure_ascii=False)}}})"
+    until("Prometheus has the queue", lambda: prometheus.query(depth) == [({}, 3)])
+
+
+def test_every_query_of_the_dashboard_has_a_result(prometheus, client, name):
+    dashboard = json.loads((MONITORING / "grafana.json").read_text())
+    queries = [target["expr"] for panel in dashboard["panels"] for target in panel.get("targets", [])]
+    for variable in dashboard["templating"]["list"]:
+        if found := re.fullmatch(r"label_values\((.*), (\w+)\)", variable["query"]):
+            queries.append(f'count by ({found[2]}) ({found[1]}) and on ({found[2]}) {{{found[2]}!=""}}')
+    assert len(queries) > 30
+    client.subscribe(f"/queue/{name}")
+
+    def has_result(query):
+        client.send(f"/queue/{name}", "x")
+        client.send(f"/topic/{name}", "discarded")
+        return prometheus.query(query)
+
+    for query in queries:
+        query = query.replace("$job", "replicamq").replace("$destination", ".*").replace("$__rate_interval", "1m")
+        until(query, lambda query=query: has_result(query))
+
+
+def test_the_alerts_use_real_metrics_and_notice_real_faults(prometheus, cluster, client, name):
+    rules = {
+        rule["name"].removeprefix("ReplicaMQ"): rule["query"] for rule in prometheus.api("rules")["groups"][0]["rules"]
+    }
+
+    def active():
+        return {alert for alert, query in rules.items() if prometheus.query(query)}
+
+    client.send(f"/queue/{name}", "x")
+    client.send("/queue/ActiveMQ.DLQ", "x")
+    for metric in set(re.findall(r"replicamq_\w+", " ".join(rules.values()))):
+        until(metric, lambda metric=metric: prometheus.query(metric))
+    until("the queues' alerts", lambda: {"QueueWithoutConsumer", "DeadLetters"} <= active())
+    until(
+        "no outage", lambda: not {"NoMaster", "NodeDown", "NoSpareNode", "ZooKeeperUnreachable", "DiskFull"} & active()
+    )
+    master = cluster.complete()["master"]
+    assert cluster.nodes[master].command("queue", "purge", "ActiveMQ.DLQ").returncode == 0
+    first, second = (node[-1] for node in cluster.nodes if node != master)
+    try:
+        cluster.run("kill-node", first, quiet=True)
+        until("one node is missed", lambda: {"NodeDown", "NoSpareNode"} <= active())
+        cluster.run("kill-node", second, quiet=True)
+        until("the outage is noticed", lambda: "NoMaster" in active())
+    finally:
+        cluster.run("start", quiet=True)
+        cluster.complete()
