@@ -18,6 +18,8 @@ use replicamq::host::AdminHandle;
 
 use crate::error::HttpError;
 use crate::guard::Sessions;
+#[cfg(any(test, fuzzing))]
+pub use crate::legacy::fuzz;
 
 /// The default limit for a request body. Routes that take a message have their own.
 const BODY_BYTES_MAX: usize = 1 << 20;

@@ -3,6 +3,7 @@
 //! [`AdminHandle`] holds the logic and forwards to the master. `grpc` and `library` only convert requests, results
 //! and errors.
 
+mod addresses;
 mod audit;
 mod board;
 mod caller;

@@ -10,7 +10,7 @@ use std::task::{Context, Poll, ready};
 use bytes::Bytes;
 use futures::{FutureExt, Stream, StreamExt};
 use replicamq_core::{
-    self as core, Acknowledge, Command, Disposition, SubscriptionId, TransactionId,
+    self as core, Acknowledge, Command, Credit, Disposition, Receipt, SubscriptionId, TransactionId,
 };
 use replicamq_protocols::local;
 use replicamq_transport::clock;
@@ -61,6 +61,8 @@ pub struct Consumer {
     deliveries: mpsc::Receiver<Result<core::Delivery, Error>>,
     taken: Arc<AtomicU64>,
     reading: Option<(core::Delivery, BodyRead)>,
+    /// The next delivery, if [`Self::pull`] has taken it from the channel.
+    pulled: Option<core::Delivery>,
     has_ended: bool,
 }
 
@@ -76,6 +78,7 @@ impl Consumer {
             deliveries,
             taken: Arc::new(AtomicU64::new(NOTHING_TAKEN)),
             reading: None,
+            pulled: None,
             has_ended: false,
         };
         let route = Route {
@@ -96,6 +99,60 @@ impl Consumer {
         self.next().await.unwrap_or(Err(Error::Closed))
     }
 
+    /// Asks for one message of an [on-demand](Subscription::on_demand) subscription, and waits for it. If the call is
+    /// cancelled, that message may still arrive, and the next call returns it.
+    #[doc(hidden)]
+    pub async fn pull(&mut self) -> Result<Delivery, Error> {
+        loop {
+            if self.is_drained() {
+                self.session.tell(self.demand(None));
+                let next = self.deliveries.recv().await;
+                self.pulled = Some(next.ok_or(Error::Closed)??);
+            }
+            if let Some(delivery) = self.take_arrived().await {
+                return delivery;
+            }
+        }
+    }
+
+    /// Like [`Self::pull`], but returns `None` if the broker has no message for this consumer at present.
+    #[doc(hidden)]
+    pub async fn try_pull(&mut self) -> Result<Option<Delivery>, Error> {
+        loop {
+            if self.is_drained() {
+                let demand = |receipt| self.demand(Some(receipt));
+                self.session.call(demand).await?;
+                if self.is_drained() {
+                    return Ok(None);
+                }
+            }
+            if let Some(delivery) = self.take_arrived().await {
+                return delivery.map(Some);
+            }
+        }
+    }
+
+    fn demand(&self, drained: Option<Receipt>) -> Command {
+        Command::Credit {
+            subscription: self.id,
+            credit: Credit::Deliveries(1),
+            drained,
+        }
+    }
+
+    fn is_drained(&self) -> bool {
+        self.reading.is_none() && self.pulled.is_none() && self.deliveries.is_empty()
+    }
+
+    /// `None` if the messages that have arrived are all expired.
+    async fn take_arrived(&mut self) -> Option<Result<Delivery, Error>> {
+        let poll = |context: &mut Context<'_>| match self.poll_delivery(context) {
+            Poll::Pending if self.is_drained() => Poll::Ready(None),
+            polled => polled.map(Some),
+        };
+        std::future::poll_fn(poll).await
+    }
+
     /// Ends the subscription, and waits until its unacknowledged messages are requeued. A durable subscription remains.
     pub async fn close(self) -> Result<(), Error> {
         let request = |receipt, confirm| Request::Unsubscribe(self.id, Some((receipt, confirm)));
@@ -113,7 +170,10 @@ impl Consumer {
                 let (delivery, _) = self.reading.take().expect("it was just polled");
                 return Poll::Ready(self.decode(&delivery, body));
             }
-            let delivery = ready!(self.deliveries.poll_recv(context)).ok_or(Error::Closed)??;
+            let delivery = match self.pulled.take() {
+                Some(delivery) => delivery,
+                None => ready!(self.deliveries.poll_recv(context)).ok_or(Error::Closed)??,
+            };
             if (1..=clock::unix_ms()).contains(&delivery.message.expires_ms) {
                 let expired = Acknowledge::plain(self.id, delivery.delivery, Disposition::Expired);
                 self.session.tell(Command::Acknowledge(expired));

@@ -46,6 +46,13 @@ impl Subscription {
         self
     }
 
+    /// Prefetches nothing. The consumer asks for each message with [`pull`](crate::Consumer::pull).
+    #[doc(hidden)]
+    pub fn on_demand(mut self) -> Self {
+        (self.0.credit, self.0.has_usual_credit) = (0, false);
+        self
+    }
+
     /// Makes this the only consumer that receives from the queue, if no earlier one is exclusive.
     pub fn exclusive(mut self) -> Self {
         self.0.exclusive = true;

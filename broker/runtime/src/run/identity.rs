@@ -26,7 +26,7 @@ pub(super) fn announced_ports(config: &Config) -> impl Iterator<Item = &ClientPo
     ports.into_iter()
 }
 
-pub(super) fn identity(config: &Config) -> Identity {
+pub(crate) fn identity(config: &Config) -> Identity {
     let connector = |port: &ClientPort| {
         let name = match (port.language, port.transport) {
             (_, Transport::WebSocket) => "ws",

@@ -1,0 +1,191 @@
+//! The parameters and the body of a REST or Ajax request, and the message that they describe.
+
+use std::collections::BTreeMap;
+use std::str::FromStr;
+use std::time::Duration;
+
+use axum::extract::Request;
+use axum::http::{HeaderMap, Method, StatusCode, header};
+use bytes::Bytes;
+use percent_encoding::percent_decode_str;
+use replicamq::host::AdminHandle;
+use replicamq::{Body, Message};
+
+use crate::error::HttpError;
+
+/// The limit for a request body. ActiveMQ's is 100,000 bytes.
+const BODY_BYTES_MAX: usize = 16 << 20;
+
+/// The limit for the parameters of a request. ActiveMQ's is 1,000.
+const PARAMETERS_MAX: usize = 10_000;
+
+/// ActiveMQ's default for messages that are sent over HTTP.
+const PRIORITY: u8 = 5;
+
+/// A form without one of these, or a `JMS` header field, is a message body that `curl -d` has mislabeled.
+const CONTROLS: [&str; 6] = ["body", "destination", "type", "action", "clientId", "poll"];
+
+#[derive(Debug)]
+pub(super) struct Form {
+    pub(super) method: Method,
+    pub(super) headers: HeaderMap,
+    /// The first value of each parameter in the query and in a form.
+    pub(super) parameters: BTreeMap<String, String>,
+    /// The request body, unless it is a form.
+    pub(super) content: Bytes,
+    /// The part of the path that names a destination.
+    name_in_path: String,
+}
+
+impl Form {
+    /// `mount` is the last segment of the route's own path.
+    pub(super) async fn read(
+        admin: &AdminHandle,
+        request: Request,
+        mount: &str,
+    ) -> Result<Self, HttpError> {
+        let (parts, body) = request.into_parts();
+        let limit = BODY_BYTES_MAX.min(admin.config().limits.frame_bytes_max);
+        let mut content = axum::body::to_bytes(body, limit).await.map_err(|_| {
+            let message = format!(
+                "the request body is incomplete or exceeds {limit} bytes: send larger messages with STOMP or OpenWire"
+            );
+            HttpError::new(StatusCode::PAYLOAD_TOO_LARGE, message)
+        })?;
+        let mut parameters = BTreeMap::new();
+        add(&mut parameters, parts.uri.query().unwrap_or("").as_bytes())?;
+        let media_type = parts.headers.get(header::CONTENT_TYPE);
+        let media_type = media_type.map(|value| value.as_bytes().to_ascii_lowercase());
+        let is_control = |name: &str| CONTROLS.contains(&name) || name.starts_with("JMS");
+        if media_type.is_some_and(|one| one.starts_with(b"application/x-www-form-urlencoded"))
+            && (parameters.contains_key("body")
+                || form_urlencoded::parse(&content).any(|(name, _)| is_control(&name)))
+        {
+            add(&mut parameters, &std::mem::take(&mut content))?;
+        }
+        let (_, rest) = parts.uri.path().split_once(mount).unwrap_or_default();
+        let name = percent_decode_str(rest.strip_prefix('/').unwrap_or(rest));
+        Ok(Self {
+            name_in_path: name.decode_utf8_lossy().replace('/', "."),
+            method: parts.method,
+            headers: parts.headers,
+            parameters,
+            content,
+        })
+    }
+
+    pub(super) fn get(&self, name: &str) -> Option<&str> {
+        self.parameters.get(name).map(String::as_str)
+    }
+
+    pub(super) fn is_true(&self, name: &str) -> bool {
+        self.get(name)
+            .is_some_and(|value| value.eq_ignore_ascii_case("true"))
+    }
+
+    /// Browsers and Java send header values in ISO 8859-1, and curl sends UTF-8.
+    pub(super) fn header(&self, name: &str) -> Option<String> {
+        let bytes = self.headers.get(name)?.as_bytes();
+        let latin = |_| bytes.iter().copied().map(char::from).collect();
+        Some(str::from_utf8(bytes).map_or_else(latin, str::to_owned))
+    }
+
+    fn number<T: FromStr>(&self, name: &str, expected: &str) -> Result<Option<T>, HttpError> {
+        let number = self.get(name).map(|text| text.trim().parse()).transpose();
+        number.map_err(|_| HttpError::bad_request(format!("{name} must be {expected}")))
+    }
+
+    /// How long to wait for a message. A missing or negative value means `longest`.
+    pub(super) fn timeout(&self, name: &str, longest: Duration) -> Result<Duration, HttpError> {
+        let ms = self.number::<f64>(name, "a number of milliseconds")?;
+        let timeout = ms.and_then(|ms| Duration::try_from_secs_f64(ms / 1e3).ok());
+        Ok(timeout.unwrap_or(longest).min(longest))
+    }
+
+    /// The address from the parameter `destination`, or else from the path.
+    pub(super) fn destination(&self) -> Result<String, HttpError> {
+        let written = self.get("destination").filter(|name| !name.is_empty());
+        self.address(written.unwrap_or(&self.name_in_path))
+    }
+
+    /// As in ActiveMQ, a name without a scheme is a topic unless the parameter `type` has another value than `topic`.
+    pub(super) fn address(&self, written: &str) -> Result<String, HttpError> {
+        if written.is_empty() {
+            let message = "no destination is given: add ?destination=queue://NAME or ?destination=topic://NAME";
+            return Err(HttpError::bad_request(message));
+        }
+        let kind = self.get("type").unwrap_or("topic");
+        Ok(address(written, kind.eq_ignore_ascii_case("topic")))
+    }
+
+    /// The parameter `body`, or else the request body.
+    pub(super) fn body(&self) -> Body {
+        match (self.get("body"), str::from_utf8(&self.content)) {
+            (Some(text), _) | (None, Ok(text)) => Body::Text(text.to_owned()),
+            (None, Err(_)) => Body::Bytes(self.content.clone()),
+        }
+    }
+
+    /// A message with a new id. Parameters become its properties, except for those that `is_control` accepts.
+    pub(super) fn message(
+        &self,
+        body: Body,
+        is_control: fn(&str) -> bool,
+    ) -> Result<Message, HttpError> {
+        let priority = self.number("JMSPriority", "a number from 0 to 9")?;
+        if priority.is_some_and(|priority| priority > 9) {
+            return Err(HttpError::bad_request(
+                "JMSPriority must be a number from 0 to 9",
+            ));
+        }
+        let lifetime = self.number("JMSTimeToLive", "a number of milliseconds")?;
+        let mut message = Message::new(body)
+            .with_id(format!("ID:http-{:032x}:1:1:1:1", rand::random::<u128>()))
+            .with_priority(priority.unwrap_or(PRIORITY))
+            .with_time_to_live(Duration::from_millis(lifetime.unwrap_or(0)));
+        for (name, value) in &self.parameters {
+            message = match name.as_str() {
+                "JMSCorrelationID" => message.with_correlation_id(value),
+                "JMSReplyTo" => message.with_reply_to(address(value, false)),
+                "JMSType" => message.with_jms_type(value),
+                "JMSDeliveryMode" => message.with_persistence(is_persistent(value)),
+                "JMSPriority" | "JMSTimeToLive" | "JMSExpiration" | "destination" | "type"
+                | "body" | "" => message,
+                name if is_control(name) => message,
+                name => message.with_property(name, value.as_str()),
+            };
+        }
+        Ok(message)
+    }
+}
+
+fn add(parameters: &mut BTreeMap<String, String>, encoded: &[u8]) -> Result<(), HttpError> {
+    for (name, value) in form_urlencoded::parse(encoded) {
+        parameters
+            .entry(name.into_owned())
+            .or_insert_with(|| value.into_owned());
+        if parameters.len() > PARAMETERS_MAX {
+            let message =
+                format!("the request has more than {PARAMETERS_MAX} parameters: split it");
+            return Err(HttpError::bad_request(message));
+        }
+    }
+    Ok(())
+}
+
+/// Accepts the name and the number of the JMS delivery mode.
+pub(super) fn is_persistent(mode: &str) -> bool {
+    mode.trim().eq_ignore_ascii_case("persistent") || mode.trim() == "2"
+}
+
+/// An unknown scheme is left for the broker to refuse.
+pub(super) fn address(written: &str, is_topic: bool) -> String {
+    match written.split_once("://") {
+        Some(("queue" | "channel", name)) => format!("/queue/{name}"),
+        Some(("topic", name)) => format!("/topic/{name}"),
+        Some((kind @ ("temp-queue" | "temp-topic"), name)) => format!("/remote-{kind}/{name}"),
+        Some((scheme, _)) if !scheme.contains(',') => written.to_owned(),
+        _ if is_topic => format!("/topic/{written}"),
+        _ => format!("/queue/{written}"),
+    }
+}

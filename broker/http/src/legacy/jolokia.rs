@@ -1,0 +1,152 @@
+//! Jolokia's protocol at `/api/jolokia`, over a fixed table of ActiveMQ's management beans.
+//!
+//! Nothing here loads code or files, changes an attribute, or contacts another agent.
+
+mod attributes;
+mod beans;
+mod exec;
+mod facts;
+mod failure;
+mod list;
+mod messages;
+pub(super) mod name;
+mod operations;
+pub(super) mod path;
+mod read;
+pub(super) mod request;
+
+use axum::extract::{FromRequest, Request as HttpRequest};
+use axum::http::{Method, header};
+use axum::response::{IntoResponse, Response};
+use bytes::Bytes;
+use replicamq::host::AdminHandle;
+use replicamq_transport::clock;
+use serde_json::{Value, json};
+
+use self::failure::Failure;
+use self::request::{Command, Options, Request};
+use super::rest;
+use crate::guard::Auth;
+
+pub(super) const PATH: &str = "/api/jolokia";
+
+/// Once a bulk response has this size, its remaining requests fail.
+const RESPONSE_BYTES_MAX: usize = 256 << 20;
+
+/// The release of Jolokia whose behavior this follows, and its protocol.
+const AGENT: &str = "1.7.1";
+const PROTOCOL: &str = "7.2";
+
+/// As in Jolokia, the HTTP status is 200 also for a failure, whose status is in the body.
+pub(super) async fn handle(Auth(admin): Auth, request: HttpRequest) -> Response {
+    let (method, uri) = (request.method().clone(), request.uri().clone());
+    let options = Options::of_query(uri.query().unwrap_or(""));
+    let body = match method {
+        Method::GET => {
+            let path = uri.path().strip_prefix(PATH).unwrap_or("");
+            answer(&admin, Request::of_path(path, &options)).await
+        }
+        Method::POST => match Bytes::from_request(request, &()).await {
+            Ok(body) => post(&admin, &body, &options).await,
+            Err(rejection) => return rejection.into_response(),
+        },
+        _ => return rest::not_allowed("GET, POST"),
+    };
+    let media_type = match options.get("mimeType") {
+        Some("application/json") => "application/json;charset=utf-8",
+        _ => "text/plain;charset=utf-8",
+    };
+    ([(header::CONTENT_TYPE, media_type)], body).into_response()
+}
+
+/// One malformed request fails a whole bulk, before any of it is performed.
+async fn post(admin: &AdminHandle, body: &[u8], options: &Options) -> String {
+    let body = body.strip_prefix(b"\xef\xbb\xbf").unwrap_or(body);
+    let bulk = match serde_json::from_slice(body) {
+        Ok(Value::Array(bulk)) => bulk,
+        Ok(single) => return answer(admin, Request::of_json(&single, options)).await,
+        Err(error) => {
+            let failure = Failure::invalid(format!("Invalid JSON request: {error}"));
+            return failure.response().to_string();
+        }
+    };
+    let requests = bulk.iter().map(|one| Request::of_json(one, options));
+    let requests: Vec<Request> = match requests.collect() {
+        Ok(requests) => requests,
+        Err(failure) => return failure.response().to_string(),
+    };
+    let mut out = String::from("[");
+    for request in requests {
+        if out.len() > 1 {
+            out.push(',');
+        }
+        if out.len() > RESPONSE_BYTES_MAX {
+            let failure = Failure::invalid("the response is too large: split the bulk request");
+            out.push_str(&envelope(&request, Err(failure)));
+        } else {
+            out.push_str(&answer(admin, Ok(request)).await);
+        }
+        // Some requests are answered without waiting, and other connections share this thread.
+        tokio::task::yield_now().await;
+    }
+    out + "]"
+}
+
+async fn answer(admin: &AdminHandle, request: Result<Request, Failure>) -> String {
+    match request {
+        Ok(request) => envelope(&request, perform(admin, &request).await),
+        Err(failure) => failure.response().to_string(),
+    }
+}
+
+/// `value` is JSON text.
+fn envelope(request: &Request, value: Result<String, Failure>) -> String {
+    let mut response = match &value {
+        Ok(_) => json!({"status": 200, "timestamp": clock::unix_ms() / 1_000}),
+        Err(failure) => failure.response(),
+    };
+    if request.options.flag("includeRequest", true) {
+        response["request"] = request.echo();
+    }
+    let response = response.to_string();
+    match value {
+        Ok(value) => format!("{{\"value\":{value},{}", &response[1..]),
+        Err(_) => response,
+    }
+}
+
+async fn perform(admin: &AdminHandle, request: &Request) -> Result<String, Failure> {
+    if let Some(refusal) = request.refusal {
+        return Err(admin
+            .deny("use Jolokia", request.command.name(), refusal)
+            .into());
+    }
+    let options = &request.options;
+    let value = match &request.command {
+        Command::List => return list::list(admin, &request.path, options).await,
+        Command::Read(name, wanted) => read::read(admin, name, wanted, options).await?,
+        Command::Search(pattern) => {
+            let beans = beans::find(admin, pattern).await?;
+            beans.iter().map(|bean| options.spell(&bean.name)).collect()
+        }
+        Command::Exec(call) => exec::exec(admin, call).await?,
+        Command::Version => version(admin),
+        Command::Write(_) => unreachable!("it has a refusal"),
+    };
+    let mut value = path::select(value, &request.path).unwrap_or_default();
+    path::limit(
+        &mut value,
+        options.limit("maxDepth"),
+        options.limit("maxCollectionSize"),
+    );
+    Ok(value.to_string())
+}
+
+fn version(admin: &AdminHandle) -> Value {
+    json!({
+        "agent": AGENT,
+        "protocol": PROTOCOL,
+        "config": {"agentId": admin.config().node, "agentType": "servlet", "agentContext": "/jolokia"},
+        "info": {"product": "replicamq", "vendor": "ReplicaMQ", "version": env!("CARGO_PKG_VERSION")},
+    })
+}

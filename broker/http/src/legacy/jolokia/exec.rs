@@ -1,0 +1,275 @@
+//! Performs an operation through the administrative calls, which check the caller's role and write the audit log.
+
+use std::collections::BTreeSet;
+
+use replicamq::host::{AdminError, AdminHandle};
+use replicamq_core::{Selector, StringNumbers};
+use replicamq_proto::admin::v1::{self as wire, QueueAction};
+use serde_json::{Map, Value, json};
+
+use super::attributes::{self, job_table, job_time};
+use super::beans::{self, Bean, Class, Names, Subject, Subscriber, reference};
+use super::facts::{Facts, Need};
+use super::failure::Failure;
+use super::operations::{self, Action, Arguments, Operation};
+use super::request::{Call, Wanted, text_of};
+use super::{messages, read};
+use crate::legacy::lists;
+
+pub(super) async fn exec(admin: &AdminHandle, call: &Call) -> Result<Value, Failure> {
+    let bean = beans::find_one(admin, &call.bean).await?;
+    let operation = operations::resolve(bean.class, call)?;
+    let arguments = Arguments::bind(operation, &call.arguments)?;
+    let destination = |kind: &str| match &bean.subject {
+        Subject::Destination(one) => wire::DestinationRequest {
+            kind: one.kind.clone(),
+            name: one.name.clone(),
+        },
+        _ => wire::DestinationRequest {
+            kind: kind.to_owned(),
+            name: arguments.text("name"),
+        },
+    };
+    let facts = async |need| Facts::load(admin, &BTreeSet::from([need]), None).await;
+    Ok(match operation.3 {
+        Action::Create(kind) => void(admin.create_destination(destination(kind)).await)?,
+        Action::Delete(kind) => void(admin.delete_destination(destination(kind)).await)?,
+        Action::Query(kind) => query(admin, kind, &arguments).await?,
+        Action::CreateDurable => create_durable(admin, &arguments).await?,
+        Action::DeleteDurable => delete_durable(admin, &bean, &arguments).await?,
+        Action::Operate(action) => {
+            let done = operate(admin, destination("queue").name, action, &arguments).await?;
+            count(operation, done)
+        }
+        Action::Browse(shape) => {
+            messages::browse(
+                admin,
+                destination("queue").name,
+                selector(&arguments)?,
+                shape,
+            )
+            .await?
+        }
+        Action::Send => {
+            let request = messages::to_send(destination("queue"), &arguments)?;
+            admin.send(request).await?.id.into()
+        }
+        Action::Close => close(admin, &bean).await?,
+        Action::HealthStatus => attributes::health(&facts(Need::Status).await?),
+        Action::HealthList => facts(Need::Status)
+            .await?
+            .worries()
+            .map(health_row)
+            .collect(),
+        Action::HealthTable => {
+            let facts = facts(Need::Status).await?;
+            facts
+                .worries()
+                .map(|one| (&one.code, health_row(one)))
+                .collect()
+        }
+        Action::Jobs => {
+            let period = time(&arguments, "start")?..=time(&arguments, "finish")?;
+            let jobs = facts(Need::Jobs).await?.jobs;
+            job_table(
+                jobs.iter()
+                    .filter(|job| period.contains(&job_time(job.due_ms))),
+            )
+        }
+        Action::DeleteJob => delete_jobs(admin, arguments.text("jobId"), false).await?,
+        Action::DeleteJobs => delete_jobs(admin, String::new(), true).await?,
+    })
+}
+
+/// Returns the number of affected messages.
+async fn operate(
+    admin: &AdminHandle,
+    queue: String,
+    action: QueueAction,
+    arguments: &Arguments,
+) -> Result<u64, Failure> {
+    let limit = arguments.count("maximumMessages");
+    let request = wire::OperateRequest {
+        queue,
+        action: action.into(),
+        to: arguments.text("destinationName"),
+        selector: selector(arguments)?,
+        messages_max: arguments.get("messageId").map_or(limit, |_| 1),
+        ..Default::default()
+    };
+    Ok(admin.operate_to_end(request).await?.done)
+}
+
+async fn close(admin: &AdminHandle, bean: &Bean) -> Result<Value, AdminError> {
+    let Subject::Connection(wire::ConnectionStatus { id, .. }) = bean.subject else {
+        unreachable!("only connections have this operation");
+    };
+    let request = wire::CloseConnectionRequest { id, epoch: 0 };
+    void(admin.close_connection(request).await)
+}
+
+async fn delete_jobs(admin: &AdminHandle, id: String, all: bool) -> Result<Value, AdminError> {
+    let request = wire::DeleteScheduledRequest { id, all };
+    void(admin.delete_scheduled(request).await)
+}
+
+/// The result of an operation without one. ActiveMQ reports no error for deleting something that does not exist.
+fn void(outcome: Result<wire::Affected, AdminError>) -> Result<Value, AdminError> {
+    match outcome {
+        Ok(_) | Err(AdminError::NotFound(_)) => Ok(Value::Null),
+        Err(error) => Err(error),
+    }
+}
+
+fn count(operation: &Operation, done: u64) -> Value {
+    match operation.returns() {
+        "boolean" => (done > 0).into(),
+        "int" => done.into(),
+        _ => Value::Null,
+    }
+}
+
+/// Selects the messages that the arguments name; empty for all.
+fn selector(arguments: &Arguments) -> Result<String, Failure> {
+    if let Some(id) = arguments.get("messageId") {
+        return Ok(format!(
+            "JMSMessageID = '{}'",
+            text_of(id).replace('\'', "''")
+        ));
+    }
+    let selector = arguments.text("selector");
+    let parsed = Selector::parse(&selector, StringNumbers::Keep);
+    parsed.map_err(|error| Failure::bad_selector(error.to_string()))?;
+    Ok(selector)
+}
+
+/// A time in the form of [`job_time`], which sorts as text.
+fn time(arguments: &Arguments, name: &str) -> Result<String, Failure> {
+    let text = arguments.text(name).trim().replace('T', " ");
+    match humantime::parse_rfc3339_weak(&text) {
+        Ok(_) => Ok(text),
+        Err(_) => Err(Failure::invalid(format!(
+            "{name} must be a time in UTC such as 2030-01-31 23:59:59"
+        ))),
+    }
+}
+
+fn health_row(problem: &wire::Problem) -> Value {
+    json!({
+        "healthId": problem.code,
+        "level": if problem.severity == "critical" { "ERROR" } else { "WARNING" },
+        "message": problem.summary,
+        "resource": problem.remedy,
+    })
+}
+
+async fn create_durable(admin: &AdminHandle, arguments: &Arguments) -> Result<Value, Failure> {
+    let durable = wire::DurableStatus {
+        client_id: arguments.text("clientId"),
+        name: arguments.text("subscriberName"),
+        topics: arguments.text("topicName"),
+        ..Default::default()
+    };
+    let request = wire::CreateDurableRequest {
+        client_id: durable.client_id.clone(),
+        name: durable.name.clone(),
+        topic: durable.topics.clone(),
+        selector: selector(arguments)?,
+    };
+    admin.create_durable(request).await?;
+    Ok(reference(
+        &Names::new(admin).subscriber(&Subscriber::of_durable(durable, None)),
+    ))
+}
+
+async fn delete_durable(
+    admin: &AdminHandle,
+    bean: &Bean,
+    arguments: &Arguments,
+) -> Result<Value, Failure> {
+    let (client_id, name) = match &bean.subject {
+        Subject::Subscriber(one) => (one.consumer.client_id.clone(), one.consumer.durable.clone()),
+        _ => (arguments.text("clientId"), arguments.text("subscriberName")),
+    };
+    let request = wire::OperateRequest {
+        queue: name,
+        client_id,
+        action: QueueAction::DeleteDurable.into(),
+        ..Default::default()
+    };
+    admin.operate_to_end(request).await?;
+    Ok(Value::Null)
+}
+
+/// One page of destinations for hawtio's tables, as a string of JSON with the attributes named as Java properties.
+async fn query(admin: &AdminHandle, kind: &str, arguments: &Arguments) -> Result<Value, Failure> {
+    let filter = arguments.text("filter");
+    let filter = if filter.trim().is_empty() {
+        Map::new()
+    } else {
+        operations::object("filter", &filter)?
+    };
+    let field = |name| filter.get(name).map(text_of).unwrap_or_default();
+    let (search, condition) = (field("name"), field("filter"));
+    let passes = |one: &wire::DestinationStatus| match &*condition {
+        "empty" => lists::queue_size(one) == 0,
+        "nonEmpty" => lists::queue_size(one) > 0,
+        "noConsumer" => one.consumers == 0,
+        "nonAdvisory" => !one.name.starts_with("ActiveMQ.Advisory."),
+        _ => true,
+    };
+    let names = Names::new(admin);
+    let all = lists::destinations(admin, kind, &search).await?.into_iter();
+    let bean = |one: wire::DestinationStatus| Bean {
+        name: names.destination(kind, &one.name),
+        class: if kind == "queue" {
+            Class::Queue
+        } else {
+            Class::Topic
+        },
+        subject: Subject::Destination(one),
+    };
+    let beans: Vec<_> = all
+        .filter(|one| one.name.contains(&search) && passes(one))
+        .map(bean)
+        .collect();
+    let facts = read::facts(admin, &beans, &Wanted::All).await?;
+    let row = |bean: &Bean| {
+        let values = read::values(bean, &Wanted::All, &facts).into_iter();
+        (
+            bean.name.to_string(),
+            values
+                .map(|(name, value)| (property_name(&name), value))
+                .collect::<Value>(),
+        )
+    };
+    let mut rows: Vec<_> = beans.iter().map(row).collect();
+    let column = field("sortColumn");
+    rows.sort_by(|(_, left), (_, right)| {
+        let number = |row: &Value| row[&column].as_f64().unwrap_or(0.0);
+        number(left).total_cmp(&number(right))
+    });
+    if field("sortOrder").eq_ignore_ascii_case("desc") {
+        rows.reverse();
+    }
+    let [page, size] =
+        ["page", "pageSize"].map(|name| usize::try_from(arguments.count(name)).unwrap_or(0));
+    let data: Value = rows
+        .into_iter()
+        .skip(page.saturating_sub(1).saturating_mul(size))
+        .take(size)
+        .collect();
+    Ok(json!({"data": data, "count": beans.len()})
+        .to_string()
+        .into())
+}
+
+/// Lowers the leading capitals of an attribute's name, as Jackson does.
+fn property_name(attribute: &str) -> String {
+    let (capitals, rest) = attribute.split_at(
+        attribute
+            .find(char::is_lowercase)
+            .unwrap_or(attribute.len()),
+    );
+    capitals.to_lowercase() + rest
+}

@@ -1,0 +1,167 @@
+//! The answers of the broker that a request's attributes need besides the beans themselves. Each is fetched at most once.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use replicamq::host::{AdminError, AdminHandle};
+use replicamq_core::Pattern;
+use replicamq_proto::admin::v1 as wire;
+use serde_json::Value;
+
+use super::beans::{self, Names, Subscriber, reference};
+use crate::legacy::lists;
+
+/// The scheduled messages that are listed, earliest first.
+pub(super) const JOBS_MAX: usize = 100_000;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Need {
+    Nothing,
+    Totals,
+    Status,
+    Health,
+    Destinations,
+    Subscribers,
+    Connections,
+    Jobs,
+    NextJobs,
+}
+
+/// Fields that were not needed are empty.
+#[derive(Debug)]
+pub(super) struct Facts {
+    pub(super) admin: AdminHandle,
+    pub(super) names: Names,
+    pub(super) totals: wire::BrokerTotals,
+    pub(super) status: wire::StatusResponse,
+    pub(super) health: wire::HealthResponse,
+    pub(super) jobs: Vec<wire::ScheduledJob>,
+    pub(super) connections: BTreeMap<u64, wire::ConnectionStatus>,
+    destinations: Vec<wire::DestinationStatus>,
+    subscribers: Vec<Subscriber>,
+    /// Indexes into `subscribers`: by the name of a destination, by wildcard, and by connection.
+    by_name: BTreeMap<String, Vec<usize>>,
+    by_wildcard: Vec<(Pattern, usize)>,
+    by_connection: BTreeMap<u64, Vec<usize>>,
+}
+
+impl Facts {
+    /// `only` is the destination of a request that concerns no other bean.
+    pub(super) async fn load(
+        admin: &AdminHandle,
+        needs: &BTreeSet<Need>,
+        only: Option<&wire::DestinationStatus>,
+    ) -> Result<Self, AdminError> {
+        let mut facts = Self {
+            admin: admin.clone(),
+            names: Names::new(admin),
+            totals: wire::BrokerTotals::default(),
+            status: wire::StatusResponse::default(),
+            health: wire::HealthResponse::default(),
+            jobs: Vec::new(),
+            connections: BTreeMap::new(),
+            destinations: Vec::new(),
+            subscribers: Vec::new(),
+            by_name: BTreeMap::new(),
+            by_wildcard: Vec::new(),
+            by_connection: BTreeMap::new(),
+        };
+        for need in needs {
+            match need {
+                Need::Totals => facts.totals = admin.totals(wire::TotalsRequest {}).await?,
+                Need::Status => {
+                    let request = wire::StatusRequest {
+                        without_destinations: true,
+                        ..Default::default()
+                    };
+                    facts.status = admin.status(request).await?;
+                }
+                Need::Health => facts.health = admin.health().await?,
+                Need::Destinations => {
+                    facts.destinations = lists::destinations(admin, "", "").await?;
+                }
+                Need::Subscribers => facts.index(beans::subscribers(admin, only).await?),
+                Need::Connections => {
+                    let all = lists::connections(admin).await?;
+                    facts.connections = all.into_iter().map(|one| (one.id, one)).collect();
+                }
+                Need::Jobs => facts.jobs = jobs(admin, JOBS_MAX).await?,
+                Need::NextJobs if facts.jobs.is_empty() => facts.jobs = jobs(admin, 1).await?,
+                Need::NextJobs | Need::Nothing => {}
+            }
+        }
+        Ok(facts)
+    }
+
+    fn index(&mut self, subscribers: Vec<Subscriber>) {
+        for (index, Subscriber { consumer, .. }) in subscribers.iter().enumerate() {
+            self.by_connection
+                .entry(consumer.connection)
+                .or_default()
+                .push(index);
+            for name in consumer.name.split(',') {
+                match Pattern::parse(name) {
+                    Ok(pattern) if name.contains(['*', '>']) => {
+                        self.by_wildcard.push((pattern, index));
+                    }
+                    _ => self.by_name.entry(name.to_owned()).or_default().push(index),
+                }
+            }
+        }
+        self.subscribers = subscribers;
+    }
+
+    /// References to all queues or all topics.
+    pub(super) fn destinations(&self, kind: &str) -> Value {
+        let all = self.destinations.iter().filter(|one| one.kind == kind);
+        all.map(|one| reference(&self.names.destination(kind, &one.name)))
+            .collect()
+    }
+
+    /// References to the subscribers that pass a test.
+    pub(super) fn subscribers(&self, test: fn(&Subscriber) -> bool) -> Value {
+        self.references(self.subscribers.iter().filter(|one| test(one)))
+    }
+
+    pub(super) fn subscribers_of(&self, destination: &wire::DestinationStatus) -> Value {
+        let wild = self
+            .by_wildcard
+            .iter()
+            .filter(|(pattern, _)| pattern.matches(&destination.name));
+        let named = self.by_name.get(&destination.name).into_iter().flatten();
+        let indexes: BTreeSet<_> = named.chain(wild.map(|(_, index)| index)).collect();
+        let all = indexes.into_iter().map(|index| &self.subscribers[*index]);
+        self.references(all.filter(|one| one.consumer.kind == destination.kind))
+    }
+
+    pub(super) fn consumers_of(&self, connection: u64) -> Value {
+        let indexes = self.by_connection.get(&connection).into_iter().flatten();
+        self.references(indexes.map(|index| &self.subscribers[*index]))
+    }
+
+    fn references<'a>(&self, subscribers: impl Iterator<Item = &'a Subscriber>) -> Value {
+        subscribers
+            .map(|one| reference(&self.names.subscriber(one)))
+            .collect()
+    }
+
+    /// The conditions that make the broker's health other than good. Dead letters and open ports do not in ActiveMQ.
+    pub(super) fn worries(&self) -> impl Iterator<Item = &wire::Problem> {
+        self.status.problems.iter().filter(|one| {
+            one.severity != "info" && !matches!(&*one.code, "dead_letters" | "port_unguarded")
+        })
+    }
+}
+
+/// Whole pages, until there are at least `count` jobs.
+async fn jobs(admin: &AdminHandle, count: usize) -> Result<Vec<wire::ScheduledJob>, AdminError> {
+    let (mut jobs, mut from) = (Vec::new(), String::new());
+    loop {
+        let request = wire::ListScheduledRequest { from, limit: 1_000 };
+        let page = admin.list_scheduled(request).await?;
+        jobs.extend(page.jobs);
+        if page.next.is_empty() || jobs.len() >= count {
+            return Ok(jobs);
+        }
+        from = page.next;
+    }
+}

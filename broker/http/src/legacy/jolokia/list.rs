@@ -1,0 +1,121 @@
+//! Describes beans with their attributes and operations, for a `list` request.
+
+use std::collections::BTreeMap;
+
+use replicamq::host::AdminHandle;
+use serde_json::{Map, Value, json};
+
+use super::beans::{self, Class, DOMAIN};
+use super::failure::Failure;
+use super::name::ObjectName;
+use super::request::Options;
+use super::{attributes, operations, path};
+
+/// Returns JSON text, in which all beans of a class share one description: as values, they would take gigabytes.
+///
+/// The path is a domain, the properties of a bean, and then a part of its description.
+pub(super) async fn list(
+    admin: &AdminHandle,
+    path: &[String],
+    options: &Options,
+) -> Result<String, Failure> {
+    let depth = options.limit("maxDepth");
+    let parse = |text: &str| ObjectName::parse(text).map_err(Failure::invalid);
+    match path {
+        [] if depth == 1 => Ok(json!({DOMAIN: 1}).to_string()),
+        [] => {
+            let beans = domain(admin, &parse("*:*")?, depth - 1, options).await?;
+            Ok(format!("{{\"{DOMAIN}\":{beans}}}"))
+        }
+        [name] => domain(admin, &parse(&format!("{name}:*"))?, depth, options).await,
+        [domain, properties, inner @ ..] => {
+            let name = parse(&format!("{domain}:{properties}"))?;
+            let found = beans::find(admin, &name).await?;
+            let bean = found.first().filter(|_| !name.is_pattern());
+            let bean = bean.ok_or_else(|| Failure::invalid(format!("No MBean '{name}' found")))?;
+            let part = path::select(describe(bean.class), inner);
+            let part = part.ok_or_else(|| {
+                Failure::invalid(format!("Illegal path element {}", path::join(inner)))
+            })?;
+            Ok(truncate(part, depth).to_string())
+        }
+    }
+}
+
+async fn domain(
+    admin: &AdminHandle,
+    pattern: &ObjectName,
+    depth: usize,
+    options: &Options,
+) -> Result<String, Failure> {
+    let found = beans::find(admin, pattern).await?;
+    let classes: BTreeMap<_, _> = found
+        .iter()
+        .map(|bean| (options.spell(&bean.name), bean.class))
+        .collect();
+    let mut descriptions = BTreeMap::new();
+    let mut out = String::from("{");
+    for (name, class) in classes {
+        let description = descriptions.entry(class);
+        let description =
+            description.or_insert_with(|| truncate(describe(class), depth - 1).to_string());
+        let properties = json!(name[DOMAIN.len() + 1..]).to_string();
+        let comma = if out.len() > 1 { "," } else { "" };
+        out.extend([comma, &properties, ":", description]);
+    }
+    Ok(out + "}")
+}
+
+/// Jolokia writes 1 for each map below `maxDepth`.
+fn truncate(value: Value, depth: usize) -> Value {
+    match value {
+        Value::Object(_) if depth == 0 => 1.into(),
+        Value::Object(entries) => entries
+            .into_iter()
+            .map(|(key, entry)| (key, truncate(entry, depth - 1)))
+            .collect(),
+        other => other,
+    }
+}
+
+fn describe(class: Class) -> Value {
+    let attributes = attributes::of(class)
+        .map(|one| (one.0, json!({"type": one.1, "rw": false, "desc": one.0})));
+    let mut overloads: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for one in operations::of(class) {
+        let parameter =
+            |(name, kind): &(&str, &str)| json!({"name": name, "type": kind, "desc": name});
+        let parameters: Value = one.parameters().iter().map(parameter).collect();
+        let description = json!({"args": parameters, "ret": one.returns(), "desc": one.name()});
+        overloads.entry(one.name()).or_default().push(description);
+    }
+    let unwrap_single = |(name, mut all): (&str, Vec<Value>)| {
+        (
+            name.to_owned(),
+            if all.len() == 1 {
+                all.remove(0)
+            } else {
+                all.into()
+            },
+        )
+    };
+    let view = match class {
+        Class::Scheduler => "JobScheduler".to_owned(),
+        Class::Consumer => "Subscription".to_owned(),
+        Class::Durable => "DurableSubscription".to_owned(),
+        other => format!("{other:?}"),
+    };
+    let mut description = json!({
+        "class": format!("{DOMAIN}.broker.jmx.{view}View"),
+        "desc": view,
+        "attr": attributes.collect::<Value>(),
+    });
+    if !overloads.is_empty() {
+        description["op"] = overloads
+            .into_iter()
+            .map(unwrap_single)
+            .collect::<Map<_, _>>()
+            .into();
+    }
+    description
+}

@@ -1,0 +1,276 @@
+//! Messages in the shapes of ActiveMQ's browse operations, and the message of `sendTextMessage`.
+
+use std::time::{Duration, SystemTime};
+
+use prost::Message;
+use replicamq::host::AdminHandle;
+use replicamq_proto::admin::v1 as wire;
+use replicamq_transport::clock;
+use serde_json::{Map, Value, json};
+
+use super::failure::Failure;
+use super::operations::Arguments;
+use super::request::text_of;
+use crate::legacy::{form, uri_of};
+
+/// ActiveMQ's `maxBrowsePageSize`.
+const MESSAGES_MAX: u32 = 400;
+
+/// Longer bodies are cut, and browsing stops once the messages have the second size.
+const BODY_BYTES_MAX: u32 = 1 << 20;
+const BROWSED_BYTES_MAX: usize = 16 << 20;
+
+/// The bytes that all bodies of `browseMessages` may have as arrays of numbers, which take 32 times the memory.
+const CONTENT_BYTES_MAX: usize = 2 << 20;
+
+/// The length of `BodyPreview`.
+const PREVIEW_BYTES: usize = 255;
+
+/// The last second that has a year of four digits.
+const TIME_MAX: Duration = Duration::from_secs(253_402_300_799);
+
+/// The field for each type of property.
+const TYPED_PROPERTIES: [(&str, &str); 8] = [
+    ("string", "StringProperties"),
+    ("boolean", "BooleanProperties"),
+    ("byte", "ByteProperties"),
+    ("short", "ShortProperties"),
+    ("int", "IntProperties"),
+    ("long", "LongProperties"),
+    ("float", "FloatProperties"),
+    ("double", "DoubleProperties"),
+];
+
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Shape {
+    /// A list of JMX composites.
+    Composites,
+    /// The same by message id.
+    Table,
+    /// The first composite, or null.
+    Single,
+    /// A list of Java message objects.
+    Objects,
+}
+
+pub(super) async fn browse(
+    admin: &AdminHandle,
+    queue: String,
+    selector: String,
+    shape: Shape,
+) -> Result<Value, Failure> {
+    let mut request = wire::BrowseRequest {
+        queue,
+        selector,
+        from: 0,
+        limit: if matches!(shape, Shape::Single) {
+            1
+        } else {
+            MESSAGES_MAX
+        },
+        body_bytes_max: BODY_BYTES_MAX,
+    };
+    let (mut messages, mut bytes) = (Vec::new(), 0);
+    while request.limit > 0 && bytes < BROWSED_BYTES_MAX {
+        let page = admin.browse(request.clone()).await?;
+        bytes += page.encoded_len();
+        let count = u32::try_from(page.messages.len()).unwrap_or(u32::MAX);
+        request.limit = if page.is_done {
+            0
+        } else {
+            request.limit.saturating_sub(count)
+        };
+        request.from = page.next;
+        messages.extend(page.messages);
+    }
+    let mut free = CONTENT_BYTES_MAX;
+    Ok(match shape {
+        Shape::Composites => messages.iter().map(composite).collect(),
+        Shape::Table => messages
+            .iter()
+            .map(|one| (&one.id, composite(one)))
+            .collect(),
+        Shape::Single => messages.first().map(composite).unwrap_or_default(),
+        Shape::Objects => messages.iter().map(|one| object(one, &mut free)).collect(),
+    })
+}
+
+pub(super) fn or_null(text: &str) -> Value {
+    Some(text).filter(|text| !text.is_empty()).into()
+}
+
+pub(super) fn iso_time(ms: u64) -> String {
+    let time = SystemTime::UNIX_EPOCH + Duration::from_millis(ms).min(TIME_MAX);
+    humantime::format_rfc3339_seconds(time).to_string()
+}
+
+fn composite(message: &wire::MessageDetail) -> Value {
+    let mut fields = json!({
+        "JMSMessageID": message.id,
+        "JMSDestination": uri_of(&message.destination),
+        "JMSDeliveryMode": if message.persistent { "PERSISTENT" } else { "NON-PERSISTENT" },
+        "JMSPriority": message.priority,
+        "JMSTimestamp": iso_time(message.timestamp_ms),
+        "JMSExpiration": message.expires_ms,
+        "JMSRedelivered": message.redeliveries > 0,
+        "JMSCorrelationID": or_null(&message.correlation_id),
+        "JMSReplyTo": or_null(&uri_of(&message.reply_to)),
+        "JMSType": or_null(&message.jms_type),
+        "JMSXGroupID": or_null(&message.group_id),
+        "JMSXGroupSeq": message.group_sequence,
+        "JMSXUserID": or_null(&message.user_id),
+        "OriginalDestination": or_null(&uri_of(&message.original_destination)),
+        "BrokerPath": "null",
+        "PropertiesText": java_text(&message.properties),
+    });
+    for (kind, field) in TYPED_PROPERTIES {
+        fields[field] = typed(message.properties.iter().filter(|one| type_of(one) == kind));
+    }
+    let Some(body) = &message.body else {
+        return fields;
+    };
+    match &*body.kind {
+        "text" => fields["Text"] = text(body),
+        "map" => fields["ContentMap"] = java_text(&body.entries).into(),
+        "bytes" => {
+            fields["BodyLength"] = body.length.into();
+            fields["BodyPreview"] = signed(&body.data[..body.data.len().min(PREVIEW_BYTES)]);
+        }
+        _ => {}
+    }
+    if body.is_truncated {
+        fields["BodyTruncated"] = true.into();
+    }
+    fields
+}
+
+/// `free` is the remaining allowance for bodies of bytes.
+fn object(message: &wire::MessageDetail, free: &mut usize) -> Value {
+    let mut fields = json!({
+        "jMSMessageID": message.id,
+        "persistent": message.persistent,
+        "priority": message.priority,
+        "timestamp": message.timestamp_ms,
+        "expiration": message.expires_ms,
+        "redeliveryCounter": message.redeliveries,
+        "correlationId": or_null(&message.correlation_id),
+        "type": or_null(&message.jms_type),
+        "groupID": or_null(&message.group_id),
+        "userID": or_null(&message.user_id),
+        "properties": typed(message.properties.iter()),
+    });
+    let Some(body) = &message.body else {
+        return fields;
+    };
+    let data = &body.data[..body.data.len().min(*free)];
+    *free -= data.len();
+    match &*body.kind {
+        "text" => fields["text"] = text(body),
+        "map" => fields["contentMap"] = typed(body.entries.iter()),
+        _ => fields["content"] = json!({"offset": 0, "length": data.len(), "data": signed(data)}),
+    }
+    if body.is_truncated || data.len() < body.data.len() {
+        fields["bodyTruncated"] = true.into();
+    }
+    fields
+}
+
+/// Null if the caller may not see it.
+fn text(body: &wire::Body) -> Value {
+    if body.is_truncated {
+        or_null(&body.text)
+    } else {
+        json!(body.text)
+    }
+}
+
+fn signed(bytes: &[u8]) -> Value {
+    bytes.iter().map(|byte| byte.cast_signed()).collect()
+}
+
+fn type_of(property: &wire::Property) -> &str {
+    if property.r#type.is_empty() {
+        "string"
+    } else {
+        &property.r#type
+    }
+}
+
+fn typed<'a>(properties: impl Iterator<Item = &'a wire::Property>) -> Value {
+    let entry = |one: &'a wire::Property| {
+        let is_text = matches!(type_of(one), "string" | "char" | "bytes");
+        let parsed = serde_json::from_str(&one.value).ok().filter(|_| !is_text);
+        (&one.name, parsed.unwrap_or_else(|| json!(one.value)))
+    };
+    properties.map(entry).collect()
+}
+
+/// The text of a Java map.
+fn java_text(entries: &[wire::Property]) -> String {
+    let entries: Vec<_> = entries
+        .iter()
+        .map(|one| format!("{}={}", one.name, one.value))
+        .collect();
+    format!("{{{}}}", entries.join(", "))
+}
+
+/// As in ActiveMQ, the message is not persistent unless its headers say so. It is sent as the user of the request,
+/// whatever the arguments `user` and `password` are.
+pub(super) fn to_send(
+    to: wire::DestinationRequest,
+    arguments: &Arguments,
+) -> Result<wire::SendRequest, Failure> {
+    let body = wire::Body {
+        kind: "text".to_owned(),
+        text: arguments.text("body"),
+        ..Default::default()
+    };
+    let mut send = wire::SendRequest {
+        kind: to.kind,
+        name: to.name,
+        body: Some(body),
+        persistent: Some(false),
+        ..Default::default()
+    };
+    let none = Map::new();
+    for (name, value) in arguments
+        .get("headers")
+        .and_then(Value::as_object)
+        .unwrap_or(&none)
+    {
+        let text = text_of(value);
+        let number = || {
+            text.parse::<u64>()
+                .map_err(|_| Failure::not_a_number(&text))
+        };
+        match &**name {
+            "JMSDeliveryMode" => {
+                send.persistent = Some(form::is_persistent(&text) || text == "true");
+            }
+            "JMSPriority" => send.priority = Some(u32::try_from(number()?).unwrap_or(u32::MAX)),
+            "JMSExpiration" if number()? > 0 => {
+                send.time_to_live_ms = number()?.saturating_sub(clock::unix_ms()).max(1);
+            }
+            "JMSExpiration" => {}
+            "JMSCorrelationID" => send.correlation_id = text,
+            "JMSReplyTo" => send.reply_to = form::address(&text, false),
+            "JMSType" => send.jms_type = text,
+            "JMSXGroupID" => send.group_id = text,
+            _ => send.properties.push(wire::Property {
+                name: name.clone(),
+                r#type: java_type(value).to_owned(),
+                value: text,
+            }),
+        }
+    }
+    Ok(send)
+}
+
+fn java_type(value: &Value) -> &'static str {
+    match value {
+        Value::Bool(_) => "boolean",
+        Value::Number(number) if number.is_i64() => "long",
+        Value::Number(_) => "double",
+        _ => "string",
+    }
+}

@@ -1,0 +1,235 @@
+//! The operations of each class of bean, with ActiveMQ's signatures, and the arguments of a call.
+
+use std::collections::BTreeMap;
+
+use replicamq_proto::admin::v1::QueueAction::{
+    self, Copy, DeleteMessages, Move, Pause, Resume, Retry,
+};
+use serde_json::{Map, Value};
+
+use self::Action::{Browse, Operate};
+use super::attributes::{MAP, NAME, STRING, TABLE};
+use super::beans::Class;
+use super::failure::Failure;
+use super::messages::Shape;
+use super::request::{Call, text_of};
+
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Action {
+    /// These take the kind of destination.
+    Create(&'static str),
+    Delete(&'static str),
+    Query(&'static str),
+    CreateDurable,
+    DeleteDurable,
+    Operate(QueueAction),
+    Browse(Shape),
+    Send,
+    Close,
+    HealthStatus,
+    HealthList,
+    HealthTable,
+    Jobs,
+    DeleteJob,
+    DeleteJobs,
+}
+
+/// A name and a Java type.
+type Parameter = (&'static str, &'static str);
+
+/// The name, the parameters, the Java type of the result, and the action.
+#[derive(Debug)]
+pub(super) struct Operation(
+    &'static str,
+    &'static [Parameter],
+    &'static str,
+    pub(super) Action,
+);
+
+impl Operation {
+    pub(super) fn name(&self) -> &'static str {
+        self.0
+    }
+
+    pub(super) fn parameters(&self) -> &'static [Parameter] {
+        self.1
+    }
+
+    pub(super) fn returns(&self) -> &'static str {
+        self.2
+    }
+
+    fn signature(&self) -> String {
+        let types: Vec<_> = self.1.iter().map(|(_, kind)| *kind).collect();
+        format!("{}({})", self.0, types.join(","))
+    }
+}
+
+pub(super) fn of(class: Class) -> impl Iterator<Item = &'static Operation> {
+    let (common, own): (&[_], &[_]) = match class {
+        Class::Broker => (BROKER, &[]),
+        Class::Health => (HEALTH, &[]),
+        Class::Scheduler => (SCHEDULER, &[]),
+        Class::Connection => (&[Operation("stop", &[], "void", Action::Close)], &[]),
+        Class::Queue => (DESTINATION, QUEUE),
+        Class::Topic => (DESTINATION, &[]),
+        Class::Durable => (
+            &[Operation("destroy", &[], "void", Action::DeleteDurable)],
+            &[],
+        ),
+        Class::Connector | Class::Consumer => (&[], &[]),
+    };
+    common.iter().chain(own)
+}
+
+const LIST: &str = "java.util.List";
+const COMPOSITE: &str = "javax.management.openmbean.CompositeData";
+const COMPOSITES: &str = "[Ljavax.management.openmbean.CompositeData;";
+
+const DESTINATION_NAME: Parameter = ("name", STRING);
+const CLIENT_ID: Parameter = ("clientId", STRING);
+const SUBSCRIBER: Parameter = ("subscriberName", STRING);
+const SELECTOR: Parameter = ("selector", STRING);
+const MESSAGE_ID: Parameter = ("messageId", STRING);
+const TARGET: Parameter = ("destinationName", STRING);
+const MAXIMUM: Parameter = ("maximumMessages", "int");
+const HEADERS: Parameter = ("headers", MAP);
+const BODY: Parameter = ("body", STRING);
+const USER: Parameter = ("user", STRING);
+const PASSWORD: Parameter = ("password", STRING);
+const QUERY: &[Parameter] = &[("filter", STRING), ("page", "int"), ("pageSize", "int")];
+
+#[rustfmt::skip]
+const BROKER: &[Operation] = &[
+    Operation("addQueue", &[DESTINATION_NAME], "void", Action::Create("queue")),
+    Operation("addTopic", &[DESTINATION_NAME], "void", Action::Create("topic")),
+    Operation("removeQueue", &[DESTINATION_NAME], "void", Action::Delete("queue")),
+    Operation("removeTopic", &[DESTINATION_NAME], "void", Action::Delete("topic")),
+    Operation("queryQueues", QUERY, STRING, Action::Query("queue")),
+    Operation("queryTopics", QUERY, STRING, Action::Query("topic")),
+    Operation("browseQueue", &[DESTINATION_NAME], COMPOSITES, Browse(Shape::Composites)),
+    Operation("createDurableSubscriber", &[CLIENT_ID, SUBSCRIBER, ("topicName", STRING), SELECTOR], NAME, Action::CreateDurable),
+    Operation("destroyDurableSubscriber", &[CLIENT_ID, SUBSCRIBER], "void", Action::DeleteDurable),
+];
+
+#[rustfmt::skip]
+const DESTINATION: &[Operation] = &[
+    Operation("sendTextMessage", &[BODY], STRING, Action::Send),
+    Operation("sendTextMessage", &[HEADERS, BODY], STRING, Action::Send),
+    Operation("sendTextMessage", &[BODY, USER, PASSWORD], STRING, Action::Send),
+    Operation("sendTextMessage", &[HEADERS, BODY, USER, PASSWORD], STRING, Action::Send),
+];
+
+#[rustfmt::skip]
+const QUEUE: &[Operation] = &[
+    Operation("browse", &[], COMPOSITES, Browse(Shape::Composites)),
+    Operation("browse", &[SELECTOR], COMPOSITES, Browse(Shape::Composites)),
+    Operation("browseAsTable", &[], TABLE, Browse(Shape::Table)),
+    Operation("browseAsTable", &[SELECTOR], TABLE, Browse(Shape::Table)),
+    Operation("browseMessages", &[], LIST, Browse(Shape::Objects)),
+    Operation("browseMessages", &[SELECTOR], LIST, Browse(Shape::Objects)),
+    Operation("getMessage", &[MESSAGE_ID], COMPOSITE, Browse(Shape::Single)),
+    Operation("purge", &[], "void", Operate(DeleteMessages)),
+    Operation("pause", &[], "void", Operate(Pause)),
+    Operation("resume", &[], "void", Operate(Resume)),
+    Operation("removeMessage", &[MESSAGE_ID], "boolean", Operate(DeleteMessages)),
+    Operation("removeMatchingMessages", &[SELECTOR], "int", Operate(DeleteMessages)),
+    Operation("removeMatchingMessages", &[SELECTOR, MAXIMUM], "int", Operate(DeleteMessages)),
+    Operation("moveMessageTo", &[MESSAGE_ID, TARGET], "boolean", Operate(Move)),
+    Operation("moveMatchingMessagesTo", &[SELECTOR, TARGET], "int", Operate(Move)),
+    Operation("moveMatchingMessagesTo", &[SELECTOR, TARGET, MAXIMUM], "int", Operate(Move)),
+    Operation("copyMessageTo", &[MESSAGE_ID, TARGET], "boolean", Operate(Copy)),
+    Operation("copyMatchingMessagesTo", &[SELECTOR, TARGET], "int", Operate(Copy)),
+    Operation("copyMatchingMessagesTo", &[SELECTOR, TARGET, MAXIMUM], "int", Operate(Copy)),
+    Operation("retryMessage", &[MESSAGE_ID], "boolean", Operate(Retry)),
+    Operation("retryMessages", &[], "int", Operate(Retry)),
+];
+
+const HEALTH: &[Operation] = &[
+    Operation("healthStatus", &[], STRING, Action::HealthStatus),
+    Operation("healthList", &[], LIST, Action::HealthList),
+    Operation("health", &[], TABLE, Action::HealthTable),
+];
+
+#[rustfmt::skip]
+const SCHEDULER: &[Operation] = &[
+    Operation("getAllJobs", &[("start", STRING), ("finish", STRING)], TABLE, Action::Jobs),
+    Operation("removeJob", &[("jobId", STRING)], "void", Action::DeleteJob),
+    Operation("removeAllJobs", &[], "void", Action::DeleteJobs),
+];
+
+/// The operation that a call names. As in Jolokia, an overloaded one needs its signature.
+pub(super) fn resolve(class: Class, call: &Call) -> Result<&'static Operation, Failure> {
+    let wanted = call.operation.replace(' ', "");
+    let name = wanted.split('(').next().unwrap_or("");
+    let named: Vec<_> = of(class).filter(|one| one.0 == name).collect();
+    let exact = named.iter().find(|one| one.signature() == wanted);
+    match (exact, &*named) {
+        (Some(one), _) => Ok(one),
+        (None, [only]) if name == wanted => Ok(only),
+        (None, []) => {
+            let bean = call.bean.canonical();
+            Err(Failure::invalid(format!(
+                "No operation {name} found on MBean {bean}"
+            )))
+        }
+        (None, _) => {
+            let known: Vec<_> = named.iter().map(|one| one.signature()).collect();
+            Err(Failure::invalid(format!(
+                "Operation {wanted} needs one of these signatures: {}",
+                known.join(" ")
+            )))
+        }
+    }
+}
+
+/// The arguments of a call by the names of their parameters, each of its parameter's type.
+#[derive(Debug)]
+pub(super) struct Arguments(BTreeMap<&'static str, Value>);
+
+impl Arguments {
+    pub(super) fn bind(operation: &Operation, given: &[Value]) -> Result<Self, Failure> {
+        if given.len() != operation.1.len() {
+            return Err(Failure::invalid(format!(
+                "Invalid number of operation arguments. Operation {} requires {} parameters, not {} as given",
+                operation.0,
+                operation.1.len(),
+                given.len()
+            )));
+        }
+        let bound = operation.1.iter().zip(given).map(|((name, kind), value)| {
+            let text = text_of(value);
+            let value = match *kind {
+                "int" => text
+                    .parse::<i32>()
+                    .map_err(|_| Failure::not_a_number(&text))?
+                    .into(),
+                MAP if text.is_empty() => Map::new().into(),
+                MAP => Value::Object(object(name, &text)?),
+                _ => text.into(),
+            };
+            Ok((*name, value))
+        });
+        bound.collect::<Result<_, _>>().map(Self)
+    }
+
+    /// `None` if the operation has no such parameter.
+    pub(super) fn get(&self, name: &str) -> Option<&Value> {
+        self.0.get(name)
+    }
+
+    /// Empty if the argument is null or missing.
+    pub(super) fn text(&self, name: &str) -> String {
+        self.get(name).map(text_of).unwrap_or_default()
+    }
+
+    /// 0 if the argument is negative or missing.
+    pub(super) fn count(&self, name: &str) -> u64 {
+        self.get(name).and_then(Value::as_u64).unwrap_or(0)
+    }
+}
+
+pub(super) fn object(name: &str, text: &str) -> Result<Map<String, Value>, Failure> {
+    serde_json::from_str(text)
+        .map_err(|error| Failure::invalid(format!("{name} must be a JSON object: {error}")))
+}
