@@ -15,7 +15,7 @@ from brokers import WAIT_SECONDS, until
 from client import Client
 from lacking import not_tested
 
-HOSTILE = "<a href=\"x\">&amp;'é\uffff]]>"
+HOSTILE = '<a href="x">&amp;\'é\uffff]]>'
 
 
 @pytest.fixture(scope="module")
@@ -50,12 +50,17 @@ def test_metricbeats_bulk_gets_a_number_for_every_field(jolokia, stomp, name):
     stomp.send(name, "one")
     totals = ("Connections", "Consumer", "Producer", "Enqueue", "Dequeue", "Message")
     counts = ("Consumer", "Producer", "Enqueue", "Dequeue", "Dispatch", "Expired", "InFlight")
-    of_broker = [f"{part}PercentUsage" for part in ("Memory", "Store", "Temp")] + [f"Total{part}Count" for part in totals]
+    of_broker = [f"{part}PercentUsage" for part in ("Memory", "Store", "Temp")] + [
+        f"Total{part}Count" for part in totals
+    ]
     of_destination = [f"{part}Count" for part in counts] + [f"{part}EnqueueTime" for part in ("Average", "Min", "Max")]
     of_destination += ["QueueSize", "AverageMessageSize", "MemoryPercentUsage"]
     wanted = {f"{DOMAIN}:brokerName=*,type=Broker": ["BrokerName", *of_broker]}
     for kind in ("Queue", "Topic"):
-        wanted[f"{DOMAIN}:brokerName=*,destinationName=*,destinationType={kind},type=Broker"] = ["Name", *of_destination]
+        wanted[f"{DOMAIN}:brokerName=*,destinationName=*,destinationType={kind},type=Broker"] = [
+            "Name",
+            *of_destination,
+        ]
     config = {"ignoreErrors": True, "canonicalNaming": True}
     bulk = [{"type": "read", "mbean": mbean, "attribute": names, "config": config} for mbean, names in wanted.items()]
     responses = jolokia.post(bulk, "ignoreErrors=true&canonicalNaming=false")
@@ -85,7 +90,9 @@ def test_hawtio_lists_the_tree_and_retries_a_dead_letter(start_broker, name):
         stomp.send(name, "late", expires="1")
         stomp.subscribe(name)
     queues = jolokia.queue("*")
-    found = until("a dead letter", lambda: [one for one in jolokia.read(queues).values() if one["DLQ"] and one["QueueSize"]])
+    found = until(
+        "a dead letter", lambda: [one for one in jolokia.read(queues).values() if one["DLQ"] and one["QueueSize"]]
+    )
     query = "maxDepth=7&maxCollectionSize=50000&ignoreErrors=true&canonicalNaming=false&mimeType=application/json"
     tree = value_of(jolokia.post({"type": "list"}, query))[DOMAIN]
     bean = tree[f"type=Broker,brokerName=alone,destinationType=Queue,destinationName={name}"]
@@ -106,7 +113,9 @@ def test_py_activemq_managers_requests_for_bodies_and_connections(jolokia, stomp
     assert "stomp" in jolokia.read(jolokia.broker, "TransportConnectors")
     view = f"{jolokia.broker},connector=clientConnectors,connectorName=stomp,connectionViewType=remoteAddress"
     names = value_of(jolokia.post({"type": "search", "mbean": f"{view},connectionName=*"}))
-    (own,) = (one for one in names if jolokia.read(one, ["ClientId", "Slow", "ActiveTransactionCount"])["ClientId"] == name)
+    (own,) = (
+        one for one in names if jolokia.read(one, ["ClientId", "Slow", "ActiveTransactionCount"])["ClientId"] == name
+    )
     jolokia.execute(own, "stop")
     until("the connection is closed", lambda: stomp.inbox.gone)
 
@@ -212,7 +221,9 @@ def test_telegrafs_pages_stay_well_formed_with_hostile_names(broker, jolokia, st
     for destination in (f"/queue/{name}{HOSTILE}", f"/topic/{name}{HOSTILE}", f"/topic/{name}"):
         stomp.send(destination, "one")
     stomp.take(1)
-    assert {"name": shown, "size": "1", "consumerCount": "0", "enqueueCount": "1", "dequeueCount": "0"} in page(broker, "queues")
+    assert {"name": shown, "size": "1", "consumerCount": "0", "enqueueCount": "1", "dequeueCount": "0"} in page(
+        broker, "queues"
+    )
     assert [one["enqueueCount"] for one in page(broker, "topics") if one["name"] == shown] == ["1"]
     own = {one["subscriptionName"]: one for one in page(broker, "subscribers") if one["clientId"].startswith(name)}
     fields = ("destinationName", "active", "pendingQueueSize", "dispatchedQueueSize", "enqueueCounter")

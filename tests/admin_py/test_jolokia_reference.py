@@ -73,7 +73,9 @@ def outcome(response):
 
 
 def test_the_same_beans_exist_with_the_same_types_and_values(both):
-    theirs, ours = (normal(one.post({"type": "read", "mbean": f"{DOMAIN}:*"}, "ignoreErrors=true")["value"]) for one in both)
+    theirs, ours = (
+        normal(one.post({"type": "read", "mbean": f"{DOMAIN}:*"}, "ignoreErrors=true")["value"]) for one in both
+    )
     assert set(ours) == {name for name in theirs if "endpoint=dynamicProducer" not in name}
     differences = []
     for name, attributes in ours.items():
@@ -182,7 +184,9 @@ def test_a_post_has_the_same_outcome(both, body):
     assert ours == theirs
 
 
-@pytest.mark.parametrize("operation", [("browse()",), ("browse(S)", "color = 'red'"), ("browseAsTable(S)", "JMSPriority = 8")])
+@pytest.mark.parametrize(
+    "operation", [("browse()",), ("browse(S)", "color = 'red'"), ("browseAsTable(S)", "JMSPriority = 8")]
+)
 def test_browsing_gives_the_same_messages(both, operation):
     theirs, ours = (normal(one.execute(QUEUE, *operation)) for one in both)
     assert ours and ours == theirs
@@ -194,7 +198,15 @@ def test_hawtios_table_has_the_same_rows(both):
     assert (ours["count"], ours["data"].keys()) == (theirs["count"], theirs["data"].keys())
     ((name, row),) = ours["data"].items()
     assert row.keys() <= theirs["data"][name].keys()
-    for column in ("name", "queueSize", "producerCount", "consumerCount", "enqueueCount", "dequeueCount", "dispatchCount"):
+    for column in (
+        "name",
+        "queueSize",
+        "producerCount",
+        "consumerCount",
+        "enqueueCount",
+        "dequeueCount",
+        "dispatchCount",
+    ):
         assert row[column] == theirs["data"][name][column]
 
 
@@ -219,9 +231,15 @@ def changes(jolokia):
     durable = execute(BROKER, "createDurableSubscriber", "client", "name", "prices", "a = 1")["objectName"]
     yield durable, jolokia.read(durable, ["Selector", "Active"]), execute(durable, "destroy()")
     yield jolokia.get(f"read/{durable}")["status"]
-    yield [execute(BROKER, "removeQueue(S)", name) for name in ("source", "target")], jolokia.get(f"read/{source}")["status"]
+    yield (
+        [execute(BROKER, "removeQueue(S)", name) for name in ("source", "target")],
+        jolokia.get(f"read/{source}")["status"],
+    )
     (job,) = execute(SCHEDULER, "getAllJobs(S,S)", "2000-01-01 00:00:00", "2200-01-01 00:00:00").values()
-    yield {**job, "jobId": None, "delay": None}, execute(SCHEDULER, "getAllJobs(S,S)", "2000-01-01 00:00:00", "2001-01-01 00:00:00")
+    yield (
+        {**job, "jobId": None, "delay": None},
+        execute(SCHEDULER, "getAllJobs(S,S)", "2000-01-01 00:00:00", "2001-01-01 00:00:00"),
+    )
     yield execute(SCHEDULER, "removeJob(S)", job["jobId"]), jolokia.read(SCHEDULER, "AllJobs")
 
 

@@ -65,7 +65,17 @@ def test_curl_sends_and_receives_as_activemqs_manual_shows(broker, name, tmp_pat
 
     def curl(path, *options):
         jar = ("-b", tmp_path / "cookies", "-c", tmp_path / "cookies")
-        command = ["curl", "-sf", "--noproxy", "*", "-u", "admin:admin", *jar, *options, f"{broker.url}/api/message/{path}"]
+        command = [
+            "curl",
+            "-sf",
+            "--noproxy",
+            "*",
+            "-u",
+            "admin:admin",
+            *jar,
+            *options,
+            f"{broker.url}/api/message/{path}",
+        ]
         return subprocess.check_output(command, text=True, timeout=WAIT_SECONDS)
 
     assert curl(f"{name}/x?type=queue", "-d", "body=one+%C3%A9") == "Message sent"
@@ -117,7 +127,11 @@ def test_hostile_properties_do_not_become_headers(broker, name):
     hostile = {**dict.fromkeys(reserved, "evil"), "a b:é": "evil", "split": "x\r\nInjected: evil"}
     send(broker, f"queue://{name}", "body", trace_id="fine", JMSCorrelationID="a\nb", **hostile)
     response = receive(broker, f"queue://{name}")
-    assert (response.body, response.headers["trace_id"], response.headers["JMSCorrelationID"]) == (b"body", "fine", "a%0Ab")
+    assert (response.body, response.headers["trace_id"], response.headers["JMSCorrelationID"]) == (
+        b"body",
+        "fine",
+        "a%0Ab",
+    )
     evil = {unquote(header): unquote(value) for header, value in response.headers.items() if "evil" in value}
     assert evil == {f"property-{header.lower()}": value for header, value in hostile.items()}
 
@@ -161,7 +175,10 @@ def test_a_waiting_request_gets_a_message_and_an_idle_client_holds_none(broker, 
             stomp.send(name, body, JMSXGroupID="one")
         assert waiting.result().text == "a"
     stomp.subscribe(name)
-    assert [(one.body, one.headers.get("redelivered", "false")) for one in stomp.take(2)] == [(b"b", "false"), (b"c", "false")]
+    assert [(one.body, one.headers.get("redelivered", "false")) for one in stomp.take(2)] == [
+        (b"b", "false"),
+        (b"c", "false"),
+    ]
 
 
 def test_concurrent_requests_get_each_message_once(broker, stomp, name):
@@ -269,7 +286,10 @@ def test_ajax_sends_a_batch_and_polls_queues_and_topics(broker, name, path):
     queue, topic = f"queue://{name}", f"topic://{name}"
     ids = window.post((queue, "q", "listen"), (topic, "t'<", "listen"), (queue, "one", "send"), (topic, "two", "send"))
     assert len(set(ids)) == 2 and other.poll() == []
-    assert [(one.get("id"), one.get("destination"), one.text) for one in window.poll()] == [("q", queue, "one"), ("t'<", topic, "two")]
+    assert [(one.get("id"), one.get("destination"), one.text) for one in window.poll()] == [
+        ("q", queue, "one"),
+        ("t'<", topic, "two"),
+    ]
     window.post((queue, "q", "unlisten"), (queue, "left", "send"))
     assert window.poll() == []
     assert {"m1", "message"}.isdisjoint((left := receive(broker, queue)).headers) and left.text == "left"
@@ -300,6 +320,8 @@ def test_xml_bodies_stay_elements_and_all_others_become_text(broker, name):
         "</response><response id='q'>forged",
         "<a></response></ajax-response><ajax-response><response></a>",
         "<ajax-response/>",
+        "<parsererror/>",
+        "<a xmlns='http://not:a:port/'/>",
         "<!-- open",
         "<![CDATA[ open",
         "a & b < c ]]>",

@@ -12,8 +12,10 @@ use super::headers::SANDBOX;
 
 pub(super) const CONTENT_TYPE: &str = "text/xml;charset=utf-8";
 
-/// The root element of an Ajax response. `amq.js` ignores a response that has two.
 pub(super) const AJAX_ROOT: &str = "ajax-response";
+
+/// `amq.js` and jQuery discard a whole response that has one of these inside.
+const FORBIDDEN_ELEMENTS: [&str; 2] = [AJAX_ROOT, "parsererror"];
 
 /// libxml2 rejects documents that are deeper than 256 elements, or have much longer names.
 const DEPTH_MAX: usize = 200;
@@ -151,7 +153,8 @@ fn rewrite(body: &str) -> Option<String> {
 
 /// Writes a tag without its closing bracket, and adds the prefixes that it declares.
 fn start_tag(out: &mut String, tag: &BytesStart<'_>, prefixes: &mut Vec<String>) -> Option<()> {
-    let (prefix, _) = split_name(tag.name().0).filter(|(_, local)| *local != AJAX_ROOT)?;
+    let (prefix, _) =
+        split_name(tag.name().0).filter(|(_, local)| !FORBIDDEN_ELEMENTS.contains(local))?;
     out.extend(["<", tag.name().0]);
     let mut used = Vec::from_iter(prefix);
     // Two prefixes may stand for one namespace, so prefixed attributes need distinct local names.
@@ -178,10 +181,22 @@ fn start_tag(out: &mut String, tag: &BytesStart<'_>, prefixes: &mut Vec<String>)
     used.iter().all(is_declared).then_some(())
 }
 
-/// Accepts only characters that are valid anywhere in a URI, because libxml2 checks the syntax.
+/// Accepts a plain subset of URIs, because libxml2 rejects a document in which a namespace is not one.
 fn is_namespace(uri: &str) -> bool {
-    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~:/?#=+,;@".contains(&byte);
-    let is_valid = uri.bytes().all(is_plain) && uri.matches('#').count() <= 1;
+    let is_of = |text: &str, marks: &[u8]| {
+        text.bytes()
+            .all(|byte| byte.is_ascii_alphanumeric() || marks.contains(&byte))
+    };
+    let has_valid_start = uri.split_once(':').is_none_or(|(scheme, rest)| {
+        let authority = rest
+            .strip_prefix("//")
+            .and_then(|rest| rest.split(['/', '?', '#']).next());
+        let port = authority.and_then(|authority| authority.split_once(':'));
+        scheme.starts_with(|first: char| first.is_ascii_alphabetic())
+            && is_of(scheme, b"+-.")
+            && port.is_none_or(|(_, port)| is_of(port, b"") && port.parse::<u16>().is_ok())
+    });
+    let is_valid = has_valid_start && is_of(uri, b"-._~:/?#=+,;&") && uri.matches('#').count() <= 1;
     !uri.is_empty() && is_valid && !FORBIDDEN_NAMESPACES.contains(&uri)
 }
 

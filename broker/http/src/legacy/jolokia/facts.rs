@@ -75,7 +75,9 @@ impl Facts {
                     };
                     facts.status = admin.status(request).await?;
                 }
-                Need::Health => facts.health = admin.health().await?,
+                Need::Health => {
+                    facts.health = admin.health(wire::HealthRequest { local: true }).await?;
+                }
                 Need::Destinations => {
                     facts.destinations = lists::destinations(admin, "", "").await?;
                 }
