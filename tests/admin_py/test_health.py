@@ -5,6 +5,7 @@ import signal
 import time
 
 import pytest
+
 from brokers import Standalone, replicamq, until
 from client import Client
 from cluster_handle import free_ports

@@ -4,6 +4,7 @@ import json
 import re
 
 import pytest
+
 from brokers import replicamq, until
 from client import Client
 from prometheus import MONITORING, promtool, scraping
