@@ -30,6 +30,13 @@ impl DiskError {
         self.operation == "read" && self.error.raw_os_error() == Some(UNREADABLE)
     }
 
+    /// Whether there was no space for a new segment. The log is intact and synced then, and accepts
+    /// the remaining entries once there is.
+    #[doc(hidden)]
+    pub fn is_segment_refused(&self) -> bool {
+        self.operation == RESERVE && self.is_lack_of_room()
+    }
+
     /// Whether it may work once there is more room.
     pub fn is_lack_of_room(&self) -> bool {
         let kind = self.error.kind();
@@ -39,6 +46,9 @@ impl DiskError {
         )
     }
 }
+
+/// The operation that allocates a segment's space.
+pub(crate) const RESERVE: &str = "reserve space for";
 
 struct At(Option<u64>);
 

@@ -176,7 +176,10 @@ impl Applier {
     /// RocksDB gets what is pending.
     fn write(&mut self) -> Result<(), FatalError> {
         self.progress.space.measure(self.pending.bytes() as u64);
-        self.table.write(self.pending.take(), &self.floor)
+        self.table.write(self.pending.take(), &self.floor)?;
+        // Another thread may have measured while the changes were neither pending nor in RocksDB.
+        self.progress.space.measure(0);
+        Ok(())
     }
 
     fn applied(&self) {

@@ -9,6 +9,9 @@ const UNITS: u64 = 64;
 const UNIT_BYTES_MIN: u64 = 64 << 10;
 const UNIT_BYTES_MAX: u64 = 64 << 20;
 
+/// The largest entry that a stream of chunks produces. Unlike the other sizes, it does not shrink with the volume.
+const STREAMED_ENTRY_BYTES: u64 = 3 << 19;
+
 /// By default, the retained log takes the volume's size divided by this, at most.
 const RETENTION_DIVISOR: u64 = 16;
 
@@ -42,6 +45,12 @@ impl DiskBudget {
     /// a flush and a compaction.
     pub fn block_below_bytes(self) -> u64 {
         8 * self.unit_bytes
+    }
+
+    /// Large messages and transactions are refused below this much free space. It covers the last
+    /// entry that was accepted, in the log and in a table.
+    pub(crate) fn refuse_below_bytes(self) -> u64 {
+        (2 * STREAMED_ENTRY_BYTES).clamp(4 * self.unit_bytes, self.block_below_bytes())
     }
 
     /// Blocked producers continue at this much free space.

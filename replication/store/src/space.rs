@@ -2,8 +2,8 @@
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
+use std::sync::{Mutex, Weak};
 
 use replicamq_log::drop_applied;
 use rustix::fs::FallocateFlags;
@@ -52,6 +52,7 @@ pub struct SpaceReport {
 pub(crate) struct Space {
     directory: PathBuf,
     budget: Option<DiskBudget>,
+    table: Weak<Table>,
     /// Whether this process has allocated the reserve. Held during a measurement.
     has_reserve: Mutex<bool>,
     pressure: AtomicU8,
@@ -64,10 +65,11 @@ pub(crate) struct Space {
 }
 
 impl Space {
-    pub(crate) fn new(options: &Options) -> Self {
+    pub(crate) fn new(options: &Options, table: Weak<Table>) -> Self {
         Self {
             directory: options.directory.clone(),
             budget: options.budget,
+            table,
             ..Self::default()
         }
     }
@@ -84,22 +86,30 @@ impl Space {
 
     /// Updates the pressure before a write of `needed` bytes, and returns the free space.
     pub(crate) fn measure(&self, needed: u64) -> u64 {
+        self.measure_with(needed, || files::available_bytes(&self.directory))
+    }
+
+    fn measure_with(&self, needed: u64, available: impl Fn() -> Option<u64>) -> u64 {
         let Some(budget) = self.budget else {
             return u64::MAX;
         };
         let mut has_reserve = self.has_reserve.lock().expect("no panic while it is held");
-        let Some(mut free) = files::available_bytes(&self.directory) else {
+        // RocksDB flushes its write buffers without asking, so their space is as good as taken. They
+        // are read first: a flush that ends in between is then counted twice instead of not at all.
+        let table = self.table.upgrade();
+        let needed = needed + table.map_or(0, |table| table.unflushed_bytes());
+        let Some(mut free) = available() else {
             return u64::MAX;
         };
         let (path, reserve) = (self.directory.join(RESERVE), budget.reserve_bytes());
         if *has_reserve && free < needed + RELEASE_BELOW * reserve {
             drop(fs::remove_file(&path));
             *has_reserve = false;
-            free = files::free_bytes(&self.directory);
+            free = available().unwrap_or(0);
         } else if !*has_reserve && free >= needed + ALLOCATE_FROM * reserve {
             allocate(&path, reserve);
             *has_reserve = true;
-            free = files::free_bytes(&self.directory);
+            free = available().unwrap_or(0);
         }
         let is_wanted = self.is_wanted.load(Ordering::Acquire);
         let floor = if is_wanted {
@@ -119,7 +129,7 @@ fn next_pressure(budget: DiskBudget, before: Pressure, free: u64) -> Pressure {
         Pressure::Short | Pressure::Exhausted => budget.resume_at_bytes(),
         Pressure::None | Pressure::Low => budget.block_below_bytes(),
     };
-    if free < budget.block_below_bytes() / 2 {
+    if free < budget.refuse_below_bytes() {
         Pressure::Exhausted
     } else if free < short_below {
         Pressure::Short
@@ -170,7 +180,40 @@ pub(crate) fn free_if_full(directory: &Directory, options: &Options) {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
+    use replicamq_log::Floor;
+    use rocksdb::WriteBatch;
+
     use super::*;
+
+    #[test]
+    fn unflushed_writes_count_as_used_space() {
+        let directory = tempfile::tempdir().unwrap();
+        let options = Options {
+            budget: DiskBudget::of_volume(64 << 20),
+            ..Options::new(directory.path(), "node")
+        };
+        let floor = Floor::default();
+        let table = Table::create(&directory.path().join("store"), &options, &floor);
+        let table = Arc::new(
+            table
+                .map_err(crate::table::TableError::into_reason)
+                .unwrap(),
+        );
+        let space = Space::new(&options, Arc::downgrade(&table));
+        let with_six_mib_free = || {
+            space.measure_with(0, || Some(6 << 20));
+            space.pressure()
+        };
+        assert_eq!(with_six_mib_free(), Pressure::Short);
+        let mut changes = WriteBatch::new();
+        changes.put(b"chunk", vec![0; 3 << 20]);
+        table.write(changes, &floor).unwrap();
+        assert_eq!(with_six_mib_free(), Pressure::Exhausted);
+        table.flush(true).unwrap();
+        assert_eq!(with_six_mib_free(), Pressure::Short);
+    }
 
     #[test]
     fn producers_resume_at_more_free_space_than_blocked_them() {

@@ -155,16 +155,17 @@ impl Store {
             filling: directory.notes().fill() == Fill::Filling,
         };
         let identity = directory.identity();
+        let table = Arc::new(table);
         let progress = Progress {
             submitted: AtomicU64::new(floor.applied.sequence.0),
             flushed: AtomicU64::new(floor.applied.sequence.0),
             waits_for_flush: AtomicU64::new(0),
             holds: Arc::new(Holds::default()),
-            space: Space::new(&options),
+            space: Space::new(&options, Arc::downgrade(&table)),
         };
         let mut store = Self {
             index: log.index(),
-            table: Arc::new(table),
+            table,
             directory: Arc::new(directory),
             progress: Arc::new(progress),
             notify: Arc::clone(&notify),

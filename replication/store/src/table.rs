@@ -352,14 +352,18 @@ impl Table {
 
     /// The size of its files.
     pub(crate) fn bytes(&self) -> u64 {
+        self.sum("rocksdb.total-sst-files-size")
+    }
+
+    /// The size of the write buffers that are not on the disk yet.
+    pub(crate) fn unflushed_bytes(&self) -> u64 {
+        self.sum("rocksdb.cur-size-all-mem-tables")
+    }
+
+    fn sum(&self, property: &str) -> u64 {
         [self.data(), self.meta()]
             .into_iter()
-            .filter_map(|family| {
-                let size = self
-                    .db
-                    .property_int_value_cf(family, "rocksdb.total-sst-files-size");
-                size.ok().flatten()
-            })
+            .filter_map(|family| self.db.property_int_value_cf(family, property).ok()?)
             .sum()
     }
 

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::Duration;
 
-use replicamq_log::{Held, Log, LogError};
+use replicamq_log::{Disk, Held, Log, LogError, RealDisk};
 use replicamq_quorum::{Entry, Epoch, Position, Sequence};
 
 use crate::directory::Directory;
@@ -20,6 +20,11 @@ const UPKEEP_EVERY: Duration = Duration::from_secs(1);
 
 /// Log that replicas need and nobody else goes where there is no room for so many more segments.
 const HELD_FREE_SEGMENTS: u64 = 4;
+
+/// How long the log waits for space for a segment. The applier needs up to two of its upkeep
+/// intervals to flush and to report that, which frees older segments.
+const SPACE_WAIT_MAX: Duration = Duration::from_secs(3);
+const SPACE_RETRY_EVERY: Duration = Duration::from_millis(20);
 
 pub(crate) enum Command {
     Append(Vec<Entry>),
@@ -125,11 +130,25 @@ impl Writer {
         Ok(held)
     }
 
-    fn stage(&mut self, entries: &[Entry]) -> Result<(), FatalError> {
-        if let Some(bytes) = self.log.overflow_bytes(entries) {
-            self.adapt_to_space(bytes)?;
+    /// A full volume is fatal only if it stays full: a flush or a compaction takes space before it frees any.
+    fn stage(&mut self, mut entries: &[Entry]) -> Result<(), FatalError> {
+        let mut full_since = None;
+        loop {
+            if let Some(bytes) = self.log.overflow_bytes(entries) {
+                self.adapt_to_space(bytes)?;
+            }
+            match self.log.stage(entries) {
+                Err(LogError::Disk(error))
+                    if error.is_segment_refused()
+                        && full_since.get_or_insert_with(pace::now).elapsed() < SPACE_WAIT_MAX => {}
+                staged => return Ok(staged?),
+            }
+            let last = self.log.last().sequence;
+            entries = &entries[entries.partition_point(|entry| entry.position.sequence <= last)..];
+            // Only entries that were reported can be applied and flushed.
+            self.logged();
+            RealDisk.pause(SPACE_RETRY_EVERY);
         }
-        Ok(self.log.stage(entries)?)
     }
 
     /// Gives up retained log while space is low. `needed` bytes are about to be allocated.

@@ -218,6 +218,8 @@ impl Engine {
                 None => break,
             }
         }
+        // The writes that were just reported may have used up the space.
+        self.check_disk();
         for _ in 0..TURN_EVENTS_MAX {
             if !self.node.accepts_commands(now()) {
                 break;

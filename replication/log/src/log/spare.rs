@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use crate::error::Context;
+use crate::error::{Context, RESERVE};
 use crate::log::LogOptions;
 use crate::log::segment::Segment;
 use crate::{Aside, Disk, DiskError, DiskFile, Ready, files, pace};
@@ -167,7 +167,11 @@ impl Spares {
         let bytes = bytes
             .max(self.segment_bytes / divisor)
             .next_multiple_of(files::PAGE_BYTES);
-        file.reserve(bytes).context("reserve space for", &path)?;
+        if let Err(error) = file.reserve(bytes).context(RESERVE, &path) {
+            // A part of the space may have been allocated.
+            drop(files::remove(&*self.disk, &path));
+            return Err(error);
+        }
         Ok((path, file))
     }
 
@@ -224,7 +228,7 @@ fn zeros(
     bytes: u64,
     need: &Need,
 ) -> Result<(), DiskError> {
-    file.reserve(bytes).context("reserve space for", path)?;
+    file.reserve(bytes).context(RESERVE, path)?;
     let mut at = 0;
     while at < bytes {
         if need.is_over.load(Ordering::Acquire) {

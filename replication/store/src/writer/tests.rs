@@ -13,9 +13,10 @@ use super::*;
 use crate::Options;
 use crate::directory::Locked;
 
-/// A disk that takes writes, and refuses to sync them once it was told to.
+/// A disk that takes writes, and refuses to sync them once it was told to. The number counts the
+/// allocations that are yet to fail for lack of space.
 #[derive(Debug, Clone, Default)]
-struct Worn(Arc<AtomicBool>);
+struct Worn(Arc<AtomicBool>, Arc<AtomicU64>);
 
 #[derive(Debug)]
 struct WornFile {
@@ -78,7 +79,15 @@ impl DiskFile for WornFile {
     }
 
     fn reserve(&self, bytes: u64) -> io::Result<()> {
-        self.file.reserve(bytes)
+        let one_less = |left: u64| left.checked_sub(1);
+        match self
+            .disk
+            .1
+            .fetch_update(Ordering::AcqRel, Ordering::Acquire, one_less)
+        {
+            Ok(_) => Err(io::ErrorKind::StorageFull.into()),
+            Err(_) => self.file.reserve(bytes),
+        }
     }
 
     fn sync_data(&self) -> io::Result<()> {
@@ -91,6 +100,16 @@ impl DiskFile for WornFile {
 
 /// What the writer tells of an entry and a promise on such a disk, and what it notes.
 fn told(sync: SyncMode) -> (Vec<StoreEvent>, Fill) {
+    let entry = Entry {
+        position: Position::new(1, 1),
+        batch: Bytes::from_static(b"batch"),
+    };
+    run(sync, vec![entry], |disk| {
+        disk.0.store(true, Ordering::Release)
+    })
+}
+
+fn run(sync: SyncMode, entries: Vec<Entry>, fault: impl Fn(&Worn)) -> (Vec<StoreEvent>, Fill) {
     let directory = tempfile::tempdir().unwrap();
     let options = Options {
         created_unfilled: false,
@@ -113,7 +132,7 @@ fn told(sync: SyncMode) -> (Vec<StoreEvent>, Fill) {
         secret: 1,
     };
     let log = Log::create(log_options, Position::default(), EpochHistory::default()).unwrap();
-    disk.0.store(true, Ordering::Release);
+    fault(&disk);
     let (sender, events) = mpsc::channel();
     let writer = Writer {
         retention_bytes: u64::MAX,
@@ -131,15 +150,38 @@ fn told(sync: SyncMode) -> (Vec<StoreEvent>, Fill) {
         notify: Arc::new(move |event| sender.send(event).unwrap()),
     };
     let (commands, queue) = mpsc::sync_channel(8);
-    let entry = Entry {
-        position: Position::new(1, 1),
-        batch: Bytes::from_static(b"batch"),
-    };
-    commands.send(Command::Append(vec![entry])).unwrap();
+    commands.send(Command::Append(entries)).unwrap();
     commands.send(Command::StorePromise(Epoch(2))).unwrap();
     drop(commands);
     writer.run(&queue);
     (events.iter().collect(), opened.notes().fill())
+}
+
+#[test]
+fn the_log_waits_for_space_but_not_forever() {
+    let events = |refusals| {
+        let entries = (1..=3).map(|sequence| Entry {
+            position: Position::new(1, sequence),
+            batch: vec![0; 20 << 10].into(),
+        });
+        let fault = |disk: &Worn| disk.1.store(refusals, Ordering::Release);
+        run(SyncMode::Disk, entries.collect(), fault).0
+    };
+    let briefly_full = events(3);
+    let [
+        ..,
+        StoreEvent::Logged { durable, .. },
+        StoreEvent::PromiseStored { .. },
+    ] = &briefly_full[..]
+    else {
+        panic!("{briefly_full:?}");
+    };
+    assert_eq!(*durable, Position::new(1, 3));
+    let full = events(u64::MAX);
+    assert!(
+        matches!(full.last(), Some(StoreEvent::Fatal(_))),
+        "{full:?}"
+    );
 }
 
 #[test]
