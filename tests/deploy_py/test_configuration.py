@@ -45,6 +45,8 @@ def test_the_defaults_are_those_of_the_binary(replicamq, sample, tmp_path):
     examples |= {"tls_certificate", "tls_key", "tls_client_ca", "tls_client_auth", "users_file", "anonymous_access"}
     examples |= {"users_properties", "groups_properties", "certificate_login", "certificate_users"}
     examples |= {key for key in shown if key.startswith("ldap_")}
+    examples |= {key for key in shown if key.startswith(("zk_tls_", "zk_sasl_", "replication_tls_", "secondary_token"))}
+    examples |= {"admin_tls_ca"}
     wrong = {
         key: (value, effective.get(key))
         for key, value in shown.items()

@@ -487,6 +487,7 @@ async fn a_place_counts_for_who_has_it_from_the_moment_it_is_given() {
     nodes.pop().unwrap().membership.stop().await;
     nodes[0].keeper(|keeper| keeper.members.len() == 2).await;
     let operator = Operator::connect(KeeperAccess {
+        security: replicamq_cluster::KeeperSecurity::default(),
         address: zookeeper.address.clone(),
         path: "/replicamq/test".to_owned(),
         password: None,

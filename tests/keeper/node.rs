@@ -36,6 +36,9 @@ pub(crate) fn config(address: &str, node: &str) -> MembershipConfig {
         client_addresses: format!("stomp://{node}:61613"),
         admin_address: format!("{node}:61619"),
         keyspace_format: 6,
+        security: replicamq_cluster::KeeperSecurity::default(),
+        replication_tls: None,
+        admin_tls: false,
     }
 }
 

@@ -123,18 +123,49 @@ impl fmt::Display for Address {
 
 reads_like_a_flag!(Address, "an address such as \"tcp://127.0.0.1:61613\"");
 
+/// The address of an admin port, with or without TLS.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct AdminUrl {
+    pub address: Address,
+    pub is_tls: bool,
+}
+
+impl FromStr for AdminUrl {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let text = text.trim();
+        let (is_tls, authority) = match text.split_once("://") {
+            None => (false, text),
+            Some(("tcp", authority)) => (false, authority),
+            Some(("ssl", authority)) => (true, authority),
+            // A browser shows the address with a slash.
+            Some((scheme @ ("http" | "https"), rest)) => {
+                (scheme == "https", rest.trim_end_matches('/'))
+            }
+            Some((scheme, _)) => {
+                return Err(format!(
+                    "`{text}` has the unsupported scheme {scheme}://: use tcp://, or https:// for TLS"
+                ));
+            }
+        };
+        Address::from_authority(authority).map(|address| Self { address, is_tls })
+    }
+}
+
 /// A listener that may be switched off: an address, or `none`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Connector {
     Off,
     At(Address),
+    Tls(Address),
 }
 
 impl Connector {
     pub fn address(&self) -> Option<&Address> {
         match self {
             Self::Off => None,
-            Self::At(address) => Some(address),
+            Self::At(address) | Self::Tls(address) => Some(address),
         }
     }
 }
@@ -145,7 +176,13 @@ impl FromStr for Connector {
     fn from_str(text: &str) -> Result<Self, String> {
         match text.trim() {
             "none" => Ok(Self::Off),
-            other => other.parse().map(Self::At),
+            other => other.parse().map(|AdminUrl { address, is_tls }| {
+                if is_tls {
+                    Self::Tls(address)
+                } else {
+                    Self::At(address)
+                }
+            }),
         }
     }
 }
@@ -155,6 +192,7 @@ impl fmt::Display for Connector {
         match self {
             Self::Off => f.write_str("none"),
             Self::At(address) => address.fmt(f),
+            Self::Tls(address) => write!(f, "https://{}", address.authority()),
         }
     }
 }
@@ -185,7 +223,7 @@ impl FromStr for ZkAddress {
                     Address::from_authority(&format!("{server}:{ZK_PORT}"))
                 } else if server.starts_with("tcp+tls://") {
                     Err(format!(
-                        "`{server}` needs TLS, which is not supported for ZooKeeper: use host:port of its plain clientPort"
+                        "`{server}` has a scheme: use host:port of the secureClientPort, and set zk_tls_ca for TLS"
                     ))
                 } else if server.contains('/') {
                     Err(format!(
@@ -360,7 +398,7 @@ mod tests {
         let error = "zk1:2181/brokers".parse::<ZkAddress>().unwrap_err();
         assert!(error.contains("zk_path"), "{error}");
         let error = "tcp+tls://zk1:2281".parse::<ZkAddress>().unwrap_err();
-        assert!(error.contains("needs TLS"), "{error}");
+        assert!(error.contains("set zk_tls_ca"), "{error}");
         assert!("zk1,,zk2".parse::<ZkAddress>().is_err());
     }
 

@@ -1,6 +1,6 @@
 //! Finds the ports that are open beyond loopback without a guard.
 
-use crate::{ClientPort, Config};
+use crate::{ClientPort, Config, TlsMode};
 
 impl Config {
     /// The risk and the remedy of each port that accepts anyone who can reach it.
@@ -22,6 +22,10 @@ impl Config {
         }
         if let Some(cluster) = &self.cluster
             && !cluster.replication.bind.is_loopback()
+            && cluster
+                .tls
+                .as_ref()
+                .is_none_or(|tls| tls.mode != TlsMode::Required)
             && !has_token
         {
             found.push((

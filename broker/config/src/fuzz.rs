@@ -82,7 +82,12 @@ fn given(flags: Vec<OsString>) -> Option<(Keys, Origins)> {
 
 fn load(mut keys: Keys, origins: Origins) -> Result<Loaded, Refusal> {
     // A file of this machine is no matter of the input.
-    for path in [&mut keys.security_token_file, &mut keys.zk_password_file] {
+    for path in [
+        &mut keys.security_token_file,
+        &mut keys.secondary_token_file,
+        &mut keys.zk_password_file,
+        &mut keys.zk_sasl_password_file,
+    ] {
         *path = path
             .take()
             .filter(|path| path.is_relative() && !path.exists());

@@ -12,6 +12,7 @@ use super::clients::{ClientAuth, WebOrigins};
 use super::compatibility::Mode;
 use super::connector::ClientConnector;
 use super::endpoint::{Endpoint, List};
+use super::links::TlsMode;
 use super::policy::Table;
 use super::store::StoreKind;
 use super::value::{Bytes, Factor, Interval, LogFormat, Secret, Share, SyncMode};
@@ -81,7 +82,7 @@ keys! {
         openwire: List<ClientConnector>, "REPLICAMQ_OPENWIRE", "URI,…";
         /// Listen addresses for STOMP clients, comma-separated, or none; the schemes are tcp://, ssl:// (TLS), ws:// and wss:// (WebSocket) [default: tcp://127.0.0.1:61613]
         stomp: List<ClientConnector>, "REPLICAMQ_STOMP", "URI,…";
-        /// Listen address of the web console, the HTTP APIs and the gRPC API that the admin commands use, or none [default: tcp://127.0.0.1:8161]
+        /// Listen address of the web console, the HTTP APIs and the gRPC API that the admin commands use, or none; https:// or ssl:// enables TLS [default: tcp://127.0.0.1:8161]
         admin: Connector, "REPLICAMQ_ADMIN", "URI";
         /// Addresses advertised to OpenWire clients, one for each address in openwire and in the same order [default: openwire, with hostname in place of 0.0.0.0]
         advertise_openwire: List<Endpoint>, "REPLICAMQ_ADVERTISE_OPENWIRE", "URI,…";
@@ -93,7 +94,7 @@ keys! {
         advertise_admin: Address, "REPLICAMQ_ADVERTISE_ADMIN", "URI";
         /// Origins allowed to open WebSocket connections in addition to the connector's own host, comma-separated, such as `https://shop.example.com`; * allows any origin
         web_origins: WebOrigins, "REPLICAMQ_WEB_ORIGINS", "ORIGIN,…";
-        /// PEM file with the server certificate for ssl:// and wss://, followed by any intermediate certificates; a renewed certificate takes effect without a restart
+        /// PEM file with the server certificate for ssl://, wss:// and https://, followed by any intermediate certificates; a renewed certificate takes effect without a restart
         tls_certificate: PathBuf, "REPLICAMQ_TLS_CERTIFICATE", "FILE";
         /// PEM file with the unencrypted private key for tls_certificate
         tls_key: PathBuf, "REPLICAMQ_TLS_KEY", "FILE";
@@ -157,6 +158,8 @@ keys! {
         admin_hosts: Names, "REPLICAMQ_ADMIN_HOSTS", "NAME,…";
         /// Origins of other web pages that may call the HTTP APIs, comma-separated, such as `https://hawtio.example.com`
         admin_origins: WebOrigins, "REPLICAMQ_ADMIN_ORIGINS", "ORIGIN,…";
+        /// PEM file with the CA certificates used to verify admin ports with TLS, when this node forwards a request and in admin commands with --config [default: replication_tls_ca, or the system trust store]
+        admin_tls_ca: PathBuf, "REPLICAMQ_ADMIN_TLS_CA", "FILE";
         /// Maximum number of concurrent connections to the admin port, 16 to 100000 [default: 1000]
         admin_connections_max: u32, "REPLICAMQ_ADMIN_CONNECTIONS_MAX", "COUNT";
         /// Maximum number of destinations that have their own series in /metrics; the others are summed [default: 500]
@@ -171,6 +174,18 @@ keys! {
         zk_password: Secret, "REPLICAMQ_ZK_PASSWORD", "SECRET";
         /// File containing the ZooKeeper password, as an alternative to zk_password
         zk_password_file: PathBuf, "REPLICAMQ_ZK_PASSWORD_FILE", "FILE";
+        /// PEM file with the CA certificates used to verify the ZooKeeper servers; if set, ZooKeeper is reached over TLS
+        zk_tls_ca: PathBuf, "REPLICAMQ_ZK_TLS_CA", "FILE";
+        /// PEM file with the client certificate for ZooKeeper servers that request one
+        zk_tls_certificate: PathBuf, "REPLICAMQ_ZK_TLS_CERTIFICATE", "FILE";
+        /// PEM file with the unencrypted private key for zk_tls_certificate
+        zk_tls_key: PathBuf, "REPLICAMQ_ZK_TLS_KEY", "FILE";
+        /// User name for the SASL DIGEST-MD5 login to ZooKeeper
+        zk_sasl_user: String, "REPLICAMQ_ZK_SASL_USER", "NAME";
+        /// Password of zk_sasl_user
+        zk_sasl_password: Secret, "REPLICAMQ_ZK_SASL_PASSWORD", "SECRET";
+        /// File containing the password of zk_sasl_user, as an alternative to zk_sasl_password
+        zk_sasl_password_file: PathBuf, "REPLICAMQ_ZK_SASL_PASSWORD_FILE", "FILE";
         /// Time after which ZooKeeper expires the session of an unresponsive node; failover does not wait for it [default: 6s]
         zk_session_timeout: Interval, "REPLICAMQ_ZK_SESSION_TIMEOUT", "TIME";
         /// Number of nodes in the cluster, 1 to 9, the same on every node; a majority of them is a quorum [default: 3]
@@ -179,6 +194,14 @@ keys! {
         bind: Address, "REPLICAMQ_BIND", "URI";
         /// Address at which other nodes reach this node for replication [default: bind, with hostname in place of 0.0.0.0]
         advertise_replication: Address, "REPLICAMQ_ADVERTISE_REPLICATION", "URI";
+        /// Mutual TLS between nodes: off, optional (used with every node that supports it; for a rolling change) or required [default: required with replication_tls_ca, otherwise off]
+        replication_tls: TlsMode, "REPLICAMQ_REPLICATION_TLS", "MODE";
+        /// PEM file with the CA certificates used to verify other nodes
+        replication_tls_ca: PathBuf, "REPLICAMQ_REPLICATION_TLS_CA", "FILE";
+        /// PEM file with the certificate that this node presents to other nodes, both as a server and as a client [default: tls_certificate]
+        replication_tls_certificate: PathBuf, "REPLICAMQ_REPLICATION_TLS_CERTIFICATE", "FILE";
+        /// PEM file with the unencrypted private key for replication_tls_certificate [default: tls_key]
+        replication_tls_key: PathBuf, "REPLICAMQ_REPLICATION_TLS_KEY", "FILE";
         /// Election priority: among nodes that are equally up to date, the one with the highest weight becomes master [default: 1]
         weight: u32, "REPLICAMQ_WEIGHT", "NUMBER";
         /// Where a persistent message must be stored before its send is confirmed: quorum_disk, quorum_mem, or a comma-separated combination of local_mem, local_disk, remote_mem and remote_disk [default: quorum_disk]
@@ -187,6 +210,10 @@ keys! {
         security_token: Secret, "REPLICAMQ_SECURITY_TOKEN", "SECRET";
         /// File containing the security token, as an alternative to security_token
         security_token_file: PathBuf, "REPLICAMQ_SECURITY_TOKEN_FILE", "FILE";
+        /// Second token that is accepted but never sent, for changing security_token in rolling restarts
+        secondary_token: Secret, "REPLICAMQ_SECONDARY_TOKEN", "SECRET";
+        /// File containing the second token, as an alternative to secondary_token
+        secondary_token_file: PathBuf, "REPLICAMQ_SECONDARY_TOKEN_FILE", "FILE";
         /// Maximum interval between heartbeats from the master to the replicas; must be shorter than lease [default: 50ms]
         heartbeat: Interval, "REPLICAMQ_HEARTBEAT", "TIME";
         /// Time without contact with a quorum after which the master stops serving clients; must be shorter than suspicion [default: 500ms]

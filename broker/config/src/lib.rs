@@ -21,6 +21,7 @@ mod filter;
 pub mod fuzz;
 mod hints;
 mod keys;
+mod links;
 mod origin;
 mod paths;
 mod permission;
@@ -47,7 +48,7 @@ use std::time::Duration;
 use clap::ArgMatches;
 use replicamq_core::{Compatibility, Permissions, Policies};
 
-pub use address::Address;
+pub use address::{Address, AdminUrl};
 pub use admin::{AdminAccess, Roles};
 pub use authentication::{Authentication, CertificateLogin, Ldap};
 pub use clients::ANY_ORIGIN;
@@ -56,6 +57,7 @@ pub use embedded::Embedded;
 pub use endpoint::{Endpoint, Transport};
 pub use keys::KEYS;
 pub use keys::Keys;
+pub use links::{ReplicationTls, TlsMode, ZkSecurity};
 pub use policy::reference as policy_reference;
 pub use refusal::Refusal;
 pub use settings::{Reloaded, Settings};
@@ -72,6 +74,10 @@ use origin::Origins;
 
 /// A node's configuration, complete and checked.
 #[derive(Debug, Clone)]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "each is an independent setting"
+)]
 pub struct Config {
     /// The node's name.
     pub node: String,
@@ -86,6 +92,8 @@ pub struct Config {
     pub sync: SyncMode,
     /// What nodes, and tools that ask them, prove to know.
     pub security_token: Option<Secret>,
+    /// Accepted like `security_token`, but never sent. Set only together with it.
+    pub secondary_token: Option<Secret>,
     /// Where clients connect; none: they cannot. Those for STOMP come first.
     pub clients: Vec<ClientPort>,
     /// Clients that can hear it are told where all nodes are.
@@ -100,6 +108,10 @@ pub struct Config {
     /// Where operators' tools connect.
     pub admin: Option<Listen>,
     pub admin_access: AdminAccess,
+    /// The admin port speaks TLS, with the certificate in `tls`.
+    pub admin_tls: bool,
+    /// The CAs that sign the certificates of admin ports; `None`: the system's.
+    pub admin_tls_ca: Option<PathBuf>,
     pub intervals: Intervals,
     pub limits: Limits,
     /// What is so for some destinations.
@@ -212,6 +224,9 @@ pub struct Cluster {
     pub zk_path: String,
     pub zk_password: Option<Secret>,
     pub zk_session_timeout: Duration,
+    pub zk_security: ZkSecurity,
+    /// `None`: clear text only.
+    pub tls: Option<ReplicationTls>,
 }
 
 /// Invariant: heartbeat < lease < suspicion.

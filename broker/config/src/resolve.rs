@@ -4,6 +4,7 @@ mod admin;
 mod authentication;
 mod clients;
 mod limits;
+mod links;
 mod paths;
 mod permissions;
 mod store;
@@ -13,6 +14,7 @@ use std::path::{Path, PathBuf};
 
 use replicamq_core::Policies;
 
+pub(super) use self::links::zk_security;
 use super::address::{Address, Connector, HostName, NodeName, ZkPath};
 use super::filter::{self, LEVELS};
 use super::keys::Keys;
@@ -94,24 +96,18 @@ impl Resolver {
         self.check_paths()?;
         let limits = self.limits()?;
         let clients = self.client_ports(&hostname, &limits)?;
-        let tls = self.tls(&clients)?;
+        let admin = self.keys.admin.get_or_insert(loopback(8161)).clone();
+        let admin_tls = matches!(admin, Connector::Tls(_));
+        let tls = self.tls(&clients, admin_tls)?;
         let web_origins = self.web_origins(&clients)?;
         let authentication = self.authentication()?;
-        let admin = self
-            .keys
-            .admin
-            .get_or_insert_with(|| loopback(8161))
-            .clone();
         let admin = self.listen("advertise_admin", &admin, &hostname)?;
         let admin_access = self.admin_access(admin.as_ref(), &hostname)?;
         let sync = *self.keys.sync.get_or_insert(SyncMode::QUORUM_DISK);
         let security_token = self.secret("security_token", "security_token_file")?;
-        self.check_token(security_token.as_ref())?;
-        let cluster = if self.keys.zk_address.is_some() {
-            Some(self.cluster(&hostname)?)
-        } else {
-            None
-        };
+        let secondary_token = self.secondary_token(security_token.as_ref())?;
+        let is_clustered = self.keys.zk_address.is_some();
+        let cluster = is_clustered.then(|| self.cluster(&hostname)).transpose()?;
         let intervals = self.intervals(cluster.is_some())?;
         let log = self.keys.log.get_or_insert_with(|| LOG.to_owned()).clone();
         let log = self.filter(&log)?;
@@ -124,6 +120,7 @@ impl Resolver {
             cluster,
             sync,
             security_token,
+            secondary_token,
             clients,
             update_cluster_clients: *self.keys.update_cluster_clients.get_or_insert(is_told),
             tls,
@@ -132,6 +129,8 @@ impl Resolver {
             authentication,
             admin,
             admin_access,
+            admin_tls,
+            admin_tls_ca: self.admin_tls_ca(),
             intervals,
             limits,
             policies: self.policies()?,
@@ -217,7 +216,8 @@ impl Resolver {
                 keys.advertise_replication.is_some(),
             ),
         ];
-        if let Some((key, _)) = meant.iter().find(|(_, set)| *set) {
+        let mut meant = meant.into_iter().chain(links::cluster_keys(keys));
+        if let Some((key, _)) = meant.find(|(_, set)| *set) {
             return Err(self
                 .refuse(key, format!("{key} applies only to a cluster node, but zk_address is not set"))
                 .cure(&format!("set zk_address, such as \"127.0.0.1:2181\", or remove {key} for a standalone broker")));
@@ -332,6 +332,8 @@ impl Resolver {
             zk_path: self.keys.zk_path.get_or_insert_with(path).0.clone(),
             zk_password: self.secret("zk_password", "zk_password_file")?,
             zk_session_timeout: timeout.0,
+            zk_security: self.zk_security()?,
+            tls: self.replication_tls()?,
         })
     }
 
@@ -339,6 +341,11 @@ impl Resolver {
     fn secret(&mut self, key: &str, file_key: &str) -> Result<Option<Secret>, Refusal> {
         let (said, file) = match key {
             "zk_password" => (&self.keys.zk_password, &self.keys.zk_password_file),
+            "zk_sasl_password" => (
+                &self.keys.zk_sasl_password,
+                &self.keys.zk_sasl_password_file,
+            ),
+            "secondary_token" => (&self.keys.secondary_token, &self.keys.secondary_token_file),
             _ => (&self.keys.security_token, &self.keys.security_token_file),
         };
         match (said, file) {
@@ -366,15 +373,14 @@ impl Resolver {
     }
 
     /// The token travels in a header of HTTP/2.
-    fn check_token(&self, token: Option<&Secret>) -> Result<(), Refusal> {
+    fn check_token(&self, key: &str, token: Option<&Secret>) -> Result<(), Refusal> {
         let visible = |token: &Secret| token.reveal().chars().all(|c| c.is_ascii_graphic());
         if token.is_none_or(visible) {
             return Ok(());
         }
-        let key = if self.keys.security_token.is_some() {
-            "security_token"
-        } else {
-            "security_token_file"
+        let key = match self.origins.of(key) {
+            Origin::Default => &format!("{key}_file"),
+            _ => key,
         };
         Err(self
             .refuse(key, "the security token must contain only visible ASCII characters".to_owned())

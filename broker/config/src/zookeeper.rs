@@ -4,11 +4,12 @@ use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
 use super::keys::Keys;
+use super::links::ZkSecurity;
 use super::origin::Origins;
 use super::paths::process_variable;
 use super::refusal::Refusal;
 use super::value::Secret;
-use super::{expanded, file, secrets};
+use super::{expanded, file, resolve, secrets};
 
 /// The ZooKeeper keys that a file or the environment sets.
 #[derive(Debug)]
@@ -23,11 +24,18 @@ fn variable<T: FromStr<Err = String>>(name: &str) -> Result<Option<T>, Refusal> 
 impl ZooKeeperKeys {
     /// An explicit file overrides the variables, which override the file in `REPLICAMQ_CONFIG`.
     pub fn load(explicit: Option<&Path>) -> Result<Self, Refusal> {
+        let path = |name| process_variable(name).map(PathBuf::from);
         let variables = Self(Keys {
             zk_address: variable("REPLICAMQ_ZK_ADDRESS")?,
             zk_path: variable("REPLICAMQ_ZK_PATH")?,
             zk_password: variable("REPLICAMQ_ZK_PASSWORD")?,
-            zk_password_file: process_variable("REPLICAMQ_ZK_PASSWORD_FILE").map(PathBuf::from),
+            zk_password_file: path("REPLICAMQ_ZK_PASSWORD_FILE"),
+            zk_tls_ca: path("REPLICAMQ_ZK_TLS_CA"),
+            zk_tls_certificate: path("REPLICAMQ_ZK_TLS_CERTIFICATE"),
+            zk_tls_key: path("REPLICAMQ_ZK_TLS_KEY"),
+            zk_sasl_user: process_variable("REPLICAMQ_ZK_SASL_USER"),
+            zk_sasl_password: variable("REPLICAMQ_ZK_SASL_PASSWORD")?,
+            zk_sasl_password_file: path("REPLICAMQ_ZK_SASL_PASSWORD_FILE"),
             ..Keys::default()
         });
         let read = |path: &Path| file::read(path, &mut Origins::default()).map(Self);
@@ -43,7 +51,16 @@ impl ZooKeeperKeys {
         if self.0.zk_password_file.is_some() {
             other.0.zk_password = None;
         }
+        if self.0.zk_sasl_password.is_some() || self.0.zk_sasl_password_file.is_some() {
+            other.0.zk_sasl_password = None;
+            other.0.zk_sasl_password_file = None;
+        }
         Self(self.0.or(other.0))
+    }
+
+    /// The settings for TLS and SASL. Those in `flags` override the others.
+    pub fn security(&self, flags: Keys) -> Result<ZkSecurity, Refusal> {
+        resolve::zk_security(Self(flags).or(Self(self.0.clone())).0)
     }
 
     pub fn address(&self) -> Option<String> {

@@ -25,6 +25,7 @@ mod query;
 mod reload;
 mod server;
 mod source;
+mod tls;
 mod transactions;
 
 use replicamq_core::{Decision, Operation, Progress, Xid};

@@ -13,7 +13,7 @@ pub use crate::admin::{
 pub use crate::admin::{DiskSpace, HistogramSnapshot, NodeMetrics, increase};
 pub use crate::auth::{LoginError, LoginFailures};
 #[cfg(feature = "rocksdb")]
-pub use crate::run::start::replicated::{ALONE, keeper_access};
+pub use crate::run::start::replicated::{ALONE, keeper_access, keeper_security};
 use crate::{Broker, Error, auth};
 
 /// Receives a node's progress, on the node's thread. The methods must not block.
@@ -50,6 +50,7 @@ pub fn prepare(loaded: &mut Loaded) -> Result<(), Refusal> {
         loaded.adopt_node(recorded);
     }
     loaded.warnings.extend(tls::check(loaded)?);
+    loaded.warnings.extend(tls::check_links(loaded)?);
     loaded.warnings.extend(auth::check(loaded)?);
     Ok(())
 }

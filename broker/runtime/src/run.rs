@@ -83,6 +83,12 @@ pub(crate) async fn serve(
 ) -> anyhow::Result<()> {
     let mut tasks = JoinSet::new();
     let _reservations = free_ports::choose(&mut config).await?;
+    let tls = config.tls.as_ref().map(Acceptor::new).transpose()?;
+    let tls = tls.map(Arc::new);
+    if let Some(tls) = tls.clone() {
+        tasks.spawn(async move { tls.watch().await });
+    }
+    let authenticator = Arc::clone(controls.admin.authenticator());
     let mut admin_address = None;
     if let Some(listen) = &config.admin {
         let address = *admin_address.insert(resolve(&listen.bind).await?);
@@ -90,9 +96,12 @@ pub(crate) async fn serve(
             address,
             controls.admin.clone(),
             controls.http,
+            tls.clone().filter(|_| config.admin_tls),
         )?);
         tasks.spawn(Arc::clone(controls.admin.monitor()).pulse());
-        let reachable = if address.ip().is_unspecified() {
+        let reachable = if config.admin_tls {
+            format!("https://{}", listen.advertised.authority())
+        } else if address.ip().is_unspecified() {
             listen.advertised.authority()
         } else {
             address.to_string()
@@ -106,12 +115,6 @@ pub(crate) async fn serve(
     let (addresses, told) = watch::channel(Addresses::default());
     let addresses = config.update_cluster_clients.then_some(addresses);
     let (lease, held) = watch::channel(0);
-    let tls = config.tls.as_ref().map(Acceptor::new).transpose()?;
-    let tls = tls.map(Arc::new);
-    if let Some(tls) = tls.clone() {
-        tasks.spawn(async move { tls.watch().await });
-    }
-    let authenticator = Arc::clone(controls.admin.authenticator());
     let mut ports = ports::reserve(&config, tls, authenticator, (&told, held)).await?;
     controls.progress.listening(Listeners {
         clients: ports.iter().map(Reserved::listener).collect(),

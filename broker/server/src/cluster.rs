@@ -9,10 +9,11 @@ use std::time::Duration;
 
 use anyhow::bail;
 use clap::{Args, Subcommand};
+use replicamq::host::keeper_security;
 use replicamq_cluster::{ClusterView, KeeperAccess, Operator, Place};
 use replicamq_quorum::{NodeId, Position, majority};
 
-use replicamq_config::{self as config, ZooKeeperKeys};
+use replicamq_config::{self as config, Keys, ZooKeeperKeys};
 use replicamq_tools::status::role_label;
 use replicamq_tools::terminal::{self, print};
 
@@ -49,7 +50,7 @@ enum Command {
 /// Which cluster.
 #[derive(Debug, Args)]
 struct KeeperArgs {
-    /// Take zk_address, zk_path and zk_password from a node's configuration file
+    /// Take the ZooKeeper settings from a node's configuration file
     #[arg(long, value_name = "FILE", conflicts_with_all = ["zk_address", "zk_path", "zk_password_file"])]
     config: Option<PathBuf>,
 
@@ -64,6 +65,26 @@ struct KeeperArgs {
     /// A file that holds the password of the cluster's znodes [default: $REPLICAMQ_ZK_PASSWORD, $REPLICAMQ_ZK_PASSWORD_FILE, or the file in $REPLICAMQ_CONFIG]
     #[arg(long, value_name = "FILE")]
     zk_password_file: Option<PathBuf>,
+
+    /// PEM file with the CA certificates of ZooKeeper servers that use TLS [default: $REPLICAMQ_ZK_TLS_CA, or the configuration file]
+    #[arg(long, value_name = "FILE")]
+    zk_tls_ca: Option<PathBuf>,
+
+    /// PEM file with the client certificate for ZooKeeper [default: $REPLICAMQ_ZK_TLS_CERTIFICATE, or the configuration file]
+    #[arg(long, value_name = "FILE")]
+    zk_tls_certificate: Option<PathBuf>,
+
+    /// PEM file with the private key for that certificate [default: $REPLICAMQ_ZK_TLS_KEY, or the configuration file]
+    #[arg(long, value_name = "FILE")]
+    zk_tls_key: Option<PathBuf>,
+
+    /// User name for the SASL login to ZooKeeper [default: $REPLICAMQ_ZK_SASL_USER, or the configuration file]
+    #[arg(long, value_name = "NAME")]
+    zk_sasl_user: Option<String>,
+
+    /// A file that holds that user's password [default: $REPLICAMQ_ZK_SASL_PASSWORD, $REPLICAMQ_ZK_SASL_PASSWORD_FILE, or the configuration file]
+    #[arg(long, value_name = "FILE")]
+    zk_sasl_password_file: Option<PathBuf>,
 }
 
 /// List the members of the cluster, and show which are running and in sync.
@@ -135,7 +156,16 @@ impl KeeperArgs {
         if let Some(warning) = warning {
             terminal::remark(&format!("warning: {warning}"));
         }
+        let security = keys.security(Keys {
+            zk_tls_ca: self.zk_tls_ca.clone(),
+            zk_tls_certificate: self.zk_tls_certificate.clone(),
+            zk_tls_key: self.zk_tls_key.clone(),
+            zk_sasl_user: self.zk_sasl_user.clone(),
+            zk_sasl_password_file: self.zk_sasl_password_file.clone(),
+            ..Keys::default()
+        })?;
         Ok(KeeperAccess {
+            security: keeper_security(&security),
             address,
             path: path.unwrap_or_else(|| config::ZK_PATH_DEFAULT.to_owned()),
             password: password.as_ref().map(|one| one.reveal().to_owned()),

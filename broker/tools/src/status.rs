@@ -10,6 +10,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
+use replicamq_transport::tls::Trust;
 use tokio::time::sleep;
 
 pub(crate) use ask::health;
@@ -19,7 +20,7 @@ pub use events::{Election, Problem};
 pub use report::{Destination, Report, role_label};
 
 use crate::terminal;
-use replicamq_config::{self as config, Address, Interval};
+use replicamq_config::{self as config, AdminUrl, Interval};
 
 /// Show the status of the cluster.
 ///
@@ -61,14 +62,18 @@ pub struct StatusArgs {
 /// Which node to ask.
 #[derive(Debug, Clone, Args)]
 pub struct NodeArgs {
-    /// The admin address of any node
+    /// The admin address of any node, with https:// in front if it uses TLS
     #[arg(
         long,
         env = "REPLICAMQ_NODE_ADMIN",
         default_value = "127.0.0.1:8161",
         value_name = "HOST:PORT"
     )]
-    node: Address,
+    node: AdminUrl,
+
+    /// PEM file with the CA certificates used to verify an https:// node [default: the node's setting with --config, or the system trust store]
+    #[arg(long, env = "REPLICAMQ_ADMIN_TLS_CA", value_name = "FILE")]
+    tls_ca: Option<PathBuf>,
 
     /// Take the node's address and its token from its configuration file, not from --node
     #[arg(long, value_name = "FILE")]
@@ -86,11 +91,15 @@ impl NodeArgs {
         let mut access = match &self.config {
             Some(path) => Access::from_config(path)?,
             None => Access {
-                address: self.node.clone(),
+                address: self.node.address.clone(),
+                tls: self.node.is_tls.then(Trust::default),
                 token: None,
                 authorization: None,
             },
         };
+        if let (Some(trust), Some(ca)) = (&mut access.tls, &self.tls_ca) {
+            trust.ca = Some(config::expanded(ca)?);
+        }
         // The file of a node may leave it to what starts the node.
         if let Some(token) = self.token.token()? {
             access.token = Some(token);

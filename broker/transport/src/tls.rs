@@ -8,17 +8,25 @@ pub mod authority;
 mod connector;
 mod files;
 mod listener;
+mod nodes;
 
 use std::io;
 
 use tokio_rustls::rustls::{AlertDescription, CertificateError, Error};
 
-pub use connector::{Trust, server_name};
+pub use connector::{Trust, TrustPem, server_name};
 pub use listener::{Acceptor, check, subject};
+pub use nodes::{NodeTls, check_links};
 
 /// Whether a handshake failed by what was said, and not by the network.
 pub fn is_refusal(error: &io::Error) -> bool {
     refusal(error).is_some()
+}
+
+/// The TLS error among the causes of an error.
+pub fn refusal_behind<'e>(error: &'e (dyn std::error::Error + 'static)) -> Option<&'e Error> {
+    let mut causes = std::iter::successors(Some(error), |error| error.source());
+    causes.find_map(|cause| refusal(cause.downcast_ref()?))
 }
 
 fn refusal(error: &io::Error) -> Option<&Error> {

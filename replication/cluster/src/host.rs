@@ -46,6 +46,7 @@ type Resolution = Option<Result<Vec<SocketAddr>, String>>;
 /// A `host:port` and its addresses. Lookups end when the last clone is dropped.
 #[derive(Debug, Clone)]
 pub(crate) struct Host {
+    pub(crate) authority: String,
     name: String,
     resolution: watch::Receiver<Resolution>,
     refresh: Arc<Notify>,
@@ -86,6 +87,7 @@ impl Host {
             lookups.spawn_on(resolver.run(lookup), runtime);
         }
         Self {
+            authority: authority.to_owned(),
             name: name.to_owned(),
             resolution,
             refresh,

@@ -12,16 +12,21 @@ use futures::Stream;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio::time::{Instant, Sleep};
+use tokio::time::{Instant, Sleep, timeout};
+use tokio_rustls::server::TlsStream;
+use tokio_util::either::Either;
 use tonic::transport::server::{Connected, TcpConnectInfo};
 
 use crate::limits::{ACCEPT_PAUSE, ADMISSION_TIMEOUT, CONNECTIONS_MAX};
 use crate::quiet::Quiet;
 
+/// The first byte of a TLS connection: the type of a handshake record.
+const TLS_HANDSHAKE: u8 = 0x16;
+
 /// A connection and its place among [`CONNECTIONS_MAX`].
 #[derive(Debug)]
 pub struct Connection {
-    stream: TcpStream,
+    stream: Either<TcpStream, Box<TlsStream<TcpStream>>>,
     admission: Admission,
     /// Until when the first call with the right token must have come; `None` once it has.
     deadline: Option<Pin<Box<Sleep>>>,
@@ -33,6 +38,7 @@ pub struct Connection {
 pub struct Admission {
     tcp: TcpConnectInfo,
     admitted: Arc<AtomicBool>,
+    pub(crate) is_tls: bool,
 }
 
 impl Admission {
@@ -52,14 +58,44 @@ impl Connection {
         let admission = Admission {
             tcp: stream.connect_info(),
             admitted: Arc::default(),
+            is_tls: false,
         };
         let until = tokio::time::sleep_until(Instant::now() + ADMISSION_TIMEOUT);
         Ok(Self {
-            stream,
+            stream: Either::Left(stream),
             admission,
             deadline: Some(Box::pin(until)),
             _place: place,
         })
+    }
+
+    pub(crate) fn peer_ip(&self) -> String {
+        let from = self.admission.from();
+        from.map(|from| from.ip().to_string()).unwrap_or_default()
+    }
+
+    /// Lets `accept` perform a TLS handshake if the peer begins with one, and otherwise changes nothing.
+    pub(crate) async fn upgrade<F>(
+        mut self,
+        accept: impl FnOnce(TcpStream) -> F,
+    ) -> io::Result<Self>
+    where
+        F: Future<Output = io::Result<TlsStream<TcpStream>>>,
+    {
+        let Either::Left(stream) = self.stream else {
+            return Ok(self);
+        };
+        let upgraded = async {
+            let mut first = [0];
+            stream.peek(&mut first).await?;
+            if first != [TLS_HANDSHAKE] {
+                return Ok(Either::Left(stream));
+            }
+            io::Result::Ok(Either::Right(Box::new(accept(stream).await?)))
+        };
+        self.stream = timeout(ADMISSION_TIMEOUT, upgraded).await??;
+        self.admission.is_tls = matches!(self.stream, Either::Right(_));
+        Ok(self)
     }
 
     /// Whether it has taken too long to show the token.
@@ -159,7 +195,8 @@ impl AsyncWrite for Connection {
     }
 
     fn is_write_vectored(&self) -> bool {
-        self.stream.is_write_vectored()
+        // Both kinds of stream are, but `Either` does not pass the question on.
+        true
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {

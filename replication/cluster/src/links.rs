@@ -9,6 +9,8 @@ use std::net::SocketAddr;
 use std::num::NonZeroU64;
 use std::sync::{Arc, Mutex};
 
+use futures::StreamExt;
+use futures::future::{pending, ready};
 use replicamq_proto::replication::v1 as wire;
 use replicamq_quorum::{AskAnswer, Epoch, Hello, Message, NodeId, PromiseAnswer};
 use tokio::net::TcpListener;
@@ -24,8 +26,9 @@ use crate::convert;
 use crate::host::Host;
 use crate::incoming;
 use crate::limits::{
-    ASKS_MAX, EVENTS_MAX, FRAME_BYTES_MAX, KEEPALIVE_EVERY, KEEPALIVE_TIMEOUT, PEERS_MAX,
-    PROMISES_MAX, SNAPSHOTS_MAX, STOP_TIMEOUT, STREAM_MESSAGES_MAX, STREAMS_MAX, WINDOW_BYTES,
+    ASKS_MAX, CONNECTIONS_MAX, EVENTS_MAX, FRAME_BYTES_MAX, KEEPALIVE_EVERY, KEEPALIVE_TIMEOUT,
+    PEERS_MAX, PROMISES_MAX, SNAPSHOTS_MAX, STOP_TIMEOUT, STREAM_MESSAGES_MAX, STREAMS_MAX,
+    WINDOW_BYTES,
 };
 use crate::peer;
 use crate::processes::Named;
@@ -33,6 +36,7 @@ use crate::quiet::Quiet;
 use crate::service::service;
 use crate::snapshot::{CheckpointSource, SnapshotSender, Snapshots};
 use crate::state::{Item, Master, Peer, Said, Shared, State};
+use crate::tls::LinkTls;
 use crate::token::Token;
 use crate::version::{PROTOCOL, PROTOCOL_MIN};
 
@@ -47,6 +51,12 @@ pub struct LinkConfig {
     pub incarnation: String,
     /// The shared secret; every node has the same.
     pub token: Option<String>,
+    /// A second token that is accepted but not sent.
+    #[doc(hidden)]
+    pub secondary_token: Option<String>,
+    /// `None`: clear text only.
+    #[doc(hidden)]
+    pub tls: Option<LinkTls>,
     /// The replication port.
     pub bind: SocketAddr,
     /// The largest message from a master: an entry of the largest size and some slack.
@@ -65,11 +75,15 @@ impl std::fmt::Debug for LinkConfig {
             .field("bind", &self.bind)
             .field("message_bytes_max", &self.message_bytes_max)
             .field("snapshot_rate", &self.snapshot_rate)
-            .finish()
+            .finish_non_exhaustive()
     }
 }
 
 impl LinkConfig {
+    pub(crate) fn requires_tls(&self) -> bool {
+        self.tls.as_ref().is_some_and(|tls| tls.is_required)
+    }
+
     pub(crate) fn sender(&self) -> wire::Sender {
         wire::Sender {
             cluster: self.cluster.clone(),
@@ -140,14 +154,15 @@ impl Links {
         checkpoints: CheckpointSource,
         routes: Routes,
     ) -> Result<(Self, LinkEvents), LinkError> {
-        let token = token(&config)?;
+        let secondary = token(config.secondary_token.as_deref())?;
+        let token = token(config.token.as_deref())?;
         let bind = |error| LinkError::Bind {
             address: config.bind,
             error,
         };
         let listener = incoming::bind(config.bind).map_err(bind)?;
         let address = listener.local_addr().map_err(bind)?;
-        if token.is_none() && !address.ip().is_loopback() {
+        if token.is_none() && !config.requires_tls() && !address.ip().is_loopback() {
             tracing::warn!(
                 %address,
                 "replication is unauthenticated and open to anyone who can reach this address: set security_token, or bind to loopback"
@@ -168,9 +183,9 @@ impl Links {
             state: Mutex::new(State::default()),
         });
         let snapshots = SnapshotSender::new(checkpoints, shared.config.snapshot_rate);
-        let routes = routes.add_service(service(Arc::clone(&shared), snapshots));
+        let routes = routes.add_service(service(Arc::clone(&shared), snapshots, secondary));
         let (stop, stopped) = oneshot::channel();
-        shared.spawn(serve(listener, routes, stopped));
+        shared.spawn(serve(listener, shared.config.tls.clone(), routes, stopped));
         let events = LinkEvents {
             shared: Arc::clone(&shared),
             items,
@@ -449,17 +464,34 @@ impl LinkEvents {
     }
 }
 
-fn token(config: &LinkConfig) -> Result<Token, LinkError> {
-    let Some(token) = &config.token else {
+fn token(text: Option<&str>) -> Result<Token, LinkError> {
+    let Some(token) = text else {
         return Ok(None);
     };
-    let mut token = MetadataValue::try_from(token.as_str()).map_err(|_| LinkError::Token)?;
+    let mut token = MetadataValue::try_from(token).map_err(|_| LinkError::Token)?;
     token.set_sensitive(true);
     Ok(Some(token))
 }
 
-/// The one server of the replication port. Mutual TLS would be set here.
-async fn serve(listener: TcpListener, routes: Routes, stopped: oneshot::Receiver<()>) {
+/// The one server of the replication port.
+async fn serve(
+    listener: TcpListener,
+    tls: Option<LinkTls>,
+    routes: Routes,
+    stopped: oneshot::Receiver<()>,
+) {
+    let tls = &tls;
+    // Handshakes overlap, so that a silent peer delays no other.
+    let connections = incoming::accept(listener, "replication")
+        .map(|accepted| async move {
+            match (accepted, tls) {
+                (Ok(connection), Some(tls)) => tls.accept(connection).await.map(Ok),
+                (accepted, _) => Some(accepted),
+            }
+        })
+        .buffer_unordered(CONNECTIONS_MAX)
+        .filter_map(ready)
+        .boxed();
     let served = Server::builder()
         .initial_stream_window_size(WINDOW_BYTES)
         .initial_connection_window_size(WINDOW_BYTES)
@@ -468,11 +500,21 @@ async fn serve(listener: TcpListener, routes: Routes, stopped: oneshot::Receiver
         .http2_keepalive_interval(Some(KEEPALIVE_EVERY))
         .http2_keepalive_timeout(Some(KEEPALIVE_TIMEOUT))
         .add_routes(routes)
-        .serve_with_incoming_shutdown(incoming::accept(listener, "replication"), async {
+        .serve_with_incoming_shutdown(connections, async {
             // It is never sent, only dropped.
             drop(stopped.await);
         });
-    if let Err(error) = served.await {
-        tracing::error!("the replication port is closed: {error}");
+    let watching = async {
+        match tls {
+            Some(tls) => tls.certificates.watch().await,
+            None => pending().await,
+        }
+    };
+    // Watching never ends, and has no state to lose.
+    tokio::select! {
+        served = served => if let Err(error) = served {
+            tracing::error!("the replication port is closed: {error}");
+        },
+        () = watching => {}
     }
 }

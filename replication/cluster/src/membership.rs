@@ -11,6 +11,7 @@ mod join;
 mod operate;
 mod past;
 mod run;
+mod security;
 mod servers;
 mod view;
 mod znodes;
@@ -29,6 +30,7 @@ pub(crate) use fuzz::fuzz_znodes;
 pub use operate::{ClusterView, KeeperAccess, OperateError, Operator, Place};
 pub use past::Past;
 use run::{Commands, Runner};
+pub use security::{KeeperCertificates, KeeperSecurity};
 
 /// Claims that wait for ZooKeeper; an election makes one at a time.
 const CLAIMS_MAX: usize = 16;
@@ -42,6 +44,9 @@ pub struct MembershipConfig {
     pub path: String,
     /// With a password only nodes that know it may read or write.
     pub password: Option<String>,
+    /// TLS and SASL.
+    #[doc(hidden)]
+    pub security: KeeperSecurity,
     /// What to ask for; ZooKeeper may grant something else.
     pub session_timeout: Duration,
     /// How many nodes may vote.
@@ -71,6 +76,12 @@ pub struct MembershipConfig {
     pub admin_address: String,
     /// The newest keyspace format that this node reads.
     pub keyspace_format: u32,
+    /// `optional` or `required`, if this node uses TLS with the others.
+    #[doc(hidden)]
+    pub replication_tls: Option<String>,
+    /// Whether the admin port speaks TLS.
+    #[doc(hidden)]
+    pub admin_tls: bool,
 }
 
 impl std::fmt::Debug for MembershipConfig {
@@ -131,8 +142,11 @@ pub struct MemberInfo {
     pub replication_address: String,
     /// Where its clients connect.
     pub client_addresses: String,
-    /// `host:port`, for operators' commands.
+    /// `host:port` for operators' commands, or `https://host:port` if that port speaks TLS.
     pub admin_address: String,
+    /// `optional` or `required`, if it uses TLS with other nodes.
+    #[doc(hidden)]
+    pub replication_tls: Option<String>,
     /// The operator's preference.
     pub weight: u32,
     /// What it said it is; a hint.

@@ -1,17 +1,22 @@
 //! The client side: connections to other nodes, questions, and the stream to a master.
 
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::StreamExt;
+use futures::future::BoxFuture;
+use futures::{FutureExt, StreamExt};
 use hyper_util::client::legacy::connect::HttpConnector;
+use hyper_util::rt::TokioIo;
 use replicamq_proto::replication::v1 as wire;
 use replicamq_proto::replication::v1::replication_client::ReplicationClient;
 use replicamq_quorum::{Message, NodeId};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::transport::{Channel, Endpoint};
+use tokio_util::either::Either;
+use tonic::transport::{Channel, Endpoint, Uri};
 use tonic::{Code, Request, Status};
+use tower::{Service, ServiceExt};
 
 use crate::convert;
 use crate::host::Host;
@@ -21,12 +26,15 @@ use crate::limits::{
 };
 use crate::pieces::Joined;
 use crate::state::{Item, Said, Shared};
+use crate::tls::{LinkTls, Outgoing};
 use crate::token::sign;
 
-/// How every connection to another node is made. Mutual TLS would be set here.
-pub(crate) fn endpoint(address: &str) -> Result<Endpoint, tonic::transport::Error> {
+/// How every connection to another node is made.
+pub(crate) fn endpoint(address: &str, has_tls: bool) -> Result<Endpoint, tonic::transport::Error> {
+    // TLS adds two round trips, as does the fallback to clear text.
+    let round_trips = if has_tls { 3 } else { 1 };
     Ok(Endpoint::from_shared(format!("http://{address}"))?
-        .connect_timeout(CONNECT_TIMEOUT)
+        .connect_timeout(CONNECT_TIMEOUT * round_trips)
         .initial_stream_window_size(WINDOW_BYTES)
         .initial_connection_window_size(WINDOW_BYTES)
         .max_frame_size(FRAME_BYTES_MAX)
@@ -36,21 +44,45 @@ pub(crate) fn endpoint(address: &str) -> Result<Endpoint, tonic::transport::Erro
 }
 
 /// Opens the sockets to a node, at its last known addresses.
-pub(crate) fn connector(host: Host) -> HttpConnector<Host> {
+pub(crate) fn connector(
+    host: Host,
+    tls: Option<LinkTls>,
+) -> impl Service<Uri, Response = TokioIo<Outgoing>, Error = io::Error, Future = Connecting> + use<>
+{
     let mut connector = HttpConnector::new_with_resolver(host);
     connector.set_nodelay(true);
     connector.set_connect_timeout(Some(CONNECT_TIMEOUT));
-    connector
+    tower::service_fn(move |uri: Uri| {
+        let (connector, tls) = (connector.clone(), tls.clone());
+        let authority = uri.authority().map(ToString::to_string).unwrap_or_default();
+        let open = move || {
+            let opened = connector.clone().oneshot(uri.clone());
+            opened
+                .map(|opened| opened.map(TokioIo::into_inner).map_err(io::Error::other))
+                .boxed()
+        };
+        async move {
+            let stream = match tls {
+                Some(tls) => tls.connect(&authority, open).await?,
+                None => Either::Left(open().await?),
+            };
+            Ok(TokioIo::new(stream))
+        }
+        .boxed()
+    })
 }
+
+type Connecting = BoxFuture<'static, io::Result<TokioIo<Outgoing>>>;
 
 /// A separate connection, on which the node may have `window_bytes` in flight.
 async fn connect(shared: &Shared, node: &NodeId, window_bytes: u32) -> Result<Channel, Status> {
     let (address, host) = shared.address(node)?;
     let unavailable = |error| Status::unavailable(format!("{address}: {error:?}"));
-    endpoint(&address)
+    let tls = shared.config.tls.clone();
+    endpoint(&address, tls.is_some())
         .map_err(unavailable)?
         .initial_stream_window_size(window_bytes)
-        .connect_with_connector(connector(host))
+        .connect_with_connector(connector(host, tls))
         .await
         .map_err(unavailable)
 }

@@ -23,7 +23,7 @@ use crate::pieces::{self, Outbound, Sink};
 use crate::quiet::NOT_A_MEMBER;
 use crate::snapshot::SnapshotSender;
 use crate::state::{Item, Opened, Said, Shared, replaced};
-use crate::token::TokenCheck;
+use crate::token::{Token, TokenCheck};
 use crate::version;
 
 #[derive(Debug)]
@@ -36,8 +36,11 @@ pub(crate) struct Service {
 pub(crate) fn service(
     shared: Arc<Shared>,
     snapshots: SnapshotSender,
+    secondary: Token,
 ) -> InterceptedService<ReplicationServer<Service>, TokenCheck> {
-    let check = TokenCheck::replication(shared.token.clone());
+    let check = TokenCheck::replication(shared.token.clone())
+        .with_secondary(secondary)
+        .requiring_tls(shared.config.requires_tls());
     let message_bytes_max = shared.config.message_bytes_max.max(CHUNK_MESSAGE_BYTES_MAX);
     let server = ReplicationServer::new(Service { shared, snapshots })
         .max_decoding_message_size(REQUEST_BYTES_MAX)

@@ -174,9 +174,10 @@ impl Shared {
         if let Some(channel) = &peer.channel {
             return Ok(channel.clone());
         }
-        let endpoint = peer::endpoint(&peer.address)
+        let tls = self.config.tls.clone();
+        let endpoint = peer::endpoint(&peer.address, tls.is_some())
             .map_err(|error| Status::unavailable(format!("{}: {error:?}", peer.address)))?;
-        let channel = endpoint.connect_with_connector_lazy(peer::connector(peer.host.clone()));
+        let channel = endpoint.connect_with_connector_lazy(peer::connector(peer.host.clone(), tls));
         Ok(peer.channel.insert(channel).clone())
     }
 

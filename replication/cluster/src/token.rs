@@ -13,6 +13,11 @@ use crate::quiet::Quiet;
 /// The name under which the token travels.
 const TOKEN: &str = "replicamq-token";
 
+const CLEAR_TEXT_LOGGED: &str =
+    "refused a node that connected without TLS, because replication_tls = required";
+const CLEAR_TEXT_ANSWER: &str =
+    "it requires TLS between nodes: set replication_tls and a certificate on this node";
+
 /// The token that we send; `None` when none is set.
 pub(crate) type Token = Option<MetadataValue<Ascii>>;
 
@@ -28,6 +33,9 @@ pub(crate) fn sign<T>(token: &Token, mut request: Request<T>) -> Request<T> {
 #[derive(Clone, Debug)]
 pub struct TokenCheck {
     token: Token,
+    /// Also accepted, while the token is being changed.
+    secondary: Token,
+    requires_tls: bool,
     door: Door,
     quiet: Arc<Quiet>,
 }
@@ -78,13 +86,30 @@ impl TokenCheck {
             .map_err(|_| InvisibleToken)
     }
 
+    pub(crate) fn with_secondary(self, secondary: Token) -> Self {
+        Self { secondary, ..self }
+    }
+
+    /// Refuses requests in clear text, whatever their token.
+    pub(crate) fn requiring_tls(self, requires_tls: bool) -> Self {
+        Self {
+            requires_tls,
+            ..self
+        }
+    }
+
     pub(crate) fn replication(token: Token) -> Self {
         Self::new(token, Door::Replication)
     }
 
     fn new(token: Token, door: Door) -> Self {
-        let quiet = Arc::default();
-        Self { token, door, quiet }
+        Self {
+            token,
+            secondary: None,
+            requires_tls: false,
+            door,
+            quiet: Arc::default(),
+        }
     }
 
     fn admits(&self, metadata: &MetadataMap) -> bool {
@@ -94,14 +119,16 @@ impl TokenCheck {
         let given = metadata
             .get(TOKEN)
             .map_or(&b""[..], MetadataValue::as_encoded_bytes);
-        token.as_encoded_bytes().ct_eq(given).into()
+        let mut accepted = std::iter::once(token).chain(&self.secondary);
+        accepted.any(|token| token.as_encoded_bytes().ct_eq(given).into())
     }
 }
 
 impl Interceptor for TokenCheck {
     fn call(&mut self, request: Request<()>) -> Result<Request<()>, Status> {
         let admission = request.extensions().get::<Admission>();
-        if self.admits(request.metadata()) {
+        let lacks_tls = self.requires_tls && !admission.is_some_and(|admission| admission.is_tls);
+        if !lacks_tls && self.admits(request.metadata()) {
             if let Some(admission) = admission {
                 admission.grant();
             }
@@ -110,10 +137,15 @@ impl Interceptor for TokenCheck {
         let from = admission.map_or_else(|| request.remote_addr(), Admission::from);
         let from = from.map(|address| address.ip().to_string());
         let from = from.unwrap_or_default();
+        let (logged, answer) = if lacks_tls {
+            (CLEAR_TEXT_LOGGED, CLEAR_TEXT_ANSWER)
+        } else {
+            (self.door.refused(), self.door.answer())
+        };
         if self.quiet.allows(&from) {
-            tracing::warn!(from, "{}", self.door.refused());
+            tracing::warn!(from, "{logged}");
         }
-        Err(Status::unauthenticated(self.door.answer()))
+        Err(Status::unauthenticated(answer))
     }
 }
 

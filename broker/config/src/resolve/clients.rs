@@ -158,21 +158,38 @@ impl Resolver {
     }
 
     /// What the connectors with TLS prove and ask for; `None` without such a connector.
-    pub(super) fn tls(&mut self, ports: &[ClientPort]) -> Result<Option<Tls>, Refusal> {
+    pub(super) fn tls(
+        &mut self,
+        ports: &[ClientPort],
+        admin_tls: bool,
+    ) -> Result<Option<Tls>, Refusal> {
         let keys = &self.keys;
-        let Some(secure) = ports.iter().find(|port| port.transport.is_tls()) else {
-            let useless = [
-                ("tls_certificate", keys.tls_certificate.is_some()),
-                ("tls_key", keys.tls_key.is_some()),
-                ("tls_client_ca", keys.tls_client_ca.is_some()),
-                ("tls_client_auth", keys.tls_client_auth.is_some()),
-            ];
-            return match useless.iter().find(|(_, set)| *set) {
-                None => Ok(None),
-                Some((key, _)) => Err(self
-                    .refuse(key, format!("{key} requires a TLS connector, but neither openwire nor stomp has one"))
-                    .cure(&format!("add one, such as stomp = \"tcp://127.0.0.1:61613,ssl://0.0.0.0:61614\", or remove {key}"))),
-            };
+        let secure = ports.iter().find(|port| port.transport.is_tls());
+        let has_other_use = admin_tls || keys.replication_tls_ca.is_some();
+        let useless = [
+            (
+                "tls_certificate",
+                keys.tls_certificate.is_some() && !has_other_use,
+            ),
+            ("tls_key", keys.tls_key.is_some() && !has_other_use),
+            ("tls_client_ca", keys.tls_client_ca.is_some()),
+            // `none` is what --check-config shows for an admin port with TLS.
+            (
+                "tls_client_auth",
+                keys.tls_client_auth
+                    .is_some_and(|auth| !admin_tls || auth != ClientAuth::None),
+            ),
+        ];
+        if let Some((key, _)) = useless.iter().find(|(_, set)| *set && secure.is_none()) {
+            return Err(self
+                .refuse(key, format!("{key} requires a TLS connector, but neither openwire nor stomp has one"))
+                .cure(&format!("add one, such as stomp = \"tcp://127.0.0.1:61613,ssl://0.0.0.0:61614\", or remove {key}")));
+        }
+        let Some(named) = secure
+            .map(|port| port.language.key())
+            .or(admin_tls.then_some("admin"))
+        else {
+            return Ok(None);
         };
         let (Some(certificate), Some(key)) = (&keys.tls_certificate, &keys.tls_key) else {
             let missing = if keys.tls_certificate.is_none() {
@@ -180,7 +197,6 @@ impl Resolver {
             } else {
                 "tls_key"
             };
-            let named = secure.language.key();
             return Err(self
                 .refuse(named, format!("{named} has a TLS connector, but {missing} is not set"))
                 .cure("set tls_certificate and tls_key to the PEM files of this node's certificate and private key"));

@@ -228,6 +228,8 @@ impl Board {
             store_bytes: info.disk.store_bytes,
             spare_bytes: info.disk.spare_bytes,
             is_short_of_space: info.disk.is_short,
+            replication_tls: info.replication_tls.as_deref().unwrap_or("off").to_owned(),
+            admin_tls: info.admin_address.starts_with("https://"),
             ..Default::default()
         }
     }

@@ -39,7 +39,12 @@ struct Settings {
 impl Settings {
     fn of(config: &Config) -> Arc<Self> {
         Arc::new(Self {
-            tokens: config.security_token.iter().cloned().collect(),
+            tokens: config
+                .security_token
+                .iter()
+                .chain(&config.secondary_token)
+                .cloned()
+                .collect(),
             roles: config.admin_access.roles.clone(),
             requires_login: config.admin_access.requires_login,
         })

@@ -11,13 +11,14 @@ use replicamq_proto::admin::v1::admin_client::AdminClient;
 use replicamq_quorum::NodeId;
 use tokio::sync::{mpsc, oneshot, watch};
 use tonic::metadata::MetadataValue;
-use tonic::transport::{Channel, Endpoint};
+use tonic::transport::Channel;
 use tonic::{Code, Request, Response, Status};
 
 use super::audit::Steps;
 use super::grpc::{CALLER, TOKEN};
 use super::guard::Guard;
 use super::reload::Reloader;
+use super::tls::{self, PeerTrust};
 use super::{Asked, Caller, Job, Monitor, Reply, Role, Source, transactions};
 use crate::auth::{Authenticator, LoginError};
 use crate::run::engine::Engine;
@@ -104,6 +105,7 @@ pub(super) struct Shared {
     pub(super) guard: Guard,
     pub(super) steps: Steps,
     pub(super) reloader: Reloader,
+    trust: PeerTrust,
     monitor: Arc<Monitor>,
     #[cfg(feature = "rocksdb")]
     pub(super) directory: Option<super::directory::DataDirectory>,
@@ -126,6 +128,7 @@ impl AdminHandle {
             guard: Guard::new(config, authenticator),
             steps: Steps::default(),
             reloader: Reloader::new(config, source),
+            trust: PeerTrust::new(config.admin_tls_ca.clone()),
             monitor: Arc::new(Monitor::new()),
             #[cfg(feature = "rocksdb")]
             directory: super::directory::DataDirectory::of(config),
@@ -357,13 +360,17 @@ impl AdminHandle {
         request: T,
         timeout: Duration,
     ) -> Result<(AdminClient<Channel>, Request<T>), AdminError> {
-        let channel = Endpoint::from_shared(format!("http://{address}"))
+        let channel = self
+            .shared
+            .trust
+            .endpoint(address)
+            .await
             .map_err(|error| no_answer(address, &error))?
             .connect_timeout(MASTER_TIMEOUT)
             .timeout(timeout)
             .connect()
             .await
-            .map_err(|error| no_answer(address, &error))?;
+            .map_err(|error| no_answer(address, &tls::explain(&error)))?;
         let mut request = Request::new(request);
         if let Some(token) = self.shared.guard.token() {
             let value = token.reveal().parse();

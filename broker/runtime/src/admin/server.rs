@@ -16,14 +16,15 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
 use replicamq_transport::clock;
+use replicamq_transport::tls::{Acceptor, is_refusal, reason};
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tower::ServiceExt;
 
-use super::{AdminHandle, grpc};
+use super::{AdminHandle, grpc, tls};
 
 /// A connection without an authenticated request is closed after this time, to free its slot.
 const ADMISSION_TIMEOUT: Duration = Duration::from_secs(5);
@@ -84,6 +85,7 @@ pub(crate) fn listen(
     address: SocketAddr,
     admin: AdminHandle,
     http: Option<HttpRoutes>,
+    tls: Option<Arc<Acceptor>>,
 ) -> anyhow::Result<impl Future<Output = ()> + Send> {
     let listener = std::net::TcpListener::bind(address).with_context(|| {
         format!(
@@ -104,7 +106,7 @@ pub(crate) fn listen(
                 _ = stopped => {}
                 () = admin.shared.steps.watch() => {}
                 () = admin.keep_history() => {}
-                () = accept(listener, &admin, http) => {}
+                () = accept(listener, &admin, http, tls) => {}
             }
         });
         runtime.shutdown_background();
@@ -127,7 +129,12 @@ struct Services {
     http: Router,
 }
 
-async fn accept(listener: TcpListener, admin: &AdminHandle, http: Option<HttpRoutes>) {
+async fn accept(
+    listener: TcpListener,
+    admin: &AdminHandle,
+    http: Option<HttpRoutes>,
+    tls: Option<Arc<Acceptor>>,
+) {
     let mut tasks = JoinSet::new();
     if http.is_some() {
         tasks.spawn(admin.clone().prepare_password());
@@ -160,17 +167,31 @@ async fn accept(listener: TcpListener, admin: &AdminHandle, http: Option<HttpRou
         };
         let peer = PeerInfo {
             address: SocketAddr::new(address.ip().to_canonical(), address.port()),
-            is_tls: false,
+            is_tls: tls.is_some(),
             is_admitted: Arc::default(),
         };
-        let services = services.clone();
+        let (services, tls) = (services.clone(), tls.clone());
         while tasks.try_join_next().is_some() {}
         tasks.spawn(async move {
             if stream.set_nodelay(true).is_ok() {
-                serve(stream, peer, services).await;
+                match tls {
+                    Some(acceptor) => serve_tls(&acceptor, stream, peer, services).await,
+                    None => serve(stream, peer, services).await,
+                }
             }
             drop(slot);
         });
+    }
+}
+
+async fn serve_tls(acceptor: &Acceptor, stream: TcpStream, peer: PeerInfo, services: Services) {
+    match timeout(ADMISSION_TIMEOUT, tls::accept(acceptor, stream)).await {
+        Ok(Ok(Some(stream))) => serve(stream, peer, services).await,
+        // The client shows the cause, and browsers repeat a refused handshake many times.
+        Ok(Err(error)) if is_refusal(&error) => {
+            tracing::debug!(from = %peer.address, "TLS handshake on the admin port failed: {}", reason(&error));
+        }
+        Ok(Ok(None) | Err(_)) | Err(_) => {}
     }
 }
 

@@ -66,6 +66,7 @@ mod tests {
                 replication_address: String::new(),
                 client_addresses: client_addresses.to_owned(),
                 admin_address: String::new(),
+                replication_tls: None,
                 weight: 1,
                 role: "replica".to_owned(),
                 durable: Position::default(),

@@ -8,9 +8,10 @@ use replicamq_proto::admin::v1::{
     HealthRequest, HealthResponse, OperateRequest, OperateResponse, StatusRequest, StatusResponse,
     TransactionsRequest, TransactionsResponse, TransferRequest, TransferResponse,
 };
+use replicamq_transport::tls::{self, Trust};
 use thiserror::Error;
 use tonic::metadata::AsciiMetadataValue;
-use tonic::transport::{Channel, Endpoint};
+use tonic::transport::{Channel, ClientTlsConfig, Endpoint};
 use tonic::{Code, Request, Response, Status};
 
 use crate::terminal::escape;
@@ -26,6 +27,8 @@ const ANSWER_BYTES_MAX: usize = 64 << 20;
 pub struct Access {
     pub address: Address,
     pub token: Option<Secret>,
+    /// `None`: the port speaks clear text.
+    pub tls: Option<Trust>,
     /// A user's Basic credentials, which take precedence over the token.
     pub authorization: Option<Secret>,
 }
@@ -45,7 +48,8 @@ impl Access {
             path: path.display().to_string(),
         })?;
         let everywhere = admin.bind.is_unspecified();
-        let address = if everywhere {
+        // The certificate names the advertised host.
+        let address = if everywhere || config.admin_tls {
             admin.advertised
         } else {
             admin.bind
@@ -53,6 +57,10 @@ impl Access {
         Ok(Self {
             address,
             token: config.security_token,
+            tls: config.admin_tls.then_some(Trust {
+                ca: config.admin_tls_ca,
+                identity: None,
+            }),
             authorization: None,
         })
     }
@@ -78,10 +86,14 @@ pub enum AskError {
         escape(reason)
     )]
     Login { address: String, reason: String },
+    #[error(
+        "cannot use TLS with {address} ({reason}): check that its `admin` address begins with https://, that its certificate names this host, and that --tls-ca names the CA that signed it"
+    )]
+    Tls { address: String, reason: String },
     #[error("{}", escape(reason))]
     Refused { reason: String },
     #[error(
-        "{address} is not a node's `admin` address ({reason}): use the admin port (port 8161 by default), not `openwire` (61616), `stomp` (61613) or `bind` (61619)"
+        "{address} is not a node's `admin` address ({reason}): use the admin port (port 8161 by default), not `openwire` (61616), `stomp` (61613) or `bind` (61619); if the admin port uses TLS, write https://{address}"
     )]
     OtherPort { address: String, reason: String },
     #[error("{address} did not answer: {reason}")]
@@ -178,17 +190,11 @@ async fn connect_within<T>(
     timeout: Duration,
 ) -> Result<(AdminClient<Channel>, Request<T>), AskError> {
     let address = access.address.authority();
-    let unreachable = |error: &dyn std::error::Error| AskError::Unreachable {
-        address: address.clone(),
-        reason: innermost(error),
-    };
-    let channel = Endpoint::from_shared(format!("http://{address}"))
-        .map_err(|error| unreachable(&error))?
-        .connect_timeout(TIMEOUT)
-        .timeout(timeout)
+    let endpoint = endpoint(access)?.connect_timeout(TIMEOUT).timeout(timeout);
+    let channel = endpoint
         .connect()
         .await
-        .map_err(|error| unreachable(&error))?;
+        .map_err(|error| unreachable(access, &error))?;
     let mut request = Request::new(request);
     let credentials = [
         ("authorization", &access.authorization),
@@ -204,6 +210,37 @@ async fn connect_within<T>(
     }
     let client = AdminClient::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX);
     Ok((client, request))
+}
+
+fn endpoint(access: &Access) -> Result<Endpoint, AskError> {
+    let address = access.address.authority();
+    let scheme = if access.tls.is_some() {
+        "https"
+    } else {
+        "http"
+    };
+    let endpoint = Endpoint::from_shared(format!("{scheme}://{address}"));
+    let endpoint = endpoint.map_err(|error| unreachable(access, &error))?;
+    let Some(trust) = &access.tls else {
+        return Ok(endpoint);
+    };
+    let roots = trust.roots().map_err(|error| AskError::Refused {
+        reason: error.to_string(),
+    })?;
+    let config = ClientTlsConfig::new()
+        .trust_anchors(roots.roots)
+        .domain_name(&access.address.host);
+    endpoint
+        .tls_config(config)
+        .map_err(|error| unreachable(access, &error))
+}
+
+fn unreachable(access: &Access, error: &tonic::transport::Error) -> AskError {
+    let (address, reason) = (access.address.authority(), innermost(error));
+    match tls::refusal_behind(error) {
+        Some(_) => AskError::Tls { address, reason },
+        None => AskError::Unreachable { address, reason },
+    }
 }
 
 fn answer<T>(access: &Access, answer: Result<Response<T>, Status>) -> Result<T, AskError> {
@@ -274,6 +311,7 @@ mod tests {
         let access = Access {
             address: stomp.local_addr().unwrap().to_string().parse().unwrap(),
             token: None,
+            tls: None,
             authorization: None,
         };
         let server = async {

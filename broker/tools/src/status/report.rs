@@ -57,6 +57,10 @@ pub struct Report {
 
 /// One node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "each is a field of the JSON output"
+)]
 pub struct Member {
     pub node: String,
     pub role: String,
@@ -90,6 +94,11 @@ pub struct Member {
     /// Its disk has too little free space to store more messages.
     #[serde(default)]
     pub is_short_of_space: bool,
+    /// Its use of TLS with other nodes: `off`, `optional` or `required`; empty if unknown.
+    #[serde(default)]
+    pub replication_tls: String,
+    #[serde(default)]
+    pub admin_tls: bool,
     /// It is the master, or keeps up with the master's log.
     #[serde(default)]
     pub is_in_sync: bool,
@@ -194,6 +203,8 @@ impl From<MemberStatus> for Member {
             no_checkpoint: member.no_checkpoint,
             format: member.format,
             is_short_of_space: member.is_short_of_space,
+            replication_tls: member.replication_tls,
+            admin_tls: member.admin_tls,
             is_in_sync: member.is_in_sync,
         }
     }
@@ -290,6 +301,7 @@ impl Report {
         lines.extend(self.members.iter().filter_map(Member::unfilled_line));
         let short = self.members.iter().filter(|one| one.is_short_of_space);
         lines.extend(short.map(|one| format!("{} is short of disk space", one.node)));
+        lines.extend(self.tls_line());
         lines.push(String::new());
         if self.destinations.is_empty() {
             lines.push(self.without_destinations().to_owned());
@@ -314,6 +326,20 @@ impl Report {
         } else {
             "destinations are not known without an answer from the master"
         }
+    }
+
+    /// Each known member's use of TLS, unless no member uses it.
+    fn tls_line(&self) -> Option<String> {
+        let known = || {
+            self.members
+                .iter()
+                .filter(|one| !one.replication_tls.is_empty())
+        };
+        let modes: Vec<_> = known()
+            .map(|one| format!("{} {}", one.node, one.replication_tls))
+            .collect();
+        let is_used = known().any(|one| one.replication_tls != "off");
+        is_used.then(|| format!("TLS between nodes: {}", modes.join(", ")))
     }
 
     fn discarded_line(&self) -> Option<String> {

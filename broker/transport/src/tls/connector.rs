@@ -19,12 +19,41 @@ pub struct Trust {
     pub identity: Option<(PathBuf, PathBuf)>,
 }
 
+/// The content of a [`Trust`]'s files. It has no `Debug`, because it may hold a private key.
+#[expect(missing_debug_implementations, reason = "it holds a private key")]
+pub struct TrustPem {
+    /// Empty if the trust is in the system's CAs.
+    pub ca: String,
+    pub identity: Option<(String, String)>,
+}
+
 impl Trust {
-    pub fn config(&self) -> anyhow::Result<Arc<ClientConfig>> {
-        let roots = match &self.ca {
-            Some(path) => Pem::read(Role::Authorities, path)?.authorities()?,
-            None => of_this_machine()?,
+    /// The CAs that may sign a server's certificate.
+    pub fn roots(&self) -> anyhow::Result<RootCertStore> {
+        match &self.ca {
+            Some(path) => Ok(Pem::read(Role::Authorities, path)?.authorities()?),
+            None => of_this_machine(),
+        }
+    }
+
+    /// Reads the files for a library that takes PEM text.
+    pub fn pem(&self) -> anyhow::Result<TrustPem> {
+        let text = |role, path: &PathBuf| Pem::read(role, path).map(|pem| pem.text);
+        let identity = match &self.identity {
+            Some((certificate, key)) => {
+                Some((text(Role::Certificate, certificate)?, text(Role::Key, key)?))
+            }
+            None => None,
         };
+        let ca = self.ca.as_ref().map(|path| text(Role::Authorities, path));
+        Ok(TrustPem {
+            ca: ca.transpose()?.unwrap_or_default(),
+            identity,
+        })
+    }
+
+    pub fn config(&self) -> anyhow::Result<Arc<ClientConfig>> {
+        let roots = self.roots()?;
         let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
             .with_safe_default_protocol_versions()
             .expect("ring knows them")

@@ -9,7 +9,7 @@ use tokio_rustls::rustls::RootCertStore;
 use tokio_rustls::rustls::pki_types::pem::{PemObject, SectionKind};
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
-use replicamq_config::{BOM, is_utf16, text_lines, trim_text};
+use replicamq_config::{BOM, Loaded, Refusal, is_utf16, text_lines, trim_text};
 
 /// No such file is longer; a wrong path may be a huge file.
 const FILE_BYTES_MAX: u64 = 4 << 20;
@@ -32,11 +32,21 @@ pub struct Unusable {
     pub cure: String,
 }
 
+impl Unusable {
+    /// Blames the key that names the file.
+    pub(super) fn refusal(&self, loaded: &Loaded, key: &str) -> Refusal {
+        let problem = format!("{key} = {}: {}", self.path.display(), self.problem);
+        loaded.refuse(key, problem, &self.cure)
+    }
+}
+
 /// One file, read.
 pub(super) struct Pem<'p> {
     role: Role,
     path: &'p Path,
     sections: Vec<(SectionKind, Vec<u8>)>,
+    /// The normalized content, for libraries that parse PEM themselves.
+    pub(super) text: String,
 }
 
 impl<'p> Pem<'p> {
@@ -75,6 +85,7 @@ impl<'p> Pem<'p> {
             role,
             path,
             sections,
+            text,
         })
     }
 

@@ -44,6 +44,8 @@ struct Acceptors {
     /// A browser that is asked for a certificate and has none gives up, so that one is asked only
     /// where it needs one.
     pages: TlsAcceptor,
+    /// Offers HTTP/2, and never asks for a certificate.
+    admin: TlsAcceptor,
     certificate: Age,
 }
 
@@ -96,15 +98,23 @@ pub fn check(loaded: &Loaded) -> Result<Option<String>, Refusal> {
     let Some(tls) = &loaded.config.tls else {
         return Ok(None);
     };
+    check_files(loaded, tls, ["tls_certificate", "tls_key", "tls_client_ca"])
+}
+
+/// Like [`check`], for files that these keys name: the certificate, its private key and the CAs.
+pub(super) fn check_files(
+    loaded: &Loaded,
+    files: &Tls,
+    [certificate, key, authorities]: [&str; 3],
+) -> Result<Option<String>, Refusal> {
     let warning = |acceptors: Acceptors| acceptors.certificate.complaint(clock::unix_ms());
-    read(tls).map(warning).map_err(|unusable| {
+    read(files).map(warning).map_err(|unusable| {
         let key = match unusable.role {
-            Role::Certificate => "tls_certificate",
-            Role::Key => "tls_key",
-            Role::Authorities => "tls_client_ca",
+            Role::Certificate => certificate,
+            Role::Key => key,
+            Role::Authorities => authorities,
         };
-        let problem = format!("{key} = {}: {}", unusable.path.display(), unusable.problem);
-        loaded.refuse(key, problem, &unusable.cure)
+        unusable.refusal(loaded, key)
     })
 }
 
@@ -150,29 +160,39 @@ impl Acceptor {
         transport: Transport,
     ) -> std::io::Result<TlsStream<TcpStream>> {
         let Acceptors {
-            programs,
-            pages,
-            certificate,
-        } = self.acceptors.get().await;
-        self.tell_age(&certificate);
+            programs, pages, ..
+        } = self.current().await;
         let acceptor = if transport.is_web() { pages } else { programs };
         acceptor.accept(stream).await
+    }
+
+    /// Does the handshake with a client of the admin port.
+    pub async fn accept_admin(&self, stream: TcpStream) -> std::io::Result<TlsStream<TcpStream>> {
+        self.current().await.admin.accept(stream).await
+    }
+
+    async fn current(&self) -> Acceptors {
+        let acceptors = self.acceptors.get().await;
+        self.tell_age(&acceptors.certificate);
+        acceptors
     }
 }
 
 fn read(files: &Tls) -> Result<Acceptors, Unusable> {
     let certificates = Pem::read(Role::Certificate, &files.certificate)?.certificates()?;
     let key = Pem::read(Role::Key, &files.key)?.key()?;
-    let with = |clients: Option<&TlsClients>| {
+    let with = |clients: Option<&TlsClients>, protocols: &[&[u8]]| {
         let builder = asking(clients)?;
         let config = builder.with_single_cert(certificates.clone(), key.clone_key());
-        let config = config.map_err(|error| mismatched(files, &error))?;
+        let mut config = config.map_err(|error| mismatched(files, &error))?;
+        config.alpn_protocols = protocols.iter().map(|name| name.to_vec()).collect();
         Ok(TlsAcceptor::from(Arc::new(config)))
     };
     let clients = files.clients.as_ref();
     Ok(Acceptors {
-        programs: with(clients)?,
-        pages: with(clients.filter(|clients| clients.are_needed))?,
+        programs: with(clients, &[])?,
+        pages: with(clients.filter(|clients| clients.are_needed), &[])?,
+        admin: with(None, &[b"h2", b"http/1.1"])?,
         certificate: Age::of(files, certificates.first()),
     })
 }

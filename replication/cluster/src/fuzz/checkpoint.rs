@@ -160,6 +160,8 @@ fn shared() -> Shared {
             node: NodeId::new("b"),
             incarnation: "b-1".to_owned(),
             token: None,
+            secondary_token: None,
+            tls: None,
             bind: ([127, 0, 0, 1], 0).into(),
             message_bytes_max: 1 << 20,
             snapshot_rate: None,

@@ -35,6 +35,8 @@ fn config(node: &str) -> LinkConfig {
         node: NodeId::new(node),
         incarnation: format!("{node}-1"),
         token: Some("secret".to_owned()),
+        secondary_token: None,
+        tls: None,
         bind: "127.0.0.1:0".parse().unwrap(),
         message_bytes_max: 8 << 20,
         snapshot_rate: None,

@@ -2,11 +2,14 @@
 
 use zookeeper_client as zk;
 
-const SASL: &str = "the server probably requires SASL, which ReplicaMQ does not support; use an ensemble that accepts clients without SASL";
+const SASL: &str = "the server probably requires SASL, or has rejected the login; check zk_sasl_user and its password";
+
+/// The start of the report of a failed TLS handshake.
+pub(super) const HANDSHAKE: &str = "the TLS handshake with ";
 
 /// The end of the warning about a failed connection attempt. A server that rejects the login is running.
 pub(super) fn remedy(failure: &str) -> &'static str {
-    if failure.contains(SASL) {
+    if failure.contains(SASL) || failure.contains(HANDSHAKE) {
         ""
     } else {
         ": start it, or correct zk_address"
@@ -28,7 +31,7 @@ pub(super) fn explain(error: &zk::Error) -> String {
 pub(super) fn explain_connect(error: &zk::Error) -> String {
     match error {
         zk::Error::NoHosts | zk::Error::ConnectionLoss => format!(
-            "{error} (if ZooKeeper is running, check that this is its plain clientPort: TLS is not supported)"
+            "{error} (if ZooKeeper is running, check the port: its secureClientPort needs zk_tls_ca, and its clientPort must be used without)"
         ),
         error => explain(error),
     }
@@ -42,7 +45,7 @@ mod tests {
     fn an_unsuitable_ensemble_is_named_as_the_cause() {
         assert!(explain(&zk::Error::Unimplemented).contains("ZooKeeper 3.5 or later"));
         assert!(explain_connect(&zk::Error::AuthFailed).contains("requires SASL"));
-        assert!(explain_connect(&zk::Error::NoHosts).contains("TLS is not supported"));
+        assert!(explain_connect(&zk::Error::NoHosts).contains("needs zk_tls_ca"));
         assert_eq!(remedy(&explain_connect(&zk::Error::AuthFailed)), "");
         assert_eq!(explain(&zk::Error::NoNode), zk::Error::NoNode.to_string());
     }

@@ -5,14 +5,14 @@ use std::time::Duration;
 use replicamq_quorum::{Epoch, NodeId, majority};
 use zookeeper_client as zk;
 
-use super::advice::explain;
+use super::advice::{explain, remedy};
 use super::run::credentials;
 use super::servers::Servers;
 use super::view::get;
 use super::znodes::{
     ClusterNode, EpochNode, MemberNode, PastRecord, Paths, Places, VoterNode, to_json,
 };
-use super::{Past, RefusedMembership, access_list};
+use super::{KeeperSecurity, Past, RefusedMembership, access_list};
 
 /// The role of a live node that a master has to fill.
 const UNFILLED: &str = "unfilled";
@@ -26,6 +26,9 @@ pub struct KeeperAccess {
     pub path: String,
     /// What the nodes use.
     pub password: Option<String>,
+    /// TLS and SASL.
+    #[doc(hidden)]
+    pub security: KeeperSecurity,
     /// How long to wait for an answer.
     pub timeout: Duration,
 }
@@ -36,6 +39,7 @@ impl std::fmt::Debug for KeeperAccess {
             .field("address", &self.address)
             .field("path", &self.path)
             .field("password", &self.password.as_ref().map(|_| "set"))
+            .field("security", &self.security)
             .field("timeout", &self.timeout)
             .finish()
     }
@@ -45,7 +49,7 @@ impl std::fmt::Debug for KeeperAccess {
 #[derive(Debug, thiserror::Error)]
 pub enum OperateError {
     /// Nobody answers, or not in time.
-    #[error("ZooKeeper at {address} does not answer ({reason}): start it, or correct zk_address")]
+    #[error("ZooKeeper at {address} does not answer ({reason}){}", remedy(.reason))]
     Unreachable {
         /// Where.
         address: String,
@@ -242,7 +246,7 @@ impl Operator {
             address: access.address.clone(),
             reason,
         };
-        let servers = Servers::new(&paths.hosts);
+        let servers = Servers::new(&paths.hosts, access.security.clone());
         servers.resolved(access.timeout).await;
         let connected = servers.connect_once(connector, access.timeout).await;
         let client = connected.map_err(unreachable)?;
@@ -453,6 +457,8 @@ mod tests {
             past: PastRecord::default(),
         };
         let member = |role: &str, store: &str| MemberNode {
+            replication_tls: None,
+            admin_tls: false,
             keyspace_format: None,
             access: None,
             disk: crate::DiskUsage::default(),

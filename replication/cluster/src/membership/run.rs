@@ -170,7 +170,7 @@ impl Runner {
             Ok(paths) => paths,
             Err(refused) => return self.tell(MembershipEvent::Refused(refused)).await,
         };
-        let servers = Servers::new(&paths.hosts);
+        let servers = Servers::new(&paths.hosts, self.config.security.clone());
         loop {
             let client = match self.replacement.take() {
                 Some(client) => client,

@@ -15,7 +15,9 @@ use tokio::time::{Instant, sleep_until, timeout};
 use zookeeper_client as zk;
 
 use super::advice::explain_connect;
+use super::security::{KeeperSecurity, probe};
 use crate::host::Host;
+use crate::tls::server_name;
 
 /// The interval between attempts while ZooKeeper may be electing its own leader.
 const ATTEMPT_EVERY: Duration = Duration::from_millis(250);
@@ -38,11 +40,14 @@ const DEFAULT_PORT: u16 = 2181;
 
 /// The servers of an ensemble.
 #[derive(Debug)]
-pub(super) struct Servers(Vec<Host>);
+pub(super) struct Servers {
+    hosts: Vec<Host>,
+    security: KeeperSecurity,
+}
 
 impl Servers {
     /// Starts to resolve `host:port,host:port`.
-    pub(super) fn new(hosts: &str) -> Self {
+    pub(super) fn new(hosts: &str, security: KeeperSecurity) -> Self {
         let runtime = Handle::current();
         let host = |server: &str| {
             let server = server.strip_prefix("tcp://").unwrap_or(server);
@@ -52,7 +57,10 @@ impl Servers {
                 Host::new(&format!("{server}:{DEFAULT_PORT}"), &runtime)
             }
         };
-        Self(hosts.split(',').map(host).collect())
+        Self {
+            hosts: hosts.split(',').map(host).collect(),
+            security,
+        }
     }
 
     /// One attempt that tries each server once. The error names the servers without an address.
@@ -61,20 +69,33 @@ impl Servers {
         connector: zk::Connector,
         time_max: Duration,
     ) -> Result<zk::Client, String> {
+        let (connector, tls) = self.security.apply(connector).await?;
         let (mut addresses, mut problems) = (Vec::new(), Vec::new());
-        for host in &self.0 {
+        for host in &self.hosts {
             match host.known() {
+                // The library verifies a certificate against the host that it connects to, so it
+                // needs the name. It panics on a name that no certificate can have.
+                Ok(_) if tls.is_some() => match server_name(&host.authority) {
+                    Ok(_) => addresses.push(format!("tcp+tls://{}", host.authority)),
+                    Err(error) => problems.push(error.to_string()),
+                },
                 Ok(known) => addresses.extend(known.iter().map(SocketAddr::to_string)),
                 Err(problem) => problems.push(problem),
             }
         }
         if !addresses.is_empty() {
             let addresses = addresses.join(",");
-            match timeout(time_max, connector.with_fail_eagerly().connect(&addresses)).await {
-                Ok(Ok(client)) => return Ok(client),
-                Ok(Err(error)) => problems.push(explain_connect(&error)),
-                Err(_) => problems.push("timed out".to_owned()),
-            }
+            let problem =
+                match timeout(time_max, connector.with_fail_eagerly().connect(&addresses)).await {
+                    Ok(Ok(client)) => return Ok(client),
+                    Ok(Err(error)) => explain_connect(&error),
+                    Err(_) => "timed out".to_owned(),
+                };
+            let probes = self.hosts.iter().map(|host| async {
+                probe(tls.clone()?, &host.authority, &host.known().ok()?).await
+            });
+            let cause = join_all(probes).await.into_iter().flatten().next();
+            problems.push(cause.unwrap_or(problem));
         }
         Err(problems.join("; "))
     }
@@ -82,7 +103,7 @@ impl Servers {
     /// Waits until every name has been looked up once, or for `time_max`.
     pub(super) async fn resolved(&self, time_max: Duration) {
         // An attempt reports what is still missing.
-        drop(timeout(time_max, join_all(self.0.iter().map(Host::addresses))).await);
+        drop(timeout(time_max, join_all(self.hosts.iter().map(Host::addresses))).await);
     }
 
     /// Tries until there is a session, and reports each failed attempt. May be cancelled.
@@ -132,7 +153,10 @@ mod tests {
     #[tokio::test]
     async fn a_silent_server_does_not_hold_up_the_next_attempt() {
         let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let servers = Servers::new(&silent.local_addr().unwrap().to_string());
+        let servers = Servers::new(
+            &silent.local_addr().unwrap().to_string(),
+            KeeperSecurity::default(),
+        );
         let connector = zk::Client::connector();
         let never_fails = |problem: &str| panic!("an attempt ended: {problem}");
         let overlapping = async {

@@ -254,7 +254,12 @@ fn info(member: MemberNode) -> MemberInfo {
         durable: member.durable(),
         replication_address: member.replication,
         client_addresses: member.clients,
-        admin_address: member.admin,
+        admin_address: if member.admin_tls {
+            format!("https://{}", member.admin)
+        } else {
+            member.admin
+        },
+        replication_tls: member.replication_tls,
         weight: member.weight,
         role: member.role,
         keyspace_format: member.keyspace_format,

@@ -207,6 +207,11 @@ pub(super) struct MemberNode {
     pub(super) disk: DiskUsage,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) access: Option<super::AccessDigest>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) replication_tls: Option<String>,
+    /// Not a scheme in `admin`, which release 0.1.0 would take for the host.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) admin_tls: bool,
 }
 
 /// A position in the log.
@@ -246,6 +251,8 @@ impl MemberNode {
             keyspace_format: Some(config.keyspace_format),
             disk: advert.disk,
             access: advert.access.clone(),
+            replication_tls: config.replication_tls.clone(),
+            admin_tls: config.admin_tls,
         }
     }
 

@@ -1,6 +1,7 @@
 //! Opens the replicated store, and replaces or resets it between two lives of a node.
 
 mod join;
+mod security;
 mod unreadable;
 
 use std::ops::ControlFlow;
@@ -21,6 +22,7 @@ use tokio::sync::RwLock;
 
 use self::join::Joined;
 pub use self::join::keeper_access;
+pub use self::security::keeper_security;
 use super::{Backend, Opening, sync_mode};
 use crate::admin::Board;
 use crate::run::Process;

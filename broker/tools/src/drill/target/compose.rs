@@ -63,6 +63,7 @@ impl Compose {
                 admin: Access {
                     address: self.published(service, ADMIN_PORT).await?,
                     token: token.clone(),
+                    tls: None,
                     authorization: None,
                 },
                 stomp: self.published(service, STOMP_PORT).await?,

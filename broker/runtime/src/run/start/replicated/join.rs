@@ -21,6 +21,7 @@ use tokio::sync::{RwLock, mpsc};
 use tonic::service::Routes;
 
 use super::checkpoint_info;
+use super::security::{keeper_security, link_tls};
 use crate::admin::Board;
 use crate::run::engine::stopped;
 use crate::run::network::{ClusterNetwork, Network};
@@ -88,7 +89,9 @@ impl Process {
             cluster: id.clone(),
             node: NodeId::new(&self.config.node),
             incarnation: self.incarnation.clone(),
-            token: self.token(),
+            token: revealed(self.config.security_token.as_ref()),
+            secondary_token: revealed(self.config.secondary_token.as_ref()),
+            tls: cluster.tls.as_ref().map(link_tls).transpose()?,
             bind,
             message_bytes_max: MESSAGE_BYTES_MAX,
             snapshot_rate: NonZeroU64::new(self.config.limits.snapshot_rate),
@@ -146,13 +149,15 @@ impl Process {
             client_addresses: config.client_addresses(),
             admin_address: authority(&config.admin),
             keyspace_format: KEYSPACE_FORMAT,
+            security: keeper_security(&cluster.zk_security),
+            replication_tls: cluster.tls.as_ref().map(|tls| tls.mode.to_string()),
+            admin_tls: config.admin_tls,
         }
     }
+}
 
-    fn token(&self) -> Option<String> {
-        let token = self.config.security_token.as_ref();
-        token.map(|token| token.reveal().to_owned())
-    }
+fn revealed(secret: Option<&Secret>) -> Option<String> {
+    secret.map(|secret| secret.reveal().to_owned())
 }
 
 /// What ZooKeeper knows of this store decides whether it counts.
@@ -215,6 +220,7 @@ pub fn keeper_access(cluster: &Cluster, timeout: Duration) -> KeeperAccess {
         address: zk_address(cluster),
         path: cluster.zk_path.clone(),
         password: password.map(str::to_owned),
+        security: keeper_security(&cluster.zk_security),
         timeout,
     }
 }
