@@ -46,7 +46,7 @@ pub(super) fn parse(text: &str, path: &Path, origins: &mut Origins) -> Result<Ke
     let broken = |error: &toml::de::Error| {
         let line = Line::at(text, error.span().unwrap_or(0..0));
         let problem = if line.is_secret() && error.message() != SECRET_EMPTY {
-            "invalid secret: it must be a quoted string".to_owned()
+            "invalid secret: it must be a quoted string, after `=`".to_owned()
         } else {
             in_words(error.message())
         };

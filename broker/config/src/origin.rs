@@ -69,11 +69,23 @@ fn floor(text: &str, at: usize) -> usize {
 
 /// Secrets stay out of terminals and logs, even when they are badly written.
 fn without_secret(line: &str) -> String {
-    match line.split_once('=') {
-        Some((key, _)) if key.contains("token") || key.contains("password") => {
-            format!("{key}{LEFT_OUT}")
-        }
-        _ => line.to_owned(),
+    let key = line.split('=').next().unwrap_or_default();
+    let lower = key.to_ascii_lowercase();
+    let Some(at) = ["token", "password"]
+        .iter()
+        .filter_map(|word| lower.find(word))
+        .min()
+    else {
+        return line.to_owned();
+    };
+    // The separator may be missing or wrong, so the key ends with its word.
+    let in_key = |c: char| c.is_alphanumeric() || matches!(c, '_' | '-');
+    let end = key.len() - key[at..].trim_start_matches(in_key).len();
+    let is_only_key = key[end..].trim_matches([' ', '\t', '"', '\'']).is_empty();
+    if is_only_key {
+        format!("{key}{LEFT_OUT}")
+    } else {
+        format!("{} {LEFT_OUT}", &key[..end])
     }
 }
 
@@ -168,5 +180,8 @@ mod tests {
     fn a_line_with_a_secret_is_cut() {
         let line = Line::at("security_token = 12345", 17..22);
         assert_eq!(line.text, "security_token = …");
+        for text in ["zk_password: 12345", "zk_password \"12345==\""] {
+            assert_eq!(Line::at(text, 11..12).text, "zk_password = …");
+        }
     }
 }

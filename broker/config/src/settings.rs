@@ -116,7 +116,10 @@ impl Config {
     fn secret_differs(&self, new: &Self, key: &str) -> bool {
         let zk_password = |config: &Self| config.cluster.as_ref()?.zk_password.clone();
         let ldap_password = |config: &Self| Some(config.authentication.ldap.clone()?.bind?.1);
+        let zk_login = |config: &Self| Some(config.cluster.as_ref()?.zk_security.sasl.clone()?.1);
         match key {
+            "secondary_token" => self.secondary_token != new.secondary_token,
+            "zk_sasl_password" => zk_login(self) != zk_login(new),
             "security_token" => self.security_token != new.security_token,
             "zk_password" => zk_password(self) != zk_password(new),
             "ldap_bind_password_file" => ldap_password(self) != ldap_password(new),

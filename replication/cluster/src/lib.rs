@@ -24,12 +24,12 @@ mod version;
 pub use convert::Malformed;
 pub use incoming::accept;
 pub use links::{LinkConfig, LinkError, LinkEvent, LinkEvents, Links};
+#[doc(hidden)]
+pub use membership::{AccessDigest, DiskUsage, KeeperCertificates, KeeperSecurity};
 pub use membership::{
     ClusterView, KeeperAccess, MemberInfo, Membership, MembershipConfig, MembershipEvent,
     OperateError, Operator, Past, Place, RefusedMembership, Standing,
 };
-#[doc(hidden)]
-pub use membership::{AccessDigest, DiskUsage, KeeperCertificates, KeeperSecurity};
 pub use processes::Named;
 pub use snapshot::{
     Checkpoint, CheckpointSource, SnapshotError, SnapshotFile, SnapshotManifest, Snapshots,
