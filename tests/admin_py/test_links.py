@@ -13,6 +13,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
+
 from brokers import Cluster, Standalone, replicamq, until
 from client import Client
 from cluster_handle import free_ports, wait_for_port
@@ -33,14 +34,16 @@ class Authority:
 
     def request(self, name, *more):
         files = self.folder / f"{name}.pem", self.folder / f"{name}.key"
-        command = ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", "365"]
+        command = ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"]
         command += ["-subj", f"/CN={self.folder.name}-{name}", "-out", files[0], "-keyout", files[1], *more]
         subprocess.run(command, check=True, capture_output=True)
         return files
 
     def issue(self, name, host="IP:127.0.0.1", usage="serverAuth,clientAuth"):
         extensions = ["basicConstraints=critical,CA:FALSE", f"subjectAltName={host}", f"extendedKeyUsage={usage}"]
-        return self.request(name, "-CA", self.ca, "-CAkey", self.key, *(f for one in extensions for f in ("-addext", one)))
+        return self.request(
+            name, "-CA", self.ca, "-CAkey", self.key, *(f for one in extensions for f in ("-addext", one))
+        )
 
     def keys(self, prefix, name, **options):
         certificate, key = self.issue(name, **options)
@@ -160,7 +163,12 @@ def test_a_cluster_adopts_tls_and_a_new_token_in_rolling_restarts(tmp_path, auth
 
     def first(node):
         certificate = authority.keys("tls", node.key("node"))
-        return {"replication_tls": "optional", "replication_tls_ca": authority.ca, "secondary_token_file": new, **certificate}
+        return {
+            "replication_tls": "optional",
+            "replication_tls_ca": authority.ca,
+            "secondary_token_file": new,
+            **certificate,
+        }
 
     def second(node):
         admin = node.key("admin").replace("tcp://", "https://")
@@ -168,7 +176,10 @@ def test_a_cluster_adopts_tls_and_a_new_token_in_rolling_restarts(tmp_path, auth
 
     def accepts(token):
         node = cluster.nodes["broker-1"].key("admin")
-        return replicamq("status", "--node", node, "--tls-ca", authority.ca, "--security-token-file", token).returncode == 0
+        return (
+            replicamq("status", "--node", node, "--tls-ca", authority.ca, "--security-token-file", token).returncode
+            == 0
+        )
 
     with Cluster(tmp_path, PATIENT) as cluster, traffic(cluster, "adoption"):
         assert not accepts(new)
@@ -203,9 +214,9 @@ def test_nodes_without_a_trusted_certificate_are_refused(secured, authority, for
         secured.restart(name)
         rejoined(secured, name)
     context = ssl.create_default_context(cafile=authority.ca)
-    with context.wrap_socket(socket.create_connection(master.address("bind")), server_hostname="127.0.0.1") as anonymous:
-        with pytest.raises(ssl.SSLError, match="(?i)certificate.required"):
-            anonymous.recv(1)
+    anonymous = context.wrap_socket(socket.create_connection(master.address("bind")), server_hostname="127.0.0.1")
+    with anonymous, pytest.raises(ssl.SSLError, match=r"(?i)certificate.required"):
+        anonymous.recv(1)
 
 
 def test_a_snapshot_is_sent_with_a_renewed_certificate(secured, authority):
@@ -213,10 +224,15 @@ def test_a_snapshot_is_sent_with_a_renewed_certificate(secured, authority):
     client = Client(master.address("stomp"))
     client.send("/queue/snapshot", os.urandom(2 << 20))
     client.close()
-    for file, key in zip(authority.issue("renewed"), ("replication_tls_certificate", "replication_tls_key"), strict=True):
+    for file, key in zip(
+        authority.issue("renewed"), ("replication_tls_certificate", "replication_tls_key"), strict=True
+    ):
         file.replace(master.key(key))
     identity = authority.issue("observer")
-    until("the new certificate is used", lambda: presented(master.address("bind"), authority, identity)[0] == "ours-renewed")
+    until(
+        "the new certificate is used",
+        lambda: presented(master.address("bind"), authority, identity)[0] == "ours-renewed",
+    )
     stop(secured, node.key("node"))
     shutil.rmtree(node.key("directory"))
     secured.restart(node.key("node"))
@@ -231,7 +247,9 @@ def test_the_admin_port_serves_https_and_explains_mistakes(start_broker, authori
     node = start_broker(toml(keys | {"tls_client_ca": authority.ca} | authority.keys("tls", "console")))
     for offered, chosen in [(["h2", "http/1.1"], "h2"), (["http/1.1"], "http/1.1"), ([], None)]:
         assert presented(node.address("admin"), authority, protocols=offered) == ("ours-console", chosen)
-    connection = http.client.HTTPSConnection("127.0.0.1", admin, context=ssl.create_default_context(cafile=authority.ca))
+    connection = http.client.HTTPSConnection(
+        "127.0.0.1", admin, context=ssl.create_default_context(cafile=authority.ca)
+    )
     connection.request("GET", "/api/v1/status", headers={"Authorization": "Bearer admin"})
     assert json.load(connection.getresponse())["node"] == "alone"
     connection.close()
@@ -241,20 +259,30 @@ def test_the_admin_port_serves_https_and_explains_mistakes(start_broker, authori
     assert replicamq("queue", "list", "--node", url + "/", "--tls-ca", authority.ca).returncode == 0
     assert node.command("status", "--tls-ca", authority.ca).returncode == 0
     assert "--tls-ca names the CA" in replicamq("status", "--node", url, "--tls-ca", foreign.ca).stderr
-    assert "not valid for name" in replicamq("status", "--node", f"https://localhost:{admin}", "--tls-ca", authority.ca).stderr
+    assert (
+        "not valid for name"
+        in replicamq("status", "--node", f"https://localhost:{admin}", "--tls-ca", authority.ca).stderr
+    )
     assert f"write {url}" in replicamq("status", "--node", f"127.0.0.1:{admin}").stderr
 
 
 @pytest.fixture(scope="module")
 def zookeeper(tmp_path_factory, authority):
     """The plain and the TLS port of a server that demands SASL, and a client certificate with TLS."""
-    jars = [Path("/usr/share/java", f"{name}.jar") for name in ("zookeeper", "slf4j-simple", "netty-codec", "netty-resolver")]
+    jars = [
+        Path("/usr/share/java", f"{name}.jar")
+        for name in ("zookeeper", "slf4j-simple", "netty-codec", "netty-resolver")
+    ]
     if not all(jar.exists() for jar in jars):
         not_tested("ZooKeeper or Netty is not installed")
     folder = tmp_path_factory.mktemp("zookeeper")
     plain, secure = free_ports(2)
-    (folder / "identity.pem").write_text("".join(file.read_text() for file in authority.issue("zookeeper", "DNS:localhost")))
-    (folder / "jaas.conf").write_text('Server { org.apache.zookeeper.server.auth.DigestLoginModule required user_mq="sasl-secret"; };\n')
+    (folder / "identity.pem").write_text(
+        "".join(file.read_text() for file in authority.issue("zookeeper", "DNS:localhost"))
+    )
+    (folder / "jaas.conf").write_text(
+        'Server { org.apache.zookeeper.server.auth.DigestLoginModule required user_mq="sasl-secret"; };\n'
+    )
     settings = {
         "tickTime": 500,
         "dataDir": folder / "data",
@@ -271,8 +299,14 @@ def zookeeper(tmp_path_factory, authority):
     }
     (folder / "zoo.cfg").write_text("".join(f"{key}={value}\n" for key, value in settings.items()))
     command = ["java", "-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", ":".join(map(str, jars))]
-    command += [f"-Djava.security.auth.login.config={folder}/jaas.conf", "org.apache.zookeeper.server.ZooKeeperServerMain"]
-    with (folder / "log").open("wb") as log, subprocess.Popen([*command, folder / "zoo.cfg"], stdout=log, stderr=log) as server:
+    command += [
+        f"-Djava.security.auth.login.config={folder}/jaas.conf",
+        "org.apache.zookeeper.server.ZooKeeperServerMain",
+    ]
+    with (
+        (folder / "log").open("wb") as log,
+        subprocess.Popen([*command, folder / "zoo.cfg"], stdout=log, stderr=log) as server,
+    ):
         try:
             wait_for_port(secure, server)
             yield plain, secure
