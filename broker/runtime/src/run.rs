@@ -75,6 +75,17 @@ struct Process {
     damaged: bool,
 }
 
+fn log_admin_port(address: SocketAddr, advertised: &Address, is_tls: bool) {
+    let reachable = if is_tls {
+        format!("https://{}", advertised.authority())
+    } else if address.ip().is_unspecified() {
+        advertised.authority()
+    } else {
+        address.to_string()
+    };
+    tracing::info!(%address, "admin listening on {address}; query it with `replicamq status --node {reachable}`");
+}
+
 /// Runs a broker until it is told to stop.
 pub(crate) async fn serve(
     mut config: Config,
@@ -99,14 +110,7 @@ pub(crate) async fn serve(
             tls.clone().filter(|_| config.admin_tls),
         )?);
         tasks.spawn(Arc::clone(controls.admin.monitor()).pulse());
-        let reachable = if config.admin_tls {
-            format!("https://{}", listen.advertised.authority())
-        } else if address.ip().is_unspecified() {
-            listen.advertised.authority()
-        } else {
-            address.to_string()
-        };
-        tracing::info!(%address, "admin listening on {address}; query it with `replicamq status --node {reachable}`");
+        log_admin_port(address, &listen.advertised, config.admin_tls);
     }
     if config.cluster.is_some() {
         tasks.spawn(controls.admin.clone().watch_digest());
