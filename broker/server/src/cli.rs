@@ -16,6 +16,7 @@ use tokio::runtime::Builder;
 
 use replicamq::host;
 use replicamq_config as config;
+use replicamq_tools::inspect::{clients, scheduled, topic};
 use replicamq_tools::{
     bench, check, client, drill, durable, queue, reload, status, terminal, transactions,
 };
@@ -51,7 +52,11 @@ enum Command {
     Status(status::StatusArgs),
     Check(check::CheckArgs),
     Queue(queue::QueueArgs),
+    Topic(topic::TopicArgs),
     Durable(durable::DurableArgs),
+    Connection(clients::ConnectionArgs),
+    Consumer(clients::ConsumerArgs),
+    Scheduled(scheduled::ScheduledArgs),
     Transactions(transactions::TransactionsArgs),
     Cluster(cluster::ClusterArgs),
     Bench(bench::BenchArgs),
@@ -117,6 +122,10 @@ pub(crate) fn dispatch() -> anyhow::Result<ExitCode> {
         Command::Check(args) => on_one_thread(check::check(args)),
         Command::Queue(args) => on_one_thread(queue::queue(args)),
         Command::Durable(args) => on_one_thread(durable::durable(args)),
+        Command::Topic(args) => on_one_thread(topic::topic(args)),
+        Command::Connection(args) => on_one_thread(clients::connection(args)),
+        Command::Consumer(args) => on_one_thread(clients::consumer(args)),
+        Command::Scheduled(args) => on_one_thread(scheduled::scheduled(args)),
         Command::Transactions(args) => on_one_thread(transactions::transactions(args)),
         Command::Cluster(args) => on_one_thread(cluster::cluster(args)),
         Command::Bench(args) => on_one_thread(bench::bench(args)),

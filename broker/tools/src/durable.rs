@@ -2,14 +2,18 @@
 
 use anyhow::bail;
 use clap::{Args, Subcommand};
-use replicamq_proto::admin::v1::{DurableStatus, OperateRequest, QueueAction};
+use replicamq_core::DestinationKind;
+use replicamq_proto::admin::v1::{
+    CreateDurableRequest, DurableStatus, OperateRequest, QueueAction,
+};
 use serde_json::json;
 
-use crate::status::{NodeArgs, durables, operate};
+use crate::inspect::{Client, Common, named};
+use crate::status::{NodeArgs, call, durables, operate};
 use crate::terminal;
 use replicamq_transport::clock;
 
-/// List and delete durable topic subscriptions.
+/// List, create and delete durable topic subscriptions.
 ///
 /// A topic keeps each message until every durable subscription has consumed it. An abandoned subscription fills the store
 /// and eventually blocks producers. The policy setting `forget_durable_after` deletes such subscriptions automatically.
@@ -27,7 +31,34 @@ pub struct DurableArgs {
 #[derive(Debug, Subcommand)]
 enum Command {
     List(ListArgs),
+    Create(CreateArgs),
     Delete(DeleteArgs),
+}
+
+/// Create an inactive durable subscription.
+///
+/// It collects the topic's messages until its client subscribes with the same client id, name, topic and selector.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  replicamq durable create invoices orders --client-id billing --selector \"amount > 0\"")]
+struct CreateArgs {
+    /// The name of the subscription
+    name: String,
+
+    /// The topic, without wildcards; created if it does not exist
+    topic: String,
+
+    /// The client id that owns the subscription
+    #[arg(long, value_name = "ID")]
+    client_id: String,
+
+    /// Only messages that match this JMS selector
+    #[arg(long, value_name = "CONDITION")]
+    selector: Option<String>,
+
+    #[command(flatten)]
+    common: Common,
 }
 
 /// List durable subscriptions, largest backlog first.
@@ -75,6 +106,7 @@ struct DeleteArgs {
 pub async fn durable(args: DurableArgs) -> anyhow::Result<()> {
     let lines = match args.command {
         Command::List(args) => list(&args).await?,
+        Command::Create(args) => return create(args).await,
         Command::Delete(args) => vec![delete(args).await?],
     };
     terminal::print(&lines)
@@ -99,6 +131,21 @@ async fn list(args: &ListArgs) -> anyhow::Result<Vec<String>> {
         vec![json!(objects).to_string()]
     } else {
         table(&answer.durables, clock::unix_ms())
+    })
+}
+
+async fn create(args: CreateArgs) -> anyhow::Result<()> {
+    let name = args.name;
+    let request = CreateDurableRequest {
+        client_id: args.client_id,
+        name: name.clone(),
+        topic: named(DestinationKind::Topic, &args.topic)?.1,
+        selector: args.selector.unwrap_or_default(),
+    };
+    let created = call(&args.common.node.access()?, request, Client::create_durable).await?;
+    args.common.print(&created, |created| match created.count {
+        0 => vec![format!("The durable subscription {name} exists already.")],
+        _ => vec![format!("Created durable subscription {name}.")],
     })
 }
 
@@ -130,6 +177,10 @@ fn object(one: &DurableStatus) -> serde_json::Value {
         "depth": one.depth,
         "consumers": one.consumers,
         "left_ms": one.left_ms,
+        "connection": one.connection,
+        "in_flight": one.in_flight,
+        "enqueued": one.enqueued,
+        "dequeued": one.dequeued,
     })
 }
 

@@ -8,6 +8,7 @@ pub mod check;
 pub mod client;
 pub mod drill;
 pub mod durable;
+pub mod inspect;
 pub mod queue;
 pub mod reload;
 pub mod status;

@@ -4,11 +4,17 @@ mod list;
 mod work;
 
 use clap::{Args, Subcommand};
+use replicamq_core::DestinationKind::Queue;
 
+use crate::inspect::browse::{BrowseArgs, browse};
+use crate::inspect::dead_letters::{DeadLettersArgs, dead_letters};
+use crate::inspect::destination::Target;
+use crate::inspect::send::Outgoing;
 use crate::status::NodeArgs;
+pub(crate) use work::id_selector;
 use work::{Chosen, Work};
 
-/// List and manage queues, and move, copy, retry or delete their messages.
+/// List, inspect and manage queues, and browse, send, move, copy, retry or delete their messages.
 ///
 /// Producers and consumers keep running. Messages in flight to a consumer are skipped. Messages are moved in atomic batches
 /// of a few hundred, so each is in either the source or the target after a failure. Run an interrupted command again.
@@ -16,6 +22,7 @@ use work::{Chosen, Work};
 #[command(after_help = "\
 Examples:
   replicamq queue list
+  replicamq queue show orders
   replicamq queue move orders orders.old --selector \"region = 'north'\" --dry-run
   replicamq queue retry
   replicamq queue purge orders --config /etc/replicamq/node.toml")]
@@ -27,6 +34,30 @@ pub struct QueueArgs {
 #[derive(Debug, Subcommand)]
 enum Command {
     List(list::ListArgs),
+    /// Show a queue's numbers, rates and consumers, and why its messages are not moving
+    #[command(after_help = "\
+Examples:
+  replicamq queue show orders
+  replicamq queue show orders --json | jq -r '.stalls[].code'")]
+    Show(Target),
+    /// Create a queue.
+    ///
+    /// Like any queue, it is deleted again when it has been empty and unused for the `forget_after` of its policy.
+    #[command(after_help = "\
+Examples:
+  replicamq queue create orders")]
+    Create(Target),
+    Browse(BrowseArgs),
+    /// Send one message through the admin port.
+    ///
+    /// The command returns when the message is committed. It fails if the queue stays full for two seconds.
+    #[command(after_help = "\
+Examples:
+  replicamq queue send orders 'two pizzas' --property table:int=7
+  replicamq queue send orders --file order.json --delay 10m
+  replicamq queue send orders --entry item=pizza --entry count:int=2")]
+    Send(Box<Outgoing>),
+    DeadLetters(DeadLettersArgs),
     Purge(PurgeArgs),
     Move(MoveArgs),
     Copy(CopyArgs),
@@ -172,6 +203,11 @@ struct DeleteArgs {
 pub async fn queue(args: QueueArgs) -> anyhow::Result<()> {
     let (work, node) = match args.command {
         Command::List(args) => return list::list(&args).await,
+        Command::Show(target) => return target.show(Queue).await,
+        Command::Create(target) => return target.create(Queue).await,
+        Command::Browse(args) => return browse(args).await,
+        Command::Send(outgoing) => return outgoing.send(Queue).await,
+        Command::DeadLetters(args) => return dead_letters(args).await,
         Command::Purge(args) => (Work::purge(args.queue, &args.chosen), args.node),
         Command::Move(args) => (Work::moving(args.queue, args.to, &args.chosen), args.node),
         Command::Copy(args) => (Work::copying(args.queue, args.to, &args.chosen), args.node),

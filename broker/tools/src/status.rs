@@ -13,6 +13,7 @@ use clap::Args;
 use replicamq_transport::tls::Trust;
 use tokio::time::sleep;
 
+pub(crate) use ask::call::call;
 pub(crate) use ask::health;
 pub(crate) use ask::reload;
 pub use ask::{Access, AskError, ask, durables, operate, transactions, transfer};

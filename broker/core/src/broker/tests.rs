@@ -29,6 +29,7 @@ mod full;
 mod groups;
 mod harness;
 mod identity;
+mod inspect;
 mod jms_clients;
 mod kept;
 mod model;

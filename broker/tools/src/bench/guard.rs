@@ -46,6 +46,7 @@ pub(super) async fn look(args: &BenchArgs, queue: &str) -> anyhow::Result<()> {
         must_exist: false,
         durable: None,
         describe: false,
+        selector: None,
     });
     let first = async {
         loop {

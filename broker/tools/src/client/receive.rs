@@ -100,6 +100,10 @@ pub struct BrowseArgs {
     #[arg(value_parser = destination)]
     destination: String,
 
+    /// Only messages that match this JMS selector
+    #[arg(long, value_name = "CONDITION")]
+    selector: Option<String>,
+
     /// Stop after this many messages
     #[arg(long, short = 'n', value_name = "N")]
     count: Option<NonZeroU64>,
@@ -193,6 +197,7 @@ pub async fn receive(mut args: ReceiveArgs) -> anyhow::Result<()> {
         must_exist: false,
         durable: args.durable.clone(),
         describe: true,
+        selector: None,
     });
     let print = |message: &Frame| {
         if topic {
@@ -415,6 +420,7 @@ pub async fn browse(args: BrowseArgs) -> anyhow::Result<()> {
         must_exist: true,
         durable: None,
         describe: true,
+        selector: args.selector.clone(),
     });
     let count = args.count.map_or(u64::MAX, NonZeroU64::get);
     let mut printed = 0;

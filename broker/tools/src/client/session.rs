@@ -104,6 +104,7 @@ pub struct Subscription {
     pub durable: Option<String>,
     /// Asks the broker to render every body that it can, and to name its type.
     pub describe: bool,
+    pub selector: Option<String>,
 }
 
 impl Subscription {
@@ -121,6 +122,9 @@ impl Subscription {
             if self.must_exist {
                 frame.push("must-exist", "true");
             }
+        }
+        if let Some(selector) = &self.selector {
+            frame.push("selector", selector);
         }
         if let Some(name) = &self.durable {
             frame.push("activemq.subscriptionName", name);

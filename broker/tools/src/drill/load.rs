@@ -128,6 +128,7 @@ impl Load {
                 must_exist: false,
                 durable: None,
                 describe: false,
+                selector: None,
             });
             session.flush().await?;
             let consumer = Consumer {

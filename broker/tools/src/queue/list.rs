@@ -1,61 +1,42 @@
 //! `replicamq queue list`: the queues of the cluster, without its nodes.
 
 use clap::Args;
+use replicamq_core::DestinationKind::Queue;
 
-use crate::status::{Destination, NodeArgs, Report, ask};
-use crate::terminal::{self, bytes, table};
+use crate::inspect::Common;
+use crate::inspect::destination::Search;
+use crate::status::ask;
+use crate::terminal;
 
 /// List queues with their depth, size, consumers and state.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
   replicamq queue list
+  replicamq queue list --search orders --sort depth --max 10
   replicamq queue list --json | jq -r '.[] | select(.consumers == 0) | .name'
 
 IN FLIGHT counts messages delivered but not yet acknowledged. WAITING counts producers blocked by flow control.")]
 pub(super) struct ListArgs {
     #[command(flatten)]
-    node: NodeArgs,
+    search: Search,
 
-    /// Print a JSON array
-    #[arg(long)]
-    json: bool,
+    #[command(flatten)]
+    common: Common,
 }
 
-pub(super) async fn list(args: &ListArgs) -> anyhow::Result<()> {
-    let report = Report::from(ask(&args.node.access()?, false).await?);
-    if !report.incomplete.is_empty() {
-        terminal::remark(&format!("incomplete: {}", report.incomplete));
-    }
-    let queues = report.destinations.into_iter();
-    let queues: Vec<Destination> = queues.filter(|one| one.kind == "queue").collect();
-    let lines = if args.json {
-        vec![serde_json::to_string(&queues)?]
+pub(super) async fn list(ListArgs { search, common }: &ListArgs) -> anyhow::Result<()> {
+    let access = common.node.access()?;
+    let queues = if search.is_default() {
+        // The status also works without a master, and with release 0.1.0.
+        let mut status = ask(&access, false).await?;
+        if !status.incomplete.is_empty() {
+            terminal::remark(&format!("incomplete: {}", status.incomplete));
+        }
+        status.destinations.retain(|one| one.kind == Queue.as_str());
+        status.destinations
     } else {
-        table(&HEADINGS, &queues.iter().map(row).collect::<Vec<_>>())
+        search.find(&access, Queue).await?
     };
-    terminal::print(&lines)
-}
-
-const HEADINGS: [&str; 7] = [
-    "NAME",
-    "DEPTH",
-    "BYTES",
-    "IN FLIGHT",
-    "CONSUMERS",
-    "WAITING",
-    "STATE",
-];
-
-fn row(queue: &Destination) -> Vec<String> {
-    let state = if queue.is_paused { "paused" } else { "open" };
-    vec![
-        queue.name.clone(),
-        queue.depth.to_string(),
-        bytes(queue.bytes),
-        queue.in_flight.to_string(),
-        queue.consumers.to_string(),
-        queue.waiting.to_string(),
-        state.to_owned(),
-    ]
+    common.print(&queues, |queues| search.table(Queue, queues))
 }

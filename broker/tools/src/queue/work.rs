@@ -28,6 +28,10 @@ pub(super) struct Chosen {
     #[arg(long, value_name = "MESSAGE-ID", conflicts_with = "selector")]
     id: Option<String>,
 
+    /// Only the message at this position, which `queue browse` shows
+    #[arg(long, value_name = "N", conflicts_with = "max", value_parser = clap::value_parser!(u64).range(..u64::MAX))]
+    position: Option<u64>,
+
     /// Only the first COUNT messages
     #[arg(long, value_name = "COUNT")]
     max: Option<u64>,
@@ -41,10 +45,14 @@ impl Chosen {
     fn selector(&self) -> String {
         match (&self.selector, &self.id) {
             (Some(selector), _) => selector.clone(),
-            (None, Some(id)) => format!("JMSMessageID = '{}'", id.replace('\'', "''")),
+            (None, Some(id)) => id_selector(id),
             (None, None) => String::new(),
         }
     }
+}
+
+pub(crate) fn id_selector(id: &str) -> String {
+    format!("JMSMessageID = '{}'", id.replace('\'', "''"))
 }
 
 /// One command.
@@ -75,6 +83,10 @@ impl Work {
         self.request.selector = chosen.selector();
         self.request.messages_max = chosen.max.unwrap_or(u64::MAX);
         self.request.dry_run = chosen.dry_run;
+        if let Some(position) = chosen.position {
+            (self.request.next, self.request.end) = (position, position + 1);
+            self.request.messages_max = 1;
+        }
         self
     }
 
@@ -233,6 +245,7 @@ mod tests {
         Chosen {
             selector: None,
             id: None,
+            position: None,
             max: None,
             dry_run: false,
         }

@@ -1,5 +1,7 @@
 //! The question, over gRPC.
 
+pub(super) mod call;
+
 use std::path::Path;
 use std::time::Duration;
 
