@@ -113,7 +113,7 @@ async function refresh() {
   } else if (!content) {
     showBanner("This node does not answer. The page will update when it is back. The other nodes serve the same console.", true);
   } else if (response.status === 503 && !byId("reason")) {
-    showBanner(`Waiting for a master. ${page.getElementById("reason").textContent}`, true);
+    showBanner("Waiting for a master. The values below are out of date, and will update when a master is elected.", true);
   } else {
     morph(byId("content"), content);
     document.title = page.title;
@@ -168,27 +168,39 @@ on("click", "dialog [data-cancel]", (_, event) => {
   byId("dialog").close();
 });
 
+function post(form, extra = []) {
+  const body = new URLSearchParams([...new FormData(form), ...extra]);
+  return load(form.action, { method: "POST", body }).catch(() => ({}));
+}
+
 on("submit", "#prompt", async (form, event) => {
   event.preventDefault();
-  const button = form.querySelector("button");
+  const button = form.querySelector("button:last-of-type");
+  const isInDialog = Boolean(form.closest("dialog"));
   button.disabled = true;
-  const body = new URLSearchParams(new FormData(form));
-  const { response, page } = await load(form.action, { method: "POST", body }).catch(() => ({}));
+  let { response, page } = await post(form);
+  // Closing the dialog stops a long operation. A last request turns its counts into an outcome.
+  const unfinished = page?.querySelector("#prompt[data-continue]");
+  if (unfinished && isInDialog && !form.closest("dialog[open]")) ({ response, page } = await post(unfinished, [["stop", "1"]]));
   const prompt = page?.getElementById("prompt");
   if (response?.redirected) {
     location.assign(new URL(response.url).pathname === LOGIN ? location.href : response.url);
-  } else if (form.closest("dialog:not([open])")) {
-    // Closing the dialog stops a long operation.
-    location.reload();
-  } else if (prompt) {
-    if (!form.closest("dialog")) form.remove();
-    showPrompt(prompt);
-  } else {
+    return;
+  }
+  if (!prompt) {
     const alert = form.querySelector("[role=alert]");
     const unknown = "The node did not answer, so the action may or may not have happened. Check before you repeat it.";
     alert.textContent = page?.getElementById("reason")?.textContent ?? unknown;
     alert.hidden = false;
     button.disabled = false;
+    form.removeAttribute("data-continue");
+  }
+  if (isInDialog || unfinished) {
+    form.remove();
+    showPrompt(prompt ?? form);
+  } else if (prompt) {
+    form.replaceWith(prompt);
+    prompt.querySelector("[autofocus]")?.focus();
   }
 });
 

@@ -17,6 +17,10 @@ pub(super) async fn submit(cx: &Context, form: &Params) -> Result<Reply, HttpErr
     let back = Link::local(cx.here.get("back"));
     let kind = prompt::kind(cx);
     let result = match action.name {
+        _ if form.has("stop", "1") => {
+            let outcome = Progress::of(form).outcome(cx, form);
+            Ok((outcome.cut_short("You stopped the operation."), back))
+        }
         "purge" | "delete" | "move" | "copy" | "retry" => {
             let mut progress = Progress::of(form);
             match progress.advance(cx, form).await {
@@ -27,11 +31,8 @@ pub(super) async fn submit(cx: &Context, form: &Params) -> Result<Reply, HttpErr
                 }
                 Err(error) if progress.sums.done == 0 => Err(error),
                 Err(error) => {
-                    let mut outcome = progress.outcome(cx, form);
                     let reason = format!("The operation then failed: {}.", error.message);
-                    outcome.lines.push(reason);
-                    outcome.is_complete = false;
-                    Ok((outcome, back))
+                    Ok((progress.outcome(cx, form).cut_short(&reason), back))
                 }
             }
         }

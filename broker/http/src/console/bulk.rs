@@ -91,11 +91,13 @@ impl Progress {
         time: Duration,
     ) -> Result<(), AdminError> {
         let deadline = clock::now() + time;
-        while !self.sums.is_done && clock::now() < deadline {
+        loop {
             (request.next, request.end) = (self.sums.next, self.sums.end);
             self.add(cx.admin.operate(request.clone()).await?);
+            if self.sums.is_done || clock::now() >= deadline {
+                return Ok(());
+            }
         }
-        Ok(())
     }
 
     pub(super) fn outcome(&self, cx: &Context, form: &Params) -> Outcome {

@@ -17,7 +17,7 @@ const WIDTH: f64 = 1000.0;
 const HEIGHT: f64 = 100.0;
 
 /// A chart shows the shortest of these spans that holds its samples.
-const SPANS_MINUTES: [u64; 8] = [1, 2, 4, 10, 20, 30, 60, 120];
+const SPANS_MINUTES: [u64; 9] = [1, 2, 3, 4, 6, 8, 10, 15, 20];
 
 /// A series: its label, its CSS class and its value in a sample.
 type Measure = (&'static str, &'static str, fn(&wire::Sample) -> f64);

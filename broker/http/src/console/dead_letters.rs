@@ -61,12 +61,12 @@ async fn groups(cx: &Context, name: &str) -> Result<Page, HttpError> {
     let (destination, _) = destinations::find(cx, "queue", name).await?;
     let deadline = messages::scan_deadline(cx);
     let mut groups = BTreeMap::<String, wire::DeadLetterGroup>::new();
-    let (mut from, mut is_done) = (0, false);
-    while !is_done && groups.len() < GROUPS_MAX && clock::now() < deadline {
+    let mut from = 0;
+    let is_done = loop {
         let queue = messages::address(cx);
         let request = wire::DeadLettersRequest { queue, from };
         let part = cx.admin.dead_letters(request).await?;
-        (from, is_done) = (part.next, part.is_done);
+        from = part.next;
         for group in part.groups {
             if let Some(known) = groups.get_mut(&group.selector) {
                 known.count += group.count;
@@ -76,7 +76,10 @@ async fn groups(cx: &Context, name: &str) -> Result<Page, HttpError> {
                 groups.insert(group.selector.clone(), group);
             }
         }
-    }
+        if part.is_done || groups.len() >= GROUPS_MAX || clock::now() >= deadline {
+            break part.is_done;
+        }
+    };
     let mut groups: Vec<_> = groups.into_values().collect();
     groups.sort_by_key(|group| Reverse(group.count));
     let content = ByCause {

@@ -80,7 +80,9 @@ pub(super) fn duration(ms: impl Number) -> String {
 /// As in `5 min ago` and `in 2 h`.
 pub(super) fn relative(time_ms: impl Number) -> String {
     let (now, then) = (clock::unix_ms(), time_ms.get());
-    match now.abs_diff(then) / 1000 * 1000 {
+    let distance = now.abs_diff(then);
+    let precision = if distance < 60_000 { 1000 } else { 60_000 };
+    match distance / precision * precision {
         0 => "now".to_owned(),
         distance if then < now => format!("{} ago", duration(distance)),
         distance => format!("in {}", duration(distance)),

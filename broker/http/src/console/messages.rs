@@ -127,7 +127,7 @@ async fn scan(cx: &Context) -> Result<wire::BrowseResponse, AdminError> {
         ..Default::default()
     };
     let mut missing = table::ROWS;
-    while missing > 0 && !found.is_done && clock::now() < deadline {
+    loop {
         let request = wire::BrowseRequest {
             queue: address(cx),
             selector: cx.here.get("selector").to_owned(),
@@ -139,8 +139,10 @@ async fn scan(cx: &Context) -> Result<wire::BrowseResponse, AdminError> {
         missing = missing.saturating_sub(part.messages.len().try_into().unwrap_or(u32::MAX));
         found.messages.extend(part.messages);
         (found.next, found.is_done) = (part.next, part.is_done);
+        if missing == 0 || found.is_done || clock::now() >= deadline {
+            return Ok(found);
+        }
     }
-    Ok(found)
 }
 
 async fn requested(cx: &Context, body_bytes_max: u32) -> Result<wire::MessageDetail, HttpError> {

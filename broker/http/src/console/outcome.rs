@@ -33,6 +33,12 @@ impl Outcome {
         }
     }
 
+    pub(super) fn cut_short(mut self, reason: &str) -> Self {
+        self.is_complete = false;
+        self.lines.push(reason.to_owned());
+        self
+    }
+
     pub(super) fn redirect(mut self, admin: &AdminHandle, next: &Link) -> Response {
         let mut chars_max = JSON_BYTES_MAX;
         let json = loop {

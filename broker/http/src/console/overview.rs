@@ -30,6 +30,12 @@ struct Nodes<'a> {
     totals: Option<wire::BrokerTotals>,
 }
 
+impl Nodes<'_> {
+    fn has_discards(&self) -> bool {
+        self.status.discarded.iter().any(|one| one.count > 0)
+    }
+}
+
 pub(super) async fn overview(cx: &Context) -> Result<Page, HttpError> {
     let request = wire::ListDestinationsRequest {
         kind: "queue".to_owned(),
@@ -96,6 +102,17 @@ fn with_alert(mut page: Page, status: &wire::StatusResponse) -> Page {
 
 fn is_clustered(status: &wire::StatusResponse) -> bool {
     status.zookeeper != "standalone"
+}
+
+/// The page that helps with a problem, and the text of the link.
+fn help(problem: &wire::Problem) -> Option<(Link, &'static str)> {
+    let (page, label) = match problem.code.as_str() {
+        "dead_letters" => ("dead-letters", "View dead letters"),
+        "producers_blocked" => ("connections", "View connections"),
+        "frequent_elections" | "replica_lagging" | "disk_short" => ("nodes", "View nodes"),
+        _ => return None,
+    };
+    Some((Link::to(page), label))
 }
 
 /// The label and the CSS class of a member's role.

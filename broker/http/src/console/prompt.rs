@@ -121,9 +121,10 @@ pub(super) async fn show(cx: &Context) -> Result<Page, HttpError> {
     Ok(prompt.page())
 }
 
+/// The kind of destination that the action applies to. Most actions exist only for queues.
 pub(super) fn kind(cx: &Context) -> &'static str {
-    match cx.here.get("kind") {
-        "topic" => "topic",
+    match (cx.here.get("do"), cx.here.get("kind")) {
+        ("create" | "delete-destination", "topic") => "topic",
         _ => "queue",
     }
 }

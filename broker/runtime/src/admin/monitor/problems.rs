@@ -252,10 +252,10 @@ impl Problems {
             self.add(INFO, "memory_near_limit", summary, remedy);
         }
         if totals.dead_letters > 0 {
-            let summary = format!(
-                "{} message(s) wait in dead-letter queues.",
-                totals.dead_letters
-            );
+            let summary = match totals.dead_letters {
+                1 => "1 message waits in a dead-letter queue.".to_owned(),
+                count => format!("{count} messages wait in dead-letter queues."),
+            };
             let remedy = "See why they failed, then retry or delete them.";
             self.add(WARNING, "dead_letters", summary, remedy);
         }
