@@ -165,6 +165,13 @@ def test_changes_and_denials_are_audited_with_user_address_and_count(guarded, na
     assert [line["count"] for line in audit(guarded, action="delete messages", user="admin") if name in line["object"]] == [count]
 
 
+@pytest.mark.parametrize(("audit_filter", "is_logged"), [("", True), (",audit=off", False)])
+def test_audit_lines_ignore_the_log_level(start_broker, audit_filter, is_logged):
+    broker = start_broker(f'log = "error,replicamq::run=info{audit_filter}"')
+    assert broker.request("PUT", "/api/v1/queues/a").status == 200
+    assert ("create destination" in broker.log()) == is_logged
+
+
 def test_text_from_a_client_cannot_forge_an_audit_line(broker):
     broker.request("PUT", "/api/v1/queues/a%0AFORGED%1B%5B2J")
     assert r"a\nFORGED\u{1b}[2J" in broker.log()

@@ -3,6 +3,7 @@
 use std::io::{self, Write};
 
 use anyhow::{Context, anyhow};
+use tracing_subscriber::filter::ParseError;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{EnvFilter, Registry, fmt, reload};
@@ -15,16 +16,27 @@ pub(crate) struct Filter(reload::Handle<EnvFilter, Registry>);
 
 impl Filter {
     pub(crate) fn replace(&self, filter: &str) {
-        let filter = EnvFilter::try_new(filter).map_err(anyhow::Error::from);
+        let filter = parse(filter).map_err(anyhow::Error::from);
         if let Err(error) = filter.and_then(|filter| Ok(self.0.reload(filter)?)) {
             tracing::error!("cannot change the log filter: {error}");
         }
     }
 }
 
+/// Audit lines and the generated console password are logged at every level except `off`, unless the filter names them.
+fn parse(filter: &str) -> Result<EnvFilter, ParseError> {
+    if filter
+        .split(',')
+        .any(|word| word.eq_ignore_ascii_case("off"))
+    {
+        return EnvFilter::try_new(filter);
+    }
+    EnvFilter::try_new(format!("audit=info,console_password=warn,{filter}"))
+}
+
 /// Starts logging; once in a process. The filter was checked with the configuration.
 pub(crate) fn start(filter: &str, format: LogFormat) -> anyhow::Result<Filter> {
-    let filter = EnvFilter::try_new(filter).context("read the log filter")?;
+    let filter = parse(filter).context("read the log filter")?;
     let has_color = terminal::watched();
     let (filter, handle) = reload::Layer::new(filter);
     let registry = Registry::default().with(filter);
