@@ -388,6 +388,26 @@ fn words_for_later_are_taken_out_of_the_properties() {
     );
 }
 
+/// Java decodes overlong UTF-8, so each of these names would be `JMSXUserID` to a consumer.
+#[test]
+fn no_encoding_of_the_user_id_property_is_stored() {
+    for (first, is_removed) in [
+        (&b"J"[..], true),
+        (b"\xc1\x8a", true),
+        (b"\xe0\x81\x8a", true),
+        (b"\xc1\x8b", false),
+    ] {
+        let length = u16::try_from(first.len() + 9).unwrap().to_be_bytes();
+        let entry = [&length, first, b"MSXUserID", b"\x09\0\x04root"].concat();
+        let sent = Message {
+            marshalled_properties: Some(properties(&[entry])),
+            ..full(MessageType::Text)
+        };
+        let (stored, _) = sent.into_stored().unwrap();
+        assert_eq!(stored.properties.is_empty(), is_removed, "{first:?}");
+    }
+}
+
 #[test]
 fn a_message_that_others_could_not_read_is_refused() {
     let broken = Message {
