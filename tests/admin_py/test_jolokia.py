@@ -175,8 +175,9 @@ def test_names_that_collide_are_never_confused(jolokia, stomp, name):
 def test_a_pattern_reads_thousands_of_queues(start_broker):
     node = start_broker('store = "memory"')
     jolokia, count = Jolokia(node), 3_000
-    add = {"type": "exec", "mbean": jolokia.broker, "operation": "addQueue"}
-    assert {one["status"] for one in jolokia.post([{**add, "arguments": [f"q.{n}"]} for n in range(count)])} == {200}
+    with closing(Client(node.address("stomp"))) as stomp:
+        for first in range(0, count, 100):
+            stomp.send(",".join(f"q.{number}" for number in range(first, first + 100)), "one")
     assert len(jolokia.read(jolokia.queue("q.*"), "QueueSize")) == count
     assert len(value_of(jolokia.get(f"read/{jolokia.broker}/Queues", "maxCollectionSize=5"))) == 5
 

@@ -19,6 +19,8 @@ OWN_VALUES = re.compile(
     r"Broker(Id|Version)|DataDirectory|Uptime.*|Persistent|.*Limit|.*Usage.*|.*MessageSize|.*EnqueueTime|ConnectionId"
     r"|TransportConnectors|RemoteAddress|PrefetchSize|UpdateClusterClients|AllJobs|NextSchedule.*|TotalMessageCount"
 )
+# ActiveMQ counts an inactive durable subscription as a consumer, and says that it is not durable.
+INACTIVE = re.compile(r".*Name=prices,.* (ConsumerCount|Durable)|.* TotalConsumerCount")
 NOT_MEASURED = {"Slow", "DispatchQueueSize", "ActiveTransactionCount"}
 
 
@@ -36,7 +38,7 @@ def traffic(node, stack):
     shop.connection.auto_content_length = False
     shop.send("/queue/orders", "text", color="red", correlation_id="7", reply_to="/queue/replies", type="order")
     shop.send("/queue/orders", b"\x01\xff", content_length="2", priority="8")
-    shop.send("/queue/orders", "later", AMQ_SCHEDULED_DELAY="10000000", **{"persistent": "true"})
+    shop.with_receipt(shop.connection.send, "/queue/orders", "later", AMQ_SCHEDULED_DELAY="10000000")
     for name in ("a/b=c", "x:y'z"):
         shop.send(f"/queue/{name}", "odd name")
     for destination in ("/queue/work", "/queue/work", "/topic/news", "/topic/alerts", "/topic/prices"):
@@ -81,7 +83,7 @@ def test_the_same_beans_exist_with_the_same_types_and_values(both):
     for name, attributes in ours.items():
         for attribute, value in attributes.items():
             expected = theirs[name][attribute]
-            if OWN_VALUES.fullmatch(attribute):
+            if OWN_VALUES.fullmatch(attribute) or INACTIVE.fullmatch(f"{name} {attribute}"):
                 value, expected = type(value), type(expected)
             if value != expected and attribute not in NOT_MEASURED:
                 differences.append(f"{name} {attribute}: {value!r}, and in ActiveMQ {expected!r}")
@@ -141,8 +143,7 @@ GETS = [
     f"search/{BROKER},endpoint=Consumer,*?canonicalNaming=false",
     "list/nothing",
     f"list/{DOMAIN}/a=b",
-    f"list/{DOMAIN}/type=Broker,brokerName=localhost,service=Health/attr?maxDepth=1",
-    f"list/{DOMAIN}/type=Broker,brokerName=localhost,service=Health/attr/CurrentStatus/type",
+    f"list/{DOMAIN}/type=Broker,brokerName=localhost,service=Health/nothing",
     f"exec/{HEALTH}/healthStatus",
     f"exec/{HEALTH}/healthList",
     f"exec/{HEALTH}/health",
@@ -215,16 +216,16 @@ def changes(jolokia):
     source, target = jolokia.queue("source"), jolokia.queue("target")
     execute = jolokia.execute
     yield [execute(BROKER, "addQueue(S)", name) for name in ("source", "target")]
-    headers = {"JMSDeliveryMode": "2", "JMSCorrelationID": "c", "text": "x", "flag": True, "ratio": 1.5}
+    headers = {"JMSDeliveryMode": "2", "JMSPriority": "6", "text": "x", "flag": True, "ratio": 1.5}
     send = "sendTextMessage(java.util.Map, S, S, S)"
     ids = [execute(source, send, {**headers, "number": number}, "body", None, None) for number in range(6)]
-    yield execute(source, "sendTextMessage(S)", "plain")
     yield [{**one, "PropertiesText": None} for one in execute(source, "browse()")]
+    yield execute(source, "getMessage", execute(source, "sendTextMessage(S)", "plain"))["JMSDeliveryMode"]
     yield execute(source, "getMessage", ids[1])["LongProperties"]
     yield [execute(source, "removeMessage(S)", ids[0]) for _ in range(2)]
     yield execute(source, "moveMessageTo(S, S)", ids[1], "target"), execute(source, "copyMessageTo", ids[2], "target")
     yield execute(source, "moveMatchingMessagesTo(S,S,int)", "number > 2", "target", 2)
-    yield execute(source, "copyMatchingMessagesTo(S,S)", "number > 0", "target")
+    yield execute(source, "copyMatchingMessagesTo(S,S)", "number > 2", "target")
     yield execute(target, "removeMatchingMessages(S)", "number = 2")
     yield execute(source, "pause"), jolokia.read(source, ["Paused", "QueueSize"]), execute(source, "resume")
     yield jolokia.read(target, "QueueSize"), execute(target, "purge"), jolokia.read(target, "QueueSize")

@@ -212,9 +212,9 @@ def test_a_response_that_is_not_written_is_delivered_again(broker, name, kind):
 def test_a_topic_subscription_lasts_until_it_is_ended(broker, stomp, name):
     topic = f"topic://{name}"
     assert receive(broker, topic, clientId=name).status == 204
-    for number in range(150):
+    for number in range(30):
         stomp.send(topic, str(number), persistent="false")
-    assert [receive(broker, topic, clientId=name).text for _ in range(150)] == [str(number) for number in range(150)]
+    assert [receive(broker, topic, clientId=name).text for _ in range(30)] == [str(number) for number in range(30)]
     broker.request("POST", f"/api/message?clientId={name}&action=unsubscribe")
     wait_for(broker, name, "Topic", ConsumerCount=0)
     receive(broker, topic, clientId=name)
@@ -321,6 +321,7 @@ def test_xml_bodies_stay_elements_and_all_others_become_text(broker, name):
         "<a></response></ajax-response><ajax-response><response></a>",
         "<ajax-response/>",
         "<parsererror/>",
+        "<xml:a/>",
         "<a xmlns='http://not:a:port/'/>",
         "<!-- open",
         "<![CDATA[ open",

@@ -153,8 +153,11 @@ fn rewrite(body: &str) -> Option<String> {
 
 /// Writes a tag without its closing bracket, and adds the prefixes that it declares.
 fn start_tag(out: &mut String, tag: &BytesStart<'_>, prefixes: &mut Vec<String>) -> Option<()> {
-    let (prefix, _) =
-        split_name(tag.name().0).filter(|(_, local)| !FORBIDDEN_ELEMENTS.contains(local))?;
+    let (prefix, local) = split_name(tag.name().0)?;
+    // Chromium rejects the prefix `xml` on an element.
+    if prefix == Some("xml") || FORBIDDEN_ELEMENTS.contains(&local) {
+        return None;
+    }
     out.extend(["<", tag.name().0]);
     let mut used = Vec::from_iter(prefix);
     // Two prefixes may stand for one namespace, so prefixed attributes need distinct local names.

@@ -1,6 +1,6 @@
 //! The management beans that exist, under ActiveMQ's names, and the search for those that match a name.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use replicamq::host::{AdminError, AdminHandle};
 use replicamq_proto::admin::v1 as wire;
@@ -19,6 +19,9 @@ const SUBSCRIBER_KEYS: [&str; 4] = [
     "consumerId",
 ];
 const CONNECTION_KEYS: [&str; 3] = ["connectorName", "connectionViewType", "connectionName"];
+
+/// With more connections than this, one call for all consumers is cheaper than a call for each connection.
+const CONNECTION_CALLS_MAX: usize = 16;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Class {
@@ -306,16 +309,12 @@ pub(super) async fn subscribers(
     admin: &AdminHandle,
     destination: Option<&wire::DestinationStatus>,
 ) -> Result<Vec<Subscriber>, AdminError> {
-    let mut filter = wire::ListConsumersRequest::default();
-    if let Some(one) = destination {
-        (filter.kind, filter.name) = (one.kind.clone(), one.name.clone());
-    }
-    let durables = match &*filter.kind {
-        "queue" => Vec::new(),
+    let durables = match destination {
+        Some(one) if one.kind == "queue" => Vec::new(),
         _ => lists::durables(admin, "").await?,
     };
     let (mut all, mut of_durables) = (Vec::new(), BTreeMap::new());
-    for consumer in lists::consumers(admin, filter).await? {
+    for consumer in consumers(admin, destination).await? {
         if consumer.durable.is_empty() {
             all.push(Subscriber {
                 consumer,
@@ -329,5 +328,47 @@ pub(super) async fn subscribers(
         let consumer = of_durables.remove(&(durable.connection, durable.name.clone()));
         Subscriber::of_durable(durable, consumer)
     }));
+    Ok(all)
+}
+
+/// A list that is filtered by destination names each consumer after that destination. The bean of a consumer with a
+/// wildcard is named after the wildcard, so the consumers of the connections found are listed again.
+async fn consumers(
+    admin: &AdminHandle,
+    destination: Option<&wire::DestinationStatus>,
+) -> Result<Vec<wire::ConsumerStatus>, AdminError> {
+    let everywhere = wire::ListConsumersRequest::default;
+    let Some(one) = destination else {
+        return lists::consumers(admin, everywhere()).await;
+    };
+    let (kind, name) = (one.kind.clone(), one.name.clone());
+    let found = lists::consumers(
+        admin,
+        wire::ListConsumersRequest {
+            kind,
+            name,
+            ..everywhere()
+        },
+    )
+    .await?;
+    let connections: BTreeSet<_> = found.iter().map(|one| one.connection).collect();
+    if connections.len() > CONNECTION_CALLS_MAX {
+        return lists::consumers(admin, everywhere()).await;
+    }
+    let mut all = Vec::new();
+    for connection in connections {
+        match lists::consumers(
+            admin,
+            wire::ListConsumersRequest {
+                connection,
+                ..everywhere()
+            },
+        )
+        .await
+        {
+            Err(AdminError::NotFound(_)) => {}
+            listed => all.extend(listed?),
+        }
+    }
     Ok(all)
 }

@@ -45,7 +45,7 @@ const TYPED_PROPERTIES: [(&str, &str); 8] = [
 pub(super) enum Shape {
     /// A list of JMX composites.
     Composites,
-    /// The same by message id.
+    /// The same by message id, without bodies.
     Table,
     /// The first composite, or null.
     Single,
@@ -59,6 +59,7 @@ pub(super) async fn browse(
     selector: String,
     shape: Shape,
 ) -> Result<Value, Failure> {
+    let is_table = matches!(shape, Shape::Table);
     let mut request = wire::BrowseRequest {
         queue,
         selector,
@@ -68,7 +69,7 @@ pub(super) async fn browse(
         } else {
             MESSAGES_MAX
         },
-        body_bytes_max: BODY_BYTES_MAX,
+        body_bytes_max: if is_table { 0 } else { BODY_BYTES_MAX },
     };
     let (mut messages, mut bytes) = (Vec::new(), 0);
     while request.limit > 0 && bytes < BROWSED_BYTES_MAX {
@@ -82,6 +83,9 @@ pub(super) async fn browse(
         };
         request.from = page.next;
         messages.extend(page.messages);
+    }
+    for message in messages.iter_mut().filter(|_| is_table) {
+        message.body = None;
     }
     let mut free = CONTENT_BYTES_MAX;
     Ok(match shape {

@@ -189,8 +189,10 @@ impl Request {
                     names => echo["attribute"] = json!(names),
                 }
             }
-            Command::Write(name) => echo["mbean"] = name.canonical().into(),
-            Command::Search(name) => echo["mbean"] = self.options.spell(name).into(),
+            Command::Search(name) if !name.is_pattern() => {
+                echo["mbean"] = self.options.spell(name).into();
+            }
+            Command::Search(name) | Command::Write(name) => echo["mbean"] = name.canonical().into(),
             Command::Exec(call) => {
                 echo["mbean"] = call.bean.canonical().into();
                 echo["operation"] = json!(call.operation);
