@@ -51,7 +51,7 @@ mod tests {
         for alphabet in alphabets {
             let pieces: Vec<&str> = alphabet.split('|').collect();
             for _ in 0..5_000 {
-                let count = random.next_u32() % 7;
+                let count = random.random_range(0..7);
                 let rest = (0..count).map(|_| *pieces.choose(&mut random).unwrap());
                 let text: String = [pieces[0]].into_iter().chain(rest).collect();
                 super::identity(text.as_bytes());

@@ -62,6 +62,7 @@ mod tests {
         let member = |name: &str, client_addresses: &str| {
             let info = MemberInfo {
                 keyspace_format: None,
+                access: None,
                 disk: replicamq_cluster::DiskUsage::default(),
                 replication_address: String::new(),
                 client_addresses: client_addresses.to_owned(),
