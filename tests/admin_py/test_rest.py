@@ -237,6 +237,17 @@ def test_permissions_roles_and_owners_apply(guarded, name):
     assert receive(guarded, topic, login=False).status == guarded.get("/amq", login=False).status == 401
 
 
+def test_a_subscription_ends_when_its_user_loses_the_right(tmp_path, name):
+    shop, topic = ("shop", "secret"), f"topic://shop.{name}"
+    with with_users(tmp_path) as node:
+        receive(node, topic, login=shop, clientId=name)
+        assert send(node, topic, "pending").status == 200
+        (tmp_path / "groups.properties").write_text("shops=billing\n")
+        until("the groups are read again", lambda: send(node, topic, "pending", shop).status == 403)
+        assert receive(node, topic, login=shop, clientId=name).status == 403
+        wait_for(node, f"shop.{name}", "Topic", ConsumerCount=0)
+
+
 @pytest.mark.parametrize("headers", FORGED)
 def test_forged_requests_neither_send_nor_receive(broker, name, headers):
     send(broker, f"queue://{name}", "kept")
