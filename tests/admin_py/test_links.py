@@ -193,7 +193,7 @@ def test_a_cluster_adopts_tls_and_a_new_token_in_rolling_restarts(tmp_path, auth
         roll(cluster, lambda _: {"secondary_token_file": None})
         assert (accepts(old), accepts(new)) == (False, True)
     for node in cluster.nodes.values():
-        assert not re.search("security_token|TLS handshake|without TLS|the-next-token", node.log())
+        assert not re.search("refused a node|refused by another|TLS handshake|the-next-token", node.log())
 
 
 def test_nodes_without_a_trusted_certificate_are_refused(secured, authority, foreign):
