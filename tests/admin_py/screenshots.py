@@ -126,7 +126,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("path", type=Path)
     parser.add_argument("--all", action="store_true")
-    parser.add_argument("--seconds", type=int, default=100, help="how long the load fills the charts")
+    parser.add_argument("--seconds", type=int, default=95, help="how long the load fills the charts")
     options = parser.parse_args()
     with tempfile.TemporaryDirectory() as folder, Cluster(Path(folder)) as cluster, launch() as browser:
         cluster.complete()
@@ -141,7 +141,7 @@ def main() -> None:
                 for name, variant in VARIANTS.items():
                     every_page(log_in(browser, node, **variant), str(options.path / name))
             else:
-                log_in(browser, node).page.screenshot(path=options.path, full_page=True)
+                log_in(browser, node, viewport={"width": 1360, "height": 1040}).page.screenshot(path=options.path)
 
 
 if __name__ == "__main__":
