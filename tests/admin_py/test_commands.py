@@ -179,7 +179,8 @@ def test_a_sent_message_reaches_a_consumer_with_its_fields(node, connect, name):
         "--time-to-live",
         "1h",
     ]
-    sent = ask(node, "queue", "send", name, "--file", "-", *options, stdin="zwei Pizzen 🍕")
+    login = ["--user", "admin", "--password", "admin"]
+    sent = ask(node, "queue", "send", name, "--file", "-", *options, *login, stdin="zwei Pizzen 🍕")
     text(node, "queue", "send", name, "--entry", "count:long=2", "--entry", 'tags:list=["a",1]')
     entries = ask(node, "queue", "browse", name)[1]["body"]["entries"]
     assert entries == [
@@ -305,9 +306,10 @@ def test_dead_letters_are_grouped_and_retried_by_group(node, connect, name):
 
 def test_scheduled_messages_are_listed_and_deleted(node, connect, name):
     client = connect()
-    client.send(name, "later", AMQ_SCHEDULED_DELAY="7200000", AMQ_SCHEDULED_PERIOD="60000", AMQ_SCHEDULED_REPEAT="3")
+    plan = {"AMQ_SCHEDULED_DELAY": "7200000", "AMQ_SCHEDULED_PERIOD": "60000", "AMQ_SCHEDULED_REPEAT": "3"}
+    client.with_receipt(client.connection.send, name, "later", headers=plan)
     text(node, "queue", "send", name, "sooner", "--delay", "1h")
-    client.send(name, "last", AMQ_SCHEDULED_DELAY="9000000")
+    text(node, "queue", "send", name, "last", "--delay", "3h")
     jobs = ask(node, "scheduled", "list")
     assert [(job["destination"], job["repeat"]) for job in jobs] == [(f"/queue/{name}", repeat) for repeat in (0, 3, 0)]
     assert ask(node, "scheduled", "list", "--max", 2) == jobs[:2]

@@ -9,6 +9,7 @@ pub(crate) const KIND: u8 = b'd';
 
 /// Written when the subscription is made and with every batch that moves it.
 #[derive(Clone, PartialEq, prost::Message)]
+#[expect(clippy::struct_excessive_bools, reason = "a stored record")]
 pub(crate) struct Record {
     #[prost(string, tag = "1")]
     pub(crate) client_id: String,
@@ -48,6 +49,9 @@ pub(crate) struct Record {
     /// The user who created it, if permission rules applied. Release 0.1.0 ignores this field.
     #[prost(string, tag = "21")]
     pub(crate) owner: String,
+    /// An operator created it, without knowing the client's protocol. Release 0.1.0 ignores this field.
+    #[prost(bool, tag = "22")]
+    pub(crate) is_provisioned: bool,
 }
 
 pub(crate) fn key(durable: u32) -> NumberKey {
@@ -88,6 +92,7 @@ mod tests {
             let record = Record {
                 client_id, name, topic, acknowledged, dispatched, selector, no_local, shared, left_ms,
                 collection, activemq_selector: shared, pending: Some(acknowledged), owner: "u".to_owned(),
+                is_provisioned: no_local,
             };
             let value = Bytes::from(record.encode_to_vec());
             prop_assert_eq!(parse(&key(durable), value), Ok((durable, record)));

@@ -8,7 +8,7 @@ use crate::api::refusal::Refusal;
 use crate::broker::Broker;
 use crate::broker::boot::Beside;
 use crate::keyspace::{durable, failure, format, mark};
-use crate::selector::Selector;
+use crate::selector::{Selector, as_written};
 use crate::state::connection::{Connection, Source};
 use crate::state::discard::DiscardReason;
 use crate::state::outbox::Safe;
@@ -222,8 +222,11 @@ impl Broker {
         match &self.feeds[key].owner {
             Owner::Queue(_) | Owner::Shared(_) => false,
             Owner::Durable(durable) => {
+                // A STOMP session adds a prefix, which must not cost the messages collected for its client.
+                let is_as_provisioned = durable.record.is_provisioned
+                    && as_written(&durable.record.selector) == as_written(&terms.selector_text());
                 durable.topic == topic
-                    && durable.selector.as_ref() == terms.selector
+                    && (durable.selector.as_ref() == terms.selector || is_as_provisioned)
                     && durable.record.no_local == terms.no_local
             }
         }

@@ -109,6 +109,7 @@ impl Broker {
             selector: terms.selector_text(),
             activemq_selector: terms.has_activemq_selector(),
             left_ms: self.now_ms,
+            is_provisioned: true,
             ..durable::Record::default()
         };
         self.make_durable(record, topic, (terms.selector, None));
