@@ -2,12 +2,15 @@
 
 import base64
 import json
+import subprocess
 import time
+from pathlib import Path
 
 import pytest
 
-from brokers import Standalone, replicamq, until
+from brokers import WAIT_SECONDS, Standalone, replicamq, until
 from client import Client
+from logins import CLASS_PATH
 
 POLICIES = """
 populate_jmsx_user_id = true
@@ -151,6 +154,23 @@ def test_a_large_body_is_cut_or_left_out(node, connect, name):
             len(body),
             limit < len(body),
         ]
+
+
+def test_the_bodies_of_the_java_client_are_decoded(node, name):
+    program, url = Path(__file__).with_name("SendBodies.java"), "tcp://{}:{}".format(*node.address("openwire"))
+    subprocess.run(["java", "-cp", CLASS_PATH, program, url, name], check=True, timeout=2 * WAIT_SECONDS)
+    shown = [message["body"] for message in ask(node, "queue", "browse", name)]
+    assert shown[:7] == shown[7:], "compression makes no difference"
+    short, large, data, entries, stream, serialized, _ = shown[:7]
+    assert (short["text"], base64.b64decode(data["data"])) == ("a\0é🍕", b"\0\xff\2")
+    assert (large["text"][:6], len(large["text"]), large["length"]) == ("large ", 4096, 1_200_006)
+    assert entries["entries"] == [{"name": "price", "type": "double", "value": "1.5"}]
+    assert [(one["type"], one["value"]) for one in stream["entries"]] == [("int", "7"), ("string", "seven")]
+    assert base64.b64decode(serialized["data"]).startswith(b"\xac\xed")
+    left_out = [message["body"] for message in ask(node, "queue", "browse", name, "--body-bytes", 0)]
+    assert [one["kind"] for one in left_out] == ["text", "text", "bytes", "map", "stream", "object", "empty"] * 2
+    assert not any(one["text"] or one["data"] or one["entries"] for one in left_out)
+    assert left_out[8]["length"] == large["length"]
 
 
 @pytest.mark.parametrize("persistent", ["true", "false"])

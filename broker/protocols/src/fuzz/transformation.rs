@@ -4,6 +4,7 @@ use bytes::Bytes;
 use replicamq_core::{Content, MessageView};
 use replicamq_proto::store::v1::{BodyType, Format, Header, Message};
 
+use crate::local::Preview;
 use crate::transform::{self, HEADER, Transformation, Wanted, transform_sent};
 
 const NAMES: [&str; 4] = [
@@ -16,6 +17,7 @@ const NAMES: [&str; 4] = [
 /// A SEND is transformed into a readable message or keeps its body, and any stored body is rendered or
 /// refused.
 pub fn transformation(data: &[u8]) {
+    preview(data);
     let body = Bytes::copy_from_slice(data);
     for name in NAMES {
         let mut message = Message {
@@ -52,6 +54,22 @@ pub fn transformation(data: &[u8]) {
             {
                 serde_json::from_slice::<serde::de::IgnoredAny>(&text).expect("it is JSON");
             }
+        }
+    }
+}
+
+/// The preview of any stored body stays within its limit.
+fn preview(data: &[u8]) {
+    let bytes_max = data.len() / 2;
+    for body_type in [BodyType::Text, BodyType::Bytes, BodyType::Map] {
+        for compressed in [false, true] {
+            let message = Message {
+                format: Format::Openwire.into(),
+                body_type: body_type.into(),
+                compressed,
+                ..Message::default()
+            };
+            assert!(Preview::of(&message, data, bytes_max).content.len() <= bytes_max);
         }
     }
 }
