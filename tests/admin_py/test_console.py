@@ -542,14 +542,12 @@ def test_live_updates_leave_the_user_alone(console, client, name):
     refreshed(console)
     assert page.evaluate("getSelection().toString()") == "3"
 
-    requests = []
-    page.evaluate("Object.defineProperty(document, 'hidden', {value: true, configurable: true})")
-    page.evaluate("document.dispatchEvent(new Event('visibilitychange'))")
-    page.on("request", lambda request: requests.append(request.url))
+    changed = "document.dispatchEvent(new Event('visibilitychange'))"
+    page.evaluate(f"Object.defineProperty(document, 'hidden', {{value: true, configurable: true}}); {changed}")
+    page.evaluate("const real = fetch; window.calls = 0; window.fetch = (...all) => (calls++, real(...all)); null")
     page.clock.run_for(60_000)
-    page.evaluate("getSelection().empty(); delete document.hidden")
-    assert requests == []
-    page.evaluate("document.dispatchEvent(new Event('visibilitychange'))")
+    assert page.evaluate("calls") == 0
+    page.evaluate(f"getSelection().empty(); delete document.hidden; {changed}")
     expect(page.locator("td.number").first).to_have_text("4")
 
 

@@ -62,15 +62,24 @@ pub(super) async fn overview(cx: &Context) -> Result<Page, HttpError> {
         deepest,
         elections: &elections[..elections.len().min(SUMMARY_ROWS as usize)],
     };
-    let page = Page::live(Section::Overview, "Overview", &content);
-    Ok(with_alert(page, &status))
+    let mut page = Page::live(Section::Overview, "Overview", &content);
+    // The list of problems has the reason and the remedy.
+    if status.master.is_empty() {
+        "Waiting for a master.".clone_into(&mut page.alert);
+    }
+    Ok(page)
 }
 
 pub(super) async fn nodes(cx: &Context) -> Result<Page, HttpError> {
     let (status, totals) = tokio::join!(status(cx), totals(cx));
     let status = &status?;
-    let page = Page::live(Section::Nodes, "Nodes", &Nodes { cx, status, totals });
-    Ok(with_alert(page, status))
+    let mut page = Page::live(Section::Nodes, "Nodes", &Nodes { cx, status, totals });
+    page.alert = if status.master.is_empty() {
+        format!("There is no master. {}", text::sentence(&status.no_master))
+    } else {
+        text::sentence(&status.incomplete)
+    };
+    Ok(page)
 }
 
 async fn status(cx: &Context) -> Result<wire::StatusResponse, HttpError> {
@@ -89,15 +98,6 @@ async fn totals(cx: &Context) -> Option<wire::BrokerTotals> {
 async fn patience<T, E>(call: impl Future<Output = Result<T, E>>) -> Option<T> {
     let answer = tokio::time::timeout(std::time::Duration::from_secs(2), call).await;
     answer.ok()?.ok()
-}
-
-fn with_alert(mut page: Page, status: &wire::StatusResponse) -> Page {
-    if status.master.is_empty() {
-        page.alert = format!("There is no master. {}", text::sentence(&status.no_master));
-    } else if !status.incomplete.is_empty() {
-        page.alert = text::sentence(&status.incomplete);
-    }
-    page
 }
 
 fn is_clustered(status: &wire::StatusResponse) -> bool {
