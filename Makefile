@@ -18,7 +18,7 @@ export PYTHONDONTWRITEBYTECODE := 1
 export PATH := $(CACHE)/tools/bin:$(PATH)
 CARGO := deploy/with-rocksdb cargo
 PYTHON := $(CACHE)/venv/bin/python
-CARGO_DENY := 0.20.2
+CARGO_DENY := 0.19.0
 CARGO_FUZZ := 0.13.2
 
 # Where `demo KEEP=1` and `cluster-up` put their cluster.
@@ -168,7 +168,13 @@ docs: ## the crates' documentation, warnings denied
 deny: ## licences, sources, bans and, where the advisory database can be fetched, advisories
 	@if ! cargo deny --version >/dev/null 2>&1; then
 	    echo "Installing cargo-deny $(CARGO_DENY) into $(CACHE)/tools, once"
-	    CARGO_TARGET_DIR=$(CACHE)/tools-target cargo install --debug --locked --root $(CACHE)/tools cargo-deny@$(CARGO_DENY)
+	    if command -v micromamba >/dev/null && micromamba create --yes --quiet --prefix $(CACHE)/cargo-deny \
+	        --override-channels --channel conda-forge cargo-deny=$(CARGO_DENY); then
+	        mkdir -p $(CACHE)/tools/bin
+	        ln -sf $(CACHE)/cargo-deny/bin/cargo-deny $(CACHE)/tools/bin/
+	    else
+	        CARGO_TARGET_DIR=$(CACHE)/tools-target cargo install --debug --locked --root $(CACHE)/tools cargo-deny@$(CARGO_DENY)
+	    fi
 	fi
 	if cargo deny fetch db; then
 	    cargo deny --locked check
