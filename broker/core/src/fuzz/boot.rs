@@ -108,6 +108,7 @@ fn durable_record(input: &mut Input<'_>) -> durable::Record {
         left_ms: input.number(),
         collection: input.bool().then(|| input.number_u32()),
         activemq_selector: false,
+        is_provisioned: false,
         pending: None,
     }
 }

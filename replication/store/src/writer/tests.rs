@@ -105,7 +105,7 @@ fn told(sync: SyncMode) -> (Vec<StoreEvent>, Fill) {
         batch: Bytes::from_static(b"batch"),
     };
     run(sync, vec![entry], |disk| {
-        disk.0.store(true, Ordering::Release)
+        disk.0.store(true, Ordering::Release);
     })
 }
 

@@ -84,7 +84,7 @@ async fn a_client_ends_when_its_users_groups_change() {
 async fn one_user_cannot_take_every_slot() {
     let fixture = Fixture::new().await;
     let admitted = |user| {
-        (0..)
+        (0..1_000_000)
             .take_while(|number| fixture.add(&identity(user, Api::Rest, *number)).is_ok())
             .count()
     };
