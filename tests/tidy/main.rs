@@ -50,6 +50,11 @@ const MAY_DEPEND: &[(&str, &[&str], &[&str])] = &[
         &["rand", "rustix", "tokio", "tonic"],
     ),
     (
+        "http",
+        &["config", "core", "proto", "transport"],
+        &["prost", "rand", "tokio"],
+    ),
+    (
         "simulation",
         &["core", "log", "node", "proto", "quorum"],
         &["prost"],

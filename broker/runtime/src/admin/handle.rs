@@ -80,6 +80,9 @@ impl From<Status> for AdminError {
             Code::NotFound => Self::NotFound(message),
             Code::PermissionDenied => Self::Denied(message),
             Code::Unavailable => Self::Unavailable(message),
+            Code::Unimplemented => Self::Forwarding(Box::new(Status::unimplemented(
+                "the master runs an older release without this call: finish the upgrade",
+            ))),
             _ => Self::Forwarding(Box::new(status)),
         }
     }

@@ -226,7 +226,7 @@ fn a_stall_follows_the_consumers() {
     let mut harness = filled(Limits::default(), "ABC");
     assert_eq!(stalls(&harness), [Stall::NoConsumer { messages: 3 }]);
     consume(&mut harness, 1, |one| {
-        one.selector = Some("a = 'b'".to_owned())
+        one.selector = Some("a = 'b'".to_owned());
     });
     assert!(matches!(
         stalls(&harness)[..],
