@@ -4,7 +4,7 @@ import base64
 import json
 import re
 import subprocess
-from urllib.parse import quote
+from urllib.parse import quote, urlencode
 
 import jsonschema
 import pytest
@@ -12,6 +12,8 @@ from openapi_spec_validator import validate
 
 from brokers import until
 from client import Client
+
+FORM = {"Content-Type": "application/x-www-form-urlencoded"}
 
 
 class Api:
@@ -176,6 +178,12 @@ def test_scheduled_messages_are_listed_and_deleted(start_broker):
         ("GET", "/queues", "serach=x", None, 400, "search"),
         ("GET", "/queues/{name}/messages", "selector=a+%3D", None, 400, "selector"),
         ("POST", "/queues/{name}/purge", "", {"selecter": "a = 1"}, 400, "selector"),
+        ("POST", "/queues/{name}/purge", "dry_run=true", None, 400, "query string"),
+        ("POST", "/queues/{name}/purge", "", {"selector": "a =="}, 400, "selector"),
+        ("POST", "/queues/{name}/pause", "", {"dry_run": True}, 400, "dry_run"),
+        ("POST", "/purge-scheduled", "", {"dry_run": True}, 400, "dry_run"),
+        ("DELETE", "/queues/{name}", "dry_run=true", None, 400, "query string"),
+        ("DELETE", "/durables", "name=x", {"dry_run": True}, 400, "no body"),
         ("POST", "/queues/{name}/purge", "", {"limit": 0}, 400, "limit"),
         ("POST", "/queues/{name}/purge", "", "{", 400, "JSON"),
         ("POST", "/queues/{name}/move", "", {}, 400, "`to`"),
@@ -187,6 +195,27 @@ def test_a_bad_request_is_explained_and_changes_nothing(api, name, method, templ
     api.send(name, "kept")
     assert words in api(method, template, name, query=query, body=body, status=status)["error"]
     assert api.texts(name) == ["kept"]
+
+
+@pytest.mark.parametrize(
+    ("form", "text"),
+    [
+        ('{"url":"http://x/?a=1&type=pdf"}', '{"url":"http://x/?a=1&type=pdf"}'),
+        ("see http://x/?a=1&destination=paris", "see http://x/?a=1&destination=paris"),
+        ("color=red&body=caf%E9+au+lait", "café au lait"),
+        ("body=caf%C3%A9%3D%2B", "café=+"),
+    ],
+)
+def test_a_body_sent_over_rest_is_stored_intact(api, name, form, text):
+    assert api.node.request("POST", f"/api/message?destination=/queue/{name}", form, FORM).status == 200
+    assert api.texts(name) == [text]
+
+
+@pytest.mark.parametrize("prefix", ["/queue/", "queue://"])
+def test_the_console_sends_to_a_prefixed_name(api, name, prefix):
+    form = urlencode({"kind": "topic", "name": prefix + name, "format": "text", "text": "typed"})
+    assert api.node.request("POST", "/admin/send", form, FORM).status == 200
+    assert api.texts(name) == ["typed"]
 
 
 def test_a_missing_queue_is_not_created(api, name):

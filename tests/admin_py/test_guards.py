@@ -125,7 +125,7 @@ def test_an_exposed_port_gets_a_generated_password_once(private_network, start_b
         ("POST", "/purge-scheduled", None, "otto"),
         ("DELETE", "/queues/{}", None, "ada"),
         ("DELETE", "/durables?client_id=c&name=n", None, "ada"),
-        ("POST", "/transactions/x/commit", None, "ada"),
+        ("POST", "/transactions/XID:%5B7,globalId=0a,branchId=%5D/commit", None, "ada"),
         ("POST", "/transfer", {}, "ada"),
         ("POST", "/reload", {}, "ada"),
     ],

@@ -12,7 +12,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::Answer;
-use super::extract::{Params, Payload, Segments, page_size};
+use super::extract::{Nothing, Params, Payload, Segments, page_size};
 use crate::App;
 use crate::error::HttpError;
 use crate::guard::Auth;
@@ -87,7 +87,7 @@ macro_rules! kind {
                 put, path = $one, tag = $kind, params(("name" = String, Path)),
                 responses((status = OK, description = "It exists", body = Affected)),
             )]
-            async fn $create(Auth(admin): Auth, Segments(name): Segments<String>) -> Answer<Affected> {
+            async fn $create(Auth(admin): Auth, Segments(name): Segments<String>, _: Payload<Nothing>) -> Answer<Affected> {
                 Ok(Json(admin.create_destination(named(name)).await?))
             }
 
@@ -96,7 +96,7 @@ macro_rules! kind {
                 delete, path = $one, tag = $kind, params(("name" = String, Path)),
                 responses((status = OK, description = "The number of deleted messages", body = Affected)),
             )]
-            async fn $delete(Auth(admin): Auth, Segments(name): Segments<String>) -> Answer<Affected> {
+            async fn $delete(Auth(admin): Auth, Segments(name): Segments<String>, _: Payload<Nothing>) -> Answer<Affected> {
                 Ok(Json(admin.delete_destination(named(name)).await?))
             }
 

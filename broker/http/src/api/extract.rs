@@ -1,6 +1,7 @@
 //! Extractors whose rejections have the API's error body.
 
 use axum::extract::{FromRequest, FromRequestParts, Path, Query, Request};
+use axum::http::header;
 use axum::http::request::Parts;
 use bytes::Bytes;
 use serde::Deserialize;
@@ -16,11 +17,16 @@ const PAGE_MAX: u32 = 10_000;
 /// The variable segments of the path.
 pub(super) struct Segments<T>(pub(super) T);
 
-/// The query string.
+/// The query string. The request must have no body.
 pub(super) struct Params<T>(pub(super) T);
 
-/// A JSON body, whatever its content type. An empty body is an empty object.
+/// A JSON body, whatever its content type. An empty body is an empty object. The request must have no query string.
 pub(super) struct Payload<T>(pub(super) T);
+
+/// The payload of a change that takes no options, so that one such as `dry_run` is refused instead of ignored.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Nothing {}
 
 impl<T: DeserializeOwned + Send> FromRequestParts<App> for Segments<T> {
     type Rejection = HttpError;
@@ -36,6 +42,14 @@ impl<T: DeserializeOwned> FromRequestParts<App> for Params<T> {
     type Rejection = HttpError;
 
     async fn from_request_parts(parts: &mut Parts, _: &App) -> Result<Self, HttpError> {
+        let length = parts.headers.get(header::CONTENT_LENGTH);
+        if length.is_some_and(|length| length != "0")
+            || parts.headers.contains_key(header::TRANSFER_ENCODING)
+        {
+            return Err(HttpError::bad_request(
+                "this request takes no body: its options go in the query string",
+            ));
+        }
         let query = Query::try_from_uri(&parts.uri);
         let Query(params) = query.map_err(|error| HttpError::bad_request(error.body_text()))?;
         Ok(Self(params))
@@ -46,6 +60,11 @@ impl<T: DeserializeOwned> FromRequest<App> for Payload<T> {
     type Rejection = HttpError;
 
     async fn from_request(request: Request, app: &App) -> Result<Self, HttpError> {
+        if request.uri().query().is_some_and(|query| !query.is_empty()) {
+            return Err(HttpError::bad_request(
+                "this request takes no query string: its options, if any, go in a JSON body",
+            ));
+        }
         let body = Bytes::from_request(request, app).await;
         let body = body.map_err(|error| HttpError::new(error.status(), error.body_text()))?;
         // PowerShell and Windows editors write a byte order mark.

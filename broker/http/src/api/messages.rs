@@ -3,8 +3,8 @@
 use axum::Json;
 use axum::http::StatusCode;
 use replicamq_proto::admin::v1::{
-    BrowseRequest, BrowseResponse, DeadLettersRequest, DeadLettersResponse, DestinationRequest,
-    MessageDetail, OperateRequest, QueueAction,
+    BrowseRequest, BrowseResponse, DeadLettersRequest, DeadLettersResponse, MessageDetail,
+    OperateRequest, QueueAction,
 };
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
@@ -12,7 +12,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::Answer;
-use super::extract::{Params, Payload, Segments};
+use super::extract::{Nothing, Params, Payload, Segments};
 use crate::App;
 use crate::error::HttpError;
 use crate::guard::Auth;
@@ -165,11 +165,14 @@ async fn operate(
         ));
     }
     let queue = format!("/queue/{name}");
-    let kind = "queue".to_owned();
-    // Operate reports a missing queue like any other refusal.
-    admin
-        .get_destination(DestinationRequest { kind, name })
-        .await?;
+    // Operate has one status for all refusals. Browsing past the end tells a missing queue and an invalid selector apart.
+    let probe = BrowseRequest {
+        queue: name,
+        selector: selection.selector.clone(),
+        from: u64::MAX,
+        ..Default::default()
+    };
+    admin.browse(probe).await?;
     let request = OperateRequest {
         queue,
         action: action.into(),
@@ -248,7 +251,11 @@ async fn retry_messages(
     post, path = "/queues/{name}/pause", tag = "queue", params(("name" = String, Path)),
     responses((status = NO_CONTENT, description = "Done")),
 )]
-async fn pause_queue(auth: Auth, name: Segments<String>) -> Result<StatusCode, HttpError> {
+async fn pause_queue(
+    auth: Auth,
+    name: Segments<String>,
+    _: Payload<Nothing>,
+) -> Result<StatusCode, HttpError> {
     let done = operate(auth, name, QueueAction::Pause, Selection::default()).await;
     done.map(|_| StatusCode::NO_CONTENT)
 }
@@ -258,7 +265,11 @@ async fn pause_queue(auth: Auth, name: Segments<String>) -> Result<StatusCode, H
     post, path = "/queues/{name}/resume", tag = "queue", params(("name" = String, Path)),
     responses((status = NO_CONTENT, description = "Done")),
 )]
-async fn resume_queue(auth: Auth, name: Segments<String>) -> Result<StatusCode, HttpError> {
+async fn resume_queue(
+    auth: Auth,
+    name: Segments<String>,
+    _: Payload<Nothing>,
+) -> Result<StatusCode, HttpError> {
     let done = operate(auth, name, QueueAction::Resume, Selection::default()).await;
     done.map(|_| StatusCode::NO_CONTENT)
 }

@@ -1,6 +1,7 @@
 //! Scheduled messages and prepared transactions.
 
 use axum::Json;
+use replicamq_core::Xid;
 use replicamq_proto::admin::v1::{
     Affected, DeleteScheduledRequest, ListScheduledRequest, ListScheduledResponse,
     TransactionStatus, TransactionsRequest,
@@ -11,7 +12,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::Answer;
-use super::extract::{Page, Params, Segments, page_size};
+use super::extract::{Nothing, Page, Params, Payload, Segments, page_size};
 use crate::App;
 use crate::error::HttpError;
 use crate::guard::Auth;
@@ -56,7 +57,11 @@ async fn list_scheduled(
     delete, path = "/scheduled/{id}", tag = "scheduled", params(("id" = String, Path)),
     responses((status = OK, description = "The message is deleted", body = Affected)),
 )]
-async fn delete_scheduled(Auth(admin): Auth, Segments(id): Segments<String>) -> Answer<Affected> {
+async fn delete_scheduled(
+    Auth(admin): Auth,
+    Segments(id): Segments<String>,
+    _: Payload<Nothing>,
+) -> Answer<Affected> {
     let request = DeleteScheduledRequest { id, all: false };
     Ok(Json(admin.delete_scheduled(request).await?))
 }
@@ -66,7 +71,7 @@ async fn delete_scheduled(Auth(admin): Auth, Segments(id): Segments<String>) -> 
     post, path = "/purge-scheduled", tag = "scheduled",
     responses((status = OK, description = "The number of deleted messages", body = Affected)),
 )]
-async fn purge_scheduled(Auth(admin): Auth) -> Answer<Affected> {
+async fn purge_scheduled(Auth(admin): Auth, _: Payload<Nothing>) -> Answer<Affected> {
     let request = DeleteScheduledRequest {
         id: String::new(),
         all: true,
@@ -116,9 +121,10 @@ async fn list_transactions(
 async fn complete_transaction(
     Auth(admin): Auth,
     Segments((xid, decision)): Segments<(String, String)>,
+    _: Payload<Nothing>,
 ) -> Answer<Affected> {
-    if xid.is_empty() {
-        return Err(HttpError::bad_request("the xid is empty"));
+    if let Err(error) = xid.parse::<Xid>() {
+        return Err(HttpError::bad_request(format!("{xid:?} is {error}")));
     }
     let request = TransactionsRequest {
         local: false,

@@ -49,11 +49,27 @@ pub(super) async fn submit(cx: &Context, form: &Params) -> Result<Page, HttpErro
     })
 }
 
+/// The kind and the name. A prefix such as `queue://` overrides the form's kind.
+fn destination(form: &Params) -> (&str, &str) {
+    let prefixes = [
+        ("queue", "/queue/"),
+        ("queue", "queue://"),
+        ("topic", "/topic/"),
+        ("topic", "topic://"),
+    ];
+    let name = form.get("name");
+    let mut prefixed = prefixes
+        .into_iter()
+        .filter_map(|(kind, prefix)| Some((kind, name.strip_prefix(prefix)?)));
+    prefixed.next().unwrap_or((form.get("kind"), name))
+}
+
 async fn send(cx: &Context, form: &Params) -> Result<(String, Link), HttpError> {
     let field = |key| form.get(key).to_owned();
+    let (kind, name) = destination(form);
     let request = wire::SendRequest {
-        kind: field("kind"),
-        name: field("name"),
+        kind: kind.to_owned(),
+        name: name.to_owned(),
         body: Some(body(form)?),
         properties: rows(form, "property"),
         persistent: Some(form.get("delivery") != "non-persistent"),
@@ -65,15 +81,14 @@ async fn send(cx: &Context, form: &Params) -> Result<(String, Link), HttpError> 
         jms_type: field("jms_type"),
         group_id: field("group_id"),
     };
-    let (delay_ms, name) = (request.delay_ms, form.get("name"));
+    let delay_ms = request.delay_ms;
     let id = cx.admin.send(request).await?.id;
     if delay_ms > 0 {
         let delay = format::duration(delay_ms);
         let report = format!("Scheduled 1 message for {name}, due in {delay}.");
         return Ok((report, Link::to("scheduled")));
     }
-    let is_topic = form.get("kind") == "topic";
-    let page = if is_topic { "topic" } else { "messages" };
+    let page = if kind == "topic" { "topic" } else { "messages" };
     let report = format!("Sent 1 message to {name}, with the ID {id}.");
     Ok((report, Link::named(page, name)))
 }

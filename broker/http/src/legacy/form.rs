@@ -7,7 +7,7 @@ use std::time::Duration;
 use axum::extract::Request;
 use axum::http::{HeaderMap, Method, StatusCode, header};
 use bytes::Bytes;
-use percent_encoding::percent_decode_str;
+use percent_encoding::{percent_decode, percent_decode_str};
 use replicamq::host::AdminHandle;
 use replicamq::{Body, Message};
 
@@ -56,10 +56,8 @@ impl Form {
         add(&mut parameters, parts.uri.query().unwrap_or("").as_bytes())?;
         let media_type = parts.headers.get(header::CONTENT_TYPE);
         let media_type = media_type.map(|value| value.as_bytes().to_ascii_lowercase());
-        let is_control = |name: &str| CONTROLS.contains(&name) || name.starts_with("JMS");
         if media_type.is_some_and(|one| one.starts_with(b"application/x-www-form-urlencoded"))
-            && (parameters.contains_key("body")
-                || form_urlencoded::parse(&content).any(|(name, _)| is_control(&name)))
+            && (parameters.contains_key("body") || is_form(&content))
         {
             add(&mut parameters, &std::mem::take(&mut content))?;
         }
@@ -85,9 +83,7 @@ impl Form {
 
     /// Browsers and Java send header values in ISO 8859-1, and curl sends UTF-8.
     pub(super) fn header(&self, name: &str) -> Option<String> {
-        let bytes = self.headers.get(name)?.as_bytes();
-        let latin = |_| bytes.iter().copied().map(char::from).collect();
-        Some(str::from_utf8(bytes).map_or_else(latin, str::to_owned))
+        Some(text(self.headers.get(name)?.as_bytes()))
     }
 
     fn number<T: FromStr>(&self, name: &str, expected: &str) -> Result<Option<T>, HttpError> {
@@ -159,11 +155,41 @@ impl Form {
     }
 }
 
+/// Reads UTF-8, or ISO 8859-1 if the bytes are not UTF-8.
+fn text(bytes: &[u8]) -> String {
+    let latin = |_| bytes.iter().copied().map(char::from).collect();
+    str::from_utf8(bytes).map_or_else(latin, str::to_owned)
+}
+
+/// Unlike `form_urlencoded::parse`, this keeps characters that were not encoded as UTF-8.
+fn pairs(encoded: &[u8]) -> impl Iterator<Item = (String, String)> {
+    let decode = |part: Option<&[u8]>| {
+        let spaced = part
+            .unwrap_or_default()
+            .iter()
+            .map(|byte| if *byte == b'+' { b' ' } else { *byte });
+        text(&percent_decode(&spaced.collect::<Vec<u8>>()).collect::<Vec<u8>>())
+    };
+    let pairs = encoded
+        .split(|byte| *byte == b'&')
+        .filter(|pair| !pair.is_empty());
+    pairs.map(move |pair| {
+        let mut parts = pair.splitn(2, |byte| *byte == b'=');
+        (decode(parts.next()), decode(parts.next()))
+    })
+}
+
+/// JSON, XML or prose may contain a URL with a parameter such as `type`, but does not begin with a parameter's name.
+fn is_form(content: &[u8]) -> bool {
+    let mut first_name = content.iter().take_while(|byte| !b"=&".contains(byte));
+    first_name.all(|byte| byte.is_ascii_alphanumeric() || b"_-.$%+".contains(byte))
+        && pairs(content)
+            .any(|(name, _)| CONTROLS.contains(&name.as_str()) || name.starts_with("JMS"))
+}
+
 fn add(parameters: &mut BTreeMap<String, String>, encoded: &[u8]) -> Result<(), HttpError> {
-    for (name, value) in form_urlencoded::parse(encoded) {
-        parameters
-            .entry(name.into_owned())
-            .or_insert_with(|| value.into_owned());
+    for (name, value) in pairs(encoded) {
+        parameters.entry(name).or_insert(value);
         if parameters.len() > PARAMETERS_MAX {
             let message =
                 format!("the request has more than {PARAMETERS_MAX} parameters: split it");
@@ -185,6 +211,7 @@ pub(super) fn address(written: &str, is_topic: bool) -> String {
         Some(("topic", name)) => format!("/topic/{name}"),
         Some((kind @ ("temp-queue" | "temp-topic"), name)) => format!("/remote-{kind}/{name}"),
         Some((scheme, _)) if !scheme.contains(',') => written.to_owned(),
+        _ if written.starts_with("/queue/") || written.starts_with("/topic/") => written.to_owned(),
         _ if is_topic => format!("/topic/{written}"),
         _ => format!("/queue/{written}"),
     }
