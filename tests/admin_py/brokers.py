@@ -30,7 +30,9 @@ def until(what: str, condition: Callable[[], T | None]) -> T:
 
 def replicamq(*arguments: object, stdin: str = "") -> subprocess.CompletedProcess[str]:
     command = [str(binary()), *map(str, arguments)]
-    return subprocess.run(command, env=clean_environment(), input=stdin, capture_output=True, text=True, timeout=WAIT_SECONDS)
+    return subprocess.run(
+        command, env=clean_environment(), input=stdin, capture_output=True, text=True, timeout=WAIT_SECONDS
+    )
 
 
 @dataclass
@@ -81,7 +83,7 @@ class Node:
         headers: Mapping[str, str] | None = None,
         login: tuple[str, str] | bool = True,
     ) -> Response:
-        """Sends a mapping or list as JSON, and follows no redirect. `login` is the built-in user (True), none, or a pair."""
+        """Sends a mapping or list as JSON, and follows no redirect. `login=True` is the built-in user."""
         sent = {}
         if login:
             pair = ":".join(self.login if login is True else login)
@@ -90,7 +92,9 @@ class Node:
             body, sent["Content-Type"] = json.dumps(body), "application/json"
         connection = http.client.HTTPConnection(*self.address("admin"), timeout=WAIT_SECONDS)
         try:
-            connection.request(method, path, body.encode() if isinstance(body, str) else body, {**sent, **(headers or {})})
+            connection.request(
+                method, path, body.encode() if isinstance(body, str) else body, {**sent, **(headers or {})}
+            )
             response = connection.getresponse()
             return Response(response.status, response.headers, response.read())
         finally:
@@ -154,7 +158,7 @@ class Standalone(Node):
 
 
 class Cluster(LocalCluster):
-    """ZooKeeper and three nodes. `configuration` is appended to each node's file, which can be edited before the start."""
+    """ZooKeeper and three nodes. `configuration` is appended to each node's file."""
 
     def __init__(self, folder: Path, configuration: str = "") -> None:
         super().__init__(folder)

@@ -38,7 +38,10 @@ class Api:
         return self("POST", "/queues/{name}/messages", queue, body={"body": {"text": text}, **fields})
 
     def texts(self, queue, query=""):
-        return [message["body"]["text"] for message in self("GET", "/queues/{name}/messages", queue, query=query)["messages"]]
+        return [
+            message["body"]["text"]
+            for message in self("GET", "/queues/{name}/messages", queue, query=query)["messages"]
+        ]
 
 
 @pytest.fixture(scope="module")
@@ -236,4 +239,7 @@ def test_curl_works_through_a_replica_and_across_a_transfer(cluster, name):
     transfer = Api(replica)("POST", "/transfer", body={"to": replica.key("node")})
     assert cluster.master(besides=transfer["from"])["master"] == replica.key("node")
     cluster.complete()
-    assert json.loads(subprocess.run(command, check=True, capture_output=True).stdout)["messages"][0]["body"]["text"] == "hello"
+    assert (
+        json.loads(subprocess.run(command, check=True, capture_output=True).stdout)["messages"][0]["body"]["text"]
+        == "hello"
+    )

@@ -3,6 +3,7 @@
 import json
 import re
 import socket
+import ssl
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
@@ -150,6 +151,15 @@ def test_subjects_match_as_java_and_openssl_print_them(start_broker, certificate
     assert "requires a user name" in log_in(node, source=tls(certificates, "stranger"))
     assert 'certificate="CN=stranger, O=Shop"' in node.log()
     assert log_in(node, "legacy", "secret", tls(certificates, "stranger")) == "legacy"
+
+
+def test_no_session_ticket_races_with_the_first_frame_of_a_threaded_client(start_broker, certificates):
+    node = start_with_tls(start_broker, certificates, "")
+    context = ssl.create_default_context(cafile=certificates / "ca.pem")
+    with context.wrap_socket(socket.create_connection(node.address("stomp")), server_hostname="127.0.0.1") as client:
+        client.sendall(b"CONNECT\naccept-version:1.2\nhost:a\nlogin:legacy\npasscode:secret\n\n\0")
+        assert client.recv(9) == b"CONNECTED"
+        assert (client.version(), client.session.has_ticket) == ("TLSv1.3", False)
 
 
 def test_the_user_command_edits_the_file_and_keeps_the_rest(tmp_path):

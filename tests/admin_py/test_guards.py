@@ -4,12 +4,13 @@ import json
 import re
 import socket
 import subprocess
+from contextlib import suppress
 from urllib.parse import urlencode
 
 import pytest
-from cluster_handle import free_ports
 
 from brokers import Cluster, Standalone, replicamq, until
+from cluster_handle import free_ports
 
 BROWSER = {"User-Agent": "Mozilla/5.0 (X11; Linux x86_64)"}
 FORM = {"Content-Type": "application/x-www-form-urlencoded"}
@@ -22,7 +23,10 @@ def login_of(user):
 
 
 def write_users(path, users=USERS):
-    lines = (replicamq("hash-password", user, "--groups", group, stdin=login_of(user)[1]).stdout for user, group in users.items())
+    lines = (
+        replicamq("hash-password", user, "--groups", group, stdin=login_of(user)[1]).stdout
+        for user, group in users.items()
+    )
     path.write_text("".join(lines))
     return f'users_file = "{path}"\n'
 
@@ -97,7 +101,17 @@ def test_an_exposed_port_gets_a_generated_password_once(private_network, start_b
     assert broker.get("/api/v1/user", headers=remote, login=("admin", password)).status == 200
     assert broker.get("/api/v1/user", headers=remote).status == 401
     node = ("--node", f"{private_network}:{broker.address('admin')[1]}")
-    curl = ["curl", "-s", "--noproxy", "*", "-H", "Host: localhost", "-u", "admin:admin", f"http://{node[1]}/api/v1/user"]
+    curl = [
+        "curl",
+        "-s",
+        "--noproxy",
+        "*",
+        "-H",
+        "Host: localhost",
+        "-u",
+        "admin:admin",
+        f"http://{node[1]}/api/v1/user",
+    ]
     assert "wrong user name" in subprocess.run(curl, capture_output=True, text=True, check=True).stdout
     assert replicamq("queue", "create", "a", *node).returncode == 0
     assert "a login is required" in replicamq("queue", "browse", "a", *node).stderr
@@ -154,7 +168,9 @@ def test_changes_and_denials_are_audited_with_user_address_and_count(guarded, na
     count = 3000
     stomp = "tcp://{}:{}".format(*guarded.address("stomp"))
     user, password = login_of("app")
-    sent = replicamq("send", name, "--stdin-lines", "--broker", stomp, "--login", user, "--passcode", password, stdin="x\n" * count)
+    sent = replicamq(
+        "send", name, "--stdin-lines", "--broker", stomp, "--login", user, "--passcode", password, stdin="x\n" * count
+    )
     assert sent.returncode == 0, sent.stderr
     guarded.request("POST", f"/api/v1/queues/{name}/move", {"to": f"{name}.2"}, login=login_of("mona"))
     guarded.request("POST", f"/api/v1/queues/{name}/move", {"to": f"{name}.2"}, login=login_of("otto"))
@@ -162,7 +178,9 @@ def test_changes_and_denials_are_audited_with_user_address_and_count(guarded, na
     assert (denied["user"], denied["message"]) == ("mona", "denied")
     assert (done["user"], done["count"], done["from"].split(":")[0]) == ("otto", count, "127.0.0.1")
     assert guarded.command("queue", "purge", f"{name}.2").returncode == 0
-    assert [line["count"] for line in audit(guarded, action="delete messages", user="admin") if name in line["object"]] == [count]
+    assert [
+        line["count"] for line in audit(guarded, action="delete messages", user="admin") if name in line["object"]
+    ] == [count]
 
 
 @pytest.mark.parametrize(("audit_filter", "is_logged"), [("", True), (",audit=off", False)])
@@ -260,7 +278,9 @@ def test_grpc_is_open_until_a_login_is_required(broker, start_broker):
 
 
 def test_a_web_page_cannot_reach_open_grpc(broker):
-    response = broker.request("POST", "/replicamq.admin.v1.Admin/Status", bytes(5), {"Content-Type": "application/grpc"})
+    response = broker.request(
+        "POST", "/replicamq.admin.v1.Admin/Status", bytes(5), {"Content-Type": "application/grpc"}
+    )
     assert response.status == 404
 
 
@@ -275,7 +295,9 @@ def test_replicas_forward_a_login_without_a_token(tmp_path):
         master = cluster.master_node()
         for name, node in cluster.nodes.items():
             cluster.run("stop-node", name[-1])
-            node.configuration.write_text(re.sub(r"(?m)^security_token_file = .*\n", "", node.configuration.read_text()))
+            node.configuration.write_text(
+                re.sub(r"(?m)^security_token_file = .*\n", "", node.configuration.read_text())
+            )
         for name in cluster.nodes:
             cluster.restart(name)
         until("a master", lambda: answer(replica, "/api/v1/totals") == answer(master, "/api/v1/totals") == 200)
@@ -286,7 +308,9 @@ def test_replicas_forward_a_login_without_a_token(tmp_path):
             assert created.returncode == 0, created.stderr
             denied = node.command("queue", "delete", "orders", "--user", "otto", "--password", login_of("otto")[1])
             assert "needs the role admin" in denied.stderr
-        assert any(re.search(r'user="otto" from="127.0.0.1:\d+" via="broker-', node.log()) for node in cluster.nodes.values())
+        assert any(
+            re.search(r'user="otto" from="127.0.0.1:\d+" via="broker-', node.log()) for node in cluster.nodes.values()
+        )
 
 
 def answer(node, path):
@@ -313,10 +337,8 @@ def test_every_response_has_the_security_headers(broker, path):
 
 def exchange(node, request):
     with socket.create_connection(node.address("admin"), timeout=60) as connection:
-        try:
+        with suppress(ConnectionError):
             connection.sendall(request)
-        except ConnectionError:
-            pass
         return connection.recv(64)
 
 

@@ -554,7 +554,7 @@ fn clients_of_openwire_have_connectors_of_their_own() {
 fn a_connector_may_let_in_less_than_all_together_and_never_more() {
     let options = "?maximumConnections=7&wireFormat.maxFrameSize=209715200";
     let loaded = resolved(&format!(
-        "openwire = \"none\"\nstomp = \"a:1{options},a:2\""
+        "openwire = \"none\"\nstomp = \"a:1{options},a:2\"\nusers_file = \"/users\""
     ))
     .unwrap();
     let bounds = |port: &ClientPort| (port.connections_max, port.frame_bytes_max);

@@ -186,6 +186,8 @@ fn read(files: &Tls) -> Result<Acceptors, Unusable> {
         let config = builder.with_single_cert(certificates.clone(), key.clone_key());
         let mut config = config.map_err(|error| mismatched(files, &error))?;
         config.alpn_protocols = protocols.iter().map(|name| name.to_vec()).collect();
+        // Clients that read and write on two threads, such as stomp.py, can lose their first frame while a ticket arrives.
+        config.send_tls13_tickets = 0;
         Ok(TlsAcceptor::from(Arc::new(config)))
     };
     let clients = files.clients.as_ref();
