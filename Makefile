@@ -51,7 +51,8 @@ build-dev: ## build the binary for the demo and the tests, which compiles faster
 demo cluster-up drill test test-rust test-clients test-memory test-admin test-jms test-deploy test-upgrade: BIN = $(DEV_BIN)
 bench nemesis: BIN = $(RELEASE_BIN)
 demo cluster-up bench: DEPS = demo
-test test-long test-jms check: DEPS = lint
+test test-long test-jms: DEPS = tests
+check: DEPS = lint
 
 .PHONY: dist
 dist: ## build the self-contained binary that ships, with link-time optimization
