@@ -65,7 +65,7 @@ pub use store::StoreKind;
 pub use text::{
     BOM, decode_text, has_utf16_bom, is_utf16, read_text, split_option, text_lines, trim_text,
 };
-pub use text::{TextError, read_java_text};
+pub use text::{TextError, read_java_text, utf8_or_latin1};
 pub use value::{Durability, Interval, LogFormat, Secret, Share, SyncMode, closest};
 pub use variables::OTHERS as OTHER_VARIABLES;
 pub use zookeeper::ZooKeeperKeys;

@@ -53,12 +53,15 @@ pub fn read_java_text(path: &Path, bytes_max: u64) -> Result<String, TextError> 
         [0xff, 0xfe, rest @ ..] => decode_utf16(rest, u16::from_le_bytes),
         [0xfe, 0xff, rest @ ..] => decode_utf16(rest, u16::from_be_bytes),
         _ if is_utf16(&bytes) => None,
-        _ => Some(
-            String::from_utf8(bytes)
-                .unwrap_or_else(|error| error.as_bytes().iter().copied().map(char::from).collect()),
-        ),
+        _ => Some(utf8_or_latin1(&bytes)),
     };
     Ok(text.ok_or(TextError::Utf16)?.replace(BOM, ""))
+}
+
+/// Decodes UTF-8, or ISO 8859-1 if the bytes are not UTF-8.
+pub fn utf8_or_latin1(bytes: &[u8]) -> String {
+    let latin1 = |_| bytes.iter().copied().map(char::from).collect();
+    str::from_utf8(bytes).map_or_else(latin1, str::to_owned)
 }
 
 pub(super) fn decode_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Option<String> {

@@ -12,7 +12,7 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 
 pub(crate) use self::auth::{Auth, Messaging};
-pub(crate) use self::session::{Sessions, cookie_value};
+pub(crate) use self::session::{Sessions, cookie_mac, cookie_value};
 use self::visit::Site;
 pub(crate) use self::visit::Visit;
 use crate::App;

@@ -324,17 +324,13 @@ impl Authenticator {
         })
     }
 
-    /// The present groups of a user who logged in with a password, or `None` if the user was removed.
-    pub(crate) async fn refresh(&self, principal: &Principal) -> Option<Arc<Principal>> {
-        let identity = self.sources().0.identity(&principal.name).await.ok()??;
-        Some(Arc::new(identity.principal))
-    }
-
-    /// A value that changes with the user's password, and is the same on nodes that have the same files.
+    /// The present groups and fingerprint of a user who logs in with a password, or `None` if the user was removed.
     ///
-    /// It allows guessing a password of `users.properties`, so it must not leave the process except inside a keyed hash.
-    pub(crate) async fn fingerprint(&self, name: &str) -> Option<Fingerprint> {
-        Some(self.sources().0.identity(name).await.ok()??.fingerprint)
+    /// The fingerprint changes with the password, and is the same on nodes that have the same files. It allows guessing a
+    /// password of `users.properties`, so it must not leave the process except inside a keyed hash.
+    pub(crate) async fn look_up(&self, name: &str) -> Option<(Arc<Principal>, Fingerprint)> {
+        let identity = self.sources().0.identity(name).await.ok()??;
+        Some((Arc::new(identity.principal), identity.fingerprint))
     }
 }
 

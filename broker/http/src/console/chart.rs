@@ -121,7 +121,7 @@ impl Chart {
     }
 }
 
-/// The lowest round number that is at least `highest`, and whose half is whole.
+/// The lowest round number that is at least `highest`, and whose half is an integer.
 fn axis_top(highest: f64) -> f64 {
     let power = 10_f64.powf(highest.max(1.0).log10().floor());
     let steps = [1.0, 2.0, 3.0, 4.0, 6.0, 8.0, 10.0].map(|step| step * power);

@@ -11,7 +11,7 @@ use sha2::Sha256;
 
 use super::link::Link;
 use super::text;
-use crate::guard::cookie_value;
+use crate::guard::{cookie_mac, cookie_value};
 
 const COOKIE: &str = "replicamq-outcome";
 
@@ -78,6 +78,7 @@ fn set_cookie(value: &str, seconds: u32) -> [(HeaderName, String); 1] {
 
 /// The prefix contains a space, which the payload of a session never does.
 fn mac(admin: &AdminHandle, json: &[u8]) -> Hmac<Sha256> {
-    let mac = Hmac::<Sha256>::new_from_slice(&admin.session_key()).expect("HMAC takes any key");
-    mac.chain_update("outcome ").chain_update(json)
+    cookie_mac(admin)
+        .chain_update("outcome ")
+        .chain_update(json)
 }

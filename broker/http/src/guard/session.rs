@@ -114,8 +114,7 @@ impl Sessions {
     }
 
     fn mac(&self, payload: &str) -> Hmac<Sha256> {
-        let mac = Hmac::<Sha256>::new_from_slice(&self.system.session_key());
-        mac.expect("HMAC takes any key").chain_update(payload)
+        cookie_mac(&self.system).chain_update(payload)
     }
 
     /// Browsers share cookies between the ports of a host, so the name depends on the key.
@@ -141,6 +140,11 @@ impl Claims {
             ..Principal::user(&self.user, [""; 0])
         }
     }
+}
+
+/// The keyed hash that signs cookies.
+pub(crate) fn cookie_mac(admin: &AdminHandle) -> Hmac<Sha256> {
+    Hmac::new_from_slice(&admin.session_key()).expect("HMAC takes any key")
 }
 
 pub(crate) fn cookie_value(headers: &HeaderMap, name: &str) -> Option<String> {

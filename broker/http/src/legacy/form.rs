@@ -10,6 +10,7 @@ use bytes::Bytes;
 use percent_encoding::{percent_decode, percent_decode_str};
 use replicamq::host::AdminHandle;
 use replicamq::{Body, Message};
+use replicamq_config::utf8_or_latin1;
 
 use crate::error::HttpError;
 
@@ -83,7 +84,7 @@ impl Form {
 
     /// Browsers and Java send header values in ISO 8859-1, and curl sends UTF-8.
     pub(super) fn header(&self, name: &str) -> Option<String> {
-        Some(text(self.headers.get(name)?.as_bytes()))
+        Some(utf8_or_latin1(self.headers.get(name)?.as_bytes()))
     }
 
     fn number<T: FromStr>(&self, name: &str, expected: &str) -> Result<Option<T>, HttpError> {
@@ -155,12 +156,6 @@ impl Form {
     }
 }
 
-/// Reads UTF-8, or ISO 8859-1 if the bytes are not UTF-8.
-fn text(bytes: &[u8]) -> String {
-    let latin = |_| bytes.iter().copied().map(char::from).collect();
-    str::from_utf8(bytes).map_or_else(latin, str::to_owned)
-}
-
 /// Unlike `form_urlencoded::parse`, this keeps characters that were not encoded as UTF-8.
 fn pairs(encoded: &[u8]) -> impl Iterator<Item = (String, String)> {
     let decode = |part: Option<&[u8]>| {
@@ -168,7 +163,7 @@ fn pairs(encoded: &[u8]) -> impl Iterator<Item = (String, String)> {
             .unwrap_or_default()
             .iter()
             .map(|byte| if *byte == b'+' { b' ' } else { *byte });
-        text(&percent_decode(&spaced.collect::<Vec<u8>>()).collect::<Vec<u8>>())
+        utf8_or_latin1(&percent_decode(&spaced.collect::<Vec<u8>>()).collect::<Vec<u8>>())
     };
     let pairs = encoded
         .split(|byte| *byte == b'&')

@@ -113,7 +113,7 @@ fn escape(out: &mut String, text: &str, is_attribute: bool) {
     }
 }
 
-/// Parses a sequence of elements and text, and writes it anew, so that the result does not depend on a browser's parser
+/// Parses a sequence of elements and text, and serializes it again, so that the result does not depend on a browser's parser
 /// agreeing with this one. Comments, declarations and processing instructions are dropped.
 fn rewrite(body: &str) -> Option<String> {
     let mut reader = Reader::from_str(body);

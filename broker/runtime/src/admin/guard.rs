@@ -212,8 +212,7 @@ impl Guard {
             let caller = Caller::system(ADMIN, Some(source.address));
             return may_log_in.then(|| (caller, generated.copied().unwrap_or_default()));
         }
-        let principal = self.authenticator.refresh(&principal).await?;
-        let fingerprint = self.authenticator.fingerprint(&principal.name).await?;
+        let (principal, fingerprint) = self.authenticator.look_up(&principal.name).await?;
         Some((self.caller(principal, source), fingerprint))
     }
 

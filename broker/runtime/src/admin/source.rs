@@ -7,6 +7,7 @@ use axum::http::request::Parts;
 use axum::http::uri::Authority;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
+use replicamq_config::utf8_or_latin1;
 
 use super::guard::ADMIN;
 
@@ -83,8 +84,7 @@ pub fn parse_authorization(value: &[u8]) -> Option<(String, String)> {
         return None;
     }
     // Java and Python clients encode in ISO 8859-1.
-    let pair = String::from_utf8(BASE64_STANDARD.decode(value.trim()).ok()?)
-        .unwrap_or_else(|error| error.into_bytes().into_iter().map(char::from).collect());
+    let pair = utf8_or_latin1(&BASE64_STANDARD.decode(value.trim()).ok()?);
     let (user, password) = pair.split_once(':')?;
     Some((user.to_owned(), password.to_owned()))
 }

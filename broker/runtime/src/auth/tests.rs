@@ -151,21 +151,23 @@ async fn a_recheck_sees_changed_groups_changed_passwords_and_removal() {
     let authenticator = &it.authenticator;
     let shop = credentials("shop", "secret");
     let grant = authenticator.login(&shop).await.unwrap();
-    let fingerprint = authenticator.fingerprint("shop").await;
+    let (_, fingerprint) = authenticator.look_up("shop").await.unwrap();
     it.write("groups", "other=shop");
     let moved = Arc::new(Principal::user("shop", ["other"]));
     assert_eq!(
         authenticator.recheck(&grant).await.unwrap().principal,
         moved
     );
-    assert_eq!(authenticator.refresh(&grant.principal).await, Some(moved));
-    assert_eq!(authenticator.fingerprint("shop").await, fingerprint);
+    assert_eq!(
+        authenticator.look_up("shop").await,
+        Some((moved, fingerprint))
+    );
     it.write("passwords", "shop=a new secret");
     let ended = authenticator.recheck(&grant).await.unwrap_err();
     assert_eq!(ended, "the password was changed");
-    assert_ne!(authenticator.fingerprint("shop").await, fingerprint);
+    assert_ne!(authenticator.look_up("shop").await.unwrap().1, fingerprint);
     it.write("passwords", "");
     let ended = authenticator.recheck(&grant).await.unwrap_err();
     assert_eq!(ended, "the user was removed");
-    assert_eq!(authenticator.refresh(&grant.principal).await, None);
+    assert_eq!(authenticator.look_up("shop").await, None);
 }

@@ -61,14 +61,15 @@ async fn caller(admin: &AdminHandle, parts: &Parts, peer: &PeerInfo) -> Result<C
     let source = Source::of(parts, peer.address);
     let token = parts.headers.get(TOKEN).filter(|_| guard.token().is_some());
     let has_token = token.is_some_and(|token| guard.is_token(token.as_bytes()));
-    if let Some(forwarded) = forwarded(parts)
+    let forwarded = forwarded(parts);
+    if let Some(forwarded) = &forwarded
         && (has_token || guard.token().is_none())
-        && is_member(admin, &forwarded).await
+        && is_member(admin, forwarded).await
     {
         let principal = Arc::new(Principal::user(&forwarded.user, [""; 0]));
         let role = Role::named(&forwarded.role);
         let mut caller = Caller::new(principal, role, forwarded.address.parse().ok());
-        caller.via = Some(forwarded.node);
+        caller.via = Some(forwarded.node.clone());
         return Ok(caller);
     }
     let authorization = parts.headers.get(AUTHORIZATION);
@@ -85,7 +86,7 @@ async fn caller(admin: &AdminHandle, parts: &Parts, peer: &PeerInfo) -> Result<C
             Err(LoginError::Denied) => {}
             verified => {
                 return verified
-                    .map(|caller| narrowed(caller, parts))
+                    .map(|caller| narrowed(caller, forwarded))
                     .map_err(|error| refusal(&error));
             }
         }
@@ -105,7 +106,7 @@ async fn caller(admin: &AdminHandle, parts: &Parts, peer: &PeerInfo) -> Result<C
     if guard.is_open() && (!is_messaging || has_default_login) {
         return Ok(narrowed(
             Caller::system("anonymous", Some(peer.address)),
-            parts,
+            forwarded,
         ));
     }
     guard.log_refusal(source, "refused an admin request without a login");
@@ -125,8 +126,8 @@ fn refusal(error: &LoginError) -> Status {
 }
 
 /// Applies the role of a forwarded request whose node is not known. Its claim of a user is not trusted.
-fn narrowed(mut caller: Caller, parts: &Parts) -> Caller {
-    if let Some(forwarded) = forwarded(parts) {
+fn narrowed(mut caller: Caller, forwarded: Option<ForwardedCaller>) -> Caller {
+    if let Some(forwarded) = forwarded {
         caller.role = Role::named(&forwarded.role);
         caller.via = Some(forwarded.node);
     }

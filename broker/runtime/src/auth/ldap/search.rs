@@ -127,7 +127,7 @@ pub(super) async fn user(
 }
 
 /// A value that is a DN stands for its first component. With `ldap_group_base`, groups elsewhere are left out, because
-/// whoever can create a group anywhere in the directory could otherwise name it `admins`.
+/// a user who can create a group anywhere in the directory could otherwise name it `admins`.
 fn listed_groups(config: &Ldap, entry: &SearchEntry) -> BTreeSet<String> {
     let base: Option<Dn> = config.group_base.as_ref().and_then(|it| it.parse().ok());
     let attribute = config.user_group_attribute.iter();
