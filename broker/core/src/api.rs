@@ -8,6 +8,8 @@ pub(crate) mod command;
 pub(crate) mod cron;
 pub(crate) mod effect;
 pub(crate) mod ids;
+#[doc(hidden)]
+pub mod network;
 pub(crate) mod operation;
 pub(crate) mod refusal;
 pub(crate) mod schedule;

@@ -116,6 +116,8 @@ settings! {
     /// Of a topic: messages are kept for retroactive consumers for so long; 0: however old the last
     /// `recovery_messages` are. None are kept if both are 0.
     recovery_ms: u64 = 0;
+    /// Of a queue: while it has no local consumer, its messages may return to a broker that they came through.
+    replay_when_no_consumers: bool = false;
 }
 
 impl Policy {
