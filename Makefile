@@ -48,7 +48,7 @@ build-dev: ## build the binary for the demo and the tests, which compiles faster
 	@$(CARGO) build --locked --workspace --bins --examples
 	echo "Built $(DEV_BIN)"
 
-demo cluster-up drill test test-rust test-clients test-memory test-admin test-jms test-deploy test-upgrade: BIN = $(DEV_BIN)
+demo cluster-up drill test test-rust test-clients test-memory test-admin test-network test-network-long test-jms test-deploy test-upgrade: BIN = $(DEV_BIN)
 bench nemesis: BIN = $(RELEASE_BIN)
 demo cluster-up bench: DEPS = demo
 test test-long test-jms: DEPS = tests
@@ -80,14 +80,14 @@ check: deps lint ## lint and the fast tests
 	$(CARGO) test --locked --workspace --lib --bins --test tidy
 
 .PHONY: test
-test: deps test-rust test-clients test-memory test-admin test-deploy ## the full test suite
+test: deps test-rust test-clients test-memory test-admin test-network test-deploy ## the full test suite
 
 .PHONY: test-rust
 test-rust: build-dev ## unit tests, the simulator and cluster tests with real processes
 	$(CARGO) test --locked --workspace
 
 .PHONY: test-long
-test-long: deps test-upgrade test-install ## slow tests: mixed-version clusters and installation
+test-long: deps test-upgrade test-network-long test-install ## slow tests: mixed-version clusters, networks under many faults, and installation
 
 .PHONY: test-upgrade
 test-upgrade: build-dev ## upgrade a running cluster from the previous release, and downgrade it again
@@ -145,6 +145,14 @@ test-memory: build-dev ## the same clients against one standalone broker with th
 .PHONY: test-admin
 test-admin: build-dev ## the console in a browser, the HTTP APIs, monitoring and access control
 	$(PYTHON) -m pytest -p no:cacheprovider tests/admin_py
+
+.PHONY: test-network
+test-network: build-dev ## networks of brokers, also with ActiveMQ at the other end
+	$(PYTHON) -m pytest -p no:cacheprovider tests/network_py
+
+.PHONY: test-network-long
+test-network-long: build-dev ## two replicated groups under many failovers and broken links
+	$(PYTHON) -m pytest -p no:cacheprovider -s tests/network_py/test_failover.py --long
 
 .PHONY: test-jms
 test-jms: deps $(if $(filter replicamq memory,$(AGAINST)),build-dev) ## Java programs with ActiveMQ's own client, against ActiveMQ (AGAINST=replicamq or memory: ours; ONLY=class: its tests; ROUNDS=n: kills)

@@ -16,6 +16,8 @@ PORT_SECONDS = 90
 PORT_POLL_SECONDS = 0.005
 POLL_SECONDS = 0.02
 SCRIPT = Path(__file__).resolve().parent / "local-cluster"
+# Ports that free_ports has returned, whose servers may not listen yet.
+HANDED_OUT_PORTS: set[int] = set()
 
 
 class NotReached(Exception):
@@ -51,7 +53,7 @@ def console_urls(folder: Path) -> list[str]:
 def free_ports(count: int) -> list[int]:
     """Free ports below the range that outgoing connections draw from, so that a port stays free while its node is down."""
     first_ephemeral = int(Path("/proc/sys/net/ipv4/ip_local_port_range").read_text().split()[0])
-    candidates = list(range(max(10_000, first_ephemeral - 20_000), first_ephemeral))
+    candidates = list(set(range(max(10_000, first_ephemeral - 20_000), first_ephemeral)) - HANDED_OUT_PORTS)
     random.shuffle(candidates)
     found = []
     for port in candidates:
@@ -63,6 +65,7 @@ def free_ports(count: int) -> list[int]:
                 continue
         found.append(port)
         if len(found) == count:
+            HANDED_OUT_PORTS.update(found)
             return found
     raise NotReached("no free loopback ports")
 

@@ -1,8 +1,6 @@
 """Brokers for the tests of the admin port and of access control."""
 
-import ctypes
 import itertools
-import subprocess
 import sys
 from pathlib import Path
 
@@ -12,9 +10,8 @@ ROOT = Path(__file__).resolve().parents[2]
 sys.path += [str(ROOT / folder) for folder in ("deploy", "tests/admin_py", "tests/support", "tests/stomp_py")]
 
 from brokers import Cluster, Standalone  # noqa: E402
-from lacking import not_tested  # noqa: E402
+from namespace import ADDRESS, network_namespace  # noqa: E402
 
-CLONE_NEWNET = 0x40000000
 NUMBERS = itertools.count(1)
 
 
@@ -55,13 +52,5 @@ def name(request):
 @pytest.fixture
 def private_network():
     """Moves the test and its children into a new network namespace. Returns an address there that is not loopback."""
-    libc = ctypes.CDLL(None)
-    with Path("/proc/thread-self/ns/net").open() as home:
-        if libc.unshare(CLONE_NEWNET) != 0:
-            not_tested("a network namespace cannot be created")
-        try:
-            subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
-            subprocess.run(["ip", "address", "add", "192.0.2.1/32", "dev", "lo"], check=True)
-            yield "192.0.2.1"
-        finally:
-            assert libc.setns(home.fileno(), CLONE_NEWNET) == 0
+    with network_namespace(f"address add {ADDRESS}/32 dev lo"):
+        yield ADDRESS
