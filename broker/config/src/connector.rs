@@ -10,13 +10,15 @@ use serde::de::{self, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::endpoint::{Endpoint, List};
+use super::network::DiscoveryUri;
 use super::text::split_option;
 use super::value::{closest, reads_like_a_flag};
 
 const CONNECTIONS: &str = "maximumConnections";
 const FRAME: &str = "wireFormat.maxFrameSize";
 const INACTIVITY: &str = "wireFormat.maxInactivityDuration";
-const KNOWN: [&str; 3] = [CONNECTIONS, FRAME, INACTIVITY];
+const DISCOVERY: &str = "discoveryUri";
+const KNOWN: [&str; 4] = [CONNECTIONS, FRAME, INACTIVITY, DISCOVERY];
 
 /// A smaller frame has no room for a message.
 const FRAME_BYTES_MIN: u64 = 1 << 10;
@@ -37,7 +39,7 @@ pub struct ClientConnector {
 }
 
 /// What is so at one connector. The bounds of the keys count where they are lower.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ConnectorOptions {
     /// Clients at a time; at least 1.
     pub connections_max: Option<u64>,
@@ -45,6 +47,8 @@ pub struct ConnectorOptions {
     pub frame_bytes_max: Option<u64>,
     /// An OpenWire client that is silent for so many milliseconds is gone; 0: it may be silent.
     pub inactivity_ms: Option<u64>,
+    /// Where the master announces this connector.
+    pub discovery: Option<DiscoveryUri>,
 }
 
 impl ConnectorOptions {
@@ -55,6 +59,7 @@ impl ConnectorOptions {
             CONNECTIONS => self.connections_max = Some(number(name, value, 1)?),
             FRAME => self.frame_bytes_max = Some(number(name, value, FRAME_BYTES_MIN)?),
             INACTIVITY => self.inactivity_ms = Some(number(name, value, 0)?),
+            DISCOVERY => self.discovery = Some(value.parse()?),
             _ => {
                 return Err(format!(
                     "the option `{name}` is not supported: {}",
@@ -109,6 +114,9 @@ impl fmt::Display for ConnectorOptions {
                 write!(f, "{before}{name}={value}")?;
                 before = '&';
             }
+        }
+        if let Some(discovery) = &self.discovery {
+            write!(f, "{before}{DISCOVERY}={discovery}")?;
         }
         Ok(())
     }

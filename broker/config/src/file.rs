@@ -8,6 +8,7 @@ use toml::de::{DeTable, DeValue};
 
 use super::hints::{key_for, misplaced_character, same_name};
 use super::keys::{KEYS, Keys};
+use super::network::table::{self as network, NETWORK};
 use super::origin::{Line, Origin, Origins};
 use super::permission::{self, PERMISSION};
 use super::policy::{ACTIVEMQ_NAMES, POLICY, SETTINGS};
@@ -64,6 +65,11 @@ pub(super) fn parse(text: &str, path: &Path, origins: &mut Origins) -> Result<Ke
         if name == PERMISSION {
             let note = |at| origins.note_permission(at);
             check_tables(PERMISSION, permission::SETTINGS, value, place, note)?;
+            continue;
+        }
+        if name == NETWORK {
+            let note = |at| origins.note_network(at);
+            check_tables(NETWORK, network::SETTINGS, value, place, note)?;
             continue;
         }
         match KEYS.iter().find(|(known, _)| *known == name) {
@@ -127,12 +133,19 @@ fn check_tables(
 
 fn unknown_setting(kind: &str, known: &[&'static str], name: &str, place: &Origin) -> Refusal {
     let is_key = KEYS.iter().any(|(key, _)| *key == name);
-    let alias = setting_for(name).filter(|setting| known.contains(setting));
+    let aliases = [network::setting_for(name), setting_for(name)];
+    let alias = aliases.into_iter().flatten().find(|it| known.contains(it));
     let cure = match alias.or_else(|| closest(name, known)) {
         _ if is_key => {
             format!("`{name}` is a top-level key: move it above the first [[{kind}]]")
         }
         Some(near) => format!("did you mean `{near}`?"),
+        None if same_name(name, "discovery_uri") => {
+            format!("set `discovery_uri` above the first [[{kind}]]")
+        }
+        None if let Some(setting) = setting_for(name) => {
+            format!("set `{setting}` in a [[policy]] table")
+        }
         None => format!("use {}", known.join(", ")),
     };
     Refusal::at(place, format!("unknown {kind} setting `{name}`")).cure(&cure)
@@ -142,7 +155,7 @@ fn unknown(name: &str, value: &DeValue<'_>, place: &Origin) -> Refusal {
     let names = KEYS
         .iter()
         .map(|(name, _)| *name)
-        .chain([POLICY, PERMISSION]);
+        .chain([POLICY, PERMISSION, NETWORK]);
     let names: Vec<&str> = names.collect();
     // A dotted name, such as wireFormat.maxFrameSize, is a table with one key.
     let dotted = value.as_table().filter(|table| table.len() == 1);
@@ -158,8 +171,11 @@ fn unknown(name: &str, value: &DeValue<'_>, place: &Origin) -> Refusal {
     }
     let cure = match (known.or_else(|| closest(name, &names)), value) {
         (Some(near), _) => format!("did you mean `{near}`?"),
+        (None, _) if let Some(setting) = network::setting_for(name) => {
+            format!("set `{setting}` in a [[network]] table")
+        }
         (None, DeValue::Table(_)) => {
-            "only [[policy]] and [[permission]] sections are supported: put all other keys at the top level".to_owned()
+            "only [[policy]], [[permission]] and [[network]] sections are supported: put all other keys at the top level".to_owned()
         }
         (None, _) => "see `replicamq serve --help` for the keys".to_owned(),
     };
@@ -234,7 +250,7 @@ mod tests {
         assert!(refused("zkAddress = \"a:1\"").contains("did you mean `zk_address`?"));
         assert!(
             refused("[broker]\nx = 1")
-                .contains("only [[policy]] and [[permission]] sections are supported")
+                .contains("only [[policy]], [[permission]] and [[network]] sections are supported")
         );
         assert!(refused("colour = 1").contains("see `replicamq serve --help`"));
     }

@@ -3,6 +3,7 @@
 //! `replicamq-fuzzing`.
 
 mod identity;
+mod network;
 
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
@@ -17,6 +18,7 @@ use super::origin::Origins;
 use super::resolve::{Surroundings, resolve};
 use super::{Config, Listen, Loaded, Refusal, file, variables};
 pub use identity::identity;
+pub use network::network;
 
 const FLAGS_MAX: usize = 4;
 const VARIABLES_MAX: usize = 3;
@@ -82,12 +84,14 @@ fn given(flags: Vec<OsString>) -> Option<(Keys, Origins)> {
 
 fn load(mut keys: Keys, origins: Origins) -> Result<Loaded, Refusal> {
     // A file of this machine is no matter of the input.
-    for path in [
+    let tables = keys.network.iter_mut();
+    let files = [
         &mut keys.security_token_file,
         &mut keys.secondary_token_file,
         &mut keys.zk_password_file,
         &mut keys.zk_sasl_password_file,
-    ] {
+    ];
+    for path in tables.map(|table| &mut table.password_file).chain(files) {
         *path = path
             .take()
             .filter(|path| path.is_relative() && !path.exists());

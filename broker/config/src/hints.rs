@@ -4,7 +4,7 @@ use super::keys::KEYS;
 use super::text::lookalike;
 
 /// ActiveMQ's attributes and options whose key is not the same name in snake case.
-const ACTIVEMQ_KEYS: [(&str, &str); 24] = [
+const ACTIVEMQ_KEYS: [(&str, &str); 26] = [
     ("anonymousAccessAllowed", "anonymous_access"),
     ("brokerName", "broker_name"),
     ("connectionTimeout", "connect_timeout"),
@@ -18,6 +18,8 @@ const ACTIVEMQ_KEYS: [(&str, &str); 24] = [
     ("maximumConnections", "connections_max"),
     ("memoryUsage", "memory_bytes_max"),
     ("needClientAuth", "tls_client_auth"),
+    ("networkConnector", "network"),
+    ("networkConnectors", "network"),
     ("roleBase", "ldap_group_base"),
     ("roleName", "ldap_group_attribute"),
     ("roleSearchMatching", "ldap_group_filter"),

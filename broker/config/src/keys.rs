@@ -13,6 +13,7 @@ use super::compatibility::Mode;
 use super::connector::ClientConnector;
 use super::endpoint::{Endpoint, List};
 use super::links::TlsMode;
+use super::network::DiscoveryUri;
 use super::policy::Table;
 use super::store::StoreKind;
 use super::value::{Bytes, Factor, Interval, LogFormat, Secret, Share, SyncMode};
@@ -38,6 +39,10 @@ macro_rules! keys {
             #[arg(skip)]
             #[serde(default, skip_serializing)]
             pub permission: Vec<super::permission::Table>,
+            /// Network connectors. Only a file has them.
+            #[arg(skip)]
+            #[serde(default, skip_serializing)]
+            pub network: Vec<super::network::table::Table>,
         }
 
         /// Every key's name and variable, in the order of the table.
@@ -50,6 +55,7 @@ macro_rules! keys {
                     $( $( $name: self.$name.or(other.$name), )+ )+
                     policy: [self.policy, other.policy].concat(),
                     permission: [self.permission, other.permission].concat(),
+                    network: [self.network, other.network].concat(),
                 }
             }
         }
@@ -88,6 +94,8 @@ keys! {
         advertise_openwire: List<Endpoint>, "REPLICAMQ_ADVERTISE_OPENWIRE", "URI,…";
         /// Whether OpenWire clients that use a failover: URI are sent the advertised addresses of all nodes: true or false [default: true in a cluster]
         update_cluster_clients: bool, "REPLICAMQ_UPDATE_CLUSTER_CLIENTS", "BOOL";
+        /// Where the master announces its first OpenWire address to other brokers and to clients: multicast://GROUP or zookeeper:/PATH
+        discovery_uri: DiscoveryUri, "REPLICAMQ_DISCOVERY_URI", "URI";
         /// Addresses advertised for STOMP clients, one for each address in stomp and in the same order [default: stomp, with hostname in place of 0.0.0.0]
         advertise_stomp: List<Endpoint>, "REPLICAMQ_ADVERTISE_STOMP", "URI,…";
         /// Address at which other nodes reach this node's admin API [default: admin, with hostname in place of 0.0.0.0]

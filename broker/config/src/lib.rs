@@ -22,6 +22,7 @@ pub mod fuzz;
 mod hints;
 mod keys;
 mod links;
+mod network;
 mod origin;
 mod paths;
 mod permission;
@@ -58,6 +59,13 @@ pub use endpoint::{Endpoint, Transport};
 pub use keys::KEYS;
 pub use keys::Keys;
 pub use links::{ReplicationTls, TlsMode, ZkSecurity};
+pub use network::table::{
+    REFERENCE_HEADINGS as NETWORK_REFERENCE_HEADINGS, reference_rows as network_reference_rows,
+};
+pub use network::{
+    AllowedAddress, Announcement, DiscoveryUri, Interface, Multicast, NetworkConnector, NetworkUri,
+    Peers, Reconnect, Target, announced_endpoint,
+};
 pub use policy::reference as policy_reference;
 pub use refusal::Refusal;
 pub use settings::{Reloaded, Settings};
@@ -118,6 +126,8 @@ pub struct Config {
     pub policies: Policies,
     /// Empty: every client may do everything.
     pub permissions: Permissions,
+    /// The connectors that dial other brokers.
+    pub network: Vec<NetworkConnector>,
     /// Messages get the verified name of their sender as `JMSXUserID`.
     pub populate_jmsx_user_id: bool,
     pub compatibility: Compatibility,
@@ -179,6 +189,8 @@ pub struct ClientPort {
     /// OpenWire clients that agree to signs of life are gone after so long without one; 0: they
     /// are not asked for any. `None` unless the connector's address sets it.
     pub inactivity_ms: Option<u64>,
+    /// Where the master announces this port; only for OpenWire.
+    pub discovery: Option<DiscoveryUri>,
 }
 
 /// Who may connect.
@@ -321,6 +333,11 @@ impl Loaded {
     /// Refuses the value of a key for what only shows when it is used.
     pub fn refuse(&self, key: &str, problem: String, cure: &str) -> Refusal {
         Refusal::at(self.origins.of(key), problem).cure(cure)
+    }
+
+    /// Refuses the `[[network]]` table at `index`.
+    pub fn refuse_network(&self, index: usize, problem: String, cure: &str) -> Refusal {
+        Refusal::at(self.origins.of_network(index), problem).cure(cure)
     }
 
     /// The effective configuration as TOML, with where each value came from;

@@ -76,7 +76,7 @@ fn without_secret(line: &str) -> String {
         .filter_map(|word| lower.find(word))
         .min()
     else {
-        return line.to_owned();
+        return without_embedded_secret(line, key);
     };
     // The separator may be missing or wrong, so the key ends with its word.
     let in_key = |c: char| c.is_alphanumeric() || matches!(c, '_' | '-');
@@ -86,6 +86,19 @@ fn without_secret(line: &str) -> String {
         format!("{key}{LEFT_OUT}")
     } else {
         format!("{} {LEFT_OUT}", &key[..end])
+    }
+}
+
+/// Hides a value that holds a password, as a URI or an inline table can.
+fn without_embedded_secret(line: &str, key: &str) -> String {
+    let value = line[key.len()..].replace(' ', "").to_ascii_lowercase();
+    let has_password = ["password=", "password\"=", "password:"]
+        .iter()
+        .any(|it| value.contains(it));
+    if has_password || value.contains("://") && value.contains('@') {
+        format!("{key}= \"…\"")
+    } else {
+        line.to_owned()
     }
 }
 
@@ -108,6 +121,8 @@ pub(crate) struct Origins {
     policies: Vec<Origin>,
     /// The same for `[[permission]]`.
     permissions: Vec<Origin>,
+    /// The same for `[[network]]`.
+    networks: Vec<Origin>,
 }
 
 impl Origins {
@@ -143,6 +158,14 @@ impl Origins {
 
     pub(super) fn note_permission(&mut self, origin: Origin) {
         self.permissions.push(origin);
+    }
+
+    pub(super) fn note_network(&mut self, origin: Origin) {
+        self.networks.push(origin);
+    }
+
+    pub(crate) fn of_network(&self, index: usize) -> &Origin {
+        self.networks.get(index).unwrap_or(&Origin::Default)
     }
 
     pub(crate) fn of_permission(&self, index: usize) -> &Origin {

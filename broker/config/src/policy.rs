@@ -127,15 +127,18 @@ settings! {
     recovery_time: Interval => recovery_ms, r#""0ms""#, "timedSubscriptionRecoveryPolicy";
     /// Delete a durable subscription that has had no consumer for this long; 0 means never
     forget_durable_after: Interval => forget_durable_after_ms, r#""0ms""#, "offlineDurableSubscriberTimeout";
+    /// In a network of brokers, forward messages back to a broker that they came from once the queue has no local consumer
+    replay_when_no_consumers: bool => replay_when_no_consumers, "false", "replayWhenNoConsumers";
 }
 
 /// Settings that mean nothing for destinations of the other kind.
-const OF_ONE_KIND: [(&str, DestinationKind); 12] = [
+const OF_ONE_KIND: [(&str, DestinationKind); 13] = [
     ("queue_bytes_max", DestinationKind::Queue),
     ("queue_messages_max", DestinationKind::Queue),
     ("mirrored", DestinationKind::Queue),
     ("consumers_before_dispatch", DestinationKind::Queue),
     ("time_before_dispatch", DestinationKind::Queue),
+    ("replay_when_no_consumers", DestinationKind::Queue),
     ("topic_bytes_max", DestinationKind::Topic),
     ("virtual_topic", DestinationKind::Topic),
     ("pending_messages_max", DestinationKind::Topic),

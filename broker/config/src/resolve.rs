@@ -5,6 +5,7 @@ mod authentication;
 mod clients;
 mod limits;
 mod links;
+mod network;
 mod paths;
 mod permissions;
 mod store;
@@ -95,7 +96,8 @@ impl Resolver {
         }
         self.check_paths()?;
         let limits = self.limits()?;
-        let clients = self.client_ports(&hostname, &limits)?;
+        let mut clients = self.client_ports(&hostname, &limits)?;
+        self.announce(&mut clients)?;
         let admin = self.keys.admin.get_or_insert(loopback(8161)).clone();
         let admin_tls = matches!(admin, Connector::Tls(_));
         let tls = self.tls(&clients, admin_tls)?;
@@ -135,6 +137,7 @@ impl Resolver {
             limits,
             policies: self.policies()?,
             permissions: self.permissions()?,
+            network: self.network(surroundings.variables)?,
             populate_jmsx_user_id: *self.keys.populate_jmsx_user_id.get_or_insert(false),
             broker_name: self.keys.broker_name.clone().map(|name| name.0),
             compatibility: self.keys.compatibility.get_or_insert_default().0,

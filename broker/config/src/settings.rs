@@ -25,7 +25,7 @@ const RELOADABLE: [&str; 14] = [
     "users_properties",
 ];
 
-/// The value of each key that has one, and the `policy` and `permission` tables. Secrets are redacted.
+/// The value of each key that has one, and the `policy`, `permission` and `network` tables. Secrets are redacted.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Settings(BTreeMap<&'static str, String>);
 
@@ -34,6 +34,7 @@ impl Settings {
         let mut values = serde_json::to_value(keys).expect("keys are text and numbers");
         values["policy"] = tables(&keys.policy);
         values["permission"] = tables(&keys.permission);
+        values["network"] = tables(&keys.network);
         let set = names().filter(|name| !values[name].is_null());
         Self(set.map(|name| (name, values[name].to_string())).collect())
     }
@@ -46,7 +47,7 @@ impl Settings {
 
 fn names() -> impl Iterator<Item = &'static str> {
     let keys = KEYS.iter().map(|(name, _)| *name);
-    keys.chain(["policy", "permission"])
+    keys.chain(["policy", "permission", "network"])
 }
 
 /// Leaves unset fields out, so that a release with more of them gives the same text.
@@ -118,6 +119,7 @@ impl Config {
         let ldap_password = |config: &Self| Some(config.authentication.ldap.clone()?.bind?.1);
         let zk_login = |config: &Self| Some(config.cluster.as_ref()?.zk_security.sasl.clone()?.1);
         match key {
+            "network" => self.network != new.network,
             "secondary_token" => self.secondary_token != new.secondary_token,
             "zk_sasl_password" => zk_login(self) != zk_login(new),
             "security_token" => self.security_token != new.security_token,

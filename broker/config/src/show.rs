@@ -5,6 +5,7 @@ use std::fmt::Write;
 use serde_json::Value;
 
 use super::keys::{KEYS, Keys};
+use super::network::table::{self as network, NETWORK};
 use super::origin::{Origin, Origins};
 use super::permission::{self, PERMISSION};
 use super::policy::{POLICY, SETTINGS};
@@ -34,6 +35,11 @@ pub(super) fn to_toml(keys: &Keys, origins: &Origins) -> String {
         let values = serde_json::to_value(rule).expect("settings are text and lists");
         let origin = origins.of_permission(index);
         table(&mut text, PERMISSION, permission::SETTINGS, &values, origin);
+    }
+    for (index, connector) in keys.network.iter().enumerate() {
+        let values = serde_json::to_value(connector).expect("settings are text and lists");
+        let origin = origins.of_network(index);
+        table(&mut text, NETWORK, network::SETTINGS, &values, origin);
     }
     text
 }

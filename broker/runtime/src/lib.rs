@@ -55,6 +55,7 @@ mod error;
 pub mod host;
 mod listener;
 mod local;
+mod network;
 mod run;
 
 pub use admin::library::{Admin, ClusterStatus, DestinationStatus, DurableStatus, MemberStatus};

@@ -136,6 +136,7 @@ impl Resolver {
                 limits.frame_bytes_max,
             ),
             inactivity_ms: options.inactivity_ms,
+            discovery: options.discovery,
             listen: Listen {
                 bind: endpoint.address,
                 advertised: told.address,

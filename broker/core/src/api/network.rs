@@ -139,7 +139,10 @@ pub struct TransferNumbers {
 #[derive(Debug, Clone, PartialEq)]
 pub enum BridgeCommand {
     /// Makes the connection a bridge. It precedes the other commands.
-    Open { bridge: Bridge, receipt: Receipt },
+    Open {
+        bridge: Bridge,
+        receipt: Receipt,
+    },
     /// Asks for this broker's demand: all that exists, [`BridgeEvent::Synchronized`], and then each change.
     Watch,
     /// The remote broker has a new demand, or has changed one.
@@ -156,7 +159,10 @@ pub enum BridgeCommand {
     /// The remote broker has accepted a forwarded message.
     Confirmed(u64),
     /// The remote broker has not accepted it.
-    Refused { number: u64, reason: String },
+    Refused {
+        number: u64,
+        reason: String,
+    },
 }
 
 /// What a bridge's session has to pass on to the remote broker.

@@ -11,6 +11,7 @@ use tokio::task::JoinError;
 
 use crate::client::InProcess;
 use crate::listener::{ListenError, Open, Places, Reserved};
+use crate::network::board::{DialBoard, DialStatus};
 use crate::run::inbox::{Input, inbox};
 use crate::run::moderation::Moderation;
 
@@ -22,6 +23,7 @@ pub(crate) struct Clients {
     may_chunk: Arc<AtomicBool>,
     ports: Ports,
     in_process: InProcess,
+    dials: DialBoard,
     outboxes: BTreeMap<ConnectionId, Outbox>,
     /// Those with effects to hand over at the end of this turn.
     dirty: Vec<ConnectionId>,
@@ -70,6 +72,7 @@ impl Clients {
             may_chunk: Arc::default(),
             ports: Ports::Reserved(ports),
             in_process,
+            dials: DialBoard::default(),
             outboxes: BTreeMap::new(),
             dirty: Vec::new(),
             answered: Vec::new(),
@@ -173,6 +176,12 @@ impl Clients {
             }
             Ports::Reserved(_) => None,
         }
+    }
+
+    /// The state of each address that the network connectors dial; empty unless this node is master.
+    #[allow(dead_code, clippy::allow_attributes, reason = "the admin API reads it")]
+    pub(crate) fn dial_status(&self) -> Vec<DialStatus> {
+        self.dials.snapshot()
     }
 
     pub(crate) fn allow_chunks(&self, allowed: bool) {

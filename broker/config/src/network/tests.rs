@@ -1,0 +1,1 @@
+//! Network connectors as users write them.
