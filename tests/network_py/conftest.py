@@ -2,6 +2,7 @@
 
 import itertools
 import sys
+from contextlib import ExitStack, closing
 from pathlib import Path
 
 import pytest
@@ -11,6 +12,9 @@ ROOT = Path(__file__).resolve().parents[2]
 FOLDERS = ("deploy", "tests/admin_py", "tests/support", "tests/stomp_py", "tests/benchmarks", "tests/jms")
 sys.path += [str(ROOT / folder) for folder in FOLDERS]
 
+pytest.register_assert_rewrite("scenarios")
+
+from jms import Jms, java_shell  # noqa: E402
 from namespace import multicast_namespace  # noqa: E402
 from network import Network  # noqa: E402
 
@@ -27,10 +31,15 @@ def network(tmp_path):
         yield members
 
 
+@pytest.fixture(scope="session")
+def new_network(tmp_path_factory):
+    return lambda: Network(tmp_path_factory.mktemp("network"))
+
+
 @pytest.fixture(scope="module")
-def shared_network(tmp_path_factory):
+def shared_network(new_network):
     """For members that the tests of one module share."""
-    with Network(tmp_path_factory.mktemp("network")) as members:
+    with new_network() as members:
         yield members
 
 
@@ -51,3 +60,27 @@ def queue():
 def topic():
     """A topic that no other test uses."""
     return f"/topic/prices.{next(NUMBERS)}"
+
+
+@pytest.fixture(scope="session")
+def shell():
+    with java_shell() as process:
+        yield process
+
+
+@pytest.fixture
+def jms(shell):
+    """Connects a Java client to a member, and closes it after the test. List it after the network."""
+    with ExitStack() as stack:
+        yield lambda broker: stack.enter_context(closing(Jms(shell, broker)))
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_makereport(item, call):
+    """Adds the end of each member's log to the report of a failed test."""
+    report = yield
+    if report.failed and call.when == "call":
+        for name in ("network", "shared_network", "multicast_network"):
+            for member in item.funcargs[name].members if name in item.funcargs else ():
+                report.sections.append((f"log of {member.name}", member.log()[-3000:]))
+    return report

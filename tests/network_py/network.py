@@ -14,7 +14,7 @@ from xml.sax.saxutils import quoteattr
 
 from activemq import HOME, PLAIN, ActiveMQ
 from brokers import Cluster, Node, Standalone, until
-from client import Client
+from client import WAIT_SECONDS, Client
 from cluster_handle import HANDED_OUT_PORTS, caught_up
 from lacking import not_tested
 from link import Address, Link
@@ -31,6 +31,15 @@ def static(*addresses: Address, scheme: str = "static") -> str:
 def table(kind: str, **keys: object) -> str:
     """One `[[kind]]` table of TOML."""
     return f"\n[[{kind}]]\n" + "".join(f"{key} = {json.dumps(value)}\n" for key, value in keys.items())
+
+
+class StreamingClient(Client):
+    def take(self, count: int) -> list[Any]:
+        """The next `count` messages, also if more have arrived."""
+        frames: list[Any] = self.inbox.wait(self.taken + count, WAIT_SECONDS)[self.taken : self.taken + count]
+        assert len(frames) == count, f"{len(frames)} of {count} messages arrived; errors {self.inbox.errors}"
+        self.taken += count
+        return frames
 
 
 class Member(ABC):
@@ -53,6 +62,9 @@ class Member(ABC):
     def stop(self) -> None: ...
 
     @abstractmethod
+    def log(self) -> str: ...
+
+    @abstractmethod
     def stomp_addresses(self) -> list[Address]: ...
 
     def stomp_address(self) -> Address:
@@ -61,7 +73,7 @@ class Member(ABC):
     def client(self, client_id: str = "", **login: str) -> Client:
         """A stomp.py client that is closed after the test. `login` is `username` and `passcode`."""
         headers = {"client-id": client_id} if client_id else {}
-        self.clients.append(Client(self.stomp_address(), headers=headers, **(login or self.client_login)))
+        self.clients.append(StreamingClient(self.stomp_address(), headers=headers, **(login or self.client_login)))
         return self.clients[-1]
 
     def consumer(self, destination: str, **headers: Any) -> Client:

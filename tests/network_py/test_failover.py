@@ -1,0 +1,76 @@
+"""Two replicated groups under load, while masters are killed on both sides and the link breaks."""
+
+import os
+import random
+from contextlib import closing
+
+from brokers import until
+from ledger import Receiver, Sender, duplicates, missing
+from network import settle
+from traffic import Durable, quiet, remaining
+
+PROGRESS = 30
+LONG_ROUNDS = 15
+# The groups whose master is killed, and whether confirmations are lost first. The link is cut if none is killed.
+FAULTS = [(victims, is_frozen) for victims in ("", "east", "west", "east west") for is_frozen in (False, True)]
+
+
+def inject(east, west, link, victims, is_frozen):
+    if is_frozen:
+        link.freeze(outbound=False)
+        depth = west.depth("static")
+        until("messages are in doubt", lambda: west.depth("static") > depth + 5 and east.peer(west)["unconfirmed"])
+    dead = {group: group.cluster.complete()["master"] for group in (east, west) if group.name in victims}
+    for group, node in dead.items():
+        group.cluster.kill(node)
+    if is_frozen or not dead:
+        link.cut()
+    for group, node in dead.items():
+        group.cluster.master(besides=node)
+    link.restore()
+    return dead
+
+
+def test_nothing_is_lost_duplicated_or_reordered(network, request):
+    """Four streams cross one duplex bridge.
+
+    Nobody consumes `static` and the durable subscription until the faults have ended, so any repeated message in
+    them is the bridge's. `demand` has one remote consumer, and `shared` one in each group.
+    """
+    east = network.group("east")
+    west = network.group("west", beside=east)
+    link = network.link(west)
+    east.dial(link, duplex=True, statically_included_destinations=["queue://static"])
+    network.start()
+    durable = Durable(east, "/topic/durable")
+    settle(west, east)
+    consumers = ((east, "/queue/demand"), (east, "/queue/shared"), (west, "/queue/shared"))
+    demand, *shared = (network.enter_context(closing(Receiver(*consumer))) for consumer in consumers)
+    sources = {"/queue/static": east, "/topic/durable": west, "/queue/demand": west, "/queue/shared": east}
+    senders = {destination: Sender(group, destination) for destination, group in sources.items()}
+    for sender in senders.values():
+        network.callback(sender.worker.stopping.set)
+
+    seed = int(os.environ.get("SEED") or random.randrange(1 << 32))
+    faults = FAULTS * (LONG_ROUNDS if request.config.getoption("--long") else 1)
+    random.Random(seed).shuffle(faults)
+    print(f"SEED={seed}")
+    for receiver in (demand, *shared):
+        receiver.progress(PROGRESS)
+    for fault in faults:
+        dead = inject(east, west, link, *fault)
+        for receiver in (demand, *shared):
+            receiver.progress(PROGRESS)
+        for group, node in dead.items():
+            group.cluster.restart(node)
+
+    sent = {destination: sender.finish() for destination, sender in senders.items()}
+    quiet(east, west)
+    until("the queues drain", lambda: not any(one.depth(name) for one in (east, west) for name in ("demand", "shared")))
+    assert remaining(west.consumer("/queue/static"), west, "/queue/static") == sent["/queue/static"]
+    assert remaining(durable.attach(), east, durable.topic) == sent["/topic/durable"]
+    assert list(dict.fromkeys(demand.deliveries)) == sent["/queue/demand"]
+    assert duplicates(demand) == []
+    assert missing(sent["/queue/shared"], *shared) == []
+    assert duplicates(*shared) == []
+    print(f"{len(faults)} faults, {sum(map(len, sent.values()))} messages")
