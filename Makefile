@@ -235,6 +235,10 @@ figures: deps dist ## the STOMP figures of docs/benchmarks.md, against Debian's 
 figures-jms: deps dist ## the JMS figures of docs/benchmarks.md (twenty minutes)
 	@REPLICAMQ_BIN=$(DIST_BIN) $(PYTHON) tests/jms/figures
 
+.PHONY: figures-network
+figures-network: deps dist ## the figures of docs/benchmarks.md for networks of brokers (five minutes; needs the package activemq)
+	@REPLICAMQ_BIN=$(DIST_BIN) $(PYTHON) tests/benchmarks/network
+
 .PHONY: drill
 drill: cluster-up ## kill the local cluster's master ROUNDS times under load (SIGNAL=terminate: planned stops); fails on any loss
 	@$(REPLICAMQ_BIN) drill kill-master --rounds $(or $(ROUNDS),10) --signal $(or $(SIGNAL),kill) --target local --local-dir $(CLUSTER)

@@ -34,6 +34,12 @@ class ActiveMQ:
         (folder / "conf").mkdir(parents=True)
         (folder / "conf/activemq.xml").write_text(configuration.format(folder=folder, **self.ports))
 
+    def add_stomp_transformations(self) -> None:
+        """They need libraries that Debian's broker lacks."""
+        (self.folder / "lib").mkdir()
+        for jar in ("xstream.jar", "jettison.jar"):
+            (self.folder / "lib" / jar).symlink_to(Path("/usr/share/java") / jar)
+
     def start(self) -> None:
         """Returns once it takes clients. A second start finds the data of the first."""
         properties = {"home": HOME, "base": self.folder, "conf": self.folder / "conf", "data": self.folder / "data"}

@@ -25,10 +25,7 @@ class Original:
     def __init__(self, folder: Path):
         self.certificates = folder / "activemq"
         self.broker = ActiveMQ(self.certificates, (HERE / "activemq.xml").read_text(), "1g", "openwire", "ssl", "stomp")
-        # STOMP's transformations need libraries that Debian's broker lacks.
-        (self.certificates / "lib").mkdir()
-        for jar in ("xstream.jar", "jettison.jar"):
-            (self.certificates / "lib" / jar).symlink_to(Path("/usr/share/java") / jar)
+        self.broker.add_stomp_transformations()
         doors.certificates(self.certificates)
         for_java(self.certificates)
 
