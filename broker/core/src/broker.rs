@@ -7,6 +7,7 @@ use bytes::Bytes;
 use crate::api::command::{BodyStep, Command, Disposition, Peer};
 use crate::api::effect::Effect;
 use crate::api::ids::{ConnectionId, Receipt, TransactionId};
+use crate::api::network::BridgeCommand;
 use crate::api::refusal::Refusal;
 use crate::broker::outbound::gather::Gathering;
 use crate::broker::outbound::slow::Keepers;
@@ -19,6 +20,7 @@ use crate::state::connection::{Clients, Connection, Subscription};
 use crate::state::discard::{DiscardReason, Discards};
 use crate::state::duplicate::Duplicates;
 use crate::state::entry::Memory;
+use crate::state::network::Network;
 use crate::state::outbox::{Outbox, Safe};
 use crate::state::queue::feed::{Feed, Lane, SharedName};
 use crate::state::statistics::Traffic;
@@ -46,6 +48,7 @@ mod commit;
 mod destinations;
 mod identity;
 mod inbound;
+mod network;
 mod outbound;
 mod reconfigure;
 mod subscriptions;
@@ -93,6 +96,7 @@ pub struct Broker {
     consumer_queues: BTreeMap<Box<str>, BTreeSet<Key<Feed>>>,
     temporaries: Temporaries,
     advisories: Advisories,
+    network: Network,
     /// Those that are shared and not durable.
     shared_by_name: BTreeMap<SharedName, Key<Feed>>,
     numbers: Numbers,
@@ -209,6 +213,7 @@ impl Broker {
         self.wake_starved(effects);
         self.admit(effects);
         self.answer_drained(effects);
+        self.forward_on(effects);
         self.publish_advisories(effects);
     }
 
@@ -362,6 +367,7 @@ impl Broker {
             Command::Spoil { reason, .. } => return Err(Refusal::Unfit { reason }),
             Command::Body(BodyStep::Refuse { refusal, .. }) => return Err(*refusal),
             Command::Body(_) => unreachable!("`transfer` takes it"),
+            Command::Bridge(command) => self.bridge_command(connection, *command, effects)?,
             Command::Xa(xa) => self.xa(connection, &xa, effects)?,
             Command::Recover { receipt } => {
                 effects.push(self.recover(connection, receipt));
@@ -450,6 +456,7 @@ impl Broker {
             feeds.extend(of);
             others.extend(with);
         }
+        self.close_bridge(key);
         self.finish_all(key);
         self.tell_connection(key, Change::Gone);
         let temporaries = self.clients.disconnect(key);
@@ -497,6 +504,7 @@ impl Broker {
 fn is_patient(command: &Command) -> bool {
     match command {
         Command::Written { .. } | Command::Credit { .. } => true,
+        Command::Bridge(command) => matches!(**command, BridgeCommand::Confirmed(_)),
         Command::Acknowledge(acknowledge) => {
             acknowledge.receipt.is_none()
                 && acknowledge.transaction.is_none()
@@ -550,6 +558,7 @@ fn transaction_of(command: &Command) -> Option<TransactionId> {
         | Command::Xa(_)
         | Command::Recover { .. }
         | Command::Body(_)
+        | Command::Bridge(_)
         | Command::SetPrincipal(_)
         | Command::Flush { .. } => None,
     }
@@ -562,6 +571,7 @@ pub(crate) fn owed(command: &Command) -> Option<Receipt> {
         | Command::Recover { receipt }
         | Command::Flush { receipt } => Some(*receipt),
         Command::Xa(xa) => Some(xa.receipt),
+        Command::Bridge(command) => command.receipt(),
         Command::Send(send) => send.receipt,
         Command::Subscribe(subscribe) => subscribe.receipt,
         Command::Acknowledge(acknowledge) => acknowledge.receipt,

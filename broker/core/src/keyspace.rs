@@ -26,11 +26,15 @@
 //! | `r` | the key of a record | the body that the record's message refers to | `body.rs` |
 //! | `U` | transaction u64 | a transaction whose sends are staged | `staged.rs` |
 //! | `u` | transaction u64, index u64 | one of those sends | `staged.rs` |
+//! | `n` | peer u32 | record of a remote broker | `network.rs` |
+//! | `N` | peer u32, number u64 | one of its durable subscriptions | `network.rs` |
+//! | `o` | peer u32, transfer u64 | a message that is assigned to it | `network.rs` |
+//! | `i` | peer u32, user, NUL, address | u64: the last transfer accepted from it; without an address, the floor | `network.rs` |
 //! | `I` | nothing | the broker id, as text | `identity.rs` |
 //! | `V` | nothing | u32: the format of all this, if it is not the first | `format.rs` |
 //!
 //! Records, marks, failures, slots, pages and branches are read completely when a mastership begins;
-//! so are `B`, `r` and `U`. Messages (`m`, `t`, `s`, `u`) and chunks never are.
+//! so are `B`, `r`, `U` and the records of remote brokers. Messages (`m`, `t`, `s`, `u`) and chunks never are.
 
 use bytes::Bytes;
 use thiserror::Error;
@@ -45,6 +49,7 @@ pub(crate) mod format;
 pub(crate) mod identity;
 pub(crate) mod mark;
 pub(crate) mod message;
+pub(crate) mod network;
 pub(crate) mod queue;
 pub(crate) mod schedule;
 pub(crate) mod staged;
@@ -171,6 +176,10 @@ pub(crate) fn boot_ranges() -> Vec<(Bytes, Bytes)> {
         failure::DURABLE_KIND,
         duplicate::SLOT_KIND,
         duplicate::PAGE_KIND,
+        network::PEER_KIND,
+        network::DURABLE_KIND,
+        network::TRANSFER_KIND,
+        network::ACCEPTED_KIND,
     ]
     .map(kind_range)
     .to_vec()

@@ -35,6 +35,7 @@
 //! [`Compatibility::ActiveMq`] selects ActiveMQ's side of `NOT`, unlike types, ordered strings and `+`. Only
 //! that concatenation allocates.
 
+mod crossing;
 mod error;
 mod evaluate;
 mod expression;
@@ -62,6 +63,7 @@ use evaluate::Evaluation;
 use expression::Expression;
 use parser::Parser;
 
+pub(crate) use crossing::Crossing;
 pub use error::{SelectorError, SelectorFault};
 pub use identifier::{Identifier, JmsHeader};
 pub(crate) use message::property;
@@ -92,6 +94,10 @@ pub struct Selector {
     condition: Expression,
     /// Messages with one of these marks in `client_id` never match.
     excluded_origins: Vec<String>,
+    /// Only messages that may cross this bridge match.
+    crossing: Option<Box<Crossing>>,
+    /// The length of the text as it was written, without what distinguishes its view.
+    written_bytes: usize,
 }
 
 impl Selector {
@@ -125,6 +131,8 @@ impl Selector {
             dialect,
             condition,
             excluded_origins: Vec::new(),
+            crossing: None,
+            written_bytes: text.len(),
         }))
     }
 
@@ -140,7 +148,9 @@ impl Selector {
 
     /// Whether the condition is true of a stored message, redelivered as is said beside it.
     pub fn matches_message(&self, message: &Message, redelivery: Redelivery) -> bool {
-        if self.excluded_origins.contains(&message.client_id) {
+        if self.excluded_origins.contains(&message.client_id)
+            || (self.crossing.as_ref()).is_some_and(|crossing| !crossing.permits(message))
+        {
             return false;
         }
         let has_other = Cell::new(false);
@@ -175,6 +185,20 @@ impl Selector {
             excluded_origins: origins,
             ..self.clone()
         }
+    }
+
+    /// The same condition, for messages that may cross a bridge. Its text is unique as in `excluding`.
+    pub(crate) fn for_bridge(&self, crossing: Crossing) -> Self {
+        Self {
+            text: format!("{}\n{crossing:?}\n\0", self.text),
+            crossing: Some(Box::new(crossing)),
+            ..self.clone()
+        }
+    }
+
+    /// The text without the suffix of `excluding` or `for_bridge`.
+    pub(crate) fn condition_text(&self) -> &str {
+        &self.text[..self.written_bytes]
     }
 
     /// What it counts for the limit on all of them; nothing, if there is none.

@@ -34,6 +34,8 @@ pub use format::{Terms, VERSION};
 pub use frame::*;
 pub use part::{BaseCommand, Call, DestinationType, MessageType, Name, Throwable};
 pub use refusal::Refusal;
+#[doc(hidden)]
+pub use session::{BridgeState, Dial};
 pub use session::{Fault as SessionFault, Session};
 pub use shortened::Missing;
 pub use store::Unfit;

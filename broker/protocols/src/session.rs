@@ -38,6 +38,8 @@ use replicamq_proto::store::v1::Message;
 use crate::{openwire, stomp};
 use opening::Opening;
 
+#[doc(hidden)]
+pub use crate::openwire::{BridgeState, Dial};
 pub use crate::plain::Body;
 pub use crate::transform::Conversion;
 pub use config::{OpenWireSettings, SessionConfig};
@@ -97,6 +99,22 @@ impl Session {
         Self(Speaking::Nothing(Opening::new(config, id, now_ms)))
     }
 
+    /// The dialing end of a network bridge, on a connection that has just been made.
+    #[doc(hidden)]
+    pub fn dial(config: Arc<SessionConfig>, dial: Dial, now_ms: u64) -> Self {
+        let session = openwire::Session::dial(config, dial, now_ms);
+        Self(Speaking::OpenWire(Box::new(session)))
+    }
+
+    /// `None` unless the other end is a broker.
+    #[doc(hidden)]
+    pub fn bridge_state(&self) -> Option<&BridgeState> {
+        match &self.0 {
+            Speaking::Nothing(_) | Speaking::Stomp(_) => None,
+            Speaking::OpenWire(session) => session.bridge_state(),
+        }
+    }
+
     /// Takes the frames at the front of the input, as many as may be taken now.
     pub fn receive(&mut self, input: &mut BytesMut, now_ms: u64, out: &mut Outputs) -> Flow {
         if let Speaking::Nothing(opening) = &mut self.0 {
@@ -118,6 +136,7 @@ impl Session {
         match &self.0 {
             Speaking::Nothing(_) => "",
             Speaking::Stomp(_) => "stomp",
+            Speaking::OpenWire(session) if session.bridge_state().is_some() => "bridge",
             Speaking::OpenWire(_) => "openwire",
         }
     }

@@ -7,6 +7,7 @@
 //! `write_slowly` goes through `keeping_alive`, and all output through `write_some`.
 
 mod ahead;
+pub(crate) mod bridge;
 mod download;
 mod entry;
 mod keep_alive;
@@ -15,6 +16,7 @@ mod refusals;
 mod room;
 mod slow;
 mod socket;
+mod start;
 
 use std::fmt;
 use std::io;
@@ -45,6 +47,7 @@ use replicamq_transport::clock;
 use replicamq_transport::stream::Stream;
 use replicamq_transport::tls::Acceptor;
 use room::{Budget, Room};
+use start::{Established, Wire};
 
 /// Room made before each read.
 const READ_BYTES: usize = 16 << 10;
@@ -221,6 +224,10 @@ struct Conversation<'a> {
     refusals: RefusalLog,
     /// What the session made of the last input.
     flow: Flow,
+    /// The other end is a broker, and the bridge has been established.
+    is_bridge: bool,
+    /// Set on the dialing end of a bridge.
+    established: Option<Established<'a>>,
 }
 
 /// Talks to one client until it or the node has had enough.
@@ -246,30 +253,15 @@ pub(crate) async fn run(accepted: Accepted, settings: &Settings, inbox: &InboxSe
     };
     let id = format!("{}", connection.0);
     let session = Session::new(Arc::clone(&settings.session), id, opened_ms);
-    let mut addresses = settings.addresses.clone();
-    // They are news to this client.
-    addresses.mark_changed();
-    let identity = settings.users.as_ref().map(Identity::new);
-    let mut conversation = Conversation {
+    let wire = Wire {
         stream,
         websocket,
         address,
         transport,
         session,
-        local: &local,
-        outbox,
-        ahead: Ahead::default(),
-        addresses,
-        budget: &settings.budget,
-        identity: identity.as_ref(),
-        room: Room::Own,
-        input: BytesMut::new(),
-        out: Outputs::default(),
-        wire: None,
-        keep_alive: KeepAlive::default(),
-        refusals: RefusalLog::new(connection, address),
-        flow: Flow::Read,
     };
+    let identity = settings.users.as_ref().map(Identity::new);
+    let mut conversation = Conversation::new(wire, (&local, outbox), settings, identity.as_ref());
     let end = conversation.run_while_authenticated().await;
     conversation.log_end(&end, &peer);
     local.close().await;
@@ -329,6 +321,7 @@ impl Conversation<'_> {
                 self.read()?;
             }
             self.take_input().await?;
+            self.note_bridge();
             self.refusals.write(self.session.take_refusals());
             let from = self.out.write.len();
             self.session

@@ -39,6 +39,7 @@ impl World {
             | ClientEffect::Replaced { connection }
             | ClientEffect::Waits { connection, .. }
             | ClientEffect::Chunk { connection, .. }
+            | ClientEffect::Bridge { connection, .. }
             | ClientEffect::Hold { connection }
             | ClientEffect::Resume { connection } => *connection,
             ClientEffect::Deliver(delivery) => delivery.connection,
@@ -64,6 +65,7 @@ impl World {
             | ClientEffect::Replaced { .. }
             | ClientEffect::Waits { .. }
             | ClientEffect::Chunk { .. }
+            | ClientEffect::Bridge { .. }
             | ClientEffect::Hold { .. }
             | ClientEffect::Resume { .. }
             | ClientEffect::Operated { .. }

@@ -55,6 +55,8 @@ pub enum Request {
     },
     /// Deletes the job with this id, or all jobs.
     DeleteScheduled(Option<String>),
+    /// Takes back the unconfirmed messages of a remote broker, which is given by id or name.
+    ReleasePeer(String),
 }
 
 /// The result of a [`Request`].

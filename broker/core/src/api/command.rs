@@ -11,6 +11,7 @@ use replicamq_proto::store::v1::Message;
 
 use crate::access::Principal;
 use crate::api::ids::{DeliveryId, Receipt, SubscriptionId, TransactionId};
+use crate::api::network::BridgeCommand;
 use crate::api::refusal::Refusal;
 use crate::api::schedule::Schedule;
 use crate::message::survey::Encoding;
@@ -164,6 +165,9 @@ pub enum Command {
     /// the new one may not have. It has no answer, and is ignored before `Connect`.
     #[doc(hidden)]
     SetPrincipal(Option<Arc<Principal>>),
+    /// A step of a network bridge.
+    #[doc(hidden)]
+    Bridge(Box<BridgeCommand>),
     /// Nothing but an answer once everything this connection asked before is done.
     Flush {
         /// The answer.
@@ -184,7 +188,7 @@ pub struct Peer {
     /// The verified identity; `None` if the broker does not authenticate clients.
     #[doc(hidden)]
     pub principal: Option<Arc<Principal>>,
-    /// `openwire`, `stomp`, `http` or `in-process`.
+    /// `openwire`, `stomp`, `bridge`, `http` or `in-process`.
     #[doc(hidden)]
     pub protocol: &'static str,
     /// The scheme of its connector; empty without a client socket.

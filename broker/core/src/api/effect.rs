@@ -10,6 +10,7 @@ use crate::api::admin::{Failure, Response};
 use crate::api::audit::AuditEvent;
 use crate::api::command::Peer;
 use crate::api::ids::{ConnectionId, DeliveryId, Receipt, SubscriptionId};
+use crate::api::network::{BridgeEvent, BridgeNote};
 use crate::api::operation::Operated;
 use crate::api::refusal::Refusal;
 use crate::message::xid::Xid;
@@ -108,6 +109,14 @@ pub enum Effect {
         /// Its result.
         outcome: Box<Result<Response, Failure>>,
     },
+    /// Something for the broker at the other end of a network bridge.
+    #[doc(hidden)]
+    Bridge {
+        /// The bridge.
+        connection: ConnectionId,
+        /// What it has to pass on.
+        event: Box<BridgeEvent>,
+    },
     /// Tell the operators.
     Note(Note),
     /// Read a range of keys and answer with `Broker::loaded`.
@@ -150,6 +159,10 @@ pub enum Note {
     #[doc(hidden)]
     #[error("{0:?}")]
     Audit(Box<AuditEvent>),
+    /// A network bridge has a problem.
+    #[doc(hidden)]
+    #[error("{0}")]
+    Bridge(BridgeNote),
 }
 
 /// One message on its way to a consumer.

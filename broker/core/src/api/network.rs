@@ -12,7 +12,7 @@ use crate::api::ids::{ConnectionId, Receipt};
 /// The settings of a network connector. Both ends of a bridge use those of the end that dialed.
 ///
 /// Destinations are written `queue://NAME` or `topic://NAME`, and may have wildcards.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a configuration key")]
 pub struct BridgeOptions {
     pub name: String,
@@ -163,6 +163,21 @@ pub enum BridgeCommand {
         number: u64,
         reason: String,
     },
+}
+
+impl BridgeCommand {
+    pub(crate) fn receipt(&self) -> Option<Receipt> {
+        match self {
+            Self::Open { receipt, .. } => Some(*receipt),
+            Self::Receive { receipt, .. } => *receipt,
+            Self::Watch
+            | Self::Added(_)
+            | Self::Removed(_)
+            | Self::Synchronized
+            | Self::Confirmed(_)
+            | Self::Refused { .. } => None,
+        }
+    }
 }
 
 /// What a bridge's session has to pass on to the remote broker.

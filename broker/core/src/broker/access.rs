@@ -20,6 +20,7 @@ use crate::broker::inbound::schedule::is_errand_address;
 use crate::message::header::{REPLY_TO, USER_ID, header};
 use crate::policy::permission::{Right, Rights};
 use crate::state::connection::{Connection, Subscription};
+use crate::state::network::destination::Destination;
 use crate::state::transaction::Target;
 use crate::util::slab::Key;
 
@@ -62,6 +63,8 @@ impl Broker {
             | Command::Withdraw { .. }
             | Command::Finish { .. }
             | Command::SetPrincipal(_)
+            // A forwarded message is checked as a send, and a remote consumer when it is routed.
+            | Command::Bridge(_)
             | Command::Flush { .. } => Ok(()),
         }
     }
@@ -128,6 +131,36 @@ impl Broker {
             }
         }
         Ok(())
+    }
+
+    /// Whether a bridge may take messages from a destination, or from some that a wildcard matches.
+    pub(super) fn authorize_forwarding(
+        &self,
+        link: Key<Connection>,
+        destination: &Destination,
+        is_durable: bool,
+    ) -> Result<(), Refusal> {
+        let Some(rights) = self.clients.connections[link].rights.as_deref() else {
+            return Ok(());
+        };
+        let is_allowed = if destination.is_temporary {
+            rights.has_for_temporary(Right::Read)
+        } else {
+            may_subscribe(rights, destination.as_address(), is_durable)
+        };
+        if is_allowed {
+            return Ok(());
+        }
+        Err(denied(rights, ClientAction::Read, destination.to_string()))
+    }
+
+    pub(super) fn authorize_creation(
+        &self,
+        link: Key<Connection>,
+        address: Address<'_>,
+    ) -> Result<(), Refusal> {
+        let rights = self.clients.connections[link].rights.as_deref();
+        rights.map_or(Ok(()), |rights| self.authorize_create(rights, address))
     }
 
     fn authorize_create(&self, rights: &Rights, address: Address<'_>) -> Result<(), Refusal> {

@@ -118,7 +118,11 @@ impl Broker {
     }
 
     /// Moves the end of the body out of the message, and points the message to the whole body.
-    fn finish_upload(&mut self, id: ConnectionId, message: &mut Message) -> Result<(), Refusal> {
+    pub(super) fn finish_upload(
+        &mut self,
+        id: ConnectionId,
+        message: &mut Message,
+    ) -> Result<(), Refusal> {
         let survey = self.take_upload(id)?;
         self.finish_body(survey, message);
         Ok(())

@@ -17,6 +17,7 @@ use crate::broker::destinations::evict::Eviction;
 use crate::broker::destinations::temporary::Temporaries;
 use crate::broker::destinations::wildcard_queue::collected_topics;
 use crate::broker::inbound::produce::Producers;
+use crate::broker::network::StoredNetwork;
 use crate::broker::outbound::slow::Keepers;
 use crate::broker::subscriptions::recount::Recounts;
 use crate::broker::subscriptions::several::Listeners;
@@ -26,8 +27,8 @@ use crate::broker::{Broker, Numbers, Places};
 use crate::compatibility::Compatibility;
 use crate::keyspace::message::Log;
 use crate::keyspace::{
-    Damage, body, branch, collection, duplicate, durable, failure, format, identity, mark, queue,
-    schedule, staged, topic,
+    Damage, body, branch, collection, duplicate, durable, failure, format, identity, mark, network,
+    queue, schedule, staged, topic,
 };
 use crate::limits::Limits;
 use crate::policy::Policy;
@@ -40,6 +41,7 @@ use crate::state::connection::flow::Flow;
 use crate::state::discard::Discards;
 use crate::state::duplicate::Duplicates;
 use crate::state::entry::Memory;
+use crate::state::network::Network;
 use crate::state::outbox::Outbox;
 use crate::state::queue::feed::{Cursors, Durable, Feed, Owner, Queue};
 use crate::state::queue::marks::Marks;
@@ -149,6 +151,7 @@ struct Records {
     branches: Stored,
     bodies: Bodies,
     staged: BTreeMap<u64, staged::Record>,
+    network: StoredNetwork,
 }
 
 /// By their feeds and sequences.
@@ -191,6 +194,12 @@ impl Records {
                 failures.insert(sequence, record);
             }
             Some(duplicate::SLOT_KIND) => self.slots.push(duplicate::Slot::parse(key, &value)?),
+            Some(
+                network::PEER_KIND
+                | network::DURABLE_KIND
+                | network::TRANSFER_KIND
+                | network::ACCEPTED_KIND,
+            ) => self.network.add(key, value)?,
             _ => return Err(Damage::Key),
         }
         Ok(())
@@ -236,6 +245,7 @@ impl Broker {
             consumer_queues: BTreeMap::new(),
             temporaries: Temporaries::new(),
             advisories: Advisories::default(),
+            network: Network::default(),
             shared_by_name: BTreeMap::new(),
             numbers: free_numbers(&records),
             listeners: Listeners::default(),
@@ -292,6 +302,7 @@ impl Broker {
         }
         self.restore_branches(records.branches, records.staged)?;
         self.restore_failures(records.failures);
+        self.restore_network(records.network);
         self.note_listened();
         self.assign_id();
         Ok(())
@@ -463,7 +474,9 @@ impl Broker {
             self.collections[collection].parts.insert(topic, key);
             self.listeners.joined += 1;
         } else {
-            self.durables_by_name.insert(name, DurableKey::ToOne(key));
+            self.durables_by_name
+                .insert(name.clone(), DurableKey::ToOne(key));
+            self.announce_durable(&name);
         }
         let topic = &mut self.topics[topic];
         topic.holders += usize::from(is_named);

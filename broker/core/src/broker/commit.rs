@@ -32,6 +32,7 @@ impl Broker {
         }
         self.outbox.dirty_topics = topics;
         self.put_totals();
+        self.put_accepted();
         self.outbox.take()
     }
 
@@ -103,12 +104,14 @@ impl Broker {
         self.release_on(effects);
         self.sweep_committed(effects);
         self.requests_committed(effects);
+        self.network_committed(effects);
         if !self.operations.is_empty() {
             self.operate_on(effects);
         }
         self.wake_starved(effects);
         self.admit(effects);
         self.answer_drained(effects);
+        self.forward_on(effects);
         self.publish_advisories(effects);
     }
 
@@ -182,6 +185,7 @@ impl Broker {
         self.wake_starved(effects);
         self.admit(effects);
         self.answer_drained(effects);
+        self.forward_on(effects);
         self.publish_advisories(effects);
     }
 

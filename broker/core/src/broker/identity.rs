@@ -23,6 +23,16 @@ impl Broker {
         }
     }
 
+    /// An id for a message or a connection of this mastership. It has a part of the broker id, so that
+    /// it differs from those of the other brokers in a network.
+    pub(super) fn unique_id(&self, number: u64) -> String {
+        let epoch = self.epoch;
+        match self.broker_id().and_then(|id| id.split('-').nth(1)) {
+            Some(broker) => format!("ID:replicamq-{broker}-{epoch}-{number}"),
+            None => format!("ID:replicamq-{epoch}-{number}"),
+        }
+    }
+
     /// The `originBroker…` headers of an advisory.
     pub(super) fn origin_headers(&self) -> impl Iterator<Item = Header> {
         let known = self.limits.identity.as_ref().zip(self.broker_id());

@@ -109,6 +109,7 @@ fn durable_record(input: &mut Input<'_>) -> durable::Record {
         collection: input.bool().then(|| input.number_u32()),
         activemq_selector: false,
         is_provisioned: false,
+        is_proxy: false,
         pending: None,
     }
 }

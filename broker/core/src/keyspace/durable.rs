@@ -52,6 +52,9 @@ pub(crate) struct Record {
     /// An operator created it, without knowing the client's protocol. Release 0.1.0 ignores this field.
     #[prost(bool, tag = "22")]
     pub(crate) is_provisioned: bool,
+    /// It collects messages for the durable subscriptions of a remote broker. Format 6.
+    #[prost(bool, tag = "23")]
+    pub(crate) is_proxy: bool,
 }
 
 pub(crate) fn key(durable: u32) -> NumberKey {
@@ -93,6 +96,7 @@ mod tests {
                 client_id, name, topic, acknowledged, dispatched, selector, no_local, shared, left_ms,
                 collection, activemq_selector: shared, pending: Some(acknowledged), owner: "u".to_owned(),
                 is_provisioned: no_local,
+                is_proxy: false,
             };
             let value = Bytes::from(record.encode_to_vec());
             prop_assert_eq!(parse(&key(durable), value), Ok((durable, record)));

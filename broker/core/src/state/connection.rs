@@ -16,6 +16,7 @@ use crate::state::connection::flow::Waiting;
 use crate::state::connection::origin::Origin;
 use crate::state::connection::pending::Pending;
 use crate::state::entry::{Entry, Memory};
+use crate::state::network::stream::Stream;
 use crate::state::queue::feed::{Feed, Lane};
 use crate::state::topic::Topic;
 use crate::state::transaction::{Target, Transaction};
@@ -185,6 +186,8 @@ pub(crate) struct Subscription {
     share: Option<Share>,
     /// If it is to several destinations.
     pub(crate) bundle: Option<Box<Bundle>>,
+    /// The stream that it feeds, if it forwards to another broker.
+    pub(crate) stream: Option<Key<Stream>>,
 }
 
 impl Subscription {
@@ -223,6 +226,7 @@ impl Subscription {
             browse: new.browse,
             share: None,
             bundle: None,
+            stream: None,
         }
     }
 

@@ -39,7 +39,15 @@ impl Destination {
     /// or with that of the whole. Options behind a `?` are for the client's library.
     pub fn address(&self) -> String {
         let name = &*self.physical_name;
-        let name = name.split_once('?').map_or(name, |(name, _)| name).trim();
+        self.address_of(name.split_once('?').map_or(name, |(name, _)| name).trim())
+    }
+
+    /// The address that another broker means: a name that it has stored is taken as it is.
+    pub(super) fn exact_address(&self) -> String {
+        self.address_of(&self.physical_name)
+    }
+
+    fn address_of(&self, name: &str) -> String {
         if !name.contains(COMMA) {
             let [_, prefix] = self.kind.spellings();
             return [prefix, name].concat();

@@ -3,6 +3,7 @@
 
 use bytes::{BufMut, BytesMut};
 use replicamq_core::header::REPLY_TO;
+use replicamq_core::network::TransferNumbers;
 use replicamq_core::{BodyKind, Content, Delivery, MessageView};
 use replicamq_proto::store::v1::{self as store, Header};
 
@@ -12,8 +13,8 @@ use super::ids::Parts;
 use super::structure::{Coded, Encode};
 use super::write::{TEXT_BYTES_MAX, Writer, put_back};
 use super::{
-    BaseCommand, BrokerId, ConsumerId, Message, MessageDispatch, MessageId, MessageType, Structure,
-    TransactionId, advisory, text,
+    BaseCommand, BrokerId, ConsumerId, Message, MessageDispatch, MessageId, MessageType,
+    ProducerId, Structure, TransactionId, advisory, text,
 };
 use crate::session::for_openwire;
 
@@ -59,6 +60,59 @@ impl Encode for Dispatch<'_> {
     }
 }
 
+/// A stored message as a bare [`Message`] for another broker.
+///
+/// The numbers of a transfer travel in `arrival`, `brokerInTime` and `brokerOutTime`, which a receiving
+/// broker would otherwise ignore or overwrite.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Forward<'a> {
+    pub(super) base: BaseCommand,
+    /// The bridge's producer on the remote broker.
+    pub(super) producer: &'a ProducerId,
+    /// This broker's id, which is added to the broker path.
+    pub(super) broker_id: &'a str,
+    pub(super) numbers: Option<TransferNumbers>,
+    pub(super) message: &'a store::Message,
+}
+
+impl Forward<'_> {
+    pub(super) fn numbers_of(message: &Message) -> TransferNumbers {
+        TransferNumbers {
+            number: message.arrival.cast_unsigned(),
+            previous: message.broker_in_time.cast_unsigned(),
+            floor: message.broker_out_time.cast_unsigned(),
+        }
+    }
+}
+
+impl Encode for Forward<'_> {
+    fn code(&self) -> u8 {
+        Message::CODE + kind(MessageView::new(self.message)) as u8
+    }
+
+    fn write(&self, writer: &mut Writer<'_>) {
+        let stored = Stored {
+            forward: Some(self),
+            ..Stored::alone(self.message)
+        };
+        stored.write(writer);
+    }
+}
+
+/// As a [`BrokerId`].
+#[derive(Debug)]
+struct StoredBrokerId<'a>(&'a str);
+
+impl Encode for StoredBrokerId<'_> {
+    fn code(&self) -> u8 {
+        BrokerId::CODE
+    }
+
+    fn write(&self, writer: &mut Writer<'_>) {
+        writer.text(Some(self.0));
+    }
+}
+
 /// As a [`Message`].
 #[derive(Debug)]
 struct Stored<'a> {
@@ -74,6 +128,7 @@ struct Stored<'a> {
     sent_ms: u64,
     /// What an advisory is about.
     data_structure: Option<Structure>,
+    forward: Option<&'a Forward<'a>>,
 }
 
 impl<'a> Stored<'a> {
@@ -104,6 +159,7 @@ impl<'a> Stored<'a> {
             begins_group: false,
             sent_ms: 0,
             data_structure: None,
+            forward: None,
         }
     }
 
@@ -191,8 +247,13 @@ impl Encode for Stored<'_> {
         let group_sequence = view
             .group_sequence()
             .and_then(|number| number.try_into().ok());
-        writer.base(BaseCommand::default());
-        writer.cached(Some(&id.parts.producer));
+        if let Some(forward) = self.forward {
+            writer.base(forward.base);
+            writer.cached(Some(forward.producer));
+        } else {
+            writer.base(BaseCommand::default());
+            writer.cached(Some(&id.parts.producer));
+        }
         writer.cached(self.destination.as_ref());
         writer.cached(None::<&TransactionId>);
         writer.cached(origin.as_ref());
@@ -224,8 +285,16 @@ impl Stored<'_> {
     /// What brokers tell each other, and what only one kind has.
     fn write_rest(&self, writer: &mut Writer<'_>) {
         const NO_BROKERS: Option<&[Option<BrokerId>]> = None;
-        writer.array(NO_BROKERS);
-        writer.long(0);
+        let path = self.message.broker_path.iter().map(String::as_str);
+        let path = path.chain(self.forward.map(|forward| forward.broker_id));
+        let path: Vec<Option<StoredBrokerId<'_>>> =
+            path.map(|id| Some(StoredBrokerId(id))).collect();
+        writer.array((!path.is_empty()).then_some(&path[..]));
+        let [arrival, in_ms, out_ms] = match self.forward.and_then(|forward| forward.numbers) {
+            Some(numbers) => [numbers.number, numbers.previous, numbers.floor],
+            None => [0, self.message.broker_in_ms, self.sent_ms],
+        };
+        writer.long(arrival.cast_signed());
         writer.text(self.view.user_id());
         writer.bool(false);
         if writer.speaks(2, u8::MAX) {
@@ -233,8 +302,8 @@ impl Stored<'_> {
         }
         if writer.speaks(3, u8::MAX) {
             writer.array(NO_BROKERS);
-            writer.long(self.message.broker_in_ms.cast_signed());
-            writer.long(self.sent_ms.cast_signed());
+            writer.long(in_ms.cast_signed());
+            writer.long(out_ms.cast_signed());
         }
         if writer.speaks(10, u8::MAX) {
             writer.bool(self.begins_group);

@@ -2,6 +2,7 @@
 
 mod acknowledge;
 mod answer;
+mod bridge;
 mod connect;
 mod consume;
 mod consumers;
@@ -22,6 +23,7 @@ use bytes::BytesMut;
 use replicamq_core::{Command, DeliveryId, Effect};
 
 use self::answer::Answer;
+use self::bridge::Bridging;
 use self::connect::Client;
 use self::consumers::{Consumers, Local};
 use self::exception::Exception;
@@ -32,6 +34,7 @@ use crate::session::{
     Flow, Gap, HeartBeat, Intake, Login, Outputs, Owed, Pulse, Refusals, SessionConfig,
 };
 
+pub use self::bridge::{BridgeState, Dial};
 pub use self::fault::Fault;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -112,6 +115,8 @@ pub struct Session {
     /// Where the last delivery lacks its body.
     gap: Option<Gap>,
     pub(crate) refusals: Refusals,
+    /// Set if the other end is a broker.
+    bridging: Option<Box<Bridging>>,
 }
 
 impl Session {
@@ -141,6 +146,7 @@ impl Session {
             fault: None,
             gap: None,
             refusals: Refusals::default(),
+            bridging: None,
         }
     }
 
@@ -150,6 +156,7 @@ impl Session {
             self.pulse.received(now_ms);
         }
         let written = out.write.len();
+        self.greet_broker(&mut out.write);
         self.end_pulls(now_ms);
         out.commands.append(&mut self.later);
         let flow = loop {
@@ -195,7 +202,8 @@ impl Session {
                     Some(Flow::Full)
                 } else if self.intake.is_held()
                     || self.replay.waits()
-                    || self.owed.len() >= self.config.receipts_max
+                    // Two brokers that both stopped reading would wait for each other.
+                    || (self.owed.len() >= self.config.receipts_max && self.bridging.is_none())
                 {
                     Some(Flow::Wait)
                 } else {
@@ -238,6 +246,11 @@ impl Session {
             }
             (_, Structure::ShutdownInfo(_)) => {
                 self.phase = Phase::Closing;
+                Ok(())
+            }
+            (_, command) if self.bridging.is_some() => self.follow_broker(command, out),
+            (Phase::Opening, Structure::BrokerInfo(info)) if info.network_connection => {
+                self.accept_bridge(info, &mut out.write);
                 Ok(())
             }
             (Phase::Opening, Structure::ConnectionInfo(info)) => {
@@ -306,6 +319,10 @@ impl Session {
         match effect {
             Effect::Deliver(delivery) => self.deliver(delivery, write),
             Effect::Receipt { receipt, .. } => self.answer(*receipt, write),
+            Effect::Bridge { event, .. } => self.bridge_event(event, write),
+            Effect::Refused {
+                receipt, refusal, ..
+            } if self.bridging.is_some() => self.bridge_refused(*receipt, refusal, write),
             Effect::Refused {
                 receipt, refusal, ..
             } => self.refused(*receipt, refusal, write),

@@ -98,6 +98,7 @@ impl Message {
             about: None,
             external_body: None,
             broker_in_ms: 0,
+            broker_path: Vec::new(),
             compressed: self.compressed,
         };
         Ok((stored, schedule))

@@ -60,6 +60,7 @@ pub(crate) fn show(command: &Command) -> String {
         Command::Body(step) => format!("{step:?}"),
         Command::Xa(xa) => show_xa(xa),
         Command::SetPrincipal(principal) => format!("{principal:?}"),
+        Command::Bridge(command) => format!("{command:?}"),
         Command::Withdraw { receipts } => {
             let numbers: Vec<u64> = receipts.iter().map(|receipt| receipt.0).collect();
             format!("withdraw {numbers:?}")

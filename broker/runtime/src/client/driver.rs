@@ -206,6 +206,7 @@ impl Driver {
             | Effect::Branches { .. }
             | Effect::BrowseEnd { .. }
             | Effect::Chunk { .. }
+            | Effect::Bridge { .. }
             | Effect::Operated { .. }
             | Effect::Answered { .. }
             | Effect::Note(_)

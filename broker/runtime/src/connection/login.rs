@@ -9,6 +9,7 @@ use replicamq_core::{Command, Peer};
 use replicamq_protocols::session::{Denied, Login};
 use replicamq_transport::stream::Stream;
 use tokio::sync::watch;
+use tokio_rustls::TlsStream;
 
 use super::{Conversation, End};
 use crate::auth::{Authenticator, Credentials, Grant, LoginError};
@@ -149,6 +150,12 @@ impl Conversation<'_> {
 fn certificate(stream: &Stream) -> Option<Vec<u8>> {
     match stream {
         Stream::Plain(_) => None,
-        Stream::Tls(stream) => Some(stream.get_ref().1.peer_certificates()?.first()?.to_vec()),
+        Stream::Tls(stream) => match &**stream {
+            TlsStream::Server(stream) => {
+                Some(stream.get_ref().1.peer_certificates()?.first()?.to_vec())
+            }
+            // The certificate of a dialed broker is not the login of its bridge.
+            TlsStream::Client(_) => None,
+        },
     }
 }

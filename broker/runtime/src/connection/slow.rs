@@ -26,7 +26,9 @@ impl Conversation<'_> {
         let mut unread = 0;
         let mut answers_max = WRITE_BYTES;
         loop {
-            let hears = answers_max > 0 && self.hears() && !self.ahead.is_full();
+            // Both ends of a bridge may be writing, and would otherwise wait for each other.
+            let has_space = self.is_bridge || (answers_max > 0 && !self.ahead.is_full());
+            let hears = has_space && self.hears();
             let stirred = tokio::select! {
                 biased;
                 () = clock::until(until_ms) => return Ok(()),
@@ -110,7 +112,7 @@ impl Conversation<'_> {
         tokio::task::yield_now().await;
         let before = self.out.write.len();
         match self.read() {
-            Err(End::HungUp) => return Ok(usize::MAX),
+            Err(End::HungUp) if !self.is_bridge => return Ok(usize::MAX),
             heard => heard?,
         }
         self.take_input().await?;

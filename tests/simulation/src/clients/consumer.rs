@@ -177,6 +177,7 @@ impl World {
                 | Effect::Load(_)
                 | Effect::Waits { .. }
                 | Effect::Chunk { .. }
+                | Effect::Bridge { .. }
                 | Effect::Hold { .. }
                 | Effect::Resume { .. }
                 | Effect::Operated { .. }

@@ -231,6 +231,7 @@ impl World {
                 | Effect::Replaced { .. }
                 | Effect::Waits { .. }
                 | Effect::Chunk { .. }
+                | Effect::Bridge { .. }
                 | Effect::Hold { .. }
                 | Effect::Resume { .. }
                 | Effect::Operated { .. }

@@ -153,12 +153,13 @@ impl Broker {
         let subscriptions = &self.clients.connections[connection].subscriptions;
         if let Some(subscription) = subscriptions.get(&subscribe.subscription).copied() {
             self.claim(subscription);
+            self.announce_consumer(subscription);
         }
         Ok(safe)
     }
 
     /// Makes a consumer's user the owner of its durable or shared subscription, if that has none.
-    pub(super) fn claim(&mut self, key: Key<Subscription>) {
+    pub(in crate::broker) fn claim(&mut self, key: Key<Subscription>) {
         let subscription = &self.clients.subscriptions[key];
         let user = self.new_owner(subscription.connection);
         if user.is_empty() {

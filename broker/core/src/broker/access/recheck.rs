@@ -51,6 +51,7 @@ impl Broker {
                 self.recheck_producers(key, &rights, effects);
             }
         }
+        self.reroute(connections);
         for head in kept {
             self.join_readable(head, effects);
         }

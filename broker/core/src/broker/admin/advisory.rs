@@ -186,7 +186,7 @@ impl Broker {
             header("exclusive", subscription.is_exclusive.to_string()),
         ];
         let selector = subscription.selector.as_ref();
-        headers.extend(selector.map(|selector| header("selector", selector.as_str())));
+        headers.extend(selector.map(|selector| header("selector", selector.condition_text())));
         if let Source::Feed(feed) = source
             && let Owner::Durable(durable) = &self.feeds[feed].owner
         {

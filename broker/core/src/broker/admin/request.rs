@@ -29,7 +29,7 @@ pub(in crate::broker) struct Requests {
 enum Step {
     Answer(Response),
     Load(LoadRequest, Read),
-    /// The scheduler calls [`Broker::answer_committed`].
+    /// The scheduler or the network calls [`Broker::answer_committed`].
     Errand,
 }
 
@@ -55,6 +55,7 @@ impl Broker {
         self.wake_starved(effects);
         self.admit(effects);
         self.answer_drained(effects);
+        self.forward_on(effects);
         self.publish_advisories(effects);
     }
 
@@ -78,6 +79,10 @@ impl Broker {
             Request::Scheduled { from, jobs_max } => return Ok(self.read_jobs(from, jobs_max)),
             Request::DeleteScheduled(id) => {
                 self.delete_jobs(token, id.as_deref(), effects)?;
+                return Ok(Step::Errand);
+            }
+            Request::ReleasePeer(broker) => {
+                self.release_peer(token, &broker, effects)?;
                 return Ok(Step::Errand);
             }
             Request::Create(destination) => self.create_destination(&destination)?,

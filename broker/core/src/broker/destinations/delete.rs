@@ -92,6 +92,7 @@ impl Broker {
         }
         self.count_discards(DiscardReason::QueueDeleted, depth, Target::Queue(key));
         // What waits for them is in the queue again, and goes with it.
+        self.end_forwarding(Target::Queue(key));
         self.dismiss_members(key);
         let feed = &self.feeds[key];
         let (log, first) = (feed.log, feed.backlog.lowest(feed.next));

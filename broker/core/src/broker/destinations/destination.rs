@@ -52,6 +52,7 @@ impl Broker {
         let key = self.add_queue(number, record);
         if !is_wild(name) {
             self.welcome_queue(key, name);
+            self.route_new(Target::Queue(key));
         }
         let feed = &mut self.feeds[key];
         if feed.policy.is_lasting() {
@@ -97,6 +98,7 @@ impl Broker {
         };
         let key = self.add_topic(number, record);
         self.welcome_topic(key, name);
+        self.route_new(Target::Topic(key));
         self.store_lasting_topic(key);
         self.tell_destination(Target::Topic(key), Change::Made);
         key

@@ -141,6 +141,7 @@ impl Broker {
 
     pub(in crate::broker) fn forget_queue(&mut self, key: Key<Feed>) {
         self.tell_destination(Target::Queue(key), Change::Gone);
+        self.end_forwarding(Target::Queue(key));
         self.dismiss_members(key);
         let feed = self.feeds.remove(key).expect("a named feed exists");
         let Owner::Queue(owner) = feed.owner else {
@@ -166,6 +167,7 @@ impl Broker {
 
     pub(in crate::broker) fn forget_topic(&mut self, key: Key<Topic>) {
         self.tell_destination(Target::Topic(key), Change::Gone);
+        self.end_forwarding(Target::Topic(key));
         self.dismiss_subscribers(key);
         let parts: Vec<Key<Feed>> = self.topics[key].durables.iter().collect();
         for part in parts {

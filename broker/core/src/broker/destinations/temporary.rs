@@ -24,6 +24,7 @@ use crate::keyspace::message::Log;
 use crate::keyspace::{queue, topic};
 use crate::state::connection::{Connection, Source};
 use crate::state::discard::DiscardReason;
+use crate::state::network::destination::Destination;
 use crate::state::queue::feed::{Cursors, Feed, Owner, Queue};
 use crate::state::topic::Topic;
 use crate::state::transaction::Target;
@@ -68,6 +69,14 @@ impl<'a> Written<'a> {
         })
     }
 
+    pub(in crate::broker) fn destination(self) -> Destination {
+        Destination {
+            kind: self.kind,
+            is_temporary: true,
+            name: self.name.into(),
+        }
+    }
+
     pub(in crate::broker) fn url(self) -> String {
         jms_address(self)
     }
@@ -81,7 +90,7 @@ pub(in crate::broker) fn is_temporary(address: &str) -> bool {
 #[derive(Debug)]
 struct Temporary {
     target: Target,
-    /// None as long as it is awaited.
+    /// None as long as it is awaited, or if its owner is on another broker.
     owner: Option<Key<Connection>>,
     /// As its owner writes it.
     address: String,
@@ -310,7 +319,10 @@ impl Broker {
             owner: Some(connection),
             address,
         };
-        self.temporaries.by_address.insert(others, temporary);
+        self.temporaries
+            .by_address
+            .insert(others.clone(), temporary);
+        self.note_temporary(&others);
         if awaited.is_none() {
             self.tell_destination(target, Change::Made);
         }
@@ -351,6 +363,8 @@ impl Broker {
         for address in owned {
             let temporary = self.temporaries.by_address.remove(&address);
             let target = temporary.expect("a connection knows its own").target;
+            self.end_forwarding(target);
+            self.note_temporary(&address);
             self.await_no_more(address);
             self.tell_destination(target, Change::Gone);
             match target {
@@ -383,6 +397,15 @@ impl Broker {
         targets.filter(is_of_kind).collect()
     }
 
+    /// By the address that others write.
+    pub(in crate::broker) fn temporary_target(&self, address: &str) -> Option<Target> {
+        Some(self.temporaries.by_address.get(address)?.target)
+    }
+
+    pub(in crate::broker) fn temporary_owner(&self, address: &str) -> Option<Key<Connection>> {
+        self.temporaries.by_address.get(address)?.owner
+    }
+
     /// Whether it is one of them, or was.
     pub(in crate::broker) fn is_temporary(&self, target: Target) -> bool {
         match target {
@@ -398,7 +421,7 @@ impl Broker {
     pub(in crate::broker) fn connection_name(&self, connection: Key<Connection>) -> String {
         let known = &self.clients.connections[connection];
         let own = known.name.clone();
-        own.unwrap_or_else(|| format!("ID:replicamq-{}-{}", self.epoch, known.id.0))
+        own.unwrap_or_else(|| self.unique_id(known.id.0))
     }
 }
 

@@ -88,7 +88,7 @@ impl Broker {
 
     pub(in crate::broker) fn next_message_id(&mut self) -> String {
         self.ids_made += 1;
-        format!("ID:replicamq-{}-{}", self.epoch, self.ids_made)
+        self.unique_id(self.ids_made)
     }
 }
 

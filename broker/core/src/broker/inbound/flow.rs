@@ -324,6 +324,9 @@ impl Broker {
         (target, place): (Target, Place),
         effects: &mut Vec<Effect>,
     ) -> Result<Safe, Refusal> {
+        if self.network.retries(key) {
+            return Err(self.why_full(place));
+        }
         if let Command::Send(send) = &mut command
             && self.flow.waiting_bytes >= self.limits.waiting_memory_bytes
             && self.check_overdraft().is_ok()

@@ -36,11 +36,12 @@ impl Broker {
             return answered;
         }
         let transaction = send.transaction;
-        let Some(route) = self.route(connection, &send.message.destination)? else {
+        let Some(mut route) = self.route(connection, &send.message.destination)? else {
             let safe = gone(&send.message)?;
             self.count_discard(DiscardReason::TemporaryGone, &send.message);
             return Ok(safe);
         };
+        self.skip_bridged_copies(connection, &mut route);
         if transaction.is_none()
             && let Some(full) = self.full_for_send(&route, &send)
             && !self.is_repetition(&send)

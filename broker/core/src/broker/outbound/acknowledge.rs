@@ -187,7 +187,7 @@ impl Broker {
         Ok(first..=last)
     }
 
-    fn acknowledged(
+    pub(in crate::broker) fn acknowledged(
         &self,
         key: Key<Subscription>,
         (delivery, entry): (DeliveryId, Entry),

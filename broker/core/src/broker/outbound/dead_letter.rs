@@ -229,6 +229,8 @@ fn dead_letter(message: &Message, letters: &str, cause: &Cause) -> Message {
     letter.destination = format!("/queue/{letters}");
     letter.expires_ms = 0;
     letter.persistent = true;
+    // It is a new message of this broker, which a remote consumer of the dead letters may get.
+    letter.broker_path.clear();
     letter.headers.retain(|header| !is_of_dead_letter(header));
     let mut add = |name: &str, value: String| {
         letter.headers.push(Header {

@@ -208,10 +208,11 @@ impl Broker {
         let delivery = self
             .clients
             .deliver(to, entry, is_recovered, &mut self.memory);
-        effects.push(Effect::Deliver(Delivery {
+        let delivery = Delivery {
             begins_group,
             ..delivery
-        }));
+        };
+        self.pass_delivery(to, delivery, effects);
         if held == Held::Stored {
             self.lift_watermark(key, sequence);
         }
@@ -396,7 +397,7 @@ impl Broker {
                 self.count_discard(DiscardReason::Expired, &entry.message);
             } else {
                 let delivery = self.clients.deliver(key, entry, false, &mut self.memory);
-                effects.push(Effect::Deliver(delivery));
+                self.pass_delivery(key, delivery, effects);
             }
         }
         if !self.slow.is_empty() && self.clients.subscriptions[key].pending.is_empty() {

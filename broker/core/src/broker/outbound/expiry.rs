@@ -26,6 +26,7 @@ impl Broker {
         self.collect_bodies();
         self.evict_destinations();
         self.continue_recount(effects);
+        self.network_tick(effects);
         let every_ms = self.limits.expiry_interval_ms;
         if !is_due(self.expiry_next_ms, every_ms, now_ms) {
             return;
@@ -49,11 +50,13 @@ impl Broker {
         self.wake_starved(effects);
         self.forget_unused(effects);
         self.end_awaiting();
+        self.tidy_network();
         self.sweep_on(effects);
         self.refuse_late(effects);
         self.admit_to_memory(effects);
         self.admit(effects);
         self.answer_drained(effects);
+        self.forward_on(effects);
         self.publish_advisories(effects);
     }
 

@@ -135,7 +135,8 @@ impl Broker {
             self.advisories.pattern_made(pattern);
         }
         self.durables_by_name
-            .insert(name, DurableKey::ToSeveral(key));
+            .insert(name.clone(), DurableKey::ToSeveral(key));
+        self.announce_durable(&name);
         Ok(key)
     }
 
@@ -234,6 +235,7 @@ impl Broker {
         self.durables_by_name.remove(&name);
         let encoder = &mut self.outbox.encoder;
         encoder.delete(&collection::key(collection.number));
+        self.announce_durable(&name);
     }
 }
 

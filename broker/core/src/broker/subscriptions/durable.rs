@@ -367,6 +367,7 @@ impl Broker {
         if self.names_topic(&durable) {
             self.topics[durable.topic].holders -= 1;
         }
+        let mut removed = None;
         if let Some(collection) = durable.collection {
             self.collections[collection].parts.remove(&durable.topic);
             self.listeners.joined -= 1;
@@ -374,6 +375,7 @@ impl Broker {
             self.memory.selectors -= Selector::bytes(durable.selector.as_ref());
             let name = (durable.record.client_id, durable.record.name);
             self.durables_by_name.remove(&name);
+            removed = Some(name);
         }
         let topic = &mut self.topics[durable.topic];
         topic.durables.remove(key);
@@ -390,13 +392,17 @@ impl Broker {
             encoder.delete_range(&from, &mark::key(feed.number, u64::MAX));
         }
         self.outbox.touch_topic(durable.topic, &mut self.topics);
+        if let Some(name) = removed {
+            self.announce_durable(&name);
+        }
     }
 
     /// Whether its client named its topic in full, and so counts on that to be there.
     pub(in crate::broker) fn names_topic(&self, durable: &Durable) -> bool {
         let name = &*self.topics[durable.topic].record.name;
         let collection = durable.collection.map(|key| &self.collections[key]);
-        collection.is_none_or(|collection| collection.topics.named.contains(name))
+        !durable.record.is_proxy
+            && collection.is_none_or(|collection| collection.topics.named.contains(name))
     }
 }
 

@@ -42,13 +42,7 @@ impl Broker {
                 cure: "close some, or spread them over several connections",
             });
         }
-        if self.clients.subscriptions.len() >= self.limits.subscriptions_max {
-            return Err(Refusal::LimitReached {
-                what: "the total number of subscriptions",
-                limit: self.limits.subscriptions_max as u64,
-                cure: "close some",
-            });
-        }
+        self.check_subscriptions()?;
         if let Some(name) = &subscribe.name {
             self.check_name("the length of a consumer's name", name)?;
         }
@@ -77,15 +71,7 @@ impl Broker {
         };
         let key = self.clients.subscribe(new, &mut self.memory);
         self.hold_named(key);
-        match source {
-            Source::Feed(feed) => {
-                self.enter_feed(feed, key);
-                self.wake_durable(feed);
-            }
-            Source::Topic(topic) => self.topics[topic].subscribers.push(key),
-            Source::Browse(_) | Source::Several => {}
-        }
-        self.tell_new_consumer(source, key);
+        self.enter_source(key);
         if let Source::Topic(topic) = source {
             self.tell_present(key, topic);
         }
@@ -97,6 +83,31 @@ impl Broker {
             self.shed(key, effects);
         }
         Ok(safe)
+    }
+
+    pub(in crate::broker) fn check_subscriptions(&self) -> Result<(), Refusal> {
+        if self.clients.subscriptions.len() < self.limits.subscriptions_max {
+            return Ok(());
+        }
+        Err(Refusal::LimitReached {
+            what: "the total number of subscriptions",
+            limit: self.limits.subscriptions_max as u64,
+            cure: "close some",
+        })
+    }
+
+    /// Adds a new subscription to the consumers of its queue or topic.
+    pub(in crate::broker) fn enter_source(&mut self, key: Key<Subscription>) {
+        let source = self.clients.subscriptions[key].source;
+        match source {
+            Source::Feed(feed) => {
+                self.enter_feed(feed, key);
+                self.wake_durable(feed);
+            }
+            Source::Topic(topic) => self.topics[topic].subscribers.push(key),
+            Source::Browse(_) | Source::Several => {}
+        }
+        self.tell_new_consumer(source, key);
     }
 
     pub(in crate::broker) fn selector(
@@ -172,6 +183,7 @@ impl Broker {
     pub(in crate::broker) fn enter_feed(&mut self, key: Key<Feed>, consumer: Key<Subscription>) {
         self.feeds[key].consumers.push(consumer);
         self.gather(key);
+        self.note_consumers(key);
         let feed = &mut self.feeds[key];
         if feed.takes_all() {
             self.idle.remove(&key);
@@ -313,6 +325,7 @@ impl Broker {
         &mut self,
         key: Key<Subscription>,
     ) -> BTreeSet<Key<Feed>> {
+        self.note_ending(key);
         let Some(mut subscription) = self.clients.unsubscribe(key, &mut self.memory) else {
             return BTreeSet::new();
         };
@@ -355,6 +368,7 @@ impl Broker {
         consumer: Key<Subscription>,
         left: &Subscription,
     ) {
+        self.note_consumers(key);
         let feed = &mut self.feeds[key];
         feed.consumers.remove(consumer);
         if let Some(standing) = left.standing {

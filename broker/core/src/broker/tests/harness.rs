@@ -78,6 +78,7 @@ pub(super) struct Harness {
     /// Connections whose places others took.
     pub(super) replaced: Vec<ConnectionId>,
     pub(super) notes: Vec<Note>,
+    pub(super) bridged: VecDeque<(ConnectionId, crate::network::BridgeEvent)>,
     pub(super) audits: Vec<crate::AuditEvent>,
     pub(super) batches: u64,
     pub(super) now_ms: u64,
@@ -107,6 +108,7 @@ impl Harness {
             waiting: BTreeMap::new(),
             replaced: Vec::new(),
             notes: Vec::new(),
+            bridged: VecDeque::new(),
             audits: Vec::new(),
             batches: 0,
             now_ms: 1_000,
@@ -359,6 +361,9 @@ impl Harness {
                 Effect::Replaced { connection } => self.replaced.push(connection),
                 Effect::Note(Note::Audit(event)) => self.audits.push(*event),
                 Effect::Note(note) => self.notes.push(note),
+                Effect::Bridge { connection, event } => {
+                    self.bridged.push_back((connection, *event));
+                }
                 Effect::Load(request) => {
                     // Every other one is quick, and its answer slow.
                     let is_quick = request.token % 2 == 0;

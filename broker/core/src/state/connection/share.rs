@@ -22,6 +22,10 @@ impl Subscription {
     /// What its client named in full, and counts on to be there as long as it is. What a member
     /// reads, its head tells.
     pub(crate) fn named(&self) -> Vec<Source> {
+        if self.stream.is_some() {
+            // The remote consumers decide whether its destination is kept.
+            return Vec::new();
+        }
         if let Some(bundle) = &self.bundle {
             return bundle.named.iter().copied().collect();
         }

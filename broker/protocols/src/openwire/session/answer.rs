@@ -22,6 +22,8 @@ const XA_READ_ONLY: i32 = 3;
 #[derive(Debug)]
 pub(super) enum Answer {
     Connected(Option<i32>),
+    /// The core has made the connection a bridge.
+    Opened(Option<i32>),
     /// No more than that.
     Done(Option<i32>),
     /// A producer's window opens by so many bytes.
@@ -49,6 +51,7 @@ impl Session {
     pub(super) fn answer(&mut self, receipt: Receipt, write: &mut BytesMut) {
         match self.owed.take(receipt) {
             Some(Answer::Connected(command)) => self.connected(command, write),
+            Some(Answer::Opened(command)) => self.bridge_opened(command, write),
             Some(
                 Answer::Done(command)
                 | Answer::Producer(_, command)
@@ -93,7 +96,9 @@ impl Session {
                 self.confirm(producer, size, write);
                 None
             }
-            Some(Answer::Done(command) | Answer::Left(command)) => command,
+            Some(Answer::Done(command) | Answer::Left(command) | Answer::Opened(command)) => {
+                command
+            }
             Some(Answer::Recovered(command)) => Some(command),
             Some(Answer::Prepared(xid, command)) => {
                 return self.refuse_branch((*xid, Some(command)), refusal, write);

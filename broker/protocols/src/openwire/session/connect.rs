@@ -39,10 +39,13 @@ impl Session {
         write: &mut BytesMut,
     ) -> Result<(), Failure> {
         let theirs = Terms::of(info).map_err(Fault::from)?;
-        let tolerated = self.terms().agree(theirs);
-        let ours = self.announced_terms(&theirs);
+        let dialed = self.dialing_terms();
+        let tolerated = dialed.unwrap_or_else(|| self.terms()).agree(theirs);
+        let ours = dialed.unwrap_or_else(|| self.announced_terms(&theirs));
         self.keeps_own_servers = keeps_own_servers(info);
-        self.say(&ours.info(), write);
+        if dialed.is_none() {
+            self.say(&ours.info(), write);
+        }
         let agreed = ours.agree(theirs);
         self.encoder.agree(&agreed);
         self.decoder.agree(&Terms {
@@ -67,7 +70,9 @@ impl Session {
             .saturating_add(tolerated.silence_after_ms)
             .saturating_add(patience_ms);
         self.phase = Phase::Opening;
-        self.say(&self.broker_info(), write);
+        if dialed.is_none() {
+            self.say(&self.broker_info(), write);
+        }
         Ok(())
     }
 
@@ -87,7 +92,7 @@ impl Session {
         }
     }
 
-    fn broker_info(&self) -> BrokerInfo {
+    pub(super) fn broker_info(&self) -> BrokerInfo {
         let config = &self.config.openwire;
         BrokerInfo {
             broker_id: Some(BrokerId {
@@ -141,6 +146,9 @@ impl Session {
             _ => None,
         });
         if let Some(Answer::Connected(command)) = owed {
+            if self.bridging.is_some() {
+                return self.refuse_bridge(command, &denied.into(), &mut out.write);
+            }
             self.client = None;
             self.phase = Phase::Opening;
             self.refuse(command, &denied.into(), &mut out.write);
@@ -151,6 +159,9 @@ impl Session {
     pub(super) fn connected(&mut self, command: Option<i32>, write: &mut BytesMut) {
         self.decoder
             .allow_frames(self.config.openwire.frame_bytes_max);
+        if self.bridging.is_some() {
+            return self.bridge_connected(command, write);
+        }
         self.phase = Phase::Connected;
         self.tell_addresses(|client| client.is_manageable, write);
         self.respond(command, write);

@@ -7,6 +7,7 @@ use replicamq_core::{
     Acknowledge, AcknowledgeMode, Command, Credit, Delivery, Disposition, Receipt, Subscribe,
     SubscriptionId,
 };
+use replicamq_proto::store::v1 as store;
 
 use super::consumers::{Copies, Pull};
 use super::exception::{Class, Exception};
@@ -160,16 +161,21 @@ impl Session {
         if consumer.pull != Pull::Answered {
             self.consumers.set_pull(subscription, Pull::Answered);
         }
-        let external = for_openwire(&delivery.message).zip(self.encoder.tail_bytes);
+        self.note_gap(&delivery.message);
+        let external_bytes = self.gap.as_ref().map_or(0, |gap| gap.bytes);
+        let bytes = write.len() - begin + usize::try_from(external_bytes).unwrap_or(0);
+        self.consumers.wrote(subscription, delivery.delivery, bytes);
+    }
+
+    /// Remembers where the frame just written lacks the external body of its message, if it has one.
+    pub(super) fn note_gap(&mut self, message: &Arc<store::Message>) {
+        let external = for_openwire(message).zip(self.encoder.tail_bytes);
         self.gap = external.map(|((conversion, bytes), tail_bytes)| Gap {
-            message: Arc::clone(&delivery.message),
+            message: Arc::clone(message),
             conversion,
             bytes,
             tail_bytes,
         });
-        let external_bytes = self.gap.as_ref().map_or(0, |gap| gap.bytes);
-        let bytes = write.len() - begin + usize::try_from(external_bytes).unwrap_or(0);
-        self.consumers.wrote(subscription, delivery.delivery, bytes);
     }
 
     /// The core has ended a consumer. Its client must know: the application would wait for ever.

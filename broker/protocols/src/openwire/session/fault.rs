@@ -30,13 +30,34 @@ pub enum Fault {
     /// A second `ConnectionInfo`.
     #[error("duplicate ConnectionInfo: close the first connection, or open another socket")]
     ConnectedTwice,
-    /// Another broker wants to forward messages.
+    /// A `BrokerInfo` that does not open a network bridge.
     #[error(
-        "broker {name:?} tried to open a network connector: networks of brokers are not supported, only client connections"
+        "broker {name:?} sent BrokerInfo outside the start of a network bridge: pure master/slave is not supported"
     )]
     Bridge {
         /// What it calls itself.
         name: String,
+    },
+    /// This broker does not allow a network bridge.
+    #[doc(hidden)]
+    #[error("this broker refused the bridge: {reason}")]
+    BridgeRefused {
+        /// The refusal.
+        reason: String,
+    },
+    /// The broker at the other end of a network bridge reported an error.
+    #[doc(hidden)]
+    #[error("the remote broker refused the bridge: {reason}")]
+    RemoteBroker {
+        /// Its text.
+        reason: String,
+    },
+    /// The handshake of a network bridge was not completed.
+    #[doc(hidden)]
+    #[error("the remote end did not complete the bridge's handshake within {limit_ms} ms")]
+    BridgeTimeout {
+        /// Since the connection was made.
+        limit_ms: u64,
     },
     /// What only brokers say, or nobody over a stream.
     #[error("{command} is not a client command")]

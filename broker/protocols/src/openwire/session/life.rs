@@ -9,7 +9,7 @@ use crate::openwire::KeepAliveInfo;
 impl Session {
     /// Says why, after which the connection closes.
     pub(super) fn fail(&mut self, fault: Fault, write: &mut BytesMut) {
-        if self.phase != Phase::Greeting {
+        if self.phase != Phase::Greeting && !matches!(fault, Fault::RemoteBroker { .. }) {
             let exception = Exception::new(Class::Jms, fault.to_string());
             self.refuse(None, &exception, write);
         }
@@ -35,7 +35,7 @@ impl Session {
                 self.consumers.due_ms(),
             ],
         };
-        due.into_iter().flatten().min()
+        due.into_iter().flatten().chain(self.bridge_due_ms()).min()
     }
 
     pub(crate) fn keep_alive_interval_ms(&self) -> Option<u64> {
@@ -77,6 +77,11 @@ impl Session {
         };
         if self.large_due_ms().is_some_and(|at| at <= now_ms) {
             self.fail(self.large_fault(), write);
+            return;
+        }
+        if let Some(due_ms) = self.bridge_due_ms().filter(|at| *at <= now_ms) {
+            let limit_ms = due_ms - self.opened_ms;
+            self.fail(Fault::BridgeTimeout { limit_ms }, write);
             return;
         }
         if self.phase == Phase::Greeting {

@@ -101,7 +101,10 @@ impl Session {
     }
 
     /// The message that was just read, for the core.
-    fn stored(&self, sent: Message) -> Result<(store::Message, Option<Schedule>), Unfit> {
+    pub(super) fn stored(
+        &self,
+        sent: Message,
+    ) -> Result<(store::Message, Option<Schedule>), Unfit> {
         let Some(missing) = self.decoder.missing() else {
             let (mut message, schedule) = sent.into_stored()?;
             message.external_body = marker(self.decoder.chunked_bytes());

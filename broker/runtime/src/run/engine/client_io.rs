@@ -61,6 +61,7 @@ impl Engine {
             | ClientEffect::Replaced { connection }
             | ClientEffect::Waits { connection, .. }
             | ClientEffect::Chunk { connection, .. }
+            | ClientEffect::Bridge { connection, .. }
             | ClientEffect::Hold { connection }
             | ClientEffect::Resume { connection } => *connection,
             ClientEffect::Deliver(delivery) => delivery.connection,

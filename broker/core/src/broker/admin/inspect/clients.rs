@@ -102,7 +102,7 @@ impl Broker {
         let selector = consumer
             .selector
             .as_ref()
-            .map(|one| as_written(one.as_str()));
+            .map(|one| as_written(one.condition_text()));
         let (durable, stored) = self.durable_backlog(consumer).unzip();
         let in_flight = consumer.outstanding.len();
         let stored = stored.unwrap_or(0).saturating_sub(in_flight as u64);

@@ -5,9 +5,10 @@
 
 use std::collections::BTreeSet;
 
-use super::{Temporary, Written, jms_address};
+use super::{Temporary, Written};
 use crate::broker::Broker;
 use crate::broker::admin::advisory::Change;
+use crate::state::network::destination::Destination;
 
 /// How long a new master waits for them: clients of `ActiveMQ` try again after this time at the latest
 /// (`maxReconnectDelay`).
@@ -27,18 +28,24 @@ impl Broker {
     pub(super) fn await_owner(&mut self, name: Written<'_>, address: &str) {
         let awaited = self.temporaries.awaited.as_ref();
         let may_come = awaited.is_some_and(|awaited| !awaited.gone.contains(address));
-        let has_room = self.temporaries.by_address.len() < self.limits.destinations_max;
-        if !may_come || !has_room || self.parse(name.name).is_err() {
+        if may_come && self.parse(name.name).is_ok() {
+            self.make_ownerless(&name.destination());
+        }
+    }
+
+    /// Creates a temporary destination without an owner, unless there are too many.
+    pub(in crate::broker) fn make_ownerless(&mut self, destination: &Destination) {
+        if self.temporaries.by_address.len() >= self.limits.destinations_max {
             return;
         }
-        let target = self.make_target(name.kind, name.name.to_owned());
+        let target = self.make_target(destination.kind, destination.name.to_string());
         let temporary = Temporary {
             target,
             owner: None,
-            address: jms_address(name),
+            address: destination.to_string(),
         };
         let known = &mut self.temporaries.by_address;
-        known.insert(address.to_owned(), temporary);
+        known.insert(destination.canonical(), temporary);
         self.tell_destination(target, Change::Made);
     }
 
@@ -66,7 +73,12 @@ impl Broker {
             }
             self.temporaries.awaited = None;
             let all = self.temporaries.by_address.iter();
-            let left = all.filter(|(_, temporary)| temporary.owner.is_none());
+            let left = all.filter(|(_, temporary)| {
+                temporary.owner.is_none()
+                    && !self
+                        .network
+                        .keeps(&self.bridged_destination(temporary.target))
+            });
             let left: Vec<String> = left.map(|(address, _)| address.clone()).collect();
             self.forget_temporaries(left);
         }

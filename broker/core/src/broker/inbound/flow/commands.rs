@@ -42,6 +42,7 @@ pub(super) fn passes(command: &Command) -> bool {
         | Command::Written { .. }
         | Command::Withdraw { .. }
         | Command::SetPrincipal(_)
+        | Command::Bridge(_)
         | Command::Recover { .. } => true,
         Command::Acknowledge(acknowledge) => acknowledge.transaction.is_none(),
         Command::Send(_)
@@ -88,6 +89,7 @@ pub(in crate::broker) fn bytes(command: &Command) -> usize {
         | Command::Body(_)
         | Command::Withdraw { .. }
         | Command::SetPrincipal(_)
+        | Command::Bridge(_)
         | Command::Flush { .. } => cost(0),
     }
 }

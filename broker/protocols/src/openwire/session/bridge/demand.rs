@@ -1,0 +1,257 @@
+//! Demand as ActiveMQ's advisories, in both directions.
+
+use bytes::BytesMut;
+use replicamq_core::network::{BridgeCommand, BridgeOptions, Demand, DemandId};
+
+use super::{Bridging, for_core, path_of};
+use crate::openwire::session::Session;
+use crate::openwire::{
+    BrokerId, BrokerSubscriptionInfo, ConnectionId, ConsumerId, ConsumerInfo, Destination,
+    DestinationInfo, DestinationType, Message, MessageAck, MessageDispatch, MessageId, ObjectId,
+    RemoveInfo, RemoveSubscriptionInfo, Structure, destination_of,
+};
+use crate::session::Outputs;
+
+const ADVISORIES: &str = "ActiveMQ.Advisory.";
+
+/// ActiveMQ's window for advisories, of which three quarters are acknowledged at a time.
+const PREFETCH: i32 = 1_000;
+const STANDARD_ACK: i8 = 2;
+
+/// `DestinationInfo.operationType`.
+const ADD: i8 = 0;
+const REMOVE: i8 = 1;
+
+impl Session {
+    /// Subscribes to the remote broker's consumer advisories.
+    pub(super) fn ask_for_demand(&mut self, bridging: &mut Bridging, write: &mut BytesMut) {
+        let info = ConsumerInfo {
+            base: bridging.next_command(false),
+            consumer_id: Some(bridging.consumer()),
+            destination: Some(topic(&advisory_topics(&bridging.bridge.options))),
+            prefetch_size: PREFETCH,
+            dispatch_async: true,
+            ..ConsumerInfo::default()
+        };
+        self.say(&info, write);
+    }
+
+    pub(super) fn take_advisory(
+        &mut self,
+        bridging: &mut Bridging,
+        dispatch: MessageDispatch,
+        out: &mut Outputs,
+    ) {
+        let Some(message) = dispatch.message else {
+            return;
+        };
+        bridging.advisories_unacknowledged += 1;
+        if bridging.advisories_unacknowledged >= PREFETCH / 4 * 3 {
+            let acknowledgement = MessageAck {
+                base: bridging.next_command(false),
+                destination: dispatch.destination,
+                consumer_id: Some(bridging.consumer()),
+                ack_type: STANDARD_ACK,
+                last_message_id: message.message_id.clone(),
+                message_count: std::mem::take(&mut bridging.advisories_unacknowledged),
+                ..MessageAck::default()
+            };
+            self.say(&acknowledgement, &mut out.write);
+        }
+        out.commands.extend(change(message).map(for_core));
+    }
+
+    /// Announces a demand, or its end, to the remote broker.
+    pub(super) fn advise(
+        &mut self,
+        bridging: &mut Bridging,
+        (demand, is_added): (&Demand, bool),
+        write: &mut BytesMut,
+    ) {
+        let Some(destination) = destination_of(&demand.destination) else {
+            return;
+        };
+        let kind = match destination.kind {
+            DestinationType::Queue | DestinationType::TempQueue => "Queue",
+            DestinationType::Topic | DestinationType::TempTopic => "Topic",
+        };
+        let subject = if let DemandId::Temporary(_) = demand.id {
+            format!("{ADVISORIES}Temp{kind}")
+        } else {
+            let name = destination.physical_name.replace(',', "&sbquo;");
+            format!("{ADVISORIES}Consumer.{kind}.{name}")
+        };
+        bridging.advisories_sent += 1;
+        let connection = bridging.producer.session().connection();
+        let message = Message {
+            producer_id: Some(bridging.producer.clone()),
+            destination: Some(topic(&subject)),
+            message_id: Some(MessageId {
+                producer_id: Some(bridging.producer.clone()),
+                producer_sequence_id: bridging.advisories_sent,
+                ..MessageId::default()
+            }),
+            jms_type: Some("Advisory".to_owned()),
+            data_structure: Some(Box::new(structure(
+                demand,
+                is_added,
+                (destination, connection),
+            ))),
+            ..Message::default()
+        };
+        let dispatch = MessageDispatch {
+            consumer_id: bridging.watcher.clone(),
+            destination: message.destination.clone(),
+            message: Some(message),
+            ..MessageDispatch::default()
+        };
+        self.say(&dispatch, write);
+    }
+
+    /// ActiveMQ would read an empty list as "no durable subscriptions", so only ReplicaMQ gets it.
+    pub(super) fn say_synchronized(&mut self, bridging: &Bridging, write: &mut BytesMut) {
+        if bridging.bridge.remote.is_replicamq {
+            self.say(&BrokerSubscriptionInfo::default(), write);
+        }
+    }
+}
+
+fn topic(name: &str) -> Destination {
+    Destination {
+        kind: DestinationType::Topic,
+        physical_name: name.into(),
+    }
+}
+
+/// Only the included destinations' advisories, so that the bridge's user needs no right to the others.
+fn advisory_topics(options: &BridgeOptions) -> String {
+    let included = options.included_destinations.iter();
+    let mut subjects: Vec<String> = included
+        .filter_map(|entry| destination_of(entry))
+        .map(|destination| match destination.kind {
+            DestinationType::Topic => format!("Consumer.Topic.{}", destination.physical_name),
+            _ => format!("Consumer.Queue.{}", destination.physical_name),
+        })
+        .collect();
+    if subjects.is_empty() {
+        subjects.push("Consumer.>".to_owned());
+    } else if options.temporary_destinations {
+        // The consumers of temporary destinations are advised under the names that clients generate.
+        subjects.extend(["Consumer.Queue.*", "Consumer.Topic.*"].map(str::to_owned));
+    }
+    if options.temporary_destinations {
+        subjects.extend(["TempQueue", "TempTopic"].map(str::to_owned));
+    }
+    let topics = subjects
+        .iter()
+        .map(|subject| format!("{ADVISORIES}{subject}"));
+    topics.collect::<Vec<String>>().join(",")
+}
+
+fn structure(
+    demand: &Demand,
+    is_added: bool,
+    (destination, connection): (Destination, ConnectionId),
+) -> Structure {
+    let ids = demand.path.iter().map(|id| {
+        let value = id.as_str().into();
+        Some(BrokerId { value })
+    });
+    let broker_path = (!demand.path.is_empty()).then(|| ids.collect());
+    let (consumer_id, client_id, subscription_name) = match &demand.id {
+        DemandId::Temporary(_) => {
+            return Structure::from(DestinationInfo {
+                connection_id: Some(connection),
+                destination: Some(destination),
+                operation_type: if is_added { ADD } else { REMOVE },
+                broker_path,
+                ..DestinationInfo::default()
+            });
+        }
+        DemandId::Consumer(id) => (ConsumerId::from(id.as_str()), None, None),
+        DemandId::Durable { client_id, name } => {
+            let id = ConsumerId::from(format!("{client_id}/{name}:1:1").as_str());
+            (id, Some(client_id.clone()), Some(name.clone()))
+        }
+    };
+    match (is_added, subscription_name) {
+        (false, None) => Structure::from(RemoveInfo {
+            object_id: Some(consumer_id.into()),
+            ..RemoveInfo::default()
+        }),
+        (false, subscription_name) => Structure::from(RemoveSubscriptionInfo {
+            connection_id: Some(connection),
+            client_id,
+            subscription_name,
+            ..RemoveSubscriptionInfo::default()
+        }),
+        (true, subscription_name) => Structure::from(ConsumerInfo {
+            consumer_id: Some(consumer_id),
+            destination: Some(destination),
+            prefetch_size: PREFETCH,
+            selector: demand.selector.clone(),
+            client_id,
+            subscription_name,
+            priority: demand.priority,
+            network_subscription: broker_path.is_some(),
+            network_consumer_path: (demand.origin.as_deref()).map(|id| vec![Some(id.into())]),
+            broker_path,
+            ..ConsumerInfo::default()
+        }),
+    }
+}
+
+pub(super) fn is_advisory(message: &Message) -> bool {
+    message.destination.as_ref().is_some_and(|destination| {
+        destination.kind == DestinationType::Topic
+            && destination.physical_name.starts_with(ADVISORIES)
+    })
+}
+
+/// The change of demand that an advisory reports, if any.
+pub(super) fn change(advisory: Message) -> Option<BridgeCommand> {
+    Some(match *advisory.data_structure? {
+        Structure::ConsumerInfo(info) if !info.browser => {
+            let origins = info.network_consumer_path.into_iter().flatten().flatten();
+            BridgeCommand::Added(Demand {
+                id: match info.subscription_name {
+                    Some(name) => durable(info.client_id, name),
+                    None => DemandId::Consumer(info.consumer_id?.to_string()),
+                },
+                origin: origins.map(|id| id.to_string()).next(),
+                destination: info.destination?.exact_address(),
+                selector: info.selector.filter(|text| !text.trim().is_empty()),
+                priority: info.priority,
+                path: path_of(info.broker_path),
+            })
+        }
+        Structure::RemoveInfo(RemoveInfo {
+            object_id: Some(ObjectId::Consumer(id)),
+            ..
+        }) => BridgeCommand::Removed(DemandId::Consumer(id.to_string())),
+        Structure::RemoveSubscriptionInfo(info) => {
+            BridgeCommand::Removed(durable(info.client_id, info.subscription_name?))
+        }
+        Structure::DestinationInfo(info) => {
+            let destination = info.destination?.exact_address();
+            let id = DemandId::Temporary(destination.clone());
+            if info.operation_type == REMOVE {
+                return Some(BridgeCommand::Removed(id));
+            }
+            BridgeCommand::Added(Demand {
+                id,
+                origin: None,
+                destination,
+                selector: None,
+                priority: 0,
+                path: path_of(info.broker_path),
+            })
+        }
+        _ => return None,
+    })
+}
+
+fn durable(client_id: Option<String>, name: String) -> DemandId {
+    let client_id = client_id.unwrap_or_default();
+    DemandId::Durable { client_id, name }
+}

@@ -1,0 +1,88 @@
+//! Forwarded messages, in both directions.
+
+use std::sync::Arc;
+
+use bytes::BytesMut;
+use replicamq_core::network::{BridgeCommand, TransferNumbers};
+use replicamq_proto::store::v1 as store;
+
+use super::{Bridging, for_core, path_of};
+use crate::openwire::dispatch::Forward;
+use crate::openwire::session::exception::Exception;
+use crate::openwire::session::{Answer, Failure, Session, wanted};
+use crate::openwire::{Destination, ExceptionResponse, Message};
+use crate::session::Outputs;
+
+impl Session {
+    pub(super) fn forward(
+        &mut self,
+        bridging: &mut Bridging,
+        (message, numbers): (&Arc<store::Message>, TransferNumbers),
+        write: &mut BytesMut,
+    ) {
+        let base = bridging.next_command(true);
+        let forward = Forward {
+            base,
+            producer: &bridging.producer,
+            broker_id: &self.config.openwire.broker_id,
+            numbers: bridging.bridge.remote.is_replicamq.then_some(numbers),
+            message,
+        };
+        let number = numbers.number;
+        match self.encoder.encode(&forward, write) {
+            Ok(()) => {
+                bridging.forwarded.insert(base.command_id, number);
+                self.note_gap(message);
+            }
+            Err(too_large) => {
+                let reason =
+                    format!("{too_large}: raise wireFormat.maxFrameSize on the remote broker");
+                self.later
+                    .push(for_core(BridgeCommand::Refused { number, reason }));
+            }
+        }
+    }
+
+    /// A schedule in the message is not applied again.
+    pub(super) fn receive_forwarded(
+        &mut self,
+        bridging: &Bridging,
+        mut sent: Message,
+        out: &mut Outputs,
+    ) -> Result<(), Failure> {
+        let request = wanted(sent.base);
+        let numbers = bridging
+            .bridge
+            .remote
+            .is_replicamq
+            .then(|| Forward::numbers_of(&sent));
+        let broker_path = path_of(sent.broker_path.take());
+        let destination = sent.destination.as_ref().map(Destination::exact_address);
+        let (message, _) = self.stored(sent).map_err(Exception::from)?;
+        out.commands.push(for_core(BridgeCommand::Receive {
+            message: store::Message {
+                destination: destination.unwrap_or_default(),
+                broker_path,
+                ..message
+            },
+            numbers,
+            receipt: Some(self.owed.push(Answer::Done(request))),
+        }));
+        Ok(())
+    }
+
+    /// The sender logs the refusal and tries again, so it is not logged here for every attempt.
+    pub(super) fn refuse_forwarded(
+        &mut self,
+        request: i32,
+        exception: &Exception,
+        write: &mut BytesMut,
+    ) {
+        let response = ExceptionResponse {
+            correlation_id: request,
+            exception: Some(Box::new(exception.throwable())),
+            ..ExceptionResponse::default()
+        };
+        self.say(&response, write);
+    }
+}
