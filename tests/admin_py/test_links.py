@@ -314,6 +314,14 @@ def zookeeper(tmp_path_factory, authority):
             server.kill()
 
 
+def test_network_discovery_uses_the_zookeeper_settings_of_the_node(tmp_path, zookeeper, authority):
+    keys = {"zk_address": f"localhost:{zookeeper[1]}", "zk_tls_ca": authority.ca, "zk_path": "/discovering"}
+    keys |= authority.keys("zk_tls", "discovering") | {"zk_sasl_user": "mq", "zk_sasl_password": "sasl-secret"}
+    keys |= {"bind": "tcp://127.0.0.1:0", "replicas": 1, "discovery_uri": "zookeeper:/network"}
+    with Standalone(tmp_path, toml(keys) + '[[network]]\nuri = "zookeeper:/network"') as node:
+        until("it finds its own znode", lambda: "own_broker" in node.get("/api/v1/network").text)
+
+
 def test_a_node_and_the_cluster_commands_use_tls_and_sasl_with_zookeeper(tmp_path, zookeeper, authority, foreign):
     plain, secure = zookeeper
     password = tmp_path / "password"

@@ -49,7 +49,7 @@ use std::time::Duration;
 use clap::ArgMatches;
 use replicamq_core::{Compatibility, Permissions, Policies};
 
-pub use address::{Address, AdminUrl};
+pub use address::{Address, AdminUrl, ZkAddress};
 pub use admin::{AdminAccess, Roles};
 pub use authentication::{Authentication, CertificateLogin, Ldap};
 pub use clients::ANY_ORIGIN;

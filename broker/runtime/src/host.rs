@@ -51,6 +51,7 @@ pub fn prepare(loaded: &mut Loaded) -> Result<(), Refusal> {
     }
     loaded.warnings.extend(tls::check(loaded)?);
     loaded.warnings.extend(tls::check_links(loaded)?);
+    tls::check_network(loaded)?;
     loaded.warnings.extend(auth::check(loaded)?);
     Ok(())
 }

@@ -65,6 +65,8 @@ struct Process {
     addresses: Option<watch::Sender<Addresses>>,
     /// Until when clients may be told anything.
     lease: watch::Sender<u64>,
+    /// For the connections that network connectors open.
+    bridge_settings: crate::connection::Settings,
     stop: watch::Receiver<bool>,
     asked: mpsc::Receiver<Asked>,
     moderation: Arc<Moderation>,
@@ -119,7 +121,8 @@ pub(crate) async fn serve(
     let (addresses, told) = watch::channel(Addresses::default());
     let addresses = config.update_cluster_clients.then_some(addresses);
     let (lease, held) = watch::channel(0);
-    let mut ports = ports::reserve(&config, tls, authenticator, (&told, held)).await?;
+    let (mut ports, bridge_settings) =
+        ports::reserve(&config, tls, authenticator, (&told, held)).await?;
     controls.progress.listening(Listeners {
         clients: ports.iter().map(Reserved::listener).collect(),
         urls: identity::announced_ports(&config)
@@ -131,6 +134,7 @@ pub(crate) async fn serve(
         incarnation,
         addresses,
         lease,
+        bridge_settings,
         config,
         stop: controls.stop,
         asked: controls.asked,

@@ -8,6 +8,7 @@ pub mod authority;
 mod connector;
 mod files;
 mod listener;
+mod network;
 mod nodes;
 
 use std::io;
@@ -16,6 +17,7 @@ use tokio_rustls::rustls::{AlertDescription, CertificateError, Error};
 
 pub use connector::{Trust, TrustPem, server_name};
 pub use listener::{Acceptor, check, subject};
+pub use network::check_network;
 pub use nodes::{NodeTls, check_links};
 
 /// Whether a handshake failed by what was said, and not by the network.

@@ -10,6 +10,7 @@ mod fuzz;
 mod join;
 mod operate;
 mod past;
+mod registry;
 mod run;
 mod security;
 mod servers;
@@ -29,6 +30,7 @@ use crate::processes::Named;
 pub(crate) use fuzz::fuzz_znodes;
 pub use operate::{ClusterView, KeeperAccess, OperateError, Operator, Place};
 pub use past::Past;
+pub use registry::Registry;
 use run::{Commands, Runner};
 pub use security::{KeeperCertificates, KeeperSecurity};
 

@@ -11,7 +11,8 @@ use tokio::task::JoinError;
 
 use crate::client::InProcess;
 use crate::listener::{ListenError, Open, Places, Reserved};
-use crate::network::board::{DialBoard, DialStatus};
+use crate::network::Connectors;
+use crate::network::board::DialStatus;
 use crate::run::inbox::{Input, inbox};
 use crate::run::moderation::Moderation;
 
@@ -23,7 +24,7 @@ pub(crate) struct Clients {
     may_chunk: Arc<AtomicBool>,
     ports: Ports,
     in_process: InProcess,
-    dials: DialBoard,
+    connectors: Connectors,
     outboxes: BTreeMap<ConnectionId, Outbox>,
     /// Those with effects to hand over at the end of this turn.
     dirty: Vec<ConnectionId>,
@@ -61,7 +62,7 @@ struct Outbox {
 impl Clients {
     pub(crate) fn new(
         ports: Vec<Reserved>,
-        in_process: InProcess,
+        (in_process, connectors): (InProcess, Connectors),
         connections_max: usize,
         inbox_bytes_max: usize,
         moderation: Arc<Moderation>,
@@ -72,7 +73,7 @@ impl Clients {
             may_chunk: Arc::default(),
             ports: Ports::Reserved(ports),
             in_process,
-            dials: DialBoard::default(),
+            connectors,
             outboxes: BTreeMap::new(),
             dirty: Vec::new(),
             answered: Vec::new(),
@@ -86,6 +87,7 @@ impl Clients {
             for port in ports {
                 port.set_broker_id(id);
             }
+            self.connectors.set_broker_id(id);
         }
     }
 
@@ -106,6 +108,7 @@ impl Clients {
             ports.push(port.open(places.clone(), sender.clone())?);
             tracing::info!(%address, "listening for {language} clients");
         }
+        self.connectors.open(&sender);
         self.in_process.open(places, sender);
         self.ports = Ports::Open {
             ports,
@@ -129,6 +132,7 @@ impl Clients {
             }
         };
         drop(inputs);
+        self.connectors.close().await;
         self.in_process.close().await;
         let connections = self.outboxes.len();
         self.outboxes.clear();
@@ -172,7 +176,8 @@ impl Clients {
         match &mut self.ports {
             Ports::Open { ports, .. } => {
                 let of_port = ports.iter_mut().find_map(Open::take_panic);
-                of_port.or_else(|| self.in_process.take_panic())
+                let of_client = of_port.or_else(|| self.in_process.take_panic());
+                of_client.or_else(|| self.connectors.take_panic())
             }
             Ports::Reserved(_) => None,
         }
@@ -181,7 +186,7 @@ impl Clients {
     /// The state of each address that the network connectors dial; empty unless this node is master.
     #[allow(dead_code, clippy::allow_attributes, reason = "the admin API reads it")]
     pub(crate) fn dial_status(&self) -> Vec<DialStatus> {
-        self.dials.snapshot()
+        self.connectors.dial_status()
     }
 
     pub(crate) fn allow_chunks(&self, allowed: bool) {

@@ -14,7 +14,7 @@ use super::resolve;
 use crate::auth::Authenticator;
 use crate::connection::Settings;
 use crate::listener::{Port, Reserved};
-use replicamq_config::{ANY_ORIGIN, ClientPort, Config, Endpoint};
+use replicamq_config::{ANY_ORIGIN, ClientPort, Config, Endpoint, Language};
 use replicamq_transport::tls::Acceptor;
 
 /// As often as a client may wish for signs of life: one that wants to notice a
@@ -25,12 +25,13 @@ const HEART_BEAT_MS_MIN: u64 = 100;
 /// gives up a silent broker after two to three of these, by which time there is a new master.
 const FAILOVER_INACTIVITY_MS: u64 = 1_500;
 
+/// Also returns the settings for the bridges that this broker dials.
 pub(super) async fn reserve(
     config: &Config,
     tls: Option<Arc<Acceptor>>,
     authenticator: Arc<Authenticator>,
     (addresses, lease): (&watch::Receiver<Addresses>, watch::Receiver<u64>),
-) -> anyhow::Result<Vec<Reserved>> {
+) -> anyhow::Result<(Vec<Reserved>, Settings)> {
     let settings = settings(config, tls)
         .with_users(authenticator)
         .with_addresses(addresses.clone())
@@ -40,7 +41,13 @@ pub(super) async fn reserve(
         let address = resolve(&port.listen.bind).await?;
         reserved.push(Reserved::new(address, configured(port, &settings))?);
     }
-    Ok(reserved)
+    let mut ports = config.clients.iter();
+    let openwire = ports.find(|port| port.language == Language::OpenWire);
+    let bridges = settings.with_session(|session| {
+        session.openwire.frame_bytes_max = config.limits.frame_bytes_max;
+        session.openwire.url = openwire.map(ClientPort::url).unwrap_or_default();
+    });
+    Ok((reserved, bridges))
 }
 
 fn configured(port: &ClientPort, settings: &Settings) -> Port {

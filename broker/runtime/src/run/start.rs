@@ -38,6 +38,7 @@ use super::without_master::Reminder;
 use crate::admin::{Board, Decisions};
 use crate::client::InProcess;
 use crate::listener::Reserved;
+use crate::network::Connectors;
 
 /// The node does what is due at least so often: a scheduled message comes no later than that.
 const TICK_MAX: Duration = Duration::from_millis(25);
@@ -87,9 +88,12 @@ impl Process {
     fn clients(&self, ports: Vec<Reserved>) -> Clients {
         let connections_max = self.config.limits.connections_max;
         let shares = Shares::of(self.config.limits.connection_bytes_max);
+        let in_process =
+            InProcess::new(&self.config, self.lease.subscribe(), self.progress.clone());
+        let connectors = Connectors::new(&self.config, self.bridge_settings.clone());
         Clients::new(
             ports,
-            InProcess::new(&self.config, self.lease.subscribe(), self.progress.clone()),
+            (in_process, connectors),
             connections_max,
             shares.inbox,
             Arc::clone(&self.moderation),

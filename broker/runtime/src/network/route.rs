@@ -1,0 +1,273 @@
+//! Keeps one bridge up over one of a route's addresses.
+//!
+//! Each address has its own loop and backoff. The loops take turns in the order of the list, but an attempt that is slow
+//! gives up its turn and goes on, so a host that does not answer delays the others only once per timeout.
+
+use std::future::pending;
+use std::net::Shutdown;
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::Duration;
+
+use futures::future::join_all;
+use replicamq_config::{Secret, Target};
+use replicamq_core::network::RemoteBroker;
+use replicamq_protocols::session::{Dial, Login};
+use replicamq_transport::clock;
+use tokio::sync::watch;
+use tokio::time::sleep;
+
+use super::Connector;
+use super::admission::{Admission, admission};
+use super::backoff::Backoff;
+use super::bridges::{Bridges, Slot};
+use super::dial::{self, Failure, Opened};
+use super::discovery::Found;
+use super::report::Report;
+use crate::connection::bridge::{self, BridgeEnd, Dialed};
+
+/// How long an attempt keeps the route's other addresses waiting.
+const TURN_MAX: Duration = Duration::from_millis(300);
+
+pub(super) struct Route {
+    connector: Arc<Connector>,
+    id: u64,
+    targets: Vec<Target>,
+    /// `None` for listed addresses.
+    found: Option<watch::Receiver<Found>>,
+    turn: tokio::sync::Mutex<()>,
+    report: Mutex<Report>,
+}
+
+/// How an attempt ended.
+enum Outcome {
+    Failed(Failure),
+    /// Another address of the route was faster.
+    Overtaken,
+    Ended {
+        broker_id: String,
+        lasted_ms: u64,
+    },
+    /// The address is no longer announced.
+    Withdrawn,
+}
+
+impl Route {
+    pub(super) fn new(
+        connector: Arc<Connector>,
+        targets: Vec<Target>,
+        found: Option<watch::Receiver<Found>>,
+    ) -> Self {
+        let mut id = 0;
+        connector.bridges.send_modify(|it| id = it.new_route());
+        Self {
+            report: Mutex::new(Report::new(Arc::clone(&connector), &targets)),
+            connector,
+            id,
+            targets,
+            found,
+            turn: tokio::sync::Mutex::default(),
+        }
+    }
+
+    /// Returns when a discovered address is no longer announced and has no bridge.
+    pub(super) async fn run(self) {
+        join_all((0..self.targets.len()).map(|address| self.keep_dialing(address))).await;
+    }
+
+    fn report(&self) -> MutexGuard<'_, Report> {
+        self.report.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    async fn withdrawn(&self) {
+        let Some(mut found) = self.found.clone() else {
+            return pending().await;
+        };
+        let endpoint = &self.targets[0].endpoint;
+        // An error means that discovery has stopped, which withdraws every address.
+        drop(found.wait_for(|it| !it.endpoints.contains(endpoint)).await);
+    }
+
+    async fn until(&self, condition: impl FnMut(&Bridges) -> bool) {
+        let mut bridges = self.connector.bridges.subscribe();
+        // The connector holds the sender, so this cannot fail.
+        drop(bridges.wait_for(condition).await);
+    }
+
+    fn check(&self, condition: impl FnOnce(&Bridges) -> bool) -> bool {
+        condition(&self.connector.bridges.borrow())
+    }
+
+    async fn keep_dialing(&self, address: usize) {
+        let slot = Slot {
+            route: self.id,
+            address,
+        };
+        let mut backoff = Backoff::new(self.connector.config.uri.reconnect);
+        loop {
+            let outcome = self.take_turn(slot).await;
+            let pause = async {
+                match outcome {
+                    Outcome::Failed(failure) => self.pause(slot, failure, &mut backoff).await,
+                    Outcome::Overtaken => backoff.expect_failover(),
+                    Outcome::Ended {
+                        broker_id,
+                        lasted_ms,
+                    } => {
+                        sleep(backoff.lost(lasted_ms)).await;
+                        self.stand_by(&broker_id).await;
+                    }
+                    Outcome::Withdrawn => return false,
+                }
+                true
+            };
+            let continues = tokio::select! {
+                continues = pause => continues,
+                () = self.withdrawn() => false,
+            };
+            if !continues {
+                return;
+            }
+        }
+    }
+
+    /// Reports a failure and waits for the next attempt. This broker's own address gets none.
+    async fn pause(&self, slot: Slot, failure: Failure, backoff: &mut Backoff) {
+        if !self.check(|it| it.has_bridge(self.id)) || failure == Failure::OwnBroker {
+            self.report().failed(slot.address, failure.clone());
+        }
+        match failure {
+            Failure::OwnBroker => pending().await,
+            Failure::Rejected(_) | Failure::NotAllowed(_) => sleep(backoff.rejected()).await,
+            Failure::Unreachable(_) => {
+                let losses = self.connector.bridges.borrow().losses();
+                tokio::select! {
+                    () = sleep(backoff.unreachable()) => {}
+                    () = self.until(|it| it.losses() != losses) => backoff.expect_failover(),
+                }
+            }
+        }
+    }
+
+    /// Waits while another route has a bridge to this broker. Two addresses of one broker would otherwise keep
+    /// replacing each other's bridge.
+    async fn stand_by(&self, broker_id: &str) {
+        if self.check(|it| it.reaches(broker_id) && !it.has_bridge(self.id)) {
+            self.report().standby();
+            self.until(|it| !it.reaches(broker_id)).await;
+        }
+    }
+
+    /// Makes one attempt, or waits for the end of the bridge that another address of the route has.
+    async fn take_turn(&self, slot: Slot) -> Outcome {
+        let turn = self.turn.lock().await;
+        if self.check(|it| it.has_bridge(self.id)) {
+            drop(turn);
+            self.until(|it| !it.has_bridge(self.id)).await;
+            return Outcome::Overtaken;
+        }
+        let give_up_turn = async {
+            sleep(TURN_MAX).await;
+            drop(turn);
+            pending().await
+        };
+        tokio::select! {
+            outcome = self.attempt(slot) => outcome,
+            never = give_up_turn => never,
+        }
+    }
+
+    async fn attempt(&self, slot: Slot) -> Outcome {
+        let (config, target) = (&self.connector.config, &self.targets[slot.address]);
+        let admission = match self.found {
+            Some(_) => admission(config, &target.endpoint),
+            None => Admission::Allowed,
+        };
+        let opened = tokio::select! {
+            biased;
+            () = self.until(|it| it.has_bridge(self.id)) => return Outcome::Overtaken,
+            () = self.withdrawn() => return Outcome::Withdrawn,
+            opened = dial::open(config, target, admission) => opened,
+        };
+        match opened {
+            Ok(opened) => Box::pin(self.bridge(slot, opened)).await,
+            Err(failure) => Outcome::Failed(failure),
+        }
+    }
+
+    /// Runs a bridge to its end. A superfluous one is ended by shutting its socket down: cancelling it would leave its
+    /// connection registered with the node loop.
+    async fn bridge(&self, slot: Slot, opened: Opened) -> Outcome {
+        let (connector, target) = (&*self.connector, &self.targets[slot.address]);
+        let dialed = Dialed {
+            stream: opened.stream,
+            address: opened.address,
+            transport: target.endpoint.transport,
+            dial: self.dial(),
+        };
+        let settings = connector.settings.with_session(|session| {
+            if let Some(inactivity_ms) = target.inactivity_ms {
+                session.openwire.inactivity_ms = inactivity_ms;
+                session.openwire.failover_inactivity_ms = None;
+            }
+        });
+        // It fails only if the connection is closed already.
+        let hang_up = || drop(opened.handle.shutdown(Shutdown::Both));
+        let began = OnceLock::new();
+        let mut established = |remote: &RemoteBroker| {
+            let bridges = &connector.bridges;
+            if bridges.send_if_modified(|it| it.establish(slot, &remote.id)) {
+                began.get_or_init(|| (remote.id.clone(), clock::monotonic_ms()));
+                self.report().established(slot.address, remote);
+            } else {
+                hang_up();
+            }
+        };
+        let is_superfluous =
+            |it: &Bridges| !it.holds(slot) && (began.get().is_some() || it.has_bridge(self.id));
+        let hang_up_if_superfluous = async {
+            self.until(is_superfluous).await;
+            hang_up();
+            pending().await
+        };
+        let end = tokio::select! {
+            end = bridge::run(dialed, &settings, &connector.inbox, &mut established) => end,
+            never = hang_up_if_superfluous => never,
+        };
+        let was_held = connector.bridges.send_if_modified(|it| it.end(slot));
+        let reason = match end {
+            BridgeEnd::OwnBroker => return Outcome::Failed(Failure::OwnBroker),
+            BridgeEnd::Failed(reason) | BridgeEnd::Lost(reason) => reason,
+            // A node that is no longer master cancels its routes, so this one is still wanted.
+            BridgeEnd::Retired => "this broker closed the connection".to_owned(),
+        };
+        let Some((broker_id, began_ms)) = began.into_inner() else {
+            return Outcome::Failed(Failure::Rejected(reason));
+        };
+        if was_held {
+            self.report().lost(slot.address, &reason);
+        } else {
+            self.report().standby();
+        }
+        Outcome::Ended {
+            broker_id,
+            lasted_ms: clock::monotonic_ms() - began_ms,
+        }
+    }
+
+    fn dial(&self) -> Dial {
+        let config = &self.connector.config;
+        let login = Login {
+            user: config.user.clone().unwrap_or_default(),
+            password: config
+                .password
+                .as_ref()
+                .map_or("", Secret::reveal)
+                .to_owned(),
+        };
+        Dial {
+            options: config.options.clone(),
+            remote_login: login.clone(),
+            local_login: login,
+        }
+    }
+}

@@ -1,0 +1,148 @@
+"""Listed addresses: failures, self-connection, lists of alternatives, logins and TLS."""
+
+import socket
+
+import pytest
+
+import doors
+from brokers import replicamq, until
+from cluster_handle import free_ports
+from dialing import LOGIN, entries, entry, lines, url
+from network import settle, static, table
+
+QUICKLY = "?maxReconnectDelay=20"
+
+
+def test_a_wrong_address_is_logged_once_and_dialed_until_a_broker_answers(network):
+    a, b = network.brokers("ab")
+    a.dial(static(*b.addresses) + QUICKLY).start()
+    assert "connection refused" in entry(a, attempts=20, state="failed", address=url(b))["error"]
+    assert len(lines(a, url(b))) == 1
+    b.start()
+    settle(a, b)
+    assert entry(a, state="connected")["broker_name"] == "b"
+    b.kill()
+    until("the new outage is logged", lambda: len(lines(a, "connection refused")) == 2)
+    assert len(lines(a, "lost its bridge")) == 1
+
+
+def test_a_port_of_another_protocol_is_logged_once(network):
+    a, b = network.brokers("ab")
+    a.dial(static(b.node.address("admin")) + QUICKLY)
+    b.start()
+    a.start()
+    assert entry(a, attempts=10, state="failed")["error"]
+    assert len(lines(a, "cannot connect")) == 1
+
+
+def test_the_own_address_is_dialed_once(network):
+    a, absent = network.brokers("ab")
+    a.dial(static(*a.addresses, *absent.addresses) + QUICKLY).start()
+    entry(a, state="own_broker")
+    entry(a, attempts=entry(a, address=url(absent))["attempts"] + 10, address=url(absent))
+    assert entry(a, address=url(a))["attempts"] == 1
+    assert len(lines(a, "it is this broker")) == 1
+    assert a.api("network")["peers"] == []
+
+
+def test_two_addresses_of_one_broker_keep_one_bridge(network):
+    a, b, absent = network.brokers("abc")
+    a.dial(f"static:({url(b)},{url(b, host='localhost')},{url(absent)}){QUICKLY}")
+    b.start()
+    a.start()
+    until("one address is on standby", lambda: any("standby" in one["error"] for one in entries(a)))
+    settle(a, b)
+    before = lines(a, "connected to broker")
+    entry(a, attempts=entry(a, address=url(absent))["attempts"] + 20, address=url(absent))
+    assert lines(a, "connected to broker") == before
+    a.bridged(b)
+    b.bridged(a)
+
+
+def test_a_masterslave_list_passes_a_silent_address_and_keeps_one_bridge(network):
+    a, b, c = network.brokers("abc", 'connect_timeout = "10m"')
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        a.dial(static(silent.getsockname(), *b.addresses, *c.addresses, scheme="masterslave"))
+        b.start()
+        a.start()
+        settle(a, b)
+        c.start()
+        assert [(one["address"], one["state"]) for one in entries(a)] == [(url(b), "connected")]
+        assert not lines(a, "cannot connect")
+        b.kill()
+        settle(a, c)
+        assert [one["address"] for one in entries(a)] == [url(c)]
+
+
+def test_a_broker_without_client_ports_dials(network):
+    a, b = network.brokers("ab")
+    keys = a.node.configuration.read_text().splitlines(keepends=True)
+    kept = "".join(line for line in keys if not line.startswith(("stomp", "openwire")))
+    a.node.configuration.write_text('stomp = "none"\nopenwire = "none"\n' + kept)
+    b.start()
+    a.dial(b).node.start(ready=b"connected to broker")
+    b.bridged(a)
+
+
+@pytest.mark.parametrize("refusing", ["a", "b"])
+def test_a_refused_login_is_logged_once_and_retried(network, tmp_path, refusing):
+    for name in "ab":
+        (tmp_path / f"{name}.users").write_text(f"bridge={'other' if name == refusing else LOGIN['password']}\n")
+    a, b = (network.broker(name, f'users_properties = "{tmp_path}/{name}.users"') for name in "ab")
+    b.start()
+    a.dial(static(*b.addresses) + QUICKLY, **LOGIN).start()
+    assert "password" in entry(a, attempts=5, state="failed")["error"]
+    assert len(lines(a, "cannot connect")) == 1
+    (tmp_path / f"{refusing}.users").write_text(f"bridge={LOGIN['password']}\n")
+    {"a": a, "b": b}[refusing].node.reload()
+    b.bridged(a)
+    shown = a.node.command("serve", "--check-config").stdout
+    assert 'password = "***"' in shown
+    assert LOGIN["password"] not in shown + a.log() + b.log() + str(a.api("network"))
+
+
+def test_a_reload_reports_that_a_new_connector_needs_a_restart(network):
+    a, b = network.brokers("ab")
+    a.start().dial(b).node.reload()
+    assert any("network" in line for line in lines(a, "restart"))
+    assert entries(a) == []
+
+
+def test_tls_verifies_both_ends(network, tmp_path):
+    ours, foreign = tmp_path / "ours", tmp_path / "foreign"
+    for folder in (ours, foreign):
+        folder.mkdir()
+        doors.certificates(folder)
+    keys = f'openwire = "ssl://127.0.0.1:{free_ports(1)[0]}"\ntls_client_ca = "{ours}/ca.pem"\n'
+    b = network.broker("b", f'{keys}tls_certificate = "{ours}/broker.pem"\ntls_key = "{ours}/broker.key"').start()
+    a = network.broker("a")
+    trust = {"tls_ca": f"{ours}/ca.pem"}
+    identity = {"tls_certificate": f"{ours}/orders.pem", "tls_key": f"{ours}/orders.key"}
+    a.dial(url(b, "ssl"), name="good", **trust, **identity)
+    a.dial(url(b, "ssl"), name="foreign", tls_ca=f"{foreign}/ca.pem", **identity)
+    a.dial(url(b, "ssl", "localhost"), name="misnamed", **trust, **identity)
+    a.dial(url(b, "ssl"), name="anonymous", **trust)
+    a.dial(url(b), name="plain").start()
+    settle(a, b)
+    for name, cause in [
+        ("foreign", "signed by tls_ca"),
+        ("misnamed", "a name in its certificate"),
+        ("anonymous", "certificate"),
+        ("plain", ""),
+    ]:
+        assert cause in entry(a, connector=name, state="failed")["error"].lower()
+    assert [bridge["name"] for bridge in b.peer(a)["bridges"]] == ["good"]
+
+
+def test_an_unusable_tls_file_is_refused_at_startup(tmp_path):
+    doors.certificates(tmp_path)
+    for files, problem in [
+        ({"tls_ca": "missing.pem"}, "tls_ca = "),
+        ({"tls_ca": "ca.pem", "tls_certificate": "orders.pem", "tls_key": "broker.key"}, "the private key of"),
+    ]:
+        paths = {key: str(tmp_path / name) for key, name in files.items()}
+        (tmp_path / "node.toml").write_text('store = "memory"' + table("network", uri="ssl://127.0.0.1:1", **paths))
+        done = replicamq("serve", "--check-config", "--config", tmp_path / "node.toml")
+        assert done.returncode != 0
+        assert "node.toml:2: " in done.stderr
+        assert problem in done.stderr
