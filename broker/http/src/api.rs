@@ -10,6 +10,7 @@ mod cluster;
 mod destinations;
 mod extract;
 mod messages;
+mod network;
 mod pending;
 
 use axum::http::{StatusCode, header};
@@ -80,6 +81,7 @@ pub(crate) fn routes() -> Router<App> {
         .merge(destinations::topics::routes())
         .merge(messages::routes())
         .merge(clients::routes())
+        .merge(network::routes())
         .merge(pending::routes());
     let api = OpenApiRouter::with_openapi(Document::openapi()).nest(PREFIX, operations);
     let (router, mut document) = api.split_for_parts();

@@ -16,7 +16,7 @@ use tokio::runtime::Builder;
 
 use replicamq::host;
 use replicamq_config as config;
-use replicamq_tools::inspect::{clients, scheduled, topic};
+use replicamq_tools::inspect::{clients, network, scheduled, topic};
 use replicamq_tools::{
     bench, check, client, drill, durable, queue, reload, status, terminal, transactions,
 };
@@ -59,6 +59,7 @@ enum Command {
     Scheduled(scheduled::ScheduledArgs),
     Transactions(transactions::TransactionsArgs),
     Cluster(cluster::ClusterArgs),
+    Network(network::NetworkArgs),
     Bench(bench::BenchArgs),
     Drill(drill::DrillArgs),
     Reload(reload::ReloadArgs),
@@ -128,6 +129,7 @@ pub(crate) fn dispatch() -> anyhow::Result<ExitCode> {
         Command::Scheduled(args) => on_one_thread(scheduled::scheduled(args)),
         Command::Transactions(args) => on_one_thread(transactions::transactions(args)),
         Command::Cluster(args) => on_one_thread(cluster::cluster(args)),
+        Command::Network(args) => on_one_thread(network::network(args)),
         Command::Bench(args) => on_one_thread(bench::bench(args)),
         Command::Drill(args) => on_one_thread(drill::drill(args)),
         Command::Reload(args) => on_one_thread(reload::reload(args)),

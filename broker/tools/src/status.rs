@@ -3,6 +3,7 @@
 mod ask;
 mod events;
 mod login;
+mod peers;
 mod report;
 
 use std::io;
@@ -18,6 +19,7 @@ pub(crate) use ask::health;
 pub(crate) use ask::reload;
 pub use ask::{Access, AskError, ask, durables, operate, transactions, transfer};
 pub use events::{Election, Problem};
+pub use peers::NetworkPeer;
 pub use report::{Destination, Report, role_label};
 
 use crate::terminal;

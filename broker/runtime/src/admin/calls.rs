@@ -22,6 +22,7 @@ macro_rules! master_calls {
             browse, browse_as_caller, BrowseRequest, BrowseResponse;
             dead_letters, own_dead_letters, DeadLettersRequest, DeadLettersResponse;
             list_scheduled, own_list_scheduled, ListScheduledRequest, ListScheduledResponse;
+            network, own_network, NetworkRequest, NetworkStatus;
             send, own_send, SendRequest, SendResponse,
                 Operator "send" |one| format!("/{}/{}", one.kind, one.name), |_| 1;
             create_destination, own_create_destination, DestinationRequest, Affected,
@@ -34,6 +35,8 @@ macro_rules! master_calls {
                 Operator "create durable subscription" |one| format!("{}:{}", one.client_id, one.name), |done| done.count;
             delete_scheduled, own_delete_scheduled, DeleteScheduledRequest, Affected,
                 Operator "delete scheduled" |one| if one.all { "all".to_owned() } else { one.id.clone() }, |done| done.count;
+            release_peer, own_release_peer, ReleasePeerRequest, Affected,
+                Admin "release peer" |one| one.broker.clone(), |done| done.count;
         }
     };
 }

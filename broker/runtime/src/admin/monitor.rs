@@ -7,6 +7,8 @@ mod elections;
 mod histogram;
 mod history;
 mod metrics;
+mod network_problems;
+mod peer_rates;
 mod problems;
 mod vitals;
 
@@ -21,6 +23,8 @@ pub(crate) use self::elections::{Elections, Outlook};
 use self::histogram::Histogram;
 pub use self::histogram::HistogramSnapshot;
 pub use self::metrics::{DiskSpace, NodeMetrics};
+pub(super) use self::network_problems::network_problems;
+use self::peer_rates::PeerRates;
 pub(super) use self::problems::LAG_MS_MAX;
 pub(crate) use self::vitals::{Readiness, Vitals};
 
@@ -38,6 +42,7 @@ pub(crate) struct Monitor {
     vitals: Mutex<Vitals>,
     elections: Mutex<Elections>,
     charts: Mutex<Charts>,
+    peer_rates: Mutex<PeerRates>,
 }
 
 impl Monitor {
@@ -51,6 +56,7 @@ impl Monitor {
             vitals: Mutex::new(Vitals::new(clock::monotonic_ms())),
             elections: Mutex::default(),
             charts: Mutex::default(),
+            peer_rates: Mutex::default(),
         }
     }
 
@@ -64,6 +70,10 @@ impl Monitor {
 
     fn charts(&self) -> MutexGuard<'_, Charts> {
         lock(&self.charts)
+    }
+
+    pub(super) fn peer_rates(&self) -> MutexGuard<'_, PeerRates> {
+        lock(&self.peer_rates)
     }
 
     /// Shows that the node's thread runs while there is no node loop. Never returns.

@@ -28,6 +28,8 @@ impl AdminHandle {
         let Answer { mut status, master } = self.ask(Asked::Status).await?;
         self.add_process_fields(&mut status);
         let totals = self.own_totals(&wire::TotalsRequest {}).await.ok();
+        let network = self.own_network(&wire::NetworkRequest {}).await.ok();
+        status.network = network.filter(|one| !one.peers.is_empty() || !one.addresses.is_empty());
         // Only a serving master has these lists.
         if !request.without_destinations {
             status.destinations = self.all_destinations(true).await.unwrap_or_default();
@@ -257,6 +259,7 @@ fn complete(status: &mut wire::StatusResponse, told: wire::StatusResponse) {
     status.durables = told.durables;
     status.waiting = told.waiting;
     status.discarded = told.discarded;
+    status.network = told.network;
     status.writable_format = told.writable_format;
     // The node that we hear knows best whether it serves clients.
     status.master = told.master;

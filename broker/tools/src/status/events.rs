@@ -57,7 +57,7 @@ impl From<wire::Election> for Election {
 }
 
 impl Problem {
-    pub(super) fn lines(problems: &[Self]) -> Vec<String> {
+    pub(crate) fn lines(problems: &[Self]) -> Vec<String> {
         let lines = problems.iter().flat_map(|one| {
             let summary = format!("{}: {}", one.severity, one.summary);
             [String::new(), summary, format!("  {}", one.remedy)]

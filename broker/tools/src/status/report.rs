@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::text::role_label;
 use super::events::{Election, Problem};
+use super::peers::NetworkPeer;
 
 /// A cluster as one node sees it. The names are part of the interface of `--json`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -55,6 +56,9 @@ pub struct Report {
     /// Newest first.
     #[serde(default)]
     pub recent_elections: Vec<Election>,
+    /// The directly connected brokers of a network of brokers.
+    #[serde(default)]
+    pub network_peers: Vec<NetworkPeer>,
 }
 
 /// One node.
@@ -147,6 +151,7 @@ impl From<StatusResponse> for Report {
         let mut destinations: Vec<Destination> = destinations.map(Destination::from).collect();
         destinations.sort_by(|a, b| (&a.kind, &a.name).cmp(&(&b.kind, &b.name)));
         let discarded = answer.discarded.into_iter();
+        let peers = answer.network.unwrap_or_default().peers;
         Self {
             node: answer.node,
             cluster: answer.cluster,
@@ -175,6 +180,7 @@ impl From<StatusResponse> for Report {
                 .into_iter()
                 .map(Election::from)
                 .collect(),
+            network_peers: peers.iter().map(NetworkPeer::from).collect(),
         }
     }
 }

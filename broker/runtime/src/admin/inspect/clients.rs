@@ -124,12 +124,12 @@ impl AdminHandle {
     }
 }
 
-fn address(peer: &Peer) -> String {
+pub(super) fn address(peer: &Peer) -> String {
     peer.address.map(|one| one.to_string()).unwrap_or_default()
 }
 
 /// The verified name, or else the one that the client gave.
-fn user(peer: &Peer) -> String {
+pub(super) fn user(peer: &Peer) -> String {
     let verified = peer.principal.as_ref().map(|one| &one.name);
     verified.or(peer.user.as_ref()).cloned().unwrap_or_default()
 }

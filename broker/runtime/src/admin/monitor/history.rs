@@ -69,6 +69,7 @@ impl AdminHandle {
         loop {
             ticks.tick().await;
             self.monitor().charts().expire(clock::monotonic_ms());
+            self.sample_peers().await;
             let previous = sampler.previous.take();
             let link = sampler.link.take();
             match self.sample(previous).await {

@@ -36,7 +36,7 @@ const DERIVED: [&str; 14] = [
 ];
 
 const CRITICAL: &str = "critical";
-const WARNING: &str = "warning";
+pub(super) const WARNING: &str = "warning";
 const INFO: &str = "info";
 
 #[derive(Debug, Default)]
@@ -64,6 +64,9 @@ impl AdminHandle {
         problems.of_node(status);
         if let Some(totals) = totals {
             problems.of_usage(totals);
+        }
+        if let Some(network) = &status.network {
+            problems.0.extend_from_slice(&network.problems);
         }
         for (summary, remedy) in self.config().exposures() {
             problems.add(

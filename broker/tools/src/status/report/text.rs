@@ -2,6 +2,7 @@
 
 use super::{Destination, Member, Report, Waiting};
 use crate::status::events::{Election, Problem};
+use crate::status::peers::NetworkPeer;
 use crate::terminal::{bytes, table};
 
 impl Report {
@@ -57,6 +58,7 @@ impl Report {
         }
         lines.extend(self.discarded_line());
         lines.extend(self.waiting.iter().map(Waiting::line));
+        lines.extend(NetworkPeer::lines(&self.network_peers));
         lines.extend(Election::lines(&self.recent_elections));
         lines.extend(Problem::lines(&self.problems));
         lines
