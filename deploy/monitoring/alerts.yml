@@ -145,6 +145,22 @@ groups:
           summary: "{{ $labels.job }} discards messages ({{ $labels.reason }})."
           description: "The master's log names the destination, and docs/monitoring.md explains the reason."
 
+      - alert: ReplicaMQBridgeDown
+        expr: max by (job) (replicamq_network_failing_addresses) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A network connector of {{ $labels.job }} has no bridge."
+          description: "`replicamq network list` shows the address and the reason."
+
+      - alert: ReplicaMQForwardingStalled
+        expr: max by (job) (replicamq_network_stalled_messages) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} cannot forward messages to another broker."
+          description: "That broker is disconnected or refuses them. `replicamq network list` shows which."
+
       - alert: ReplicaMQSlowCommits
         expr: histogram_quantile(0.99, rate(replicamq_commit_duration_seconds_bucket[5m])) > 0.5
         for: 10m

@@ -276,3 +276,25 @@ tests:
             exp_annotations:
               summary: "The disk of a syncs slowly."
               description: "Check the disk's health and its other users."
+
+  - interval: 1m
+    input_series:
+      - {series: 'replicamq_network_failing_addresses{job="replicamq", instance="a"}', values: 0x9 1x20}
+      - {series: 'replicamq_network_stalled_messages{job="replicamq", instance="a"}', values: 0x9 40x20}
+    alert_rule_test:
+      - {alertname: ReplicaMQBridgeDown, eval_time: 14m}
+      - alertname: ReplicaMQBridgeDown
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {job: replicamq, severity: warning}
+            exp_annotations:
+              summary: "A network connector of replicamq has no bridge."
+              description: "`replicamq network list` shows the address and the reason."
+      - {alertname: ReplicaMQForwardingStalled, eval_time: 14m}
+      - alertname: ReplicaMQForwardingStalled
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {job: replicamq, severity: warning}
+            exp_annotations:
+              summary: "replicamq cannot forward messages to another broker."
+              description: "That broker is disconnected or refuses them. `replicamq network list` shows which."

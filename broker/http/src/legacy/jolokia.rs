@@ -4,6 +4,7 @@
 
 mod attributes;
 mod beans;
+mod bridges;
 mod exec;
 mod facts;
 mod failure;

@@ -2,6 +2,8 @@
 //!
 //! A node reports only itself. The master adds the broker and the replication links, so sums over nodes are correct.
 
+mod network;
+
 use std::fmt;
 use std::time::Duration;
 
@@ -10,7 +12,9 @@ use prometheus_client::encoding::{DescriptorEncoder, NoLabelSet, prometheus_text
 use prometheus_client::metrics::MetricType::{self, Counter, Gauge};
 use prometheus_client::registry::Registry;
 use replicamq::host::{HistogramSnapshot, NodeMetrics};
-use replicamq_proto::admin::v1::{BrokerTotals, DestinationStatus, MemberStatus, StatusResponse};
+use replicamq_proto::admin::v1::{
+    BrokerTotals, DestinationStatus, MemberStatus, NetworkStatus, StatusResponse,
+};
 
 const ROLES: [&str; 5] = ["master", "replica", "candidate", "electing", "resyncing"];
 const SEVERITIES: [&str; 3] = ["critical", "warning", "info"];
@@ -219,6 +223,7 @@ impl Writer<'_> {
         let replicas = replicas.map(|one| ([("replica", &*one.node)], one));
         self.table(REPLICA, &replicas.collect::<Vec<_>>())?;
         self.table(BROKER, &[([], totals)])?;
+        self.network(status.network.as_ref().unwrap_or(&NetworkStatus::default()))?;
         let discarded = status.discarded.iter();
         let discarded = discarded.map(|one| ([("reason", &*one.reason)], Count(one.count)));
         let help = "Messages that were neither acknowledged nor moved to a dead-letter queue.";

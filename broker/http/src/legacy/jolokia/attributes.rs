@@ -6,8 +6,9 @@ use replicamq_proto::admin::v1 as wire;
 use replicamq_transport::clock;
 use serde_json::{Value, json};
 
-use self::Getter::{Broker as B, Connection as C, Destination as D, Subscriber as S};
+use self::Getter::{Bridge as N, Broker as B, Connection as C, Destination as D, Subscriber as S};
 use super::beans::{Bean, Class, Subject, Subscriber, reference, remote_address};
+use super::bridges::Bridge;
 use super::facts::Facts;
 use super::facts::Need::{
     self, Connections, Destinations, Health, Jobs, NextJobs, Nothing, Status, Subscribers, Totals,
@@ -30,6 +31,7 @@ enum Getter {
     Destination(fn(&wire::DestinationStatus, &Facts) -> Value),
     Subscriber(fn(&Subscriber, &Facts) -> Value),
     Connection(fn(&wire::ConnectionStatus, &Facts) -> Value),
+    Bridge(fn(&Bridge, &Facts) -> Value),
 }
 
 impl Attribute {
@@ -39,6 +41,7 @@ impl Attribute {
             (D(get), Subject::Destination(one)) => get(one, facts),
             (S(get), Subject::Subscriber(one)) => get(one, facts),
             (C(get), Subject::Connection(one)) => get(one, facts),
+            (N(get), Subject::Bridge(one)) => get(one, facts),
             _ => unreachable!("{} is in the table of another class", self.0),
         }
     }
@@ -54,6 +57,7 @@ pub(super) fn of(class: Class) -> impl Iterator<Item = &'static Attribute> {
         Class::Queue => (DESTINATION, QUEUE),
         Class::Topic => (DESTINATION, &[]),
         Class::Consumer | Class::Durable => (SUBSCRIBER, &[]),
+        Class::NetworkBridge => (BRIDGE, &[]),
     };
     common.iter().chain(own)
 }
@@ -111,6 +115,18 @@ const SCHEDULER: &[Attribute] = &[
 #[rustfmt::skip]
 const CONNECTOR: &[Attribute] = &[
     Attribute("UpdateClusterClients", "boolean", Nothing, B(|f| f.admin.config().update_cluster_clients.into())),
+];
+
+#[rustfmt::skip]
+const BRIDGE: &[Attribute] = &[
+    Attribute("LocalBrokerName", STRING, Nothing, B(|f| f.admin.broker_name().into())),
+    Attribute("RemoteBrokerName", STRING, Nothing, N(|n, _| json!(n.peer.name))),
+    Attribute("RemoteBrokerId", STRING, Nothing, N(|n, _| json!(n.peer.id))),
+    Attribute("RemoteAddress", STRING, Nothing, N(|n, _| n.remote_address().into())),
+    Attribute("CreatedByDuplex", "boolean", Nothing, N(|n, _| (!n.connection.is_dialer).into())),
+    Attribute("EnqueueCounter", "long", Nothing, N(|n, _| (n.peer.forwarded + n.peer.unconfirmed).into())),
+    Attribute("DequeueCounter", "long", Nothing, N(|n, _| n.peer.forwarded.into())),
+    Attribute("ReceivedCounter", "long", Nothing, N(|n, _| n.peer.received.into())),
 ];
 
 #[rustfmt::skip]

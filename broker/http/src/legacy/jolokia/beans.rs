@@ -6,6 +6,7 @@ use replicamq::host::{AdminError, AdminHandle};
 use replicamq_proto::admin::v1 as wire;
 use serde_json::{Value, json};
 
+use super::bridges::{self, Bridge};
 use super::failure::Failure;
 use super::name::ObjectName;
 use crate::legacy::lists;
@@ -34,6 +35,7 @@ pub(super) enum Class {
     Topic,
     Consumer,
     Durable,
+    NetworkBridge,
 }
 
 #[derive(Debug)]
@@ -50,6 +52,7 @@ pub(super) enum Subject {
     Destination(wire::DestinationStatus),
     Subscriber(Box<Subscriber>),
     Connection(wire::ConnectionStatus),
+    Bridge(Box<Bridge>),
 }
 
 /// A consumer, or a durable subscription with or without one.
@@ -104,7 +107,7 @@ impl Names {
         }
     }
 
-    fn below(&self, properties: &[(&str, &str)]) -> ObjectName {
+    pub(super) fn below(&self, properties: &[(&str, &str)]) -> ObjectName {
         let add = |name: ObjectName, (key, value): &(&str, &str)| name.with(key, value);
         properties.iter().fold(self.broker.clone(), add)
     }
@@ -246,6 +249,9 @@ pub(super) async fn find(admin: &AdminHandle, pattern: &ObjectName) -> Result<Ve
                 add(name, Class::Connection, Subject::Connection(one.clone()));
             }
         }
+    }
+    for (name, one) in bridges::find(admin, &names, pattern).await? {
+        add(name, Class::NetworkBridge, Subject::Bridge(one.into()));
     }
     Ok(found)
 }

@@ -77,7 +77,7 @@ pub(super) fn of(class: Class) -> impl Iterator<Item = &'static Operation> {
             &[Operation("destroy", &[], "void", Action::DeleteDurable)],
             &[],
         ),
-        Class::Connector | Class::Consumer => (&[], &[]),
+        Class::Connector | Class::Consumer | Class::NetworkBridge => (&[], &[]),
     };
     common.iter().chain(own)
 }
