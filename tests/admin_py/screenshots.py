@@ -40,7 +40,7 @@ VARIANTS: dict[str, dict[str, Any]] = {
 PAGES = [
     *("", "queues", "topics", "queue?name=orders.created", "queue?name=invoices.render", "topic?name=prices"),
     *("messages?name=invoices.render", "dead-letters", "dead-letters?name=ActiveMQ.DLQ", "scheduled", "send"),
-    *("connections", "consumers", "subscriptions", "transactions", "nodes", "queue?name=missing", "login"),
+    *("connections", "consumers", "subscriptions", "transactions", "nodes", "network", "queue?name=missing", "login"),
 ]
 
 

@@ -33,6 +33,7 @@ PAGES = {
     "subscriptions": "Durable subscriptions",
     "transactions": "Prepared transactions",
     "nodes": "Nodes",
+    "network": "Network",
 }
 
 
@@ -487,7 +488,7 @@ def test_old_links_lead_to_the_right_page_and_change_nothing(console, client, na
     message_id = console.page.locator("#headers dd").first.inner_text()
     query = {"JMSDestination": name, "JMSDestinationType": "queue", "id": message_id, "messageId": message_id}
     headings = {
-        **{"index.jsp": "Overview", "queues.jsp": "Queues", "topics.jsp": "Topics", "network.jsp": "Connections"},
+        **{"index.jsp": "Overview", "queues.jsp": "Queues", "topics.jsp": "Topics", "network.jsp": "Network"},
         **{"subscribers.jsp": "Durable subscriptions", "connections.jsp": "Connections", "browse.jsp": name},
         **{"scheduled.jsp": "Scheduled messages", "send.jsp": "Send a message", "queueConsumers.jsp": name},
         **{"purgeDestination.action": "Purge queue", "deleteDestination.action": "Delete queue"},

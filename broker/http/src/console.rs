@@ -14,6 +14,7 @@ mod format;
 mod link;
 mod login;
 mod messages;
+mod network;
 mod old_links;
 mod outcome;
 mod overview;
@@ -23,6 +24,7 @@ mod prompt;
 mod send;
 mod table;
 mod text;
+mod topology;
 
 use axum::Router;
 use axum::extract::{Request, State};
@@ -115,6 +117,7 @@ async fn show(cx: &Context) -> Result<Reply, HttpError> {
     let page = match cx.here.page() {
         "" => Box::pin(overview::overview(cx)).await,
         "nodes" => overview::nodes(cx).await,
+        "network" => network::show(cx).await,
         "queues" => destinations::list(cx, Section::Queues).await,
         "topics" => destinations::list(cx, Section::Topics).await,
         "queue" => destinations::detail(cx, Section::Queues).await,

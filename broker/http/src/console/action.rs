@@ -137,6 +137,13 @@ async fn on_broker(cx: &Context, action: &str) -> Result<String, AdminError> {
             let count = format::counted(count, "scheduled message");
             Ok(format!("Deleted {count}."))
         }
+        "release" => {
+            let request = wire::ReleasePeerRequest {
+                broker: get("name"),
+            };
+            let count = cx.admin.release_peer(request).await?.count;
+            Ok(format!("Released {}.", format::counted(count, "message")))
+        }
         "transfer" => {
             let request = wire::TransferRequest {
                 to: get("to"),

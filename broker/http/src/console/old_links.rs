@@ -27,7 +27,8 @@ pub(super) async fn redirect(cx: &Context) -> Result<Response, HttpError> {
         "queues.jsp" | "queueGraph.jsp" => Link::to("queues").with("search", get("QueueFilter")),
         "topics.jsp" => Link::to("topics"),
         "subscribers.jsp" => Link::to("subscriptions"),
-        "connections.jsp" | "connection.jsp" | "network.jsp" => Link::to("connections"),
+        "connections.jsp" | "connection.jsp" => Link::to("connections"),
+        "network.jsp" => Link::to("network"),
         "scheduled.jsp" => Link::to("scheduled"),
         "send.jsp" | "sendMessage.action" => about(Link::to("send")),
         "browse.jsp" | "message.jsp" | "queueConsumers.jsp" if name.is_empty() => {

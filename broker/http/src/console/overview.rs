@@ -110,6 +110,11 @@ fn help(problem: &wire::Problem) -> Option<(Link, &'static str)> {
         "dead_letters" => ("dead-letters", "View dead letters"),
         "producers_blocked" => ("connections", "View connections"),
         "frequent_elections" | "replica_lagging" | "disk_short" => ("nodes", "View nodes"),
+        "bridge_failing"
+        | "bridge_not_allowed"
+        | "bridge_blocked"
+        | "peer_unconfirmed"
+        | "duplicate_broker_name" => ("network", "View network"),
         _ => return None,
     };
     Some((Link::to(page), label))

@@ -31,10 +31,11 @@ pub(super) enum Section {
     Subscriptions,
     Transactions,
     Nodes,
+    Network,
 }
 
 /// Each section with its page, which also names its icon, and its label.
-const SECTIONS: [(Section, &str, &str); 10] = [
+const SECTIONS: [(Section, &str, &str); 11] = [
     (Section::Overview, "", "Overview"),
     (Section::Queues, "queues", "Queues"),
     (Section::Topics, "topics", "Topics"),
@@ -45,6 +46,7 @@ const SECTIONS: [(Section, &str, &str); 10] = [
     (Section::Subscriptions, "subscriptions", "Subscriptions"),
     (Section::Transactions, "transactions", "Transactions"),
     (Section::Nodes, "nodes", "Nodes"),
+    (Section::Network, "network", "Network"),
 ];
 
 #[derive(Debug)]

@@ -7,7 +7,7 @@ use replicamq_proto::admin::v1 as wire;
 use super::bulk::{self, Progress};
 use super::link::{Link, Params};
 use super::page::Page;
-use super::{Context, destinations, format};
+use super::{Context, destinations, format, network};
 use crate::error::HttpError;
 
 #[derive(Debug)]
@@ -66,7 +66,7 @@ impl Action {
 }
 
 #[rustfmt::skip]
-static ACTIONS: [Action; 19] = [
+static ACTIONS: [Action; 20] = [
     plain("create", "Create", "Clients also create a destination when they first use it.")
         .asking(&[("name", "Name", true)]),
     plain("pause", "Pause queue", "Consumers receive nothing until the queue is resumed. Producers can still send."),
@@ -97,6 +97,8 @@ static ACTIONS: [Action; 19] = [
     plain("forget", "Forget transaction", "The transaction manager will not learn how the transaction was completed.")
         .destructive().for_admins(),
     plain("transfer", "Transfer master", "Clients are disconnected and reconnect to the new master. Non-persistent messages are lost.")
+        .destructive().for_admins(),
+    plain("release", "Release peer", "Stalled queue messages return to their queues, and stalled topic messages are discarded. A message that the peer did receive will then exist twice. A disconnected peer also loses its durable subscriptions here.")
         .destructive().for_admins(),
     plain("reload", "Reload configuration", "Every node reads its users, rules, policies and log level again. A node with an invalid file changes nothing.")
         .for_admins(),
@@ -136,6 +138,7 @@ impl<'a> Prompt<'a> {
             "create" | "create-durable" | "delete-jobs" | "reload" | "transfer" => &[],
             "close" => &[("Connection", "id")],
             "delete-durable" => &[("Client ID", "client_id"), ("Subscription", "name")],
+            "release" => &[("Broker ID", "name")],
             "delete-job" => &[("Job", "id")],
             "commit" | "rollback" | "forget" => &[("Transaction", "xid")],
             "delete-destination" if is_topic => &[("Topic", "name")],
@@ -193,6 +196,7 @@ impl<'a> Prompt<'a> {
                     self.facts.push(("Address", one.address));
                 }
             }
+            "release" => self.facts = network::release_facts(cx, name).await?,
             "transfer" => {
                 let request = wire::TransferRequest {
                     to: cx.here.get("to").to_owned(),
