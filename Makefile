@@ -30,7 +30,7 @@ COMPOSE := deploy/docker/compose
 
 .PHONY: help
 help: ## list the targets
-	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{ printf "  %-14s %s\n", $$1, $$2 }'
+	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{ printf "  %-20s %s\n", $$1, $$2 }'
 
 .PHONY: deps
 deps: ## install missing packages (DEPS=build, demo, lint, tests, python or all)
@@ -48,9 +48,9 @@ build-dev: ## build the binary for the demo and the tests, which compiles faster
 	@$(CARGO) build --locked --workspace --bins --examples
 	echo "Built $(DEV_BIN)"
 
-demo cluster-up drill test test-rust test-clients test-memory test-admin test-network test-network-long test-jms test-deploy test-upgrade: BIN = $(DEV_BIN)
+demo demo-network cluster-up drill test test-rust test-clients test-memory test-admin test-network test-network-long test-jms test-deploy test-upgrade: BIN = $(DEV_BIN)
 bench nemesis: BIN = $(RELEASE_BIN)
-demo cluster-up bench: DEPS = demo
+demo demo-network cluster-up bench: DEPS = demo
 test test-long test-jms: DEPS = tests
 check: DEPS = lint
 
@@ -62,6 +62,10 @@ dist: ## build the self-contained binary that ships, with link-time optimization
 .PHONY: demo
 demo: deps build-dev ## start three brokers, kill the master under load, and check every message (KEEP=1 leaves them running)
 	@$(PYTHON) deploy/demo --count $(COUNT) $(if $(KEEP),--keep) $(CLUSTER)
+
+.PHONY: demo-network
+demo-network: deps build-dev ## bridge two groups of three, kill both masters under load, and check every message (KEEP=1 leaves them running)
+	@$(PYTHON) deploy/demo-network --count $(COUNT) $(if $(KEEP),--keep) $(CLUSTER)-network
 
 .PHONY: cluster-up
 cluster-up: deps build-dev ## start a local cluster of three in CLUSTER (.demo)
@@ -152,7 +156,7 @@ test-network: build-dev ## networks of brokers, also with ActiveMQ at the other 
 
 .PHONY: test-network-long
 test-network-long: build-dev ## two replicated groups under many failovers and broken links
-	$(PYTHON) -m pytest -p no:cacheprovider -s tests/network_py/test_failover.py --long
+	$(PYTHON) -m pytest -p no:cacheprovider -s tests/network_py/test_failover.py tests/network_py/test_demo.py --long
 
 .PHONY: test-jms
 test-jms: deps $(if $(filter replicamq memory,$(AGAINST)),build-dev) ## Java programs with ActiveMQ's own client, against ActiveMQ (AGAINST=replicamq or memory: ours; ONLY=class: its tests; ROUNDS=n: kills)
@@ -208,6 +212,14 @@ compose-status: ## show the container cluster's status
 compose-down: ## stop the container cluster and remove its volumes
 	@$(COMPOSE) down
 
+.PHONY: compose-network-up
+compose-network-up: ## ZooKeeper and two bridged groups of three brokers in containers
+	@$(COMPOSE) network up
+
+.PHONY: compose-network-down
+compose-network-down: ## stop the two groups and remove their volumes
+	@$(COMPOSE) network down
+
 .PHONY: bench
 bench: deps build ## measure throughput and latency against the local cluster (BENCH="--producers 8 …")
 	@deploy/local-cluster start $(CLUSTER)
@@ -260,6 +272,7 @@ install: dist ## put the binary, the systemd unit and the sample configuration u
 	echo "Installed into $(INSTALLED); docs/deployment.md has the next steps"
 
 .PHONY: clean
-clean: ## stop the local cluster and remove it (the build in the cache stays: `cargo clean` removes that)
+clean: ## stop the local clusters and remove them (the build in the cache stays: `cargo clean` removes that)
 	@if [ -f $(CLUSTER)/cluster.env ]; then deploy/local-cluster stop $(CLUSTER); fi
-	rm -rf $(CLUSTER)
+	for group in $(CLUSTER)-network/{west,east}; do if [ -f $$group/cluster.env ]; then deploy/local-cluster stop $$group; fi; done
+	rm -rf $(CLUSTER) $(if $(CLUSTER),$(CLUSTER)-network)

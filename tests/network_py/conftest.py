@@ -9,7 +9,15 @@ import pytest
 
 ROOT = Path(__file__).resolve().parents[2]
 # tests/jms comes last, because tests/admin_py has a module named `brokers` too.
-FOLDERS = ("deploy", "tests/admin_py", "tests/support", "tests/stomp_py", "tests/benchmarks", "tests/jms")
+FOLDERS = (
+    "deploy",
+    "tests/admin_py",
+    "tests/support",
+    "tests/stomp_py",
+    "tests/benchmarks",
+    "tests/deploy_py",
+    "tests/jms",
+)
 sys.path += [str(ROOT / folder) for folder in FOLDERS]
 
 pytest.register_assert_rewrite("scenarios")
