@@ -1,0 +1,110 @@
+"""The console's Network page in headless Chromium. Every test fails on a script error or a CSP violation."""
+
+import re
+from types import SimpleNamespace
+
+import pytest
+from playwright.sync_api import expect
+
+import chromium
+import link as proxy
+from brokers import until
+from cluster_handle import free_ports
+from lacking import not_tested
+from network import static
+from prometheus import promtool
+from stranded import strand
+
+HOSTILE = '</text></svg><script>alert(1)</script><img src=x onerror=alert(2)>"\x1b[2J\nwarning: WWWWWWWW'
+
+
+@pytest.fixture(scope="module")
+def browser():
+    if not chromium.PROGRAM:
+        not_tested("no Chromium: run `make deps DEPS=tests`")
+    with chromium.launch() as launched:
+        yield launched
+
+
+@pytest.fixture
+def log_in(browser):
+    opened = []
+
+    def open_console(member):
+        console = chromium.Console(browser, member.master())
+        opened.append(console)
+        console.open("network")
+        console.log_in(*console.node.login)
+        return console
+
+    yield open_console
+    for console in opened:
+        console.context.close()
+        assert console.faults == []
+
+
+def labels(console):
+    return console.page.locator("#topology .broker .label")
+
+
+def test_the_diagram_has_peers_rates_a_failing_address_and_a_distant_broker(network, log_in, queue):
+    a, b, c, far = network.brokers(["a", "b", "c", "far"])
+    [port] = free_ports(1)
+    a.dial(b, network_ttl=2).dial(static(("127.0.0.1", port)))
+    b.dial(far, network_ttl=2)
+    c.dial(a, duplex=True)
+    network.start()
+    far.consumer(queue)
+    console = log_in(a)
+    distant = far.api("network")["broker_id"][:20]
+    expect(labels(console)).to_have_text(["a", "b", "c", f"127.0.0.1:{port}", re.compile(re.escape(distant))])
+    rates = console.page.locator("#topology .rate")
+    expect(rates).to_have_text(["out 0/s", "out 0/s", "in 0/s"])
+    expect(console.page.locator("#peers .badge")).to_have_text(["Outbound", "Both ways"])
+    expect(console.page.locator("#addresses .badge")).to_have_text(["Connected", "Failed"])
+    expect(console.control("Release")).to_have_count(0)
+
+    def shows_traffic():
+        a.send(queue, [b"x"])
+        return rates.first.text_content() != "out 0/s"
+
+    until("the open page shows the rate", shows_traffic)
+    console.open("")
+    console.follow("View network")
+    expect(console.page.locator("h1")).to_have_text("Network")
+
+
+def test_a_hostile_name_stays_text_and_its_peer_can_be_released(network, log_in, queue, monkeypatch):
+    # No broker accepts such a name as its own, so the proxy rewrites one of the same length.
+    plain = "n" * len(HOSTILE)
+    pump = proxy.pump
+
+    def rewriting(source, sink, flowing):
+        def recv(size):
+            return source.recv(size).replace(plain.encode(), HOSTILE.encode())
+
+        pump(SimpleNamespace(recv=recv, shutdown=source.shutdown), sink, flowing)
+
+    monkeypatch.setattr(proxy, "pump", rewriting)
+    a, b = network.brokers(["a", plain])
+    link = network.link(b)
+    a.dial(link)
+    network.start()
+    b.name = HOSTILE
+    strand(a, b, link, queue, 2)
+    for arguments in (["status"], ["network", "list"], ["network", "release", a.peer(b)["id"]]):
+        done = a.master().command(*arguments)
+        printed = done.stdout + done.stderr
+        assert "<script>" in printed and "\x1b" not in printed and "\nwarning: W" not in printed
+    promtool("check", "metrics", stdin=a.master().get("/metrics").text)
+    console = log_in(a)
+    expect(console.page.locator("#peers strong")).to_contain_text('onerror=alert(2)>"‹U+001B›[2J‹U+000A›warning')
+    expect(labels(console).nth(1)).to_contain_text("</text></svg><script>")
+    expect(console.page.locator("#content :is(script, img)")).to_have_count(0)
+    console.control("Release").click()
+    expect(console.page.locator("#prompt")).to_contain_text(
+        re.compile(r"Stalled messages\s*2.*exist twice", re.DOTALL)
+    )
+    assert console.confirm() == "Released 2 messages."
+    assert a.depth(queue) == 2
+    expect(console.page.locator("#peers")).to_have_count(0)
