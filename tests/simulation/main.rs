@@ -3,16 +3,20 @@
 //!
 //! `cargo sim` runs a bounded batch; `make sim SEEDS=100000` more of them,
 //! `FROM=5000` from another one on; `make sim SEED=17` shows one seed's history.
+//! `make sim-network` does the same for networks of brokers.
 
 use std::time::Duration;
 
+use replicamq_simulation::bridges::faults::LINK_FAULTS;
 use replicamq_simulation::pace::Since;
 use replicamq_simulation::plan::{FAULTS, Fault};
-use replicamq_simulation::simulation::{Outcome, drill, replay, report, simulate};
+use replicamq_simulation::simulation::{CLUSTER, NETWORK, Outcome, Suite, drill};
 use replicamq_simulation::terminal::{number, tell};
+use replicamq_simulation::world::Figures;
 
 /// As many as take a few seconds.
 const SEEDS: u64 = 400;
+const NETWORK_SEEDS: u64 = 200;
 /// Failures that are told before a batch gives up; `FAILURES=1` stops at the first.
 const FAILURES_MAX: u64 = 20;
 /// Lines of history that a failure shows.
@@ -22,7 +26,16 @@ const PROGRESS_EVERY: Duration = Duration::from_secs(5);
 
 #[test]
 fn a_seed_gives_one_history() {
-    for seed in 0..8 {
+    assert_deterministic(CLUSTER, 8);
+}
+
+#[test]
+fn a_seed_gives_one_history_of_a_network() {
+    assert_deterministic(NETWORK, 3);
+}
+
+fn assert_deterministic(Suite { simulate, .. }: Suite, seeds: u64) {
+    for seed in 0..seeds {
         let (first, second) = (simulate(seed, true), simulate(seed, true));
         assert_eq!(first.lines, second.lines, "seed {seed}");
         assert_eq!(first.hash, second.hash, "seed {seed}");
@@ -46,7 +59,11 @@ fn a_healthy_master_is_not_disturbed() {
 
 #[test]
 fn a_report_says_how_to_see_the_seed_again() {
-    assert!(report(3, 1).ends_with("\nsee it again: make sim SEED=3\n"));
+    assert!(
+        CLUSTER
+            .report(3, 1)
+            .ends_with("\nsee it again: make sim SEED=3\n")
+    );
 }
 
 /// Of drills on ordinary machines, several faults each: the longest outages.
@@ -108,23 +125,50 @@ fn a_replica_without_zookeeper_is_not_waited_for() {
 
 #[test]
 fn every_seed_keeps_the_promises() {
+    run_batch(CLUSTER, SEEDS);
+}
+
+#[test]
+fn every_seed_of_a_network_consumes_each_message_once() {
+    let Some(batch) = run_batch(NETWORK, NETWORK_SEEDS) else {
+        return;
+    };
+    let bridges = batch.figures.bridges;
+    let faults: Vec<_> = LINK_FAULTS.iter().zip(bridges.link_faults).collect();
+    tell(&format!(
+        "{} links; {} messages forwarded, {} of them replayed; {} transfers repeated after they \
+         had arrived, {} refused; link faults by kind: {faults:?}",
+        bridges.links, bridges.forwarded, bridges.replayed, bridges.repeated, bridges.refused
+    ));
+    // A batch that never reaches one of these cases would pass without testing it.
+    if batch.seeds >= NETWORK_SEEDS {
+        let cases = [bridges.replayed, bridges.repeated, bridges.refused];
+        let mut counts = cases.into_iter().chain(bridges.link_faults);
+        assert!(counts.all(|count| count > 0), "{bridges:?}");
+    }
+}
+
+/// Runs the seeds that the environment asks for, or so many. Returns nothing if it asks for the
+/// history of one.
+fn run_batch(suite: Suite, seeds: u64) -> Option<Batch> {
+    let simulate = suite.simulate;
     if let Some(seed) = number("SEED") {
         let lines = number("LINES").unwrap_or(usize::MAX);
-        tell(&report(seed, lines));
+        tell(&suite.report(seed, lines));
         assert!(
             simulate(seed, false).violation.is_none(),
             "seed {seed} fails"
         );
-        return;
+        return None;
     }
     let first = number("FROM").unwrap_or(0);
-    let seeds = number("SEEDS").unwrap_or(SEEDS);
+    let seeds = number("SEEDS").unwrap_or(seeds);
     assert!(seeds > 0, "SEEDS is at least 1");
     let failures_max = number("FAILURES").unwrap_or(FAILURES_MAX);
     let mut batch = Batch::new();
     let mut told = Since::now();
     for seed in first..first + seeds {
-        batch.add(&simulate(seed, false));
+        batch.add(suite, &simulate(seed, false));
         if batch.failed.len() as u64 >= failures_max {
             break;
         }
@@ -138,10 +182,11 @@ fn every_seed_keeps_the_promises() {
     if let Some(&seed) = batch.failed.first() {
         panic!(
             "{}\nall that failed: {:?}",
-            report(seed, LINES),
+            suite.report(seed, LINES),
             batch.failed
         );
     }
+    Some(batch)
 }
 
 /// What a batch of seeds came to.
@@ -150,16 +195,9 @@ struct Batch {
     since: Since,
     seeds: u64,
     failed: Vec<u64>,
-    steps: u64,
-    sends: u64,
-    consumes: u64,
-    faults: [u64; FAULTS.len()],
-    masters: u64,
-    installs: u64,
+    figures: Figures,
     parted: u64,
     simulated_us: u64,
-    served_us_max: u64,
-    recovered_us_max: u64,
 }
 
 impl Batch {
@@ -168,34 +206,17 @@ impl Batch {
             since: Since::now(),
             seeds: 0,
             failed: Vec::new(),
-            steps: 0,
-            sends: 0,
-            consumes: 0,
-            faults: [0; FAULTS.len()],
-            masters: 0,
-            installs: 0,
+            figures: Figures::default(),
             parted: 0,
             simulated_us: 0,
-            served_us_max: 0,
-            recovered_us_max: 0,
         }
     }
 
-    fn add(&mut self, outcome: &Outcome) {
-        let figures = outcome.figures;
+    fn add(&mut self, suite: Suite, outcome: &Outcome) {
         self.seeds += 1;
-        self.steps += figures.steps;
-        self.sends += figures.sends;
-        self.consumes += figures.consumes;
-        for (sum, count) in self.faults.iter_mut().zip(figures.faults) {
-            *sum += count;
-        }
-        self.masters += figures.masters;
-        self.installs += figures.installs;
-        self.parted += u64::from(figures.parted);
+        self.figures.add(&outcome.figures);
+        self.parted += u64::from(outcome.figures.parted);
         self.simulated_us += outcome.simulated_us;
-        self.served_us_max = self.served_us_max.max(figures.served_us);
-        self.recovered_us_max = self.recovered_us_max.max(figures.recovered_us);
         if let Some(violation) = &outcome.violation {
             self.failed.push(outcome.seed);
             tell(&format!(
@@ -203,7 +224,7 @@ impl Batch {
                 outcome.seed,
                 violation.checker,
                 violation.text,
-                replay(outcome.seed)
+                suite.replay(outcome.seed)
             ));
         }
     }
@@ -212,7 +233,7 @@ impl Batch {
 impl Batch {
     /// What was done, and how often.
     fn faults_by_kind(&self) -> String {
-        let kinds = FAULTS.iter().zip(self.faults);
+        let kinds = FAULTS.iter().zip(self.figures.faults);
         let kinds: Vec<String> = kinds
             .map(|(kind, count)| format!("{kind:?} {count}"))
             .collect();
@@ -233,16 +254,16 @@ impl std::fmt::Display for Batch {
              {} simulated minutes; after the faults served again within {} ms, all level within {} ms",
             self.seeds,
             self.failed.len(),
-            self.steps,
-            self.sends,
-            self.consumes,
-            (self.sends + self.consumes) * 60_000 / millis.max(1),
-            self.faults.iter().sum::<u64>(),
-            self.masters,
-            self.installs,
+            self.figures.steps,
+            self.figures.sends,
+            self.figures.consumes,
+            (self.figures.sends + self.figures.consumes) * 60_000 / millis.max(1),
+            self.figures.faults.iter().sum::<u64>(),
+            self.figures.masters,
+            self.figures.installs,
             self.simulated_us / 60_000_000,
-            self.served_us_max / 1_000,
-            self.recovered_us_max / 1_000
+            self.figures.served_us / 1_000,
+            self.figures.recovered_us / 1_000
         )
     }
 }

@@ -56,7 +56,7 @@ const MAY_DEPEND: &[(&str, &[&str], &[&str])] = &[
     ),
     (
         "simulation",
-        &["core", "log", "node", "proto", "quorum"],
+        &["core", "log", "node", "proto", "protocols", "quorum"],
         &["prost"],
     ),
 ];

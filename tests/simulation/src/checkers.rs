@@ -5,10 +5,12 @@ mod committed_once;
 mod contents;
 mod copies;
 mod cursors;
+pub mod custody;
 mod filled;
 mod lease;
 pub mod ledger;
 mod matching;
+mod network;
 mod one_master;
 mod promises;
 
@@ -47,6 +49,8 @@ pub struct Checkers {
     filled: filled::Filled,
     /// What clients asked and were told.
     pub ledger: Ledger,
+    /// In a network, while this group runs. It judges the ledger's records in place of the ledger.
+    custody: Option<Box<custody::Custody>>,
 }
 
 impl Checkers {
@@ -63,6 +67,7 @@ impl Checkers {
             cursors: cursors::Cursors::new(nodes),
             filled: filled::Filled::new(nodes),
             ledger: Ledger::new(durables),
+            custody: None,
         }
     }
 
@@ -202,7 +207,10 @@ impl Checkers {
         };
         for sequence in (told.0 + 1..=self.committed_once.last().0).map(Sequence) {
             let ops = self.committed_once.ops(sequence);
-            let verdict = self.ledger.committed(sequence, ops);
+            let verdict = match &mut self.custody {
+                Some(custody) => custody.committed(&self.ledger, sequence, ops),
+                None => self.ledger.committed(sequence, ops),
+            };
             self.note(verdict);
         }
         let verdict = copies::commits(nodes, machine, sequence, sync);
@@ -233,7 +241,10 @@ impl Checkers {
         let last = self.committed_once.last();
         let verdict = self.acknowledged.answered(nodes, node, committed, last);
         self.note(verdict);
-        let verdict = self.ledger.receipted(epoch, committed, receipt);
+        let verdict = match &mut self.custody {
+            Some(custody) => custody.receipted(&self.ledger, receipt),
+            None => self.ledger.receipted(epoch, committed, receipt),
+        };
         self.note(verdict);
     }
 
@@ -251,7 +262,10 @@ impl Checkers {
         if let Some(feed) = feed
             && !self.has_parted()
         {
-            let verdict = self.ledger.delivered(epoch, committed, feed, delivery);
+            let verdict = match &mut self.custody {
+                Some(custody) => custody.delivered(&mut self.ledger, epoch, feed, delivery),
+                None => self.ledger.delivered(epoch, committed, feed, delivery),
+            };
             self.note(verdict);
         }
     }

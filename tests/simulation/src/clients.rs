@@ -10,11 +10,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use replicamq_core::{Command, ConnectionId, Effect, Receipt};
 
-use crate::checkers::ledger::Feed;
-use crate::clients::consumer::Consumer;
+use crate::checkers::ledger::{Feed, Place};
+use crate::clients::consumer::{Attendance, Consumer};
 use crate::clients::producer::Producer;
 use crate::node::Node;
-use crate::world::World;
+use crate::world::{Phase, World};
+
+/// When the clients of a single cluster start.
+const START_US: (u64, u64) = (1_000_000, 1_100_000);
+/// Those of a network are there for the first master.
+const EARLY_START_US: (u64, u64) = (0, 100_000);
 
 /// A connection from its first packet until both ends know that it is over.
 #[derive(Debug)]
@@ -131,14 +136,26 @@ impl World {
         let plan = self.plan.clients.clone();
         for _ in 0..plan.producers {
             let producer = Producer::new(&plan, &mut self.random);
-            self.hire(Work::Produce(producer));
+            self.hire(Work::Produce(producer), START_US);
         }
         for consumer in Consumer::all(&plan, &mut self.random) {
-            self.hire(Work::Consume(consumer));
+            self.hire(Work::Consume(consumer), START_US);
         }
     }
 
-    fn hire(&mut self, work: Work) {
+    /// Adds a producer that sends to these destinations.
+    pub fn hire_producer(&mut self, places: Vec<Place>) {
+        self.hire(Work::Produce(Producer::to(places)), EARLY_START_US);
+    }
+
+    /// Adds a consumer, which may select the odd or the even messages.
+    pub fn hire_consumer(&mut self, feed: Feed, odd: Option<bool>, attendance: Attendance) {
+        let mut consumer = Consumer::new(feed, &mut self.random);
+        (consumer.odd, consumer.attendance) = (odd, attendance);
+        self.hire(Work::Consume(consumer), EARLY_START_US);
+    }
+
+    fn hire(&mut self, work: Work, start_us: (u64, u64)) {
         let client = self.clients.list.len();
         let patience_us = self.random.between(self.plan.clients.patience_us);
         self.clients.list.push(Client {
@@ -149,7 +166,7 @@ impl World {
             active_us: 0,
             patience_us,
         });
-        let at = self.random.between((1_000_000, 1_100_000));
+        let at = self.random.between(start_us);
         self.after(at, Happening::Wakes { client, alarm: 0 });
     }
 
@@ -167,7 +184,8 @@ impl World {
         }
         let one = &self.clients.list[client];
         let waited_us = self.now_us - one.active_us;
-        if one.link.is_some() && !one.awaits.is_empty() && waited_us > one.patience_us {
+        let is_late = one.link.is_some() && !one.awaits.is_empty() && waited_us > one.patience_us;
+        if is_late || self.has_quit(one) {
             self.hang_up(client);
             return;
         }
@@ -190,6 +208,12 @@ impl World {
             let at = self.random.between(pause);
             self.set_alarm(client, at);
         }
+    }
+
+    /// Whether it is a consumer that does not stay once the faults have stopped.
+    fn has_quit(&self, client: &Client) -> bool {
+        let stays = !matches!(&client.work, Work::Consume(one) if !one.attendance.stays);
+        !stays && self.phase != Phase::Faulty
     }
 
     /// Tries one node after the other, from any on.
@@ -323,6 +347,9 @@ impl World {
 
     /// The server's end is gone; the client learns of it.
     pub(crate) fn drop_client(&mut self, connection: ConnectionId, power: bool) {
+        if self.gateway.notify(connection).is_some() {
+            return;
+        }
         let silence = power && self.random.chance(700_000);
         let reset = self.random.between((30, 1_500));
         let Some(link) = self.clients.links.get_mut(&connection) else {
@@ -421,6 +448,11 @@ impl World {
         self.clients.cut[node] = self.clients.cut[node].saturating_sub(1);
     }
 
+    /// Whether clients and other brokers reach a node.
+    pub(crate) fn is_reachable(&self, node: usize) -> bool {
+        self.clients.cut[node] == 0
+    }
+
     /// Everybody is reached.
     pub fn heal_clients(&mut self) {
         self.clients.cut.fill(0);
@@ -443,6 +475,7 @@ impl World {
     pub fn clients_are_done(&self) -> bool {
         self.clients.list.iter().all(|one| match &one.work {
             Work::Produce(producer) => producer.is_done(),
+            Work::Consume(_) if self.has_quit(one) => one.link.is_none(),
             Work::Consume(consumer) => {
                 one.link.is_some() && one.awaits.is_empty() && consumer.is_done()
             }
@@ -451,7 +484,7 @@ impl World {
 }
 
 /// Whether a client that tries this node is let in.
-fn is_open(node: &Node) -> bool {
+pub(crate) fn is_open(node: &Node) -> bool {
     let process = node.process.as_ref();
     process.is_some_and(|process| process.serves.is_some())
 }

@@ -4,6 +4,7 @@
 //! It needs nothing but the pure crates, so that it builds in seconds. It must never read
 //! a clock or chance of the real world where a run could notice: one seed, one history.
 
+pub mod bridges;
 pub mod calendar;
 pub mod checkers;
 pub mod clients;

@@ -474,7 +474,7 @@ fn faults(random: &mut Random, sync: SyncMode) -> Vec<Fault> {
     faults
 }
 
-fn delay(random: &mut Random, usual_us: (u64, u64)) -> Delay {
+pub(crate) fn delay(random: &mut Random, usual_us: (u64, u64)) -> Delay {
     Delay {
         usual_us,
         slow_ppm: random.pick(&[0, 1_000, 20_000]),
@@ -546,7 +546,7 @@ fn policies(settings: &Settings) -> Policies {
     ])
 }
 
-fn clients(random: &mut Random) -> ClientPlan {
+pub(crate) fn clients(random: &mut Random) -> ClientPlan {
     ClientPlan {
         queues: random.pick(&[1, 1, 2, 3]),
         durables: random.pick(&[0, 0, 1, 2]),

@@ -20,6 +20,7 @@ impl World {
             Effect::Load(request) => self.apply(node, ApplyJob::Load(request)),
             Effect::Serve { epoch } => {
                 self.nodes[node].process_mut().serves = Some(epoch);
+                self.checkers.serves(epoch);
             }
             Effect::Retire => self.retire(node),
             Effect::Unreadable { reason } => {
@@ -49,6 +50,7 @@ impl World {
             | ClientEffect::Note(_) => return,
         };
         match &effect {
+            _ if self.gateway.owns(connection) => self.checkers.bridged(&self.nodes[node], &effect),
             ClientEffect::Receipt { receipt, .. } => {
                 self.checkers.receipted(&self.nodes, node, *receipt);
                 self.answered(node, *receipt);
@@ -90,6 +92,10 @@ impl World {
         let outbox = std::mem::take(&mut process.outbox);
         for (connection, effects) in outbox {
             if !self.nodes[node].process_mut().links.contains(&connection) {
+                continue;
+            }
+            if let Some(outbox) = self.gateway.notify(connection) {
+                outbox.extend(effects);
                 continue;
             }
             if self.acknowledges_nothing(connection) {

@@ -3,6 +3,7 @@
 use std::fmt::Write as _;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
+use crate::bridges::Network;
 use crate::checkers::Violation;
 use crate::plan::{Fault, Plan};
 use crate::random::Random;
@@ -39,8 +40,20 @@ pub fn drill(seed: u64, fault: Option<Fault>) -> Outcome {
     run(seed, World::with_plan(plan, random, false))
 }
 
+/// Runs a seed as a network of two or three groups.
+#[must_use]
+pub fn simulate_network(seed: u64, text: bool) -> Outcome {
+    let mut network = Network::new(seed, text);
+    let ended = catch_unwind(AssertUnwindSafe(|| network.run()));
+    outcome(seed, network.into_world(), ended)
+}
+
 fn run(seed: u64, mut world: World) -> Outcome {
     let ended = catch_unwind(AssertUnwindSafe(|| world.run()));
+    outcome(seed, world, ended)
+}
+
+fn outcome(seed: u64, mut world: World, ended: std::thread::Result<()>) -> Outcome {
     let mut violation = world.checkers.violation().cloned();
     world.figures.parted = world.checkers.has_parted();
     if let Err(panic) = ended {
@@ -64,28 +77,51 @@ fn run(seed: u64, mut world: World) -> Outcome {
     }
 }
 
-/// What a person needs to see of a seed that failed: the end of its history, and how to replay it.
-#[must_use]
-pub fn report(seed: u64, lines_max: usize) -> String {
-    let outcome = simulate(seed, true);
-    let mut report = String::new();
-    let skipped = outcome.lines.len().saturating_sub(lines_max);
-    for line in outcome.lines.iter().skip(skipped) {
-        writeln!(report, "{line}").expect("a string takes all");
-    }
-    match outcome.violation {
-        Some(Violation { checker, text }) => {
-            writeln!(report, "\nseed {seed} broke \"{checker}\": {text}")
-        }
-        None => writeln!(report, "\nseed {seed} holds"),
-    }
-    .expect("a string takes all");
-    writeln!(report, "{}", replay(seed)).expect("a string takes all");
-    report
+/// A kind of run.
+#[derive(Debug, Clone, Copy)]
+pub struct Suite {
+    /// Runs a seed, with the text of its history or without.
+    pub simulate: fn(u64, bool) -> Outcome,
+    /// The make target that runs it.
+    target: &'static str,
 }
 
-/// What to type to see a seed's whole history.
-#[must_use]
-pub fn replay(seed: u64) -> String {
-    format!("see it again: make sim SEED={seed}")
+/// One cluster.
+pub const CLUSTER: Suite = Suite {
+    simulate,
+    target: "sim",
+};
+
+/// Clusters that are joined by bridges.
+pub const NETWORK: Suite = Suite {
+    simulate: simulate_network,
+    target: "sim-network",
+};
+
+impl Suite {
+    /// What a person needs to see of a seed that failed: the end of its history, and how to replay it.
+    #[must_use]
+    pub fn report(self, seed: u64, lines_max: usize) -> String {
+        let outcome = (self.simulate)(seed, true);
+        let mut report = String::new();
+        let skipped = outcome.lines.len().saturating_sub(lines_max);
+        for line in outcome.lines.iter().skip(skipped) {
+            writeln!(report, "{line}").expect("a string takes all");
+        }
+        match outcome.violation {
+            Some(Violation { checker, text }) => {
+                writeln!(report, "\nseed {seed} broke \"{checker}\": {text}")
+            }
+            None => writeln!(report, "\nseed {seed} holds"),
+        }
+        .expect("a string takes all");
+        writeln!(report, "{}", self.replay(seed)).expect("a string takes all");
+        report
+    }
+
+    /// What to type to see a seed's whole history.
+    #[must_use]
+    pub fn replay(self, seed: u64) -> String {
+        format!("see it again: make {} SEED={seed}", self.target)
+    }
 }

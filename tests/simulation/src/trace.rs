@@ -10,6 +10,8 @@ const LINES_MAX: usize = 2_000_000;
 pub struct Trace {
     hash: u64,
     lines: Option<VecDeque<String>>,
+    /// Starts each line; in a network, it names the group.
+    prefix: &'static str,
 }
 
 impl Trace {
@@ -19,7 +21,13 @@ impl Trace {
         Self {
             hash: 0xcbf2_9ce4_8422_2325,
             lines: text.then(VecDeque::new),
+            prefix: "",
         }
+    }
+
+    /// Sets the start of the following lines.
+    pub fn set_prefix(&mut self, prefix: &'static str) {
+        self.prefix = prefix;
     }
 
     /// Folds numbers into the hash.
@@ -35,7 +43,8 @@ impl Trace {
         let Some(lines) = &mut self.lines else {
             return;
         };
-        let line = format!("{:>10}.{:03} {}", at_us / 1_000, at_us % 1_000, text());
+        let (ms, us) = (at_us / 1_000, at_us % 1_000);
+        let line = format!("{ms:>10}.{us:03} {}{}", self.prefix, text());
         let mut hash = self.hash;
         for byte in line.bytes() {
             hash = (hash ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3);

@@ -53,11 +53,13 @@ impl World {
         let (Phase::Healing { since_us } | Phase::Joining { since_us }) = self.phase else {
             return;
         };
+        // A network judges the progress of all its groups together.
+        if self.checkers.is_in_network() {
+            return;
+        }
         let waited_us = self.now_us - since_us;
         if matches!(self.phase, Phase::Joining { .. }) && self.joined() {
-            self.figures.recovered_us = waited_us;
-            self.phase = Phase::Done;
-            self.checkers.ends(&self.nodes);
+            self.finish();
             return;
         }
         // Where much waits and is taken one by one, it takes long to consume it all.
@@ -91,9 +93,18 @@ impl World {
         self.after(20_000, Happening::Look);
     }
 
+    /// Ends the run with the final checks.
+    pub(crate) fn finish(&mut self) {
+        if let Phase::Healing { since_us } | Phase::Joining { since_us } = self.phase {
+            self.figures.recovered_us = self.now_us - since_us;
+        }
+        self.phase = Phase::Done;
+        self.checkers.ends(&self.nodes);
+    }
+
     /// One master, whose clients have sent and consumed everything, and the same whole log
     /// everywhere.
-    fn joined(&self) -> bool {
+    pub(crate) fn joined(&self) -> bool {
         let Some(master) = self.master() else {
             return false;
         };

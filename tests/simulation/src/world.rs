@@ -9,6 +9,8 @@ use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
 use replicamq_node::{Config, Effect, Now};
 use replicamq_quorum::{Epoch, Event, Message, NodeId};
 
+use crate::bridges::BridgeFigures;
+use crate::bridges::gateway::Gateway;
 use crate::calendar;
 use crate::checkers::Checkers;
 use crate::clients::{self, Clients};
@@ -22,7 +24,7 @@ use crate::trace::Trace;
 use crate::traps::Trap;
 
 /// Far more than any run needs.
-const HAPPENINGS_MAX: u64 = 5_000_000;
+pub(crate) const HAPPENINGS_MAX: u64 = 5_000_000;
 
 /// When faults begin, and load with them.
 pub const FAULTS_FROM_US: u64 = 1_200_000;
@@ -208,6 +210,27 @@ pub struct Figures {
     pub recovered_us: u64,
     /// The longest time from a master's death to the next acknowledgement.
     pub outage_us_max: u64,
+    /// What bridges did, in a network.
+    pub bridges: BridgeFigures,
+}
+
+impl Figures {
+    /// Includes the counts and the longest times of another group or run.
+    pub fn add(&mut self, other: &Self) {
+        self.steps += other.steps;
+        self.sends += other.sends;
+        self.consumes += other.consumes;
+        for (sum, count) in self.faults.iter_mut().zip(other.faults) {
+            *sum += count;
+        }
+        self.masters += other.masters;
+        self.installs += other.installs;
+        self.parted |= other.parted;
+        self.served_us = self.served_us.max(other.served_us);
+        self.recovered_us = self.recovered_us.max(other.recovered_us);
+        self.outage_us_max = self.outage_us_max.max(other.outage_us_max);
+        self.bridges += other.bridges;
+    }
 }
 
 /// A whole cluster.
@@ -230,6 +253,8 @@ pub struct World {
     pub keeper: KeeperService,
     /// Who sends and consumes.
     pub clients: Clients,
+    /// The connections of its bridges, in a network.
+    pub gateway: Gateway,
     /// Who looks.
     pub checkers: Checkers,
     /// What happened.
@@ -287,6 +312,7 @@ impl World {
             network: Network::new(plan.machines()),
             keeper: KeeperService::new(plan.machines()),
             clients: Clients::default(),
+            gateway: Gateway::default(),
             checkers: Checkers::new(plan.machines(), plan.clients.durables, plan.may_part()),
             trace: Trace::new(text),
             now_us: 0,
@@ -375,15 +401,25 @@ impl World {
                 self.checkers.fail("liveness", "the run does not end");
                 return;
             }
-            let Some(Reverse((at_us, _, place))) = self.queue.pop() else {
-                self.checkers.fail("liveness", "nothing is left to happen");
-                return;
-            };
-            self.vacant.push(place);
-            self.now_us = at_us;
-            if let Some(happening) = self.waiting[place].take() {
-                self.happen(happening);
-            }
+            self.advance();
+        }
+    }
+
+    /// The time of the next happening.
+    pub fn next_us(&self) -> Option<u64> {
+        self.queue.peek().map(|Reverse((at_us, ..))| *at_us)
+    }
+
+    /// Runs the next happening.
+    pub fn advance(&mut self) {
+        let Some(Reverse((at_us, _, place))) = self.queue.pop() else {
+            self.checkers.fail("liveness", "nothing is left to happen");
+            return;
+        };
+        self.vacant.push(place);
+        self.now_us = at_us;
+        if let Some(happening) = self.waiting[place].take() {
+            self.happen(happening);
         }
     }
 
@@ -488,7 +524,11 @@ impl World {
             sync: self.plan.sync,
             limits: self.plan.limits,
         };
-        let limits = self.plan.broker.clone();
+        let mut limits = self.plan.broker.clone();
+        if let Some(identity) = &mut limits.identity {
+            // Each process has its own random bits, as in the server.
+            identity.seed ^= u128::from(life);
+        }
         let config = Config { quorum, limits };
         let now = Now {
             monotonic_ms: 0,

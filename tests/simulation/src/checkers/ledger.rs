@@ -42,7 +42,7 @@ impl Place {
 }
 
 /// Where consumers get messages from.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Feed {
     /// This queue.
     Queue(usize),
@@ -63,7 +63,7 @@ impl Feed {
     }
 
     /// Which of a message's copies it holds.
-    fn copy(self) -> usize {
+    pub(super) fn copy(self) -> usize {
         match self {
             Self::Queue(_) => 0,
             Self::Letters => 1,
@@ -161,6 +161,8 @@ pub struct Ledger {
     order: Vec<Order>,
     durables: [bool; COPIES],
     durables_wanted: usize,
+    /// In a network: a durable subscription is not yet known in every group that publishes.
+    pub awaits_routes: bool,
     /// The newest epoch that dispatched anything.
     epoch: Epoch,
     pub(super) contents: Contents,
@@ -180,11 +182,15 @@ impl Ledger {
         u64::try_from(self.sent.len()).expect("lengths fit 64 bits")
     }
 
+    /// How many acknowledgements consumers have sent.
+    pub fn acknowledgements(&self) -> usize {
+        self.settles.len()
+    }
+
     /// Durable subscriptions get what is published from now on.
     pub fn has_durables(&self) -> bool {
-        self.durables[..self.durables_wanted]
-            .iter()
-            .all(|durable| *durable)
+        let wanted = &self.durables[..self.durables_wanted];
+        !self.awaits_routes && wanted.iter().all(|durable| *durable)
     }
 
     pub(super) fn durables(&self) -> usize {
@@ -237,7 +243,7 @@ impl Ledger {
         receipt
     }
 
-    fn promised(&self, receipt: Receipt) -> Promise {
+    pub(super) fn promised(&self, receipt: Receipt) -> Promise {
         self.promises[usize::try_from(receipt.0).expect("it was made from an index")]
     }
 

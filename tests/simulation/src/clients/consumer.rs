@@ -17,6 +17,26 @@ const SUBSCRIPTION: SubscriptionId = SubscriptionId(1);
 /// Consumers of a queue that select, where there are several.
 const SELECTING_PPM: u32 = 400_000;
 
+/// When a consumer is connected.
+#[derive(Debug, Clone, Copy)]
+pub struct Attendance {
+    /// The rounds in a million after which it takes a break, while faults come.
+    pub break_ppm: u32,
+    /// The length of a break.
+    pub break_us: (u64, u64),
+    /// It goes on consuming when the faults have stopped.
+    pub stays: bool,
+}
+
+impl Attendance {
+    /// It reconnects at once whenever it loses its connection.
+    pub const STEADY: Self = Self {
+        break_ppm: 0,
+        break_us: (0, 0),
+        stays: true,
+    };
+}
+
 /// See the head of this file.
 #[derive(Debug)]
 pub struct Consumer {
@@ -24,7 +44,8 @@ pub struct Consumer {
     mode: AcknowledgeMode,
     credit: u32,
     /// Of a queue: only messages with an odd number, or only those with an even one.
-    odd: Option<bool>,
+    pub(super) odd: Option<bool>,
+    pub(super) attendance: Attendance,
     /// It does as JMS's clients do: its connection has a name of its own, it acknowledges several deliveries at
     /// once, and delivers again by itself what it rolled back.
     is_jms: bool,
@@ -50,13 +71,14 @@ impl Consumer {
             }));
         }
         all.extend((0..plan.durables).map(|one| Self::new(Feed::Durable(one), random)));
-        if plan.reject_ppm > 0 || plan.transaction_ppm > 0 || plan.mortal_ppm > 0 {
+        let has_letters = plan.reject_ppm > 0 || plan.transaction_ppm > 0 || plan.mortal_ppm > 0;
+        if has_letters && plan.queues > 0 {
             all.push(Self::new(Feed::Letters, random));
         }
         all
     }
 
-    fn new(feed: Feed, random: &mut Random) -> Self {
+    pub(super) fn new(feed: Feed, random: &mut Random) -> Self {
         let mode = match random.below(8) {
             0 => AcknowledgeMode::Auto,
             1 | 2 => AcknowledgeMode::Cumulative,
@@ -68,6 +90,7 @@ impl Consumer {
             mode,
             credit,
             odd: None,
+            attendance: Attendance::STEADY,
             is_jms: credit == 10 && mode != AcknowledgeMode::Auto,
             is_careful: random.chance(800_000),
             held: Vec::new(),
@@ -128,6 +151,14 @@ impl World {
     pub(super) fn consume(&mut self, client: usize) {
         if self.phase == Phase::Faulty && self.random.chance(self.plan.clients.leave_ppm) {
             self.hang_up(client);
+            return;
+        }
+        let attendance = self.consumer(client).attendance;
+        let takes_breaks = self.phase == Phase::Faulty && attendance.break_ppm > 0;
+        if takes_breaks && self.random.chance(attendance.break_ppm) {
+            self.hang_up(client);
+            let away_us = self.random.between(attendance.break_us);
+            self.set_alarm(client, away_us);
             return;
         }
         self.settle(client);

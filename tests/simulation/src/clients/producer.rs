@@ -50,6 +50,10 @@ impl Producer {
         if random.chance(400_000) {
             places = vec![random.pick(&places)];
         }
+        Self::to(places)
+    }
+
+    pub(super) fn to(places: Vec<Place>) -> Self {
         Self {
             places,
             units: VecDeque::new(),
