@@ -429,7 +429,8 @@ impl Broker {
         self.clients.connections[key].connected_ms = self.now_ms;
         self.traffic.connections += 1;
         self.tell_connection(key, Change::Made);
-        Ok(Safe::Now)
+        // A failover could still replace the id, and another broker would keep messages for it.
+        Ok(Safe::Committed(self.outbox.id_batch))
     }
 
     /// Everything that the connection holds goes back, then others get it.

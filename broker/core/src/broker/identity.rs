@@ -19,6 +19,7 @@ impl Broker {
             let id = identity.new_id();
             self.outbox.encoder.put(&[identity::KIND], id.as_bytes());
             self.outbox.urge();
+            self.outbox.id_batch = self.outbox.number();
             self.id = Some(id);
         }
     }

@@ -56,6 +56,8 @@ pub(crate) struct Outbox {
     pub(crate) dirty_topics: Vec<Key<Topic>>,
     /// Somebody waits for the batch being built.
     urgent: bool,
+    /// The batch that stores the broker id; 0 if the store had it.
+    pub(crate) id_batch: u64,
 }
 
 impl Outbox {
@@ -71,6 +73,7 @@ impl Outbox {
             dirty_feeds: Vec::new(),
             dirty_topics: Vec::new(),
             urgent: false,
+            id_batch: 0,
         }
     }
 

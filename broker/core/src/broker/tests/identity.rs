@@ -3,7 +3,7 @@
 use super::harness::*;
 use crate::keyspace::format;
 use crate::message::header::header;
-use crate::{Identity, Limits};
+use crate::{Identity, Limits, Receipt};
 
 pub(super) fn identified(seed: u128) -> Limits {
     Limits {
@@ -35,6 +35,16 @@ fn the_id_is_stored_once_in_the_first_format() {
     assert_eq!(harness.broker.broker_id(), Some(&*id));
     assert!(!harness.broker.has_batch());
     assert_ne!(Harness::with(identified(7)).broker.broker_id(), Some(&*id));
+}
+
+#[test]
+fn a_connection_is_answered_when_the_id_is_committed() {
+    let mut harness = Harness::with(identified(1));
+    let receipt = Receipt(harness.receipt().0 + 1);
+    harness.connect(A, None);
+    assert!(!harness.has_receipt(receipt));
+    harness.run();
+    assert!(harness.has_receipt(receipt));
 }
 
 #[test]
