@@ -93,6 +93,7 @@ impl Encode for Forward<'_> {
     fn write(&self, writer: &mut Writer<'_>) {
         let stored = Stored {
             forward: Some(self),
+            redeliveries: self.message.was_delivered.into(),
             ..Stored::alone(self.message)
         };
         stored.write(writer);

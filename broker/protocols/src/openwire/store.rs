@@ -99,6 +99,7 @@ impl Message {
             external_body: None,
             broker_in_ms: 0,
             broker_path: Vec::new(),
+            was_delivered: false,
             compressed: self.compressed,
         };
         Ok((stored, schedule))

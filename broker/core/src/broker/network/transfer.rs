@@ -94,6 +94,10 @@ impl Broker {
                 .destination
                 .clone_from(&stream.address);
         }
+        // The count includes the delivery to this stream. A proxy's deliveries reached no consumer.
+        if stream.destination.kind == DestinationKind::Queue && taken.entry.deliveries > 1 {
+            Arc::make_mut(&mut message).was_delivered = true;
+        }
         let is_kept = matches!(taken.source, Source::Feed(_)) && !stream.destination.is_temporary;
         let (peer, bytes) = (stream.peer, taken.entry.outstanding_bytes());
         let number = self.next_transfer_number(peer);

@@ -231,6 +231,7 @@ fn dead_letter(message: &Message, letters: &str, cause: &Cause) -> Message {
     letter.persistent = true;
     // It is a new message of this broker, which a remote consumer of the dead letters may get.
     letter.broker_path.clear();
+    letter.was_delivered = false;
     letter.headers.retain(|header| !is_of_dead_letter(header));
     let mut add = |name: &str, value: String| {
         letter.headers.push(Header {

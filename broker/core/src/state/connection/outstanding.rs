@@ -44,6 +44,7 @@ impl Clients {
         subscription.dispatched += 1;
         self.last_delivery += 1;
         let delivery = DeliveryId(self.last_delivery);
+        let is_recovered = is_recovered || entry.message.was_delivered;
         let redeliveries = entry.deliveries.max(u32::from(is_recovered));
         let handed_over = Delivery {
             connection: subscription.connection_id,

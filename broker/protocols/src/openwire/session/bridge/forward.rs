@@ -57,12 +57,14 @@ impl Session {
             .is_replicamq
             .then(|| Forward::numbers_of(&sent));
         let broker_path = path_of(sent.broker_path.take());
+        let was_delivered = sent.redelivery_counter > 0;
         let destination = sent.destination.as_ref().map(Destination::exact_address);
         let (message, _) = self.stored(sent).map_err(Exception::from)?;
         out.commands.push(for_core(BridgeCommand::Receive {
             message: store::Message {
                 destination: destination.unwrap_or_default(),
                 broker_path,
+                was_delivered,
                 ..message
             },
             numbers,
