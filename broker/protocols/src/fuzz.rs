@@ -1,5 +1,6 @@
 //! The functions that fuzzers call with any bytes, for all protocols: see `replicamq-fuzzing`.
 
+mod bridge;
 mod frames;
 mod openwire;
 mod openwire_session;
@@ -9,6 +10,7 @@ mod websocket;
 
 use replicamq_fuzzing::Input;
 
+pub use bridge::bridge;
 pub use frames::stomp_frames;
 pub use openwire::openwire;
 pub use openwire_session::openwire_session;
@@ -54,6 +56,18 @@ mod tests {
     #[test]
     fn the_corpus_of_openwire_sessions_passes() {
         replay("openwire_session", super::openwire_session);
+    }
+
+    #[test]
+    fn the_corpus_of_bridges_passes() {
+        replay("bridge", super::bridge);
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn random_bridges_pass(data in proptest::collection::vec(proptest::prop_oneof![0..9_u8, proptest::sample::select(&b"a.>,"[..])], 0..300)) {
+            super::bridge(&data);
+        }
     }
 
     #[test]

@@ -34,6 +34,7 @@ mod jms_clients;
 mod kept;
 mod model;
 mod name_syntax;
+mod network;
 mod operate;
 mod outstanding;
 mod paging;

@@ -20,7 +20,7 @@ const SCHEDULER: &str = "/topic/ActiveMQ.Scheduler.Management";
 const ROOT: ConnectionId = D;
 
 /// Each line is `SCOPE READ WRITE ADMIN`, with commas between groups and `-` for none.
-fn rules(lines: &[&str]) -> Permissions {
+pub(super) fn rules(lines: &[&str]) -> Permissions {
     let rule = |line: &&str| {
         let words: Vec<&str> = line.split(' ').collect();
         let groups = |index: usize| words[index].split(',').filter(|group| *group != "-");
@@ -52,7 +52,7 @@ fn restricted(lines: &[&str]) -> Harness {
 }
 
 /// The user is in the group of its own name, and in further ones.
-fn user(name: &str, groups: &[&str]) -> Arc<Principal> {
+pub(super) fn user(name: &str, groups: &[&str]) -> Arc<Principal> {
     Arc::new(Principal::user(name, [&[name], groups].concat()))
 }
 

@@ -1,6 +1,7 @@
 //! Transcripts: what a client says, what the core hears, what the client gets.
 
 mod acknowledge;
+mod bridge;
 mod connect;
 mod consume;
 mod failover;

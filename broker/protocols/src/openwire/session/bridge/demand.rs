@@ -123,7 +123,8 @@ fn topic(name: &str) -> Destination {
     }
 }
 
-/// Only the included destinations' advisories, so that the bridge's user needs no right to the others.
+/// The consumers of temporary destinations are advised under names that their clients choose, so only a
+/// bridge without those can narrow its subscription to the included destinations.
 fn advisory_topics(options: &BridgeOptions) -> String {
     let included = options.included_destinations.iter();
     let mut subjects: Vec<String> = included
@@ -133,14 +134,12 @@ fn advisory_topics(options: &BridgeOptions) -> String {
             _ => format!("Consumer.Queue.{}", destination.physical_name),
         })
         .collect();
-    if subjects.is_empty() {
-        subjects.push("Consumer.>".to_owned());
-    } else if options.temporary_destinations {
-        // The consumers of temporary destinations are advised under the names that clients generate.
-        subjects.extend(["Consumer.Queue.*", "Consumer.Topic.*"].map(str::to_owned));
-    }
     if options.temporary_destinations {
-        subjects.extend(["TempQueue", "TempTopic"].map(str::to_owned));
+        subjects = ["Consumer.>", "TempQueue", "TempTopic"]
+            .map(str::to_owned)
+            .to_vec();
+    } else if subjects.is_empty() {
+        subjects.push("Consumer.>".to_owned());
     }
     let topics = subjects
         .iter()

@@ -66,7 +66,11 @@ pub(crate) fn options(text: &str, is_duplex: bool) -> BridgeOptions {
             *flag = value.trim().parse().unwrap_or(*flag);
         }
         if let Some((_, list)) = lists(&mut options).into_iter().find(|(it, _)| *it == name) {
-            let entries = value.trim().trim_start_matches('[').trim_end_matches(']');
+            let entries = value.trim();
+            let bare = entries
+                .strip_prefix('[')
+                .and_then(|it| it.strip_suffix(']'));
+            let entries = bare.unwrap_or(entries);
             let entries = entries
                 .split(',')
                 .map(str::trim)

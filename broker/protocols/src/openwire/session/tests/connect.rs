@@ -233,7 +233,7 @@ fn a_wrong_order_ends_the_connection() {
         (
             greeted(),
             network.into(),
-            "broker \"other\" tried to open a network connector",
+            "broker \"other\" sent BrokerInfo outside the start of a network bridge",
         ),
         (
             Talk::connected(),
