@@ -133,7 +133,7 @@ impl Broker {
         Ok(())
     }
 
-    /// Whether a bridge may take messages from a destination, or from some that a wildcard matches.
+    /// Whether a bridge may take messages from a destination.
     pub(super) fn authorize_forwarding(
         &self,
         link: Key<Connection>,
@@ -146,7 +146,9 @@ impl Broker {
         let is_allowed = if destination.is_temporary {
             rights.has_for_temporary(Right::Read)
         } else {
-            may_subscribe(rights, destination.as_address(), is_durable)
+            // Each match of a transient wildcard is checked when it is routed.
+            (!is_durable && destination.as_address().is_wild())
+                || may_subscribe(rights, destination.as_address(), is_durable)
         };
         if is_allowed {
             return Ok(());

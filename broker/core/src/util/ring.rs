@@ -75,6 +75,11 @@ impl<T> Ring<T> {
         line.filter_map(|(_, consumer)| *consumer)
     }
 
+    /// How many have the highest priority.
+    pub(crate) fn first_level_len(&self) -> usize {
+        (self.levels.first()).map_or(0, |level| level.line.len() - level.empty)
+    }
+
     /// The highest priority that is there.
     pub(crate) fn priority(&self) -> Option<i8> {
         self.levels.first().map(|level| level.priority)

@@ -318,7 +318,7 @@ impl Session {
         let written = write.len();
         match effect {
             Effect::Deliver(delivery) => self.deliver(delivery, write),
-            Effect::Receipt { receipt, .. } => self.answer(*receipt, write),
+            Effect::Receipt { receipt, .. } => self.answer(*receipt, now_ms, write),
             Effect::Bridge { event, .. } => self.bridge_event(event, write),
             Effect::Refused {
                 receipt, refusal, ..

@@ -195,6 +195,19 @@ fn without_conduits_each_remote_consumer_has_a_share() {
 }
 
 #[test]
+fn a_bridge_has_the_share_of_one_consumer_beside_local_ones() {
+    let mut net = Net::new(2);
+    net.join(0, 1);
+    net.consume(1, "q");
+    net.consume(0, "q");
+    net.brokers[0].subscribe(C, 1, "q");
+    for _ in 0..12 {
+        net.produce(0, "q", &["a"]);
+    }
+    assert_eq!([B, C].map(|it| net.brokers[0].bodies_of(it).len()), [4, 4]);
+}
+
+#[test]
 fn a_durable_subscription_collects_while_the_bridge_and_the_master_are_down() {
     let mut net = Net::new(2);
     net.join(0, 1);

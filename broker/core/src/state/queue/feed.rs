@@ -135,6 +135,8 @@ pub(crate) struct Feed {
     turns: u64,
     /// …up to the last one for consumers without a selector.
     served: u64,
+    /// The lane that had the last message, and how many it has had in its turn.
+    streak: (Lane, usize),
     pub(crate) groups: Groups,
     /// What those with a selector see.
     pub(crate) views: Views,
@@ -211,6 +213,7 @@ impl Feed {
             exclusives: Ring::new(),
             turns: 0,
             served: 0,
+            streak: (Lane::All, 0),
             groups: Groups::new(is_prioritized),
             views: Views::new(),
             gone: Gone::default(),
@@ -315,8 +318,19 @@ impl Feed {
         (Reverse(self.ring(lane).priority()), served, lane)
     }
 
-    /// A lane had its turn. Gives its next one.
+    /// A lane had a message. Gives its next turn, which comes after the others' once each of its
+    /// consumers has had one.
     pub(crate) fn serve(&mut self, lane: Lane) -> Turn {
+        let had = if self.streak.0 == lane {
+            self.streak.1
+        } else {
+            0
+        };
+        self.streak = (lane, had + 1);
+        if had + 1 < self.ring(lane).first_level_len() {
+            return self.turn(lane);
+        }
+        self.streak.1 = 0;
         self.turns += 1;
         match lane {
             Lane::All => self.served = self.turns,

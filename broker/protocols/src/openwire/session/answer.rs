@@ -48,10 +48,10 @@ impl Session {
         Some(self.owed.push(Answer::Done(Some(command))))
     }
 
-    pub(super) fn answer(&mut self, receipt: Receipt, write: &mut BytesMut) {
+    pub(super) fn answer(&mut self, receipt: Receipt, now_ms: u64, write: &mut BytesMut) {
         match self.owed.take(receipt) {
             Some(Answer::Connected(command)) => self.connected(command, write),
-            Some(Answer::Opened(command)) => self.bridge_opened(command, write),
+            Some(Answer::Opened(command)) => self.bridge_opened(command, now_ms, write),
             Some(
                 Answer::Done(command)
                 | Answer::Producer(_, command)

@@ -13,11 +13,17 @@ use crate::openwire::{
     BrokerInfo, ConnectionId, ConnectionInfo, ProducerId, ProducerInfo, SessionId, SessionInfo,
     Structure, Terms,
 };
-use crate::session::{Login, Outputs, SessionConfig};
+use crate::session::{HeartBeat, Login, Outputs, Pulse, SessionConfig};
 
-/// The inactivity duration that the dialing end offers. It bounds how long a frozen master or a cut
-/// link holds up forwarding.
+/// The inactivity duration that the dialing end offers. A silent ActiveMQ is given up after twice as long.
 const INACTIVITY_MS: u64 = 5_000;
+
+/// Between ReplicaMQ brokers, which have no long pauses and lose nothing by reconnecting. Twice
+/// `receive_ms` is how long a frozen master or a cut link holds up forwarding.
+const HEARTBEAT: HeartBeat = HeartBeat {
+    send_ms: 500,
+    receive_ms: 1_500,
+};
 
 impl Session {
     /// The dialing end of a bridge, on a connection that was opened at `opened_ms`.
@@ -230,12 +236,16 @@ impl Session {
     pub(in crate::openwire::session) fn bridge_opened(
         &mut self,
         request: Option<i32>,
+        now_ms: u64,
         write: &mut BytesMut,
     ) {
         self.phase = Phase::Connected;
         self.respond(request, write);
         self.with_bridge(|session, bridging| {
             bridging.state = BridgeState::Established(bridging.bridge.remote.clone());
+            if bridging.bridge.remote.is_replicamq {
+                (session.pulse, session.silent_from_ms) = (Pulse::new(HEARTBEAT, now_ms), now_ms);
+            }
             if !bridging.bridge.forwards() {
                 return;
             }

@@ -107,6 +107,19 @@ fn both_ends_open_the_bridge_with_the_options_of_the_dialer() {
 }
 
 #[test]
+fn a_silent_replicamq_is_given_up_after_three_seconds() {
+    for mut end in Pair::new(dialer("ID:front", duplex())).ends {
+        while let Some(deadline_ms) = end.session.deadline() {
+            end.tick(deadline_ms);
+        }
+        assert!(
+            end.fault()
+                .contains("no data or heartbeat received for 300")
+        );
+    }
+}
+
+#[test]
 fn a_bridge_to_the_own_broker_ends_before_any_login() {
     let mut pair = Pair::new(dialer("ID:broker-1-7", duplex()));
     assert_eq!(
