@@ -93,6 +93,8 @@ pub struct Session {
     pulse: Pulse,
     /// Silence before this time means nothing.
     silent_from_ms: u64,
+    /// The negotiated inactivity duration.
+    silence_ms: u64,
     opened_ms: u64,
     intake: Intake,
     owed: Owed<Answer>,
@@ -130,6 +132,7 @@ impl Session {
             encoder: Encoder::default(),
             pulse: Pulse::new(HeartBeat::default(), opened_ms),
             silent_from_ms: opened_ms,
+            silence_ms: 0,
             opened_ms,
             intake: Intake::default(),
             owed: Owed::default(),

@@ -55,6 +55,9 @@ pub struct OpenWireSettings {
     /// A shorter inactivity duration to announce to clients that ask for the default one, so that they
     /// detect an unresponsive broker quickly. Their own silence is still judged by `inactivity_ms`.
     pub failover_inactivity_ms: Option<u64>,
+    /// The inactivity duration that the dialing end of a bridge offers, if its address sets one.
+    #[doc(hidden)]
+    pub bridge_inactivity_ms: Option<u64>,
 }
 
 impl Default for OpenWireSettings {
@@ -67,6 +70,7 @@ impl Default for OpenWireSettings {
             frame_bytes_max: 16 * 1024 * 1024,
             inactivity_ms: 30_000,
             failover_inactivity_ms: None,
+            bridge_inactivity_ms: None,
         }
     }
 }

@@ -205,10 +205,7 @@ impl Route {
             dial: self.dial(),
         };
         let settings = connector.settings.with_session(|session| {
-            if let Some(inactivity_ms) = target.inactivity_ms {
-                session.openwire.inactivity_ms = inactivity_ms;
-                session.openwire.failover_inactivity_ms = None;
-            }
+            session.openwire.bridge_inactivity_ms = target.inactivity_ms;
         });
         // It fails only if the connection is closed already.
         let hang_up = || drop(opened.handle.shutdown(Shutdown::Both));

@@ -344,10 +344,10 @@ fn a_bridge_needs_the_rights_of_a_consumer_and_of_a_producer() {
         ]),
     ]);
     for (broker, client) in [(0, A), (1, B)] {
-        let principal = Some(user("app", &["app"]));
+        let principal = Some(user("app", &[]));
         net.brokers[broker].step(client, Command::SetPrincipal(principal));
     }
-    net.peer.principal = Some(user("bridge", &["bridge"]));
+    net.peer.principal = Some(user("bridge", &[]));
     net.join(0, 1);
     net.consume(1, "/queue/>");
     for queue in ["out.in", "out.other", "secret.in"] {
@@ -357,7 +357,7 @@ fn a_bridge_needs_the_rights_of_a_consumer_and_of_a_producer() {
     assert_eq!(net.brokers[0].depth("secret.in"), 1);
     assert_eq!(net.peer_of(0).blocked[0].destination, "queue://out.other");
 
-    let revoked = Command::SetPrincipal(Some(user("bridge", &[])));
+    let revoked = Command::SetPrincipal(Some(user("nobody", &[])));
     net.brokers[0].step(ConnectionId(100), revoked);
     net.produce(0, "out.in", &["late"]);
     assert_eq!(net.brokers[1].bodies(), NOTHING);

@@ -47,6 +47,7 @@ impl Session {
             self.say(&ours.info(), write);
         }
         let agreed = ours.agree(theirs);
+        self.silence_ms = agreed.silence_ms;
         self.encoder.agree(&agreed);
         self.decoder.agree(&Terms {
             frame_bytes_max: self

@@ -15,11 +15,11 @@ use crate::openwire::{
 };
 use crate::session::{HeartBeat, Login, Outputs, Pulse, SessionConfig};
 
-/// The inactivity duration that the dialing end offers. A silent ActiveMQ is given up after twice as long.
+/// The inactivity duration that the dialing end offers by default. A silent ActiveMQ is given up after twice as long.
 const INACTIVITY_MS: u64 = 5_000;
 
-/// Between ReplicaMQ brokers, which have no long pauses and lose nothing by reconnecting. Twice
-/// `receive_ms` is how long a frozen master or a cut link holds up forwarding.
+/// Replaces that default between ReplicaMQ brokers, which have no long pauses. Twice `receive_ms` is
+/// how long a frozen master or a cut link holds up forwarding.
 const HEARTBEAT: HeartBeat = HeartBeat {
     send_ms: 500,
     receive_ms: 1_500,
@@ -47,7 +47,7 @@ impl Session {
     pub(in crate::openwire::session) fn dialing_terms(&self) -> Option<Terms> {
         self.bridging.as_ref().filter(|it| it.bridge.is_dialer)?;
         Some(Terms {
-            silence_ms: INACTIVITY_MS,
+            silence_ms: (self.config.openwire.bridge_inactivity_ms).unwrap_or(INACTIVITY_MS),
             silence_after_ms: INACTIVITY_MS,
             ..self.terms()
         })
@@ -243,7 +243,7 @@ impl Session {
         self.respond(request, write);
         self.with_bridge(|session, bridging| {
             bridging.state = BridgeState::Established(bridging.bridge.remote.clone());
-            if bridging.bridge.remote.is_replicamq {
+            if bridging.bridge.remote.is_replicamq && session.silence_ms == INACTIVITY_MS {
                 (session.pulse, session.silent_from_ms) = (Pulse::new(HEARTBEAT, now_ms), now_ms);
             }
             if !bridging.bridge.forwards() {

@@ -120,6 +120,18 @@ fn a_silent_replicamq_is_given_up_after_three_seconds() {
 }
 
 #[test]
+fn an_explicit_inactivity_duration_applies_to_both_ends() {
+    let mut talk = dialer("ID:front", duplex());
+    Arc::make_mut(&mut talk.session.config)
+        .openwire
+        .bridge_inactivity_ms = Some(0);
+    assert_eq!(
+        Pair::new(talk).ends.map(|end| end.session.deadline()),
+        [None, None]
+    );
+}
+
+#[test]
 fn a_bridge_to_the_own_broker_ends_before_any_login() {
     let mut pair = Pair::new(dialer("ID:broker-1-7", duplex()));
     assert_eq!(
