@@ -10,6 +10,7 @@
 mod announce;
 mod demand;
 mod operate;
+mod peer;
 mod receive;
 mod restore;
 mod route;
@@ -18,14 +19,11 @@ mod transfer;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use prost::Message as _;
-
 use crate::api::effect::{Effect, Note};
 use crate::api::network::{Bridge, BridgeCommand, BridgeNote, RemoteBroker};
 use crate::api::refusal::Refusal;
 use crate::broker::Broker;
 use crate::keyspace::format;
-use crate::keyspace::network::{self as keys, PeerRecord};
 use crate::state::connection::Connection;
 use crate::state::network::destination::{Destination, Filter};
 use crate::state::network::{Link, Remote};
@@ -34,9 +32,6 @@ use crate::state::transaction::Target;
 use crate::util::slab::Key;
 
 pub(super) use restore::StoredNetwork;
-
-/// Beyond this many known brokers, a new one replaces the oldest that is disconnected and idle.
-const PEERS_MAX: usize = 10_000;
 
 /// A problem that lasts is logged again after this time.
 const LOG_INTERVAL_MS: u64 = 60_000;
@@ -102,7 +97,7 @@ impl Broker {
                 reason: "a bridge needs two brokers with different ids".to_owned(),
             });
         }
-        let peer = self.remember_peer(&bridge.remote)?;
+        let peer = self.admit_peer(connection, &bridge)?;
         let remote = &mut self.network.peers[peer];
         remote.links.insert(connection);
         let link = Link {
@@ -126,62 +121,6 @@ impl Broker {
             let network = &mut self.network;
             network.stirred.extend(&network.peers[peer].streams);
         }
-        Ok(())
-    }
-
-    /// Finds or creates the record of a remote broker, and updates it.
-    fn remember_peer(&mut self, remote: &RemoteBroker) -> Result<Key<Remote>, Refusal> {
-        let mut record = PeerRecord {
-            id: remote.id.clone(),
-            name: remote.name.clone(),
-            url: remote.url.clone(),
-            is_replicamq: remote.is_replicamq,
-            numbers_end: 0,
-        };
-        let peer = if let Some(peer) = self.network.peers_by_id.get(&remote.id).copied() {
-            let known = &mut self.network.peers[peer].record;
-            if known.is_replicamq != record.is_replicamq {
-                return Err(Refusal::Unfit {
-                    reason: "another kind of broker has used this broker id".to_owned(),
-                });
-            }
-            record.numbers_end = known.numbers_end;
-            if std::mem::replace(known, record) == *known {
-                return Ok(peer);
-            }
-            peer
-        } else {
-            self.make_room_for_peer()?;
-            self.network.add_peer(self.network.last_peer + 1, record)
-        };
-        self.put_peer(peer);
-        Ok(peer)
-    }
-
-    fn put_peer(&mut self, peer: Key<Remote>) {
-        self.note_format(format::RELEASE_0_2);
-        let Remote { number, record, .. } = &self.network.peers[peer];
-        let key = keys::peer_key(*number);
-        (self.outbox.encoder).put_encoded(&key, record, record.encoded_len());
-    }
-
-    fn make_room_for_peer(&mut self) -> Result<(), Refusal> {
-        let network = &mut self.network;
-        if network.peers.len() < PEERS_MAX {
-            return Ok(());
-        }
-        let idle = network.peers.iter().filter(|(_, peer)| peer.is_idle());
-        let oldest = idle.min_by_key(|(_, peer)| peer.number).map(|(key, _)| key);
-        let oldest = oldest.and_then(|key| network.peers.remove(key));
-        let Remote { number, record, .. } = oldest.ok_or(Refusal::LimitReached {
-            what: "the number of remote brokers",
-            limit: PEERS_MAX as u64,
-            cure: "release those that no longer exist (replicamq network release)",
-        })?;
-        network.peers_by_id.remove(&record.id);
-        let [from, to] = [number, number + 1].map(|peer| keys::accepted_key(peer, "", ""));
-        self.outbox.encoder.delete_range(&from, &to);
-        self.outbox.encoder.delete(&keys::peer_key(number));
         Ok(())
     }
 

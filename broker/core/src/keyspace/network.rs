@@ -30,6 +30,9 @@ pub(crate) struct PeerRecord {
     /// No transfer to it has had this number or a higher one.
     #[prost(uint64, tag = "5")]
     pub(crate) numbers_end: u64,
+    /// The user of the bridge that forwards to it, if permission rules apply.
+    #[prost(string, tag = "6")]
+    pub(crate) owner: String,
 }
 
 #[derive(Clone, PartialEq, Eq, prost::Message)]

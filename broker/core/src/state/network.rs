@@ -157,6 +157,12 @@ impl Network {
         self.links.values().any(|link| link.announced.is_some())
     }
 
+    /// Whether a bridge carries messages to this peer.
+    pub(crate) fn forwards_to(&self, peer: Key<Remote>) -> bool {
+        let mut links = self.peers[peer].links.iter();
+        links.any(|key| self.links[key].bridge.forwards())
+    }
+
     pub(crate) fn add_peer(&mut self, number: u32, record: PeerRecord) -> Key<Remote> {
         self.last_peer = self.last_peer.max(number);
         let id = record.id.clone();

@@ -94,7 +94,7 @@ impl Broker {
         self.forward_on(effects);
         let peer = self.find_peer(broker)?;
         let (network, remote) = (&self.network, &self.network.peers[peer]);
-        let is_served = (remote.links.iter()).any(|key| network.links[key].bridge.forwards());
+        let is_served = network.forwards_to(peer);
         let transfers = remote.transfers.iter().map(|(number, key)| (*key, *number));
         let release = Release {
             token,

@@ -364,6 +364,26 @@ fn a_bridge_needs_the_rights_of_a_consumer_and_of_a_producer() {
 }
 
 #[test]
+fn another_user_cannot_speak_for_a_broker_that_has_subscriptions_here() {
+    let limits = Limits {
+        permissions: rules(&["topic:> * * *"]),
+        ..Limits::default()
+    };
+    let mut net = Net::of(vec![limits, Limits::default()]);
+    net.peer.principal = Some(user("bridge", &[]));
+    let link = net.join_with(1, 0, far);
+    subscribe_durably(&mut net, 1, "/topic/t");
+    net.cut(link);
+    delete_durable(&mut net, 1);
+    for (name, left) in [("intruder", 1), ("bridge", 0)] {
+        net.peer.principal = Some(user(name, &[]));
+        let link = net.join_with(1, 0, far);
+        assert_eq!(durables(&net, 0), left);
+        net.cut(link);
+    }
+}
+
+#[test]
 fn a_duplicate_name_is_reported_and_does_not_stop_forwarding() {
     let mut net = Net::new(2);
     net.brokers[1].broker.limits.identity.as_mut().unwrap().name = "broker1".to_owned();

@@ -10,6 +10,10 @@ use crate::api::network::TransferNumbers;
 use crate::keyspace::network::accepted_key;
 use crate::state::batch::BatchEncoder;
 
+/// A blocked destination holds the floor back, while temporary destinations come and go. Beyond this
+/// many entries, those that guard no stored message are dropped.
+const ENTRIES_MAX: usize = 100_000;
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Arrival {
     Next,
@@ -83,6 +87,9 @@ impl Accepted {
 
     /// Deletes the entries below the floor, and stores the floor in their place.
     pub(crate) fn prune(&mut self, (peer, user): (u32, &str), encoder: &mut BatchEncoder) {
+        if self.highest.len() > ENTRIES_MAX {
+            self.highest.retain(|_, it| it.is_stored || it.is_dirty);
+        }
         let floor = self.floor;
         if std::mem::replace(&mut self.pruned, floor) == floor {
             return;
@@ -99,5 +106,21 @@ impl Accepted {
         if was_stored {
             encoder.put(&accepted_key(peer, user, ""), &floor.to_be_bytes());
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_floor_that_stays_behind_keeps_only_the_entries_of_stored_messages() {
+        let mut accepted = Accepted::default();
+        accepted.accept("/queue/stored".to_owned(), 1, true);
+        for number in 2..ENTRIES_MAX as u64 + 2 {
+            accepted.accept(format!("/remote-temp-queue/{number}"), number, false);
+        }
+        accepted.prune((1, ""), &mut BatchEncoder::default());
+        assert_eq!(Vec::from_iter(accepted.highest.keys()), ["/queue/stored"]);
     }
 }

@@ -1,0 +1,110 @@
+//! The stored record of each remote broker, and who may speak for that broker.
+
+use prost::Message as _;
+
+use crate::api::audit::ClientAction;
+use crate::api::network::Bridge;
+use crate::api::refusal::Refusal;
+use crate::broker::Broker;
+use crate::broker::access::denied;
+use crate::keyspace::format;
+use crate::keyspace::network::{self as keys, PeerRecord};
+use crate::state::connection::Connection;
+use crate::state::network::Remote;
+use crate::util::slab::Key;
+
+/// Beyond this many known brokers, a new one replaces the oldest that is disconnected and idle.
+const PEERS_MAX: usize = 10_000;
+
+impl Broker {
+    /// Finds or creates the record of a new bridge's remote broker, and updates it.
+    pub(super) fn admit_peer(
+        &mut self,
+        connection: Key<Connection>,
+        bridge: &Bridge,
+    ) -> Result<Key<Remote>, Refusal> {
+        let remote = &bridge.remote;
+        let peer = if let Some(peer) = self.network.peers_by_id.get(&remote.id) {
+            *peer
+        } else {
+            self.make_room_for_peer()?;
+            let record = PeerRecord {
+                id: remote.id.clone(),
+                ..PeerRecord::default()
+            };
+            self.network.add_peer(self.network.last_peer + 1, record)
+        };
+        let known = &self.network.peers[peer];
+        if known.record.is_replicamq != remote.is_replicamq && !known.is_idle() {
+            return Err(Refusal::Unfit {
+                reason: "another kind of broker is using this broker id".to_owned(),
+            });
+        }
+        let record = PeerRecord {
+            name: remote.name.clone(),
+            url: remote.url.clone(),
+            is_replicamq: remote.is_replicamq,
+            owner: self.peer_owner(peer, connection, bridge)?,
+            ..known.record.clone()
+        };
+        // A new record is written even if it has nothing but the id.
+        if record != known.record || known.is_idle() {
+            self.network.peers[peer].record = record;
+            self.put_peer(peer);
+        }
+        Ok(peer)
+    }
+
+    /// Broker ids are no secret, and a bridge that forwards to a peer can take or delete all that has
+    /// been collected for it. So that belongs to the bridge's user, as a durable subscription does.
+    /// This broker's own connectors are trusted to reach the right broker.
+    fn peer_owner(
+        &self,
+        peer: Key<Remote>,
+        connection: Key<Connection>,
+        bridge: &Bridge,
+    ) -> Result<String, Refusal> {
+        let (network, known) = (&self.network, &self.network.peers[peer]);
+        if !bridge.forwards() {
+            return Ok(known.record.owner.clone());
+        }
+        let is_in_use =
+            network.forwards_to(peer) || !known.streams.is_empty() || !known.durables.is_empty();
+        if let Some(rights) = &self.clients.connections[connection].rights
+            && is_in_use
+            && !bridge.is_dialer
+            && !rights.may_act_for(&known.record.owner)
+        {
+            let target = format!("the bridge to broker {}", known.record.name);
+            return Err(denied(rights, ClientAction::UseSubscription, target));
+        }
+        Ok(self.new_owner(connection))
+    }
+
+    pub(super) fn put_peer(&mut self, peer: Key<Remote>) {
+        self.note_format(format::RELEASE_0_2);
+        let Remote { number, record, .. } = &self.network.peers[peer];
+        let key = keys::peer_key(*number);
+        (self.outbox.encoder).put_encoded(&key, record, record.encoded_len());
+    }
+
+    fn make_room_for_peer(&mut self) -> Result<(), Refusal> {
+        let network = &mut self.network;
+        if network.peers.len() < PEERS_MAX {
+            return Ok(());
+        }
+        let idle = network.peers.iter().filter(|(_, peer)| peer.is_idle());
+        let oldest = idle.min_by_key(|(_, peer)| peer.number).map(|(key, _)| key);
+        let oldest = oldest.and_then(|key| network.peers.remove(key));
+        let Remote { number, record, .. } = oldest.ok_or(Refusal::LimitReached {
+            what: "the number of remote brokers",
+            limit: PEERS_MAX as u64,
+            cure: "release those that no longer exist (replicamq network release)",
+        })?;
+        network.peers_by_id.remove(&record.id);
+        let [from, to] = [number, number + 1].map(|peer| keys::accepted_key(peer, "", ""));
+        self.outbox.encoder.delete_range(&from, &to);
+        self.outbox.encoder.delete(&keys::peer_key(number));
+        Ok(())
+    }
+}
