@@ -56,8 +56,8 @@ def test_the_diagram_has_peers_rates_a_failing_address_and_a_distant_broker(netw
     network.start()
     far.consumer(queue)
     console = log_in(a)
-    distant = far.api("network")["broker_id"][:20]
-    expect(labels(console)).to_have_text(["a", "b", "c", f"127.0.0.1:{port}", re.compile(re.escape(distant))])
+    expect(labels(console)).to_have_text(["a", "b", "c", f"127.0.0.1:{port}", "Distant broker"])
+    expect(console.page.locator("#topology .plain title")).to_have_text(far.api("network")["broker_id"])
     rates = console.page.locator("#topology .rate")
     expect(rates).to_have_text(["out 0/s", "out 0/s", "in 0/s"])
     expect(console.page.locator("#peers .badge")).to_have_text(["Outbound", "Both ways"])
@@ -99,12 +99,10 @@ def test_a_hostile_name_stays_text_and_its_peer_can_be_released(network, log_in,
     promtool("check", "metrics", stdin=a.master().get("/metrics").text)
     console = log_in(a)
     expect(console.page.locator("#peers strong")).to_contain_text('onerror=alert(2)>"‹U+001B›[2J‹U+000A›warning')
-    expect(labels(console).nth(1)).to_contain_text("</text></svg><script>")
+    expect(labels(console).nth(1)).to_contain_text("</text></svg><script")
     expect(console.page.locator("#content :is(script, img)")).to_have_count(0)
     console.control("Release").click()
-    expect(console.page.locator("#prompt")).to_contain_text(
-        re.compile(r"Stalled messages\s*2.*exist twice", re.DOTALL)
-    )
+    expect(console.page.locator("#prompt")).to_contain_text(re.compile(r"Stalled messages\s*2.*exist twice", re.DOTALL))
     assert console.confirm() == "Released 2 messages."
     assert a.depth(queue) == 2
     expect(console.page.locator("#peers")).to_have_count(0)

@@ -24,10 +24,7 @@ const PORT_SPACING: i32 = 14;
 
 const ARROW_LENGTH: i32 = 9;
 
-/// The stylesheet scales the picture down no further than this.
-const WIDTH_MIN: i32 = 640;
-
-const LABEL_CHARS_MAX: usize = 21;
+const LABEL_CHARS_MAX: usize = 20;
 const TITLE_CHARS_MAX: usize = 300;
 
 type Point = (i32, i32);
@@ -88,10 +85,10 @@ impl Topology {
         } else {
             COLUMN_GAP
         };
-        let needed = right - left + BOX_WIDTH + margin + 4;
-        let (width, height) = (needed.max(WIDTH_MIN), rows * ROW_HEIGHT + 8);
+        let width = right - left + BOX_WIDTH + margin + 4;
+        let height = rows * ROW_HEIGHT + 8;
         Self {
-            corner: (left - BOX_WIDTH / 2 - 2 - (width - needed) / 2, -height / 2),
+            corner: (left - BOX_WIDTH / 2 - 2, -height / 2),
             width,
             height,
             boxes,
@@ -128,7 +125,15 @@ impl Shape {
                 let address = target.strip_prefix("tcp://").unwrap_or(target);
                 Self::new(center, "critical", address, network::state(dialed).0)
             }
-            Subject::Distant(id) => Self::new(center, "plain", id, "Distant broker"),
+            Subject::Distant(id) => Self {
+                title: text::shortened(id, TITLE_CHARS_MAX),
+                ..Self::new(
+                    center,
+                    "plain",
+                    "Distant broker",
+                    &text::shortened(id, LABEL_CHARS_MAX),
+                )
+            },
         }
     }
 }

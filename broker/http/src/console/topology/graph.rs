@@ -80,9 +80,15 @@ impl<'a> Graph<'a> {
     }
 
     fn add_spokes(&mut self, network: &'a wire::NetworkStatus) {
-        let is_known = |id: &str| network.peers.iter().any(|one| one.id == id);
+        // The address of a disconnected peer needs no box of its own.
+        let is_known = |address: &str| {
+            network
+                .peers
+                .iter()
+                .any(|one| !one.is_connected && one.url == address)
+        };
         let addresses = network.addresses.iter().filter(|one| {
-            matches!(&*one.state, "failed" | "not_allowed") && !is_known(&one.broker_id)
+            matches!(&*one.state, "failed" | "not_allowed") && !is_known(&one.address)
         });
         let peers = network.peers.iter().map(Subject::Peer);
         let mut spokes = peers.chain(addresses.map(Subject::Address));

@@ -32,7 +32,7 @@ pub(in crate::admin) fn network_problems(network: &NetworkStatus) -> Vec<Problem
         warnings(
             "bridge_not_allowed",
             in_state("not_allowed").map(not_allowed),
-            "If the broker is yours, add it to the connector's allowed_addresses, or let it announce a TLS address.",
+            "If the broker is yours, add its address to the connector's allowed_addresses.",
         ),
         warnings(
             "duplicate_broker_name",
@@ -86,9 +86,10 @@ fn failing(dialed: &NetworkAddress) -> String {
 
 fn not_allowed(dialed: &NetworkAddress) -> String {
     format!(
-        "Network connector {} discovered {}, but may not send credentials there.",
+        "Network connector {} discovered {}, but does not dial it: {}.",
         dialed.connector,
-        name(&dialed.address)
+        name(&dialed.address),
+        reason(&dialed.error)
     )
 }
 
