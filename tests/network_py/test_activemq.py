@@ -8,7 +8,7 @@ import scenarios
 from brokers import until
 from ledger import Receiver, Sender, missing
 from network import settle, table
-from traffic import Durable, numbered, remaining
+from traffic import Durable, numbered, remaining, take_and_leave
 
 ELEMENTS = """
 <destinationPolicy><policyMap><policyEntries>
@@ -34,7 +34,7 @@ def members(shared_network):
     """One ActiveMQ, and a ReplicaMQ broker for each way to connect, named after its own part in the bridge."""
     users = shared_network.folder / "users"
     users.write_text("bridge=secret\nshop=secret\n")
-    configuration = f'users_properties = "{users}"\n'
+    configuration = f'users_properties = "{users}"\nsecurity_token = "a-token-for-these-tests"\n'
     configuration += table("policy", queue="orders.*.replay", replay_when_no_consumers=True)
     ours = shared_network.brokers([*ONE_WAY, *DUPLEX, "dials-wrongly", "accepts-wrongly"], configuration)
     apache = shared_network.activemq("apache", ELEMENTS)
@@ -68,6 +68,14 @@ two_way = pytest.fixture(route, name="two_way", params=BOTH_WAYS)
 @persistence
 def test_queue_messages_follow_a_consumer(pair, queue, persistent):
     scenarios.queue_messages_follow_a_consumer(*pair, queue, persistent)
+
+
+@pytest.mark.parametrize("has_own_id", [False, True])
+def test_a_stomp_consumer_acknowledges_a_forwarded_message(pair, queue, has_own_id):
+    source, target = pair
+    source.send(queue, [b"order"], **({"message_id": f"order {queue}"} if has_own_id else {}))
+    assert take_and_leave(target, queue, 1) == [b"order"]
+    assert remaining(target.consumer(queue), target, queue) == []
 
 
 @persistence

@@ -106,6 +106,22 @@ def test_messages_in_doubt_go_to_no_other_consumer(in_doubt, queue, is_restarted
     assert remaining(b.consumer(queue), b, queue) == numbered(10)
 
 
+def test_both_ends_give_up_a_silent_link_and_forward_again_when_it_returns(network, queue):
+    a, b = network.brokers("ab")
+    link = network.link(b)
+    a.dial(link)
+    network.start()
+    consumer = b.consumer(queue)
+    settle(a, b)
+    link.freeze()
+    a.send(queue, numbered(10))
+    a.bridged(b, 0)
+    b.bridged(a, 0)
+    link.restore()
+    quiet(a, b)
+    assert remaining(consumer, b, queue) == numbered(10)
+
+
 def test_a_broker_that_was_replaced_by_an_empty_one_is_not_taken_for_a_resender(network, queue):
     a, b = network.brokers("ab")
     a.dial(b)

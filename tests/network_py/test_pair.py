@@ -214,6 +214,22 @@ def test_a_remote_subscriber_of_a_virtual_topic_causes_no_second_copy_in_the_que
     assert remaining(billing, b, queue) == numbered(5)
 
 
+def test_a_forwarded_virtual_topic_fills_the_excluded_queues_of_the_receiver(network):
+    a, b = network.brokers("ab")
+    a.dial(
+        b,
+        excluded_destinations=["queue://Consumer.*.VirtualTopic.>"],
+        statically_included_destinations=["topic://VirtualTopic.>"],
+    )
+    network.start()
+    queues = [f"/queue/Consumer.{name}.VirtualTopic.orders" for name in ("billing", "shipping")]
+    consumers = [b.consumer(queue) for queue in queues]
+    settle(a, b)
+    a.send("/topic/VirtualTopic.orders", numbered(5))
+    quiet(a, b)
+    assert [remaining(one, b, queue) for one, queue in zip(consumers, queues, strict=True)] == [numbered(5)] * 2
+
+
 def test_a_temporary_queue_disappears_from_the_other_broker_with_its_connection(two_way, queue, jms):
     source, target = two_way
     requester, responder = jms(source), jms(target)
