@@ -1,5 +1,6 @@
 """Listed addresses: failures, self-connection, lists of alternatives, logins and TLS."""
 
+import signal
 import socket
 
 import pytest
@@ -60,18 +61,38 @@ def test_two_addresses_of_one_broker_keep_one_bridge(network):
 
 
 def test_a_masterslave_list_passes_a_silent_address_and_keeps_one_bridge(network):
-    a, b, c = network.brokers("abc", 'connect_timeout = "10m"')
+    a, b = network.brokers("ab")
+    c = network.broker("c", 'log = "debug"')
     with socket.create_server(("127.0.0.1", 0)) as silent:
         a.dial(static(silent.getsockname(), *b.addresses, *c.addresses, scheme="masterslave"))
         b.start()
         a.start()
         settle(a, b)
         c.start()
+        until("c has been asked whether it is b's new master", lambda: lines(c, "client disconnected") + lines(c, "a connection"))
         assert [(one["address"], one["state"]) for one in entries(a)] == [(url(b), "connected")]
         assert not lines(a, "cannot connect")
         b.kill()
         settle(a, c)
         assert [one["address"] for one in entries(a)] == [url(c)]
+
+
+def test_a_frozen_master_is_replaced_without_waiting_for_its_heartbeats(network):
+    group = network.group("group").start()
+    # Without heartbeats, only the discovery of the new master can end the old bridge.
+    addresses = ",".join(f"tcp://{host}:{port}?wireFormat.maxInactivityDuration=0" for host, port in group.addresses)
+    a = network.broker("a").dial(f"masterslave:({addresses})").start()
+    old = entry(a, state="connected")["address"]
+    frozen = group.cluster.complete()["master"]
+    group.cluster.signal(frozen, signal.SIGSTOP)
+    try:
+        until("another node has the bridge", lambda: entry(a, state="connected")["address"] != old)
+    finally:
+        group.cluster.signal(frozen, signal.SIGCONT)
+    group.cluster.complete()
+    settle(a, group)
+    a.bridged(group)
+    assert len(entries(a, state="connected")) == len(entries(a)) == 1
 
 
 def test_a_broker_without_client_ports_dials(network):
@@ -88,7 +109,8 @@ def test_a_broker_without_client_ports_dials(network):
 def test_a_refused_login_is_logged_once_and_retried(network, tmp_path, refusing):
     for name in "ab":
         (tmp_path / f"{name}.users").write_text(f"bridge={'other' if name == refusing else LOGIN['password']}\n")
-    a, b = (network.broker(name, f'users_properties = "{tmp_path}/{name}.users"') for name in "ab")
+    token = 'security_token = "a-token-for-these-tests"\n'
+    a, b = (network.broker(name, f'{token}users_properties = "{tmp_path}/{name}.users"') for name in "ab")
     b.start()
     a.dial(static(*b.addresses) + QUICKLY, **LOGIN).start()
     assert "password" in entry(a, attempts=5, state="failed")["error"]
@@ -127,10 +149,10 @@ def test_tls_verifies_both_ends(network, tmp_path):
     for name, cause in [
         ("foreign", "signed by tls_ca"),
         ("misnamed", "a name in its certificate"),
-        ("anonymous", "certificate"),
-        ("plain", ""),
+        ("anonymous", "set tls_certificate"),
+        ("plain", "tcp:// against ssl://"),
     ]:
-        assert cause in entry(a, connector=name, state="failed")["error"].lower()
+        assert cause in entry(a, connector=name, state="failed")["error"]
     assert [bridge["name"] for bridge in b.peer(a)["bridges"]] == ["good"]
 
 

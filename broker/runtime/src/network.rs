@@ -25,6 +25,7 @@ use crate::connection::Settings;
 use crate::run::inbox::InboxSender;
 use board::{DialBoard, DialStatus};
 use bridges::Bridges;
+pub(crate) use dial::explain_tls;
 use report::LogBudget;
 use route::Route;
 

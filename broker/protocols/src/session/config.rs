@@ -58,6 +58,9 @@ pub struct OpenWireSettings {
     /// The inactivity duration that the dialing end of a bridge offers, if its address sets one.
     #[doc(hidden)]
     pub bridge_inactivity_ms: Option<u64>,
+    /// If set, the dialing end of a bridge closes before any login unless the remote broker has this id.
+    #[doc(hidden)]
+    pub expected_broker_id: Option<String>,
 }
 
 impl Default for OpenWireSettings {
@@ -71,6 +74,7 @@ impl Default for OpenWireSettings {
             inactivity_ms: 30_000,
             failover_inactivity_ms: None,
             bridge_inactivity_ms: None,
+            expected_broker_id: None,
         }
     }
 }

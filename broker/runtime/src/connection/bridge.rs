@@ -8,10 +8,12 @@ use replicamq_core::network::RemoteBroker;
 use replicamq_protocols::session::{BridgeState, Dial, Session};
 use replicamq_transport::clock;
 use replicamq_transport::stream::Stream;
+use replicamq_transport::tls;
 
 use super::login::Identity;
 use super::{Conversation, End, Established, Settings, Wire, socket};
 use crate::local::{LocalConnection, next_id};
+use crate::network::explain_tls;
 use crate::run::inbox::InboxSender;
 
 /// A connection to a remote broker, after any TLS handshake.
@@ -71,6 +73,10 @@ fn outcome(session: &Session, end: End) -> BridgeEnd {
     let reason = match (state, session.fault(), end) {
         (_, _, End::Retired) => return BridgeEnd::Retired,
         (Some(BridgeState::OwnBroker), ..) => return BridgeEnd::OwnBroker,
+        // With TLS 1.3, a server rejects a client certificate after the handshake.
+        (Some(BridgeState::Greeting), _, End::Socket(error)) if tls::is_refusal(&error) => {
+            explain_tls(&error)
+        }
         (Some(BridgeState::Greeting), fault, end) => {
             let cause = fault.unwrap_or_else(|| describe(&end));
             format!("no OpenWire broker answers there ({cause}): check the port, and tcp:// against ssl://")

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use replicamq_core::network::RemoteBroker;
+
 /// One address of one route.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Slot {
@@ -19,7 +21,7 @@ pub(super) struct Bridges {
 #[derive(Debug)]
 struct Held {
     address: usize,
-    broker_id: String,
+    remote: RemoteBroker,
 }
 
 impl Bridges {
@@ -28,16 +30,16 @@ impl Bridges {
         self.last_route
     }
 
-    /// Records a new bridge, unless its route has one. It replaces another route's bridge to the same broker, which may
-    /// lead to a former master that has stopped responding.
-    pub(super) fn establish(&mut self, slot: Slot, broker_id: &str) -> bool {
-        if self.has_bridge(slot.route) {
+    /// Records a new bridge, unless its route has one to another broker. It replaces any bridge to the same broker,
+    /// which may lead to a former master that has stopped responding.
+    pub(super) fn establish(&mut self, slot: Slot, remote: &RemoteBroker) -> bool {
+        if self.leads_elsewhere(slot.route, Some(&remote.id)) {
             return false;
         }
-        self.by_route.retain(|_, held| held.broker_id != broker_id);
+        self.by_route.retain(|_, held| held.remote.id != remote.id);
         let held = Held {
             address: slot.address,
-            broker_id: broker_id.to_owned(),
+            remote: remote.clone(),
         };
         self.by_route.insert(slot.route, held);
         true
@@ -62,9 +64,19 @@ impl Bridges {
         self.by_route.contains_key(&route)
     }
 
+    pub(super) fn remote(&self, route: u64) -> Option<&RemoteBroker> {
+        self.by_route.get(&route).map(|held| &held.remote)
+    }
+
+    /// Whether the route has a bridge to a broker other than `broker_id`; for `None`, to any.
+    pub(super) fn leads_elsewhere(&self, route: u64, broker_id: Option<&str>) -> bool {
+        self.remote(route)
+            .is_some_and(|remote| Some(&*remote.id) != broker_id)
+    }
+
     pub(super) fn reaches(&self, broker_id: &str) -> bool {
         let mut bridges = self.by_route.values();
-        bridges.any(|held| held.broker_id == broker_id)
+        bridges.any(|held| held.remote.id == broker_id)
     }
 
     /// How many bridges have ended without being replaced.
@@ -81,11 +93,18 @@ mod tests {
         Slot { route, address }
     }
 
+    fn broker(id: &str) -> RemoteBroker {
+        RemoteBroker {
+            id: id.to_owned(),
+            ..RemoteBroker::default()
+        }
+    }
+
     #[test]
-    fn a_route_keeps_its_first_bridge() {
+    fn a_route_keeps_its_first_broker() {
         let mut bridges = Bridges::default();
-        assert!(bridges.establish(slot(1, 1), "b"));
-        assert!(!bridges.establish(slot(1, 0), "c"));
+        assert!(bridges.establish(slot(1, 1), &broker("b")));
+        assert!(!bridges.establish(slot(1, 0), &broker("c")));
         assert!(!bridges.end(slot(1, 0)));
         assert!(bridges.reaches("b") && !bridges.reaches("c"));
         assert!(bridges.end(slot(1, 1)));
@@ -96,11 +115,12 @@ mod tests {
     #[test]
     fn a_broker_keeps_its_latest_bridge() {
         let mut bridges = Bridges::default();
-        for (route, broker) in [(1, "b"), (2, "c"), (3, "b")] {
-            assert!(bridges.establish(slot(route, 0), broker));
+        let slots = [slot(1, 0), slot(2, 0), slot(3, 0), slot(2, 1)];
+        for (slot, id) in slots.into_iter().zip(["b", "c", "b", "c"]) {
+            assert!(bridges.establish(slot, &broker(id)));
         }
-        let held = [1, 2, 3].map(|route| bridges.holds(slot(route, 0)));
-        assert_eq!(held, [false, true, true]);
+        let held = slots.map(|slot| bridges.holds(slot));
+        assert_eq!(held, [false, false, true, true]);
         assert!(!bridges.end(slot(1, 0)));
         assert_eq!(bridges.losses(), 0);
     }

@@ -123,7 +123,7 @@ async fn secure(connector: &NetworkConnector, host: &str, tcp: TcpStream) -> io:
     Ok(Stream::Tls(Box::new(stream.into())))
 }
 
-fn explain_tls(error: &io::Error) -> String {
+pub(crate) fn explain_tls(error: &io::Error) -> String {
     let hint = match tls::refusal_behind(error) {
         Some(TlsError::InvalidCertificate(
             CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. },
@@ -132,7 +132,7 @@ fn explain_tls(error: &io::Error) -> String {
             "check that its certificate is valid and signed by tls_ca"
         }
         Some(TlsError::AlertReceived(_)) => {
-            "check that the broker accepts this connector's tls_certificate"
+            "set tls_certificate and tls_key to a client certificate that the broker accepts"
         }
         _ => "check that this is a TLS port",
     };

@@ -14,7 +14,7 @@ use replicamq_core::network::RemoteBroker;
 use replicamq_protocols::session::{Dial, Login};
 use replicamq_transport::clock;
 use tokio::sync::watch;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::Connector;
 use super::admission::{Admission, admission};
@@ -27,6 +27,9 @@ use crate::connection::bridge::{self, BridgeEnd, Dialed};
 
 /// How long an attempt keeps the route's other addresses waiting.
 const TURN_MAX: Duration = Duration::from_millis(300);
+
+/// How often an address that accepts connections is tried while another has the bridge.
+const RECHECK_AFTER: Duration = Duration::from_secs(30);
 
 pub(super) struct Route {
     connector: Arc<Connector>,
@@ -44,7 +47,7 @@ enum Outcome {
     /// Another address of the route was faster.
     Overtaken,
     Ended {
-        broker_id: String,
+        remote: RemoteBroker,
         lasted_ms: u64,
     },
     /// The address is no longer announced.
@@ -109,12 +112,9 @@ impl Route {
                 match outcome {
                     Outcome::Failed(failure) => self.pause(slot, failure, &mut backoff).await,
                     Outcome::Overtaken => backoff.expect_failover(),
-                    Outcome::Ended {
-                        broker_id,
-                        lasted_ms,
-                    } => {
+                    Outcome::Ended { remote, lasted_ms } => {
                         sleep(backoff.lost(lasted_ms)).await;
-                        self.stand_by(&broker_id).await;
+                        self.stand_by(slot, &remote).await;
                     }
                     Outcome::Withdrawn => return false,
                 }
@@ -132,35 +132,48 @@ impl Route {
 
     /// Reports a failure and waits for the next attempt. This broker's own address gets none.
     async fn pause(&self, slot: Slot, failure: Failure, backoff: &mut Backoff) {
-        if !self.check(|it| it.has_bridge(self.id)) || failure == Failure::OwnBroker {
+        let has_bridge = self.check(|it| it.has_bridge(self.id));
+        if !has_bridge || failure == Failure::OwnBroker {
             self.report().failed(slot.address, failure.clone());
         }
-        match failure {
+        let delay = match failure {
             Failure::OwnBroker => pending().await,
-            Failure::Rejected(_) | Failure::NotAllowed(_) => sleep(backoff.rejected()).await,
-            Failure::Unreachable(_) => {
-                let losses = self.connector.bridges.borrow().losses();
-                tokio::select! {
-                    () = sleep(backoff.unreachable()) => {}
-                    () = self.until(|it| it.losses() != losses) => backoff.expect_failover(),
-                }
+            Failure::Unreachable(_) => backoff.unreachable(),
+            _ if has_bridge => RECHECK_AFTER,
+            _ => return sleep(backoff.rejected()).await,
+        };
+        let losses = self.connector.bridges.borrow().losses();
+        let lost = timeout(delay, self.until(|it| it.losses() != losses));
+        if lost.await.is_ok() {
+            backoff.expect_failover();
+        }
+    }
+
+    /// Waits while another address has the bridge to this broker. Two addresses of one node would otherwise keep
+    /// replacing each other's bridge. An address that stops accepting connections belongs to a former master instead,
+    /// and is dialed again so that its next election is noticed.
+    async fn stand_by(&self, slot: Slot, remote: &RemoteBroker) {
+        let is_released = |it: &Bridges| !it.reaches(&remote.id);
+        if self.check(|it| !is_released(it) && !it.has_bridge(self.id)) {
+            self.report().standby();
+        }
+        while timeout(RECHECK_AFTER, self.until(is_released))
+            .await
+            .is_err()
+        {
+            if remote.is_replicamq && self.open(slot).await.is_err() {
+                return;
             }
         }
     }
 
-    /// Waits while another route has a bridge to this broker. Two addresses of one broker would otherwise keep
-    /// replacing each other's bridge.
-    async fn stand_by(&self, broker_id: &str) {
-        if self.check(|it| it.reaches(broker_id) && !it.has_bridge(self.id)) {
-            self.report().standby();
-            self.until(|it| !it.reaches(broker_id)).await;
-        }
-    }
-
-    /// Makes one attempt, or waits for the end of the bridge that another address of the route has.
+    /// Makes one attempt. While the route has a bridge, the attempt looks only for a new master of the same group, which
+    /// is quicker than waiting for the old master's heartbeats to time out.
     async fn take_turn(&self, slot: Slot) -> Outcome {
         let turn = self.turn.lock().await;
-        if self.check(|it| it.has_bridge(self.id)) {
+        let current = self.connector.bridges.borrow().remote(self.id).cloned();
+        // The masters of an ActiveMQ group do not share an id.
+        if current.as_ref().is_some_and(|remote| !remote.is_replicamq) {
             drop(turn);
             self.until(|it| !it.has_bridge(self.id)).await;
             return Outcome::Overtaken;
@@ -171,32 +184,37 @@ impl Route {
             pending().await
         };
         tokio::select! {
-            outcome = self.attempt(slot) => outcome,
+            outcome = self.attempt(slot, current.as_ref().map(|remote| &*remote.id)) => outcome,
             never = give_up_turn => never,
         }
     }
 
-    async fn attempt(&self, slot: Slot) -> Outcome {
+    async fn open(&self, slot: Slot) -> Result<Opened, Failure> {
         let (config, target) = (&self.connector.config, &self.targets[slot.address]);
         let admission = match self.found {
             Some(_) => admission(config, &target.endpoint),
             None => Admission::Allowed,
         };
+        dial::open(config, target, admission).await
+    }
+
+    /// With an `expected` broker id, no other broker gets a bridge.
+    async fn attempt(&self, slot: Slot, expected: Option<&str>) -> Outcome {
         let opened = tokio::select! {
             biased;
-            () = self.until(|it| it.has_bridge(self.id)) => return Outcome::Overtaken,
+            () = self.until(|it| it.leads_elsewhere(self.id, expected)) => return Outcome::Overtaken,
             () = self.withdrawn() => return Outcome::Withdrawn,
-            opened = dial::open(config, target, admission) => opened,
+            opened = self.open(slot) => opened,
         };
         match opened {
-            Ok(opened) => Box::pin(self.bridge(slot, opened)).await,
+            Ok(opened) => Box::pin(self.bridge(slot, opened, expected)).await,
             Err(failure) => Outcome::Failed(failure),
         }
     }
 
     /// Runs a bridge to its end. A superfluous one is ended by shutting its socket down: cancelling it would leave its
     /// connection registered with the node loop.
-    async fn bridge(&self, slot: Slot, opened: Opened) -> Outcome {
+    async fn bridge(&self, slot: Slot, opened: Opened, expected: Option<&str>) -> Outcome {
         let (connector, target) = (&*self.connector, &self.targets[slot.address]);
         let dialed = Dialed {
             stream: opened.stream,
@@ -206,21 +224,25 @@ impl Route {
         };
         let settings = connector.settings.with_session(|session| {
             session.openwire.bridge_inactivity_ms = target.inactivity_ms;
+            session.openwire.expected_broker_id = expected.map(str::to_owned);
         });
         // It fails only if the connection is closed already.
         let hang_up = || drop(opened.handle.shutdown(Shutdown::Both));
         let began = OnceLock::new();
         let mut established = |remote: &RemoteBroker| {
             let bridges = &connector.bridges;
-            if bridges.send_if_modified(|it| it.establish(slot, &remote.id)) {
-                began.get_or_init(|| (remote.id.clone(), clock::monotonic_ms()));
+            if bridges.send_if_modified(|it| it.establish(slot, remote)) {
+                began.get_or_init(|| (remote.clone(), clock::monotonic_ms()));
                 self.report().established(slot.address, remote);
             } else {
                 hang_up();
             }
         };
-        let is_superfluous =
-            |it: &Bridges| !it.holds(slot) && (began.get().is_some() || it.has_bridge(self.id));
+        let is_overtaken = |it: &Bridges| it.leads_elsewhere(self.id, expected);
+        let is_superfluous = |it: &Bridges| match began.get() {
+            Some(_) => !it.holds(slot),
+            None => is_overtaken(it),
+        };
         let hang_up_if_superfluous = async {
             self.until(is_superfluous).await;
             hang_up();
@@ -237,16 +259,19 @@ impl Route {
             // A node that is no longer master cancels its routes, so this one is still wanted.
             BridgeEnd::Retired => "this broker closed the connection".to_owned(),
         };
-        let Some((broker_id, began_ms)) = began.into_inner() else {
+        let Some((remote, began_ms)) = began.into_inner() else {
+            if self.check(is_overtaken) {
+                return Outcome::Overtaken;
+            }
             return Outcome::Failed(Failure::Rejected(reason));
         };
         if was_held {
             self.report().lost(slot.address, &reason);
-        } else {
+        } else if !self.check(|it| it.has_bridge(self.id)) {
             self.report().standby();
         }
         Outcome::Ended {
-            broker_id,
+            remote,
             lasted_ms: clock::monotonic_ms() - began_ms,
         }
     }

@@ -184,7 +184,6 @@ impl Clients {
     }
 
     /// The state of each address that the network connectors dial; empty unless this node is master.
-    #[allow(dead_code, clippy::allow_attributes, reason = "the admin API reads it")]
     pub(crate) fn dial_status(&self) -> Vec<DialStatus> {
         self.connectors.dial_status()
     }

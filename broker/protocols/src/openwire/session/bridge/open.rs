@@ -65,12 +65,12 @@ impl Session {
 
     /// When an unfinished handshake is given up.
     pub(in crate::openwire::session) fn bridge_due_ms(&self) -> Option<u64> {
-        let is_opening = !matches!(self.bridge_state()?, BridgeState::Established(_));
-        let limit_ms = match self.phase {
-            Phase::Greeting => INACTIVITY_MS,
+        let limit_ms = match self.bridge_state()? {
+            BridgeState::Established(_) => return None,
+            BridgeState::Greeting => INACTIVITY_MS,
             _ => self.config.connect_ms_max,
         };
-        is_opening.then(|| self.opened_ms.saturating_add(limit_ms))
+        Some(self.opened_ms.saturating_add(limit_ms))
     }
 
     /// A broker has connected to a client port and asks for a bridge.
@@ -115,6 +115,11 @@ impl Session {
                 };
                 if remote.id == self.config.openwire.broker_id {
                     (bridging.state, self.phase) = (BridgeState::OwnBroker, Phase::Closing);
+                    return Ok(());
+                }
+                let expected = self.config.openwire.expected_broker_id.as_ref();
+                if expected.is_some_and(|id| *id != remote.id) {
+                    self.phase = Phase::Closing;
                     return Ok(());
                 }
                 (bridging.state, bridging.bridge.remote) = (BridgeState::LoggingIn, remote);

@@ -132,6 +132,18 @@ fn an_explicit_inactivity_duration_applies_to_both_ends() {
 }
 
 #[test]
+fn only_the_expected_broker_gets_a_login() {
+    for (expected, is_closing) in [("ID:broker-1-7", false), ("ID:other", true)] {
+        let mut talk = dialer("ID:front", duplex());
+        let config = Arc::make_mut(&mut talk.session.config);
+        config.openwire.expected_broker_id = Some(expected.to_owned());
+        let pair = Pair::new(talk);
+        assert_eq!(pair.ends[0].session.is_closing(), is_closing);
+        assert_eq!(pair.heard.map(|heard| heard.is_empty()), [is_closing; 2]);
+    }
+}
+
+#[test]
 fn a_bridge_to_the_own_broker_ends_before_any_login() {
     let mut pair = Pair::new(dialer("ID:broker-1-7", duplex()));
     assert_eq!(
