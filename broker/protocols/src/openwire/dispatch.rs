@@ -240,8 +240,14 @@ impl Encode for Stored<'_> {
     /// The fields are those of [`Message`] in `frame.rs`, in their order.
     fn write(&self, writer: &mut Writer<'_>) {
         let Self { message, view, .. } = self;
+        let mut parts = Parts::of_message(message);
+        if self.forward.is_some_and(|it| it.numbers.is_none()) {
+            // ActiveMQ parses the text of an id when a STOMP client acknowledges it, and fails on
+            // any other form than its own.
+            parts.text_view = None;
+        }
         let id = StoredId {
-            parts: Parts::of_message(message),
+            parts,
             broker_sequence_id: self.broker_sequence_id,
         };
         let origin = view.original_destination().and_then(Place::parse);

@@ -29,7 +29,7 @@ fn act(net: &mut Net, (action, broker, address, bits): (u8, usize, usize, u8)) {
             let make = if bit(0) { message } else { volatile };
             let sent = with_header(make(address, "x"), "reply-to", "temp-queue://t");
             own.send_with(A, sent, |send| {
-                send.message.expires_ms = u64::from(bit(1)) * 5_000
+                send.message.expires_ms = u64::from(bit(1)) * 5_000;
             });
         }
         3 | 4 => {
