@@ -182,18 +182,21 @@ def pack(directory: Path) -> bytes:
     return gzip.compress(archive.getvalue(), mtime=0)
 
 
-def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("binary", type=Path, help="the released replicamq binary")
-    parser.add_argument("folder", type=Path, help="where to write store.tar.gz")
-    arguments = parser.parse_args()
-
+def use_neutral_host_name() -> None:
     # RocksDB writes the host name into its tables, and JMS clients into message ids. Start again in a private UTS
     # namespace, where the host name can be changed without affecting the machine.
     if socket.gethostname() != "localhost":
         rename = ["sh", "-c", 'hostname localhost && exec "$@"', "sh"]
         os.execvp("unshare", ["unshare", "--map-root-user", "--uts", *rename, sys.executable, *sys.argv])
 
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("binary", type=Path, help="the released replicamq binary")
+    parser.add_argument("folder", type=Path, help="where to write store.tar.gz")
+    arguments = parser.parse_args()
+
+    use_neutral_host_name()
     with tempfile.TemporaryDirectory() as scratch:
         directory = Path(scratch) / "data"
         for part in PARTS:
