@@ -20,11 +20,14 @@ ELEMENTS = """
 </policyEntries></policyMap></destinationPolicy>
 <plugins><simpleAuthenticationPlugin><users>
   <authenticationUser username="bridge" password="secret" groups="users"/>
+  <authenticationUser username="local" password="known-to-activemq" groups="users"/>
   <authenticationUser username="shop" password="secret" groups="users"/>
 </users></simpleAuthenticationPlugin></plugins>
 """
 ONE_WAY = ["dials", "accepts"]
 DUPLEX = ["dials-duplex", "accepts-duplex"]
+# Only the dialing broker accepts these.
+WRONG_LOGINS = {"dials-wrongly": ("local", "known-to-replicamq"), "accepts-wrongly": ("local", "known-to-activemq")}
 persistence = pytest.mark.parametrize("persistent", ["true", "false"])
 kinds = pytest.mark.parametrize("kind", ["queue", "topic"])
 
@@ -33,20 +36,21 @@ kinds = pytest.mark.parametrize("kind", ["queue", "topic"])
 def members(shared_network):
     """One ActiveMQ, and a ReplicaMQ broker for each way to connect, named after its own part in the bridge."""
     users = shared_network.folder / "users"
-    users.write_text("bridge=secret\nshop=secret\n")
+    users.write_text("bridge=secret\nshop=secret\nlocal=known-to-replicamq\n")
     configuration = f'users_properties = "{users}"\nsecurity_token = "a-token-for-these-tests"\n'
     configuration += table("policy", queue="orders.*.replay", replay_when_no_consumers=True)
-    ours = shared_network.brokers([*ONE_WAY, *DUPLEX, "dials-wrongly", "accepts-wrongly"], configuration)
+    ours = shared_network.brokers([*ONE_WAY, *DUPLEX, *WRONG_LOGINS], configuration)
     apache = shared_network.activemq("apache", ELEMENTS)
     links = {}
     for broker in ours:
-        options = {"duplex": broker.name in DUPLEX, "password": "wrong" if "wrongly" in broker.name else "secret"}
+        user, password = WRONG_LOGINS.get(broker.name, ("bridge", "secret"))
+        options = {"duplex": broker.name in DUPLEX, "password": password}
         if broker.name.startswith("dials"):
             links[broker.name] = shared_network.link(apache)
-            broker.dial(links[broker.name], user="bridge", **options)
+            broker.dial(links[broker.name], user=user, **options)
         else:
             links[broker.name] = shared_network.link(broker)
-            apache.dial(links[broker.name], userName="bridge", **options)
+            apache.dial(links[broker.name], userName=user, **options)
     for member in shared_network.members:
         member.client_login = {"username": "shop", "passcode": "secret"}
     shared_network.start()
@@ -139,6 +143,15 @@ def test_durable_messages_are_collected_while_the_link_is_down(members, pair, to
     assert durable.attach().bodies(10) == numbered(10)
 
 
+def test_durable_subscriptions_of_two_clients_may_have_the_same_name(pair, topic):
+    source, target = pair
+    durables = [Durable(target, f"{topic}.{region}") for region in ("eu", "us")]
+    settle(source, target)
+    for durable in durables:
+        source.send(durable.topic, numbered(3))
+    assert [durable.attach().bodies(3) for durable in durables] == [numbered(3)] * 2
+
+
 @pytest.mark.parametrize("name", ["dials", *DUPLEX])
 def test_unsubscribing_at_activemq_ends_the_collection(members, name, topic):
     ours, apache = members[0][name], members[0]["apache"]
@@ -157,7 +170,7 @@ def test_activemq_refuses_a_wrong_password(members, queue):
     ours, apache = members[0]["dials-wrongly"], members[0]["apache"]
     apache.consumer(queue)
     ours.send(queue, numbered(3))
-    until("the refusal is logged", lambda: "password" in ours.log())
+    until("the refusal is logged", lambda: "User name [local] or password is invalid" in ours.log())
     assert ours.depth(queue) == 3
     assert not (ours.peer(apache) or {}).get("bridges")
 
@@ -166,7 +179,7 @@ def test_activemq_is_refused_with_a_wrong_password(members, queue):
     ours, apache = members[0]["accepts-wrongly"], members[0]["apache"]
     consumer = ours.consumer(queue)
     apache.send(queue, numbered(3))
-    until("the refusal is logged", lambda: 'user="bridge"' in ours.log())
+    until("the refusal is logged", lambda: 'user="local"' in ours.log())
     assert remaining(consumer, ours, queue) == []
     assert apache.consumer(queue).bodies(3) == numbered(3)
 

@@ -67,7 +67,8 @@ def test_nothing_is_lost_duplicated_or_reordered(network, request):
     sent = {destination: sender.finish() for destination, sender in senders.items()}
     quiet(east, west)
     until("the queues drain", lambda: not any(one.depth(name) for one in (east, west) for name in ("demand", "shared")))
-    assert remaining(west.consumer("/queue/static"), west, "/queue/static") == sent["/queue/static"]
+    stored = west.depth("static")
+    assert west.consumer("/queue/static").bodies(stored) == sent["/queue/static"]
     assert remaining(durable.attach(), east, durable.topic) == sent["/topic/durable"]
     assert list(dict.fromkeys(demand.deliveries)) == sent["/queue/demand"]
     assert duplicates(demand) == []

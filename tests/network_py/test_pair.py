@@ -171,7 +171,7 @@ def test_a_scheduled_message_is_delivered_once(pair, queue):
     producer = source.client()
     producer.with_receipt(producer.connection.send, queue, b"due", headers={"persistent": "true", **headers})
     assert consumer.bodies(3) == [b"due"] * 3
-    until("nothing is scheduled", lambda: not any(one.api("scheduled")["messages"] for one in pair))
+    until("nothing is scheduled", lambda: not any(one.api("scheduled")["total"] for one in pair))
     quiet(source, target)
     assert remaining(consumer, target, queue) == []
 
