@@ -14,9 +14,9 @@ from network import Network, static
 def main(path: str) -> None:
     with tempfile.TemporaryDirectory() as folder, Network(Path(folder)) as network, launch() as browser:
         hub, billing, shop, warehouse, *distant = network.brokers(["hub", "billing", "shop", "warehouse", "x", "y"])
-        hub.dial(billing, name="to-billing", duplex=True).dial(warehouse, name="to-warehouse", network_ttl=2)
-        hub.dial(static(("127.0.0.1", free_ports(1)[0])), name="to-archive")
-        shop.dial(hub, name="to-hub")
+        hub.dial(billing, name="finance", duplex=True).dial(warehouse, name="stock", network_ttl=2)
+        hub.dial(static(("127.0.0.1", free_ports(1)[0])), name="archive")
+        shop.dial(hub, name="orders")
         for broker in distant:
             warehouse.dial(broker, network_ttl=2)
         network.start()
@@ -33,7 +33,7 @@ def main(path: str) -> None:
         def has_flowed() -> bool:
             for queue, (source, _, count) in flows.items():
                 source.send(queue, [b"x"] * count)
-            return bool(hub.peer(shop) and hub.peer(shop)["received"] > 500)
+            return bool(hub.peer(shop) and hub.peer(shop)["receive_rate"] and hub.peer(shop)["received"] > 200)
 
         until("messages have flowed for a while", has_flowed)
         console = Console(browser, hub.master(), viewport={"width": 1360, "height": 960})
