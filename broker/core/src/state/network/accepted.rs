@@ -121,6 +121,9 @@ mod tests {
             accepted.accept(format!("/remote-temp-queue/{number}"), number, false);
         }
         accepted.prune((1, ""), &mut BatchEncoder::default());
-        assert_eq!(accepted.highest.keys().collect::<Vec<_>>(), ["/queue/stored"]);
+        assert_eq!(
+            accepted.highest.keys().collect::<Vec<_>>(),
+            ["/queue/stored"]
+        );
     }
 }

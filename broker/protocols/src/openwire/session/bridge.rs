@@ -15,6 +15,7 @@ use bytes::BytesMut;
 use replicamq_core::network::{Bridge, BridgeCommand, BridgeEvent, BridgeOptions, RemoteBroker};
 use replicamq_core::{Command, Receipt, Refusal};
 
+use self::demand::ClientIds;
 use super::exception::Exception;
 use super::{Answer, Failure, Fault, Session, wanted};
 use crate::openwire::{BaseCommand, BrokerId, ConsumerId, ProducerId, Structure, Throwable};
@@ -65,6 +66,7 @@ pub(super) struct Bridging {
     watcher: Option<ConsumerId>,
     advisories_sent: i64,
     advisories_unacknowledged: i32,
+    client_ids: ClientIds,
 }
 
 impl Bridging {
@@ -82,6 +84,7 @@ impl Bridging {
             watcher: None,
             advisories_sent: 0,
             advisories_unacknowledged: 0,
+            client_ids: ClientIds::default(),
         }
     }
 
@@ -151,7 +154,8 @@ impl Session {
             }
             // On a duplex bridge, ActiveMQ forwards advisories like other messages.
             Structure::Message(message) => {
-                out.commands.extend(demand::change(message).map(for_core));
+                let change = demand::change(message, &mut bridging.client_ids);
+                out.commands.extend(change.map(for_core));
             }
             Structure::MessageDispatch(dispatch) => self.take_advisory(bridging, dispatch, out),
             Structure::BrokerSubscriptionInfo(_) => {

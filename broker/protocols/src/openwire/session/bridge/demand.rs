@@ -1,14 +1,16 @@
 //! Demand as ActiveMQ's advisories, in both directions.
 
+use std::collections::BTreeMap;
+
 use bytes::BytesMut;
-use replicamq_core::network::{BridgeCommand, BridgeOptions, Demand, DemandId};
+use replicamq_core::network::{Bridge, BridgeCommand, Demand, DemandId};
 
 use super::{Bridging, for_core, path_of};
 use crate::openwire::session::Session;
 use crate::openwire::{
     BrokerId, BrokerSubscriptionInfo, ConnectionId, ConsumerId, ConsumerInfo, Destination,
-    DestinationInfo, DestinationType, Message, MessageAck, MessageDispatch, MessageId, ObjectId,
-    RemoveInfo, RemoveSubscriptionInfo, Structure, destination_of,
+    DestinationInfo, DestinationType, Message, MessageAck, MessageDispatch, MessageId, Name,
+    ObjectId, RemoveInfo, RemoveSubscriptionInfo, Structure, destination_of,
 };
 use crate::session::Outputs;
 
@@ -22,13 +24,43 @@ const STANDARD_ACK: i8 = 2;
 const ADD: i8 = 0;
 const REMOVE: i8 = 1;
 
+/// The most client ids that are remembered for one bridge, and the longest.
+const CLIENT_IDS_MAX: usize = 100_000;
+const CLIENT_ID_BYTES_MAX: usize = 1_024;
+
+/// The client ids of ActiveMQ's connections, from its connection advisories. It announces a STOMP
+/// client's durable subscription without the client id, but deletes it with that id.
+#[derive(Debug, Default)]
+pub(super) struct ClientIds(BTreeMap<Name, String>);
+
+impl ClientIds {
+    fn insert(&mut self, connection: Name, client_id: String) {
+        if self.0.len() < CLIENT_IDS_MAX
+            && connection.len().max(client_id.len()) <= CLIENT_ID_BYTES_MAX
+        {
+            self.0.insert(connection, client_id);
+        }
+    }
+
+    /// The destination stands in for an unknown client id, so that equal names do not collide.
+    fn of(&self, info: &ConsumerInfo) -> Option<String> {
+        let known = || {
+            self.0
+                .get(&info.consumer_id.as_ref()?.connection_id)
+                .cloned()
+        };
+        let stand_in = || info.destination.as_ref().map(Destination::to_string);
+        info.client_id.clone().or_else(known).or_else(stand_in)
+    }
+}
+
 impl Session {
     /// Subscribes to the remote broker's consumer advisories.
     pub(super) fn ask_for_demand(&mut self, bridging: &mut Bridging, write: &mut BytesMut) {
         let info = ConsumerInfo {
             base: bridging.next_command(false),
             consumer_id: Some(bridging.consumer()),
-            destination: Some(topic(&advisory_topics(&bridging.bridge.options))),
+            destination: Some(topic(&advisory_topics(&bridging.bridge))),
             prefetch_size: PREFETCH,
             dispatch_async: true,
             ..ConsumerInfo::default()
@@ -58,7 +90,8 @@ impl Session {
             };
             self.say(&acknowledgement, &mut out.write);
         }
-        out.commands.extend(change(message).map(for_core));
+        let change = change(message, &mut bridging.client_ids);
+        out.commands.extend(change.map(for_core));
     }
 
     /// Announces a demand, or its end, to the remote broker.
@@ -125,7 +158,8 @@ fn topic(name: &str) -> Destination {
 
 /// The consumers of temporary destinations are advised under names that their clients choose, so only a
 /// bridge without those can narrow its subscription to the included destinations.
-fn advisory_topics(options: &BridgeOptions) -> String {
+fn advisory_topics(bridge: &Bridge) -> String {
+    let options = &bridge.options;
     let included = options.included_destinations.iter();
     let mut subjects: Vec<String> = included
         .filter_map(|entry| destination_of(entry))
@@ -140,6 +174,9 @@ fn advisory_topics(options: &BridgeOptions) -> String {
             .to_vec();
     } else if subjects.is_empty() {
         subjects.push("Consumer.>".to_owned());
+    }
+    if !bridge.remote.is_replicamq {
+        subjects.push("Connection".to_owned());
     }
     let topics = subjects
         .iter()
@@ -208,13 +245,14 @@ pub(super) fn is_advisory(message: &Message) -> bool {
 }
 
 /// The change of demand that an advisory reports, if any.
-pub(super) fn change(advisory: Message) -> Option<BridgeCommand> {
+pub(super) fn change(advisory: Message, client_ids: &mut ClientIds) -> Option<BridgeCommand> {
     Some(match *advisory.data_structure? {
         Structure::ConsumerInfo(info) if !info.browser => {
+            let client_id = client_ids.of(&info);
             let origins = info.network_consumer_path.into_iter().flatten().flatten();
             BridgeCommand::Added(Demand {
                 id: match info.subscription_name {
-                    Some(name) => durable(info.client_id, name),
+                    Some(name) => durable(client_id, name),
                     None => DemandId::Consumer(info.consumer_id?.to_string()),
                 },
                 origin: origins.map(|id| id.to_string()).next(),
@@ -228,6 +266,17 @@ pub(super) fn change(advisory: Message) -> Option<BridgeCommand> {
             object_id: Some(ObjectId::Consumer(id)),
             ..
         }) => BridgeCommand::Removed(DemandId::Consumer(id.to_string())),
+        Structure::ConnectionInfo(info) => {
+            client_ids.insert(info.connection_id?.value, info.client_id?);
+            return None;
+        }
+        Structure::RemoveInfo(RemoveInfo {
+            object_id: Some(ObjectId::Connection(id)),
+            ..
+        }) => {
+            client_ids.0.remove(&id.value);
+            return None;
+        }
         Structure::RemoveSubscriptionInfo(info) => {
             BridgeCommand::Removed(durable(info.client_id, info.subscription_name?))
         }
