@@ -169,7 +169,7 @@ def test_a_replica_shows_the_network_and_releases_a_peer_after_confirmation(netw
         assert "connected" in replica.command("network", "release", "b", *confirmation).stderr
         assert "nobody" in replica.command("network", "release", "nobody", *confirmation).stderr
     strand(a, b, link, queue, 3)
-    assert problem(replica, "peer_unconfirmed") == "Broker b is disconnected and has not confirmed 3 messages."
+    assert problem(replica, "peer_unconfirmed").startswith("Broker b is disconnected and has not confirmed 3 messages.")
     assert command_json(replica, "status")["network_peers"][0]["direction"] == "disconnected"
     assert (metrics(a.master())["network_stalled_messages"], metrics(replica)) == (3, {})
     for refused in (replica.command("network", "release", "b"), answering(replica, b"\n", "network", "release", "b")):

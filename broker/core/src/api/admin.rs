@@ -264,6 +264,12 @@ pub enum Stall {
     Prepared {
         messages: usize,
     },
+    /// Messages that are assigned to another broker, which refuses them or is disconnected.
+    Bridge {
+        broker: String,
+        messages: usize,
+        refusal: Option<String>,
+    },
     ProducersBlocked {
         connections: usize,
         reason: Refusal,

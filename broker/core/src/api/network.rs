@@ -226,10 +226,12 @@ pub struct PeerStatus {
     pub consumers: u64,
     /// Its durable subscriptions for which this broker collects messages.
     pub durables: u64,
+    /// The messages that have been collected for those.
+    pub collected: u64,
     /// Demand changes that it announced, and that were announced to it.
     pub demand_received: u64,
     pub demand_sent: u64,
-    /// The destinations whose messages it refuses; at most 20.
+    /// The destinations whose messages it refuses, or that the bridge's user may not read; at most 20.
     pub blocked: Vec<BlockedDestination>,
 }
 
@@ -249,7 +251,7 @@ pub struct BridgeStatus {
 pub struct BlockedDestination {
     /// As in `queue://orders`.
     pub destination: String,
-    /// The remote broker's error text.
+    /// The text of the refusal.
     pub reason: String,
     pub messages: u64,
 }

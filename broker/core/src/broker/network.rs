@@ -97,6 +97,9 @@ impl Broker {
                 reason: "a bridge needs two brokers with different ids".to_owned(),
             });
         }
+        if bridge.receives() && !bridge.options.static_bridge {
+            self.authorize_watch(connection)?;
+        }
         let peer = self.admit_peer(connection, &bridge)?;
         let remote = &mut self.network.peers[peer];
         remote.links.insert(connection);
@@ -105,6 +108,7 @@ impl Broker {
             peer,
             filter: Filter::new(&bridge.options),
             demands: BTreeMap::new(),
+            denied: BTreeMap::new(),
             unannounced: remote.durables.keys().cloned().collect(),
             announced: None,
             logged_ms: None,

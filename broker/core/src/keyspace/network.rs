@@ -33,6 +33,9 @@ pub(crate) struct PeerRecord {
     /// The user of the bridge that forwards to it, if permission rules apply.
     #[prost(string, tag = "6")]
     pub(crate) owner: String,
+    /// Its first id, which names its proxy subscriptions; empty if it has had no other.
+    #[prost(string, tag = "7")]
+    pub(crate) first_id: String,
 }
 
 #[derive(Clone, PartialEq, Eq, prost::Message)]

@@ -1,5 +1,8 @@
 //! How the broker identifies itself to clients: its name, its id and its addresses.
 
+/// The start of every broker id that ReplicaMQ generates.
+pub(crate) const ID_PREFIX: &str = "ID:replicamq-";
+
 /// The configured part of a broker's identity.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[doc(hidden)]
@@ -18,11 +21,7 @@ impl Identity {
     pub(crate) fn new_id(&self) -> String {
         let bits = |from: u32, count: u32| self.seed >> from & ((1 << count) - 1);
         let (int, long) = (bits(0, 31), bits(31, 63));
-        format!(
-            "ID:replicamq-{int}-{long}-{}:{}",
-            bits(94, 15),
-            bits(109, 15)
-        )
+        format!("{ID_PREFIX}{int}-{long}-{}:{}", bits(94, 15), bits(109, 15))
     }
 
     /// Empty if the node has no client connector.

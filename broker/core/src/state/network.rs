@@ -29,6 +29,8 @@ pub(crate) struct Link {
     pub(crate) filter: Filter,
     /// The remote consumers and temporary destinations, by the remote broker's ids.
     pub(crate) demands: BTreeMap<DemandId, Key<RemoteDemand>>,
+    /// The demand that the bridge's user may not serve, with the reason. It is tried again after a reload.
+    pub(crate) denied: BTreeMap<DemandId, (Demand, String)>,
     /// The stored durable subscriptions that the remote broker has not announced on this bridge.
     pub(crate) unannounced: BTreeSet<DemandId>,
     /// The demand that the remote broker knows of; `None` until it asks for it.
@@ -161,6 +163,12 @@ impl Network {
     pub(crate) fn forwards_to(&self, peer: Key<Remote>) -> bool {
         let mut links = self.peers[peer].links.iter();
         links.any(|key| self.links[key].bridge.forwards())
+    }
+
+    /// Whether messages are forwarded to this peer, or kept for it.
+    pub(crate) fn serves(&self, peer: Key<Remote>) -> bool {
+        let remote = &self.peers[peer];
+        self.forwards_to(peer) || !remote.streams.is_empty() || !remote.durables.is_empty()
     }
 
     pub(crate) fn add_peer(&mut self, number: u32, record: PeerRecord) -> Key<Remote> {

@@ -51,6 +51,7 @@ pub(super) async fn release_facts(
         ("Broker ID", peer.id),
         ("Stalled messages", format::count(peer.stalled)),
         ("Durable subscriptions", format::count(peer.durables)),
+        ("Messages collected for them", format::count(peer.collected)),
     ])
 }
 

@@ -98,7 +98,7 @@ static ACTIONS: [Action; 20] = [
         .destructive().for_admins(),
     plain("transfer", "Transfer master", "Clients are disconnected and reconnect to the new master. Non-persistent messages are lost.")
         .destructive().for_admins(),
-    plain("release", "Release peer", "Stalled queue messages return to their queues, and stalled topic messages are discarded. A message that the peer did receive will then exist twice. A disconnected peer also loses its durable subscriptions here.")
+    plain("release", "Release peer", "Stalled queue messages return to their queues, and stalled topic messages are discarded. A message that the peer did receive will then exist twice. A disconnected peer also loses its durable subscriptions here, with their messages.")
         .destructive().for_admins(),
     plain("reload", "Reload configuration", "Every node reads its users, rules, policies and log level again. A node with an invalid file changes nothing.")
         .for_admins(),

@@ -78,7 +78,8 @@ fn outcome(session: &Session, end: End) -> BridgeEnd {
             explain_tls(&error)
         }
         (Some(BridgeState::Greeting), fault, end) => {
-            let cause = fault.unwrap_or_else(|| describe(&end));
+            // A fault's own text would be about frame sizes or commands.
+            let cause = fault.map_or_else(|| describe(&end), |_| "no valid greeting came".to_owned());
             format!("no OpenWire broker answers there ({cause}): check the port, and tcp:// against ssl://")
         }
         (_, Some(fault), _) => fault,

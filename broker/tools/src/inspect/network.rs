@@ -16,7 +16,7 @@ const CELL_CHARS_MAX: usize = 200;
 const RELEASE_WARNING: [&str; 3] = [
     "Stalled queue messages return to their queues, and stalled topic messages are discarded.",
     "A message that the peer did receive will then exist twice.",
-    "A disconnected peer also loses its durable subscriptions here.",
+    "A disconnected peer also loses its durable subscriptions here, with their messages.",
 ];
 
 /// Show the bridges to other brokers, or take back messages that cannot be forwarded.
@@ -114,10 +114,11 @@ fn confirm(network: &wire::NetworkStatus, broker: &str) -> anyhow::Result<String
         "broker {broker:?} is connected and has no stalled messages, so there is nothing to release"
     );
     terminal::remark(&format!(
-        "Broker {:?} has {} and {}.",
+        "Broker {:?} has {}, and {} with {}.",
         peer.name,
         counted(peer.stalled, "stalled message"),
-        counted(peer.durables, "durable subscription")
+        counted(peer.durables, "durable subscription"),
+        counted(peer.collected, "collected message")
     ));
     RELEASE_WARNING.into_iter().for_each(terminal::remark);
     ensure!(

@@ -23,12 +23,7 @@ use crate::state::transaction::Target;
 use crate::util::slab::Key;
 
 impl Broker {
-    /// Starts to announce demand on a bridge, beginning with all that exists.
-    pub(super) fn watch(
-        &mut self,
-        connection: Key<Connection>,
-        effects: &mut Vec<Effect>,
-    ) -> Result<(), Refusal> {
+    pub(super) fn authorize_watch(&self, connection: Key<Connection>) -> Result<(), Refusal> {
         let name = format!("{ADVISORIES}Consumer.>");
         let (kind, name) = (DestinationKind::Topic, name.as_str());
         if let Some(rights) = &self.clients.connections[connection].rights
@@ -37,6 +32,16 @@ impl Broker {
             let topics = url(Address { kind, name });
             return Err(denied(rights, ClientAction::Read, topics));
         }
+        Ok(())
+    }
+
+    /// Starts to announce demand on a bridge, beginning with all that exists.
+    pub(super) fn watch(
+        &mut self,
+        connection: Key<Connection>,
+        effects: &mut Vec<Effect>,
+    ) -> Result<(), Refusal> {
+        self.authorize_watch(connection)?;
         if let Some(link) = self.network.links.get_mut(&connection) {
             link.announced.get_or_insert_with(BTreeMap::new);
         }

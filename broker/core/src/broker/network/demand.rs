@@ -52,14 +52,62 @@ impl Broker {
         }
     }
 
-    fn admit_demand(&mut self, key: Key<Connection>, demand: Demand, effects: &mut Vec<Effect>) {
+    fn admit_demand(
+        &mut self,
+        key: Key<Connection>,
+        mut demand: Demand,
+        effects: &mut Vec<Effect>,
+    ) {
+        demand
+            .selector
+            .take_if(|it| it.len() > self.limits.selector_bytes_max);
         let Some(link) = self.network.links.get_mut(&key) else {
             return;
         };
         link.unannounced.remove(&demand.id);
         let destination = demand.destination.clone();
-        if let Err(refusal) = self.insert_announced(key, demand) {
+        if let Err(refusal) = self.insert_or_deny(key, demand) {
             self.note_ignored(key, (&destination, &refusal), effects);
+        }
+    }
+
+    fn insert_or_deny(&mut self, key: Key<Connection>, demand: Demand) -> Result<(), Refusal> {
+        let outcome = self.insert_announced(key, demand.clone());
+        if let Some(link) = self.network.links.get_mut(&key) {
+            link.denied.remove(&demand.id);
+            if let Err(refusal @ Refusal::Denied(_)) = &outcome
+                && link.denied.len() < self.limits.connection_subscriptions_max
+            {
+                link.denied
+                    .insert(demand.id.clone(), (demand, refusal.to_string()));
+            }
+        }
+        outcome
+    }
+
+    /// The rights of a bridge's user may have grown.
+    pub(super) fn retry_denied(&mut self, key: Key<Connection>) {
+        let link = self.network.links.get_mut(&key);
+        let denied = link.map(|link| std::mem::take(&mut link.denied));
+        for (demand, _) in denied.unwrap_or_default().into_values() {
+            // One that is still denied has been logged, and stays in the status.
+            drop(self.insert_or_deny(key, demand));
+        }
+    }
+
+    /// Puts a peer's new id at the end of the paths of its durable subscriptions.
+    pub(super) fn rename_in_paths(&mut self, peer: Key<Remote>) {
+        let remote = &self.network.peers[peer];
+        let stored = remote.durables.values();
+        let stored = stored.filter_map(|key| self.network.demands.all[*key].durable.as_ref());
+        let (id, records): (_, Vec<_>) = (
+            remote.record.id.clone(),
+            stored.map(|it| it.record.clone()).collect(),
+        );
+        for mut record in records {
+            record.path.pop();
+            record.path.push(id.clone());
+            self.put_durable_demand((peer, None), record);
         }
     }
 
@@ -94,8 +142,6 @@ impl Broker {
         }
         self.check_demand(key, &demand, &wanted)?;
         demand.path.push(link.bridge.remote.id.clone());
-        let selector_bytes_max = self.limits.selector_bytes_max;
-        demand.selector.take_if(|it| it.len() > selector_bytes_max);
         let id = demand.id.clone();
         if let DemandId::Durable { client_id, name } = id {
             let record = DurableRecord {
@@ -232,6 +278,7 @@ impl Broker {
         let Some(link) = self.network.links.get_mut(&key) else {
             return;
         };
+        link.denied.remove(id);
         let (peer, old) = (link.peer, link.demands.remove(id));
         self.network.peers[peer].counters.demand_received += 1;
         self.replace_demand(old, None);
@@ -329,7 +376,8 @@ impl Broker {
     ) -> Option<Key<RemoteDemand>> {
         let demands = &mut self.network.demands;
         let old = old.and_then(|old| demands.remove(old));
-        let mut changed: Vec<_> = (old.iter().chain(&new))
+        // The new one is announced first, so that an upstream proxy is never without a subscription.
+        let mut changed: Vec<_> = (new.iter().chain(&old))
             .map(|demand| (demand.relayed.id.clone(), demand.destinations.clone()))
             .collect();
         changed.dedup();

@@ -6,7 +6,7 @@ use prost::Message as _;
 
 use super::distant_bridges;
 use crate::api::address::DestinationKind;
-use crate::api::admin::Failure;
+use crate::api::admin::{Failure, Stall};
 use crate::api::effect::Effect;
 use crate::api::network::{
     BlockedDestination, BridgeStatus, NetworkStatus, PeerStatus, RemoteBroker,
@@ -60,6 +60,12 @@ impl Broker {
                     messages: stream.transfers.len() as u64,
                 })
             });
+        let denied = links().flat_map(|(_, link)| link.denied.values());
+        let denied = denied.map(|(demand, reason)| BlockedDestination {
+            destination: demand.destination.clone(),
+            reason: format!("on this broker, {reason}"),
+            messages: 0,
+        });
         PeerStatus {
             remote: RemoteBroker {
                 id: remote.record.id.clone(),
@@ -75,13 +81,42 @@ impl Broker {
             unconfirmed: remote.transfers.len() as u64,
             consumers: consumers.count() as u64,
             durables: remote.durables.len() as u64,
+            collected: self.collected_for(peer),
             demand_received: remote.counters.demand_received,
             demand_sent: remote.counters.demand_sent,
-            blocked: blocked.take(BLOCKED_SHOWN_MAX).collect(),
+            blocked: blocked.chain(denied).take(BLOCKED_SHOWN_MAX).collect(),
         }
     }
 
-    /// Begins a release, which is answered with its count once it is committed.
+    fn collected_for(&self, peer: Key<Remote>) -> u64 {
+        let streams = self.network.peers[peer].streams.iter();
+        let streams = streams.filter(|key| self.network.streams[**key].has_proxy);
+        let proxies = streams.filter_map(|key| self.proxy_of(*key));
+        proxies.map(|proxy| self.depth_of(proxy)).sum()
+    }
+
+    /// The bridges that have taken messages of a destination and cannot deliver them.
+    pub(in crate::broker) fn bridge_stalls(&self, target: Target) -> Vec<Stall> {
+        let network = &self.network;
+        let streams = network
+            .streams_by_destination
+            .get(&self.bridged_destination(target));
+        let streams = streams.into_iter().flatten();
+        let stalls = streams.filter_map(|(peer, key)| {
+            let stream = &network.streams[*key];
+            let refusal = stream.blocked.as_ref().map(|it| it.reason.clone());
+            let is_stalled = refusal.is_some() || stream.link.is_none();
+            (is_stalled && !stream.transfers.is_empty()).then(|| Stall::Bridge {
+                broker: network.peers[*peer].record.name.clone(),
+                messages: stream.transfers.len(),
+                refusal,
+            })
+        });
+        stalls.take(BLOCKED_SHOWN_MAX).collect()
+    }
+
+    /// Begins a release, which is answered once it is committed, with the number of messages that it
+    /// has returned or discarded.
     ///
     /// The record of the transfers accepted from the peer stays, in case the peer does return.
     pub(in crate::broker) fn release_peer(
@@ -101,7 +136,11 @@ impl Broker {
             transfers: transfers
                 .filter(|(key, _)| !is_served || network.streams[*key].is_stuck())
                 .collect(),
-            count: 0,
+            count: if is_served {
+                0
+            } else {
+                self.collected_for(peer)
+            },
         };
         if is_served && release.transfers.is_empty() {
             return Err(Failure::Conflict(format!(

@@ -10,6 +10,7 @@ use crate::api::network::TransferNumbers;
 use crate::api::refusal::Refusal;
 use crate::broker::Broker;
 use crate::broker::inbound::route::Route;
+use crate::limits::identity::ID_PREFIX;
 use crate::message::header::{ORIGINAL_DESTINATION, REPLY_TO, header};
 use crate::state::connection::Connection;
 use crate::state::discard::DiscardReason;
@@ -172,9 +173,16 @@ fn duplicate_key(link: &Link, message: &Message) -> Option<String> {
     let may_repeat = message.persistent && !bridge.remote.is_replicamq;
     let route = if message.destination.starts_with(TOPIC) {
         let may_converge = bridge.options.message_ttl != Some(1);
-        path.first().filter(|_| may_repeat || may_converge)?.clone()
+        let first = path.first().filter(|_| may_repeat || may_converge)?;
+        // STOMP clients of two ReplicaMQ brokers can choose the same id. ActiveMQ's ids are unique, and
+        // its broker id changes with each start.
+        if first.starts_with(ID_PREFIX) {
+            first.clone()
+        } else {
+            String::new()
+        }
     } else if may_repeat && path.len() < PATH_MAX {
-        path.join(" ")
+        path.len().to_string()
     } else {
         return None;
     };

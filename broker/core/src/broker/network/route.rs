@@ -296,14 +296,19 @@ impl Broker {
     /// The client id and name of the durable subscription that collects a stream's topic messages.
     fn proxy_name(&self, key: Key<Stream>) -> (String, String) {
         let stream = &self.network.streams[key];
-        let peer = &self.network.peers[stream.peer].record.id;
+        let record = &self.network.peers[stream.peer].record;
+        let peer = if record.first_id.is_empty() {
+            &record.id
+        } else {
+            &record.first_id
+        };
         (
             format!("NC_{peer}"),
             format!("NC-DS_{}", stream.destination.name),
         )
     }
 
-    fn proxy_of(&self, key: Key<Stream>) -> Option<Key<Feed>> {
+    pub(super) fn proxy_of(&self, key: Key<Stream>) -> Option<Key<Feed>> {
         let DurableKey::ToOne(feed) = *self.durables_by_name.get(&self.proxy_name(key))? else {
             return None;
         };
@@ -456,6 +461,9 @@ impl Broker {
         wanted.dedup();
         self.mark_stale(&wanted);
         self.announce_all();
+        for link in connections {
+            self.retry_denied(*link);
+        }
     }
 }
 

@@ -6,6 +6,7 @@ mod transfer;
 
 use super::access::{rules, user};
 use super::harness::*;
+use crate::admin::Response;
 use crate::keyspace::network::DURABLE_KIND;
 use crate::network::{BridgeNote, BridgeOptions};
 use crate::{Command, ConnectionId, DestinationKind, Limits, Note, Settings};
@@ -217,6 +218,63 @@ fn a_durable_subscription_collects_while_the_bridge_and_the_master_are_down() {
     net.fail_over(0);
     net.join(0, 1);
     assert_eq!(net.brokers[1].bodies(), ["a", "b"]);
+}
+
+#[test]
+fn an_activemq_that_restarts_with_a_new_id_gets_what_was_collected() {
+    for dials_first in [false, true] {
+        let mut net = Net::new(2);
+        net.is_numbered = false;
+        net.join(0, 1);
+        subscribe_durably(&mut net, 1, "/topic/t");
+        for id in ["ID:second", "ID:third"] {
+            net.fail_over(1);
+            net.fail_over(0);
+            net.brokers[1].broker.id = Some(id.to_owned());
+            net.produce(0, "/topic/t", &[id]);
+            if dials_first {
+                net.join(1, 0);
+            }
+            net.join(0, 1);
+        }
+        subscribe_durably(&mut net, 1, "/topic/t");
+        assert_eq!(net.brokers[1].bodies(), ["ID:second", "ID:third"]);
+        assert_eq!(durables(&net, 0), 1);
+    }
+}
+
+#[test]
+fn a_release_counts_the_collected_messages() {
+    let mut net = Net::new(2);
+    let link = net.join(0, 1);
+    subscribe_durably(&mut net, 1, "/topic/t");
+    net.cut(link);
+    net.produce(0, "/topic/t", &["a", "b"]);
+    assert_eq!(net.peer_of(0).collected, 2);
+    assert_eq!(net.release(0, "broker2"), Ok(Response::Count(2)));
+    assert_eq!(durables(&net, 0), 0);
+}
+
+#[test]
+fn a_denied_consumer_is_served_once_the_bridge_may_read() {
+    let limits = Limits {
+        permissions: rules(&["queue:> readers * *"]),
+        ..Limits::default()
+    };
+    let mut net = Net::of(vec![limits, Limits::default()]);
+    net.join(0, 1);
+    net.consume(1, "q");
+    net.produce(0, "q", &["a"]);
+    assert!(
+        net.peer_of(0).blocked[0]
+            .reason
+            .contains("not authorized to read")
+    );
+    let granted = Command::SetPrincipal(Some(user("readers", &[])));
+    net.brokers[0].step(ConnectionId(100), granted);
+    net.run();
+    assert_eq!(net.brokers[1].bodies(), ["a"]);
+    assert_eq!(net.peer_of(0).blocked, []);
 }
 
 #[test]

@@ -9,15 +9,20 @@ use super::Remote;
 use super::destination::Destination;
 use crate::api::network::DemandId;
 use crate::selector::Selector;
+use crate::state::body::external_bytes;
 use crate::state::connection::{Connection, Subscription};
 use crate::state::queue::feed::Feed;
 use crate::state::transaction::Acknowledged;
 use crate::util::slab::Key;
 
-/// The pause after a second refusal in a row, which doubles up to the maximum. The first retry is
-/// immediate, because a queue with active consumers is full only for a moment.
+/// The pause after a second refusal in a row, which grows by a quarter up to the maximum. The first
+/// retry is immediate, because a queue with active consumers is full only for a moment.
 const RETRY_MS_MIN: u64 = 20;
-const RETRY_MS_MAX: u64 = 500;
+const RETRY_MS_MAX: u64 = 2_000;
+
+/// A large message waits longer, up to a limit: each attempt costs the receiver a write of its body.
+const RETRY_BYTES_PER_MS: u64 = 1_000;
+const LARGE_RETRY_MS_MAX: u64 = 60_000;
 
 /// A message that the remote broker has not confirmed.
 #[derive(Debug)]
@@ -122,7 +127,7 @@ impl Stream {
     pub(crate) fn next_to_send(&self, now_ms: u64) -> Option<u64> {
         let is_paused = self.blocked.as_ref().is_some_and(|blocked| {
             // The second test ends the pause if the clock was set back.
-            blocked.retry_ms > now_ms && blocked.retry_ms - now_ms <= RETRY_MS_MAX
+            blocked.retry_ms > now_ms && blocked.retry_ms - now_ms <= LARGE_RETRY_MS_MAX
         });
         if is_paused || self.in_flight >= self.window {
             return None;
@@ -178,7 +183,11 @@ impl Stream {
         let pause_ms = match &self.blocked {
             None => 0,
             Some(blocked) if blocked.is_probing => {
-                (blocked.pause_ms * 2).clamp(RETRY_MS_MIN, RETRY_MS_MAX)
+                let first = self.transfers.values().next();
+                let bytes =
+                    first.map_or(0, |it| it.message.body.len() + external_bytes(&it.message));
+                let usual_ms = (blocked.pause_ms * 5 / 4).clamp(RETRY_MS_MIN, RETRY_MS_MAX);
+                usual_ms.max((bytes as u64 / RETRY_BYTES_PER_MS).min(LARGE_RETRY_MS_MAX))
             }
             Some(_) => return,
         };

@@ -89,6 +89,7 @@ fn peer(status: PeerStatus) -> wire::NetworkPeer {
         is_releasable: stalled > 0 || !is_served && status.durables > 0,
         consumers: status.consumers,
         durables: status.durables,
+        collected: status.collected,
         demand_received: status.demand_received,
         demand_sent: status.demand_sent,
         forward_rate: 0.0,

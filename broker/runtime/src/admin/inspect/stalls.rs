@@ -145,6 +145,22 @@ fn describe(status: &wire::DestinationStatus, stall: &Stall) -> wire::Problem {
             format!("Prepared XA transactions hold {}.", messages(*count)),
             "Let the transaction manager recover them, or commit or roll them back with `replicamq transactions`.",
         ),
+        Stall::Bridge {
+            broker,
+            messages: count,
+            refusal,
+        } => (
+            "bridge_stalled",
+            "warning",
+            format!(
+                "Broker {broker:?} has {} assigned to it, and {}.",
+                messages(*count),
+                (refusal.as_ref()).map_or("is disconnected".to_owned(), |it| format!(
+                    "refuses them: {it}"
+                ))
+            ),
+            "They do not count in the depth, and a purge leaves them. See `replicamq network list`.",
+        ),
         Stall::ProducersBlocked {
             connections,
             reason,

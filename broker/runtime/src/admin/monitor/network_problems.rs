@@ -42,12 +42,12 @@ pub(in crate::admin) fn network_problems(network: &NetworkStatus) -> Vec<Problem
         warnings(
             "bridge_blocked",
             peers().filter_map(blocked),
-            "On that broker, consume from the destination or let the bridge's user write to it. The messages are sent again until it accepts them or you take them back with `replicamq network release`.",
+            "Remove the cause that the reason names. The messages are sent again until it accepts them or you take them back with `replicamq network release`.",
         ),
         warnings(
             "peer_unconfirmed",
             peers().filter_map(unconfirmed),
-            "They are forwarded when it reconnects. If it will never return, take them back with `replicamq network release`.",
+            "They are forwarded when it reconnects. If it will never return, or has returned with another id, run `replicamq network release`.",
         ),
     ]
     .concat()
@@ -100,7 +100,7 @@ fn blocked(peer: &NetworkPeer) -> Option<String> {
         count => format!(" and {count} more"),
     };
     Some(format!(
-        "Broker {} refuses messages for {}{others}: {}.",
+        "Broker {} does not get the messages for {}{others}: {}.",
         name(&peer.name),
         name(&first.destination),
         reason(&first.reason)
@@ -108,15 +108,16 @@ fn blocked(peer: &NetworkPeer) -> Option<String> {
 }
 
 fn unconfirmed(peer: &NetworkPeer) -> Option<String> {
-    let messages = match peer.stalled {
+    let messages = match peer.stalled + peer.collected {
         _ if matches!(&*peer.direction, "outbound" | "both") => return None,
         0 => return None,
         1 => "1 message".to_owned(),
         count => format!("{count} messages"),
     };
     Some(format!(
-        "Broker {} is disconnected and has not confirmed {messages}.",
-        name(&peer.name)
+        "Broker {} is disconnected and has not confirmed {messages}. Its id is {}.",
+        name(&peer.name),
+        name(&peer.id)
     ))
 }
 

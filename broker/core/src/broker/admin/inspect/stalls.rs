@@ -19,6 +19,7 @@ impl Broker {
     pub fn stalls(&self, destination: &Destination) -> Result<Vec<Stall>, Failure> {
         let target = self.existing(destination)?;
         let mut stalls = Vec::from_iter(self.producer_stall(target));
+        stalls.extend(self.bridge_stalls(target));
         match target {
             Target::Queue(key) => {
                 let feed = &self.feeds[key];
@@ -77,6 +78,13 @@ impl Broker {
         let all = feed.consumers.iter().copied();
         let selecting: Vec<_> = all.filter(|key| self.may_select(feed, *key)).collect();
         if selecting.iter().any(|key| self.head(*key).can_take()) {
+            return None;
+        }
+        let is_blocked_bridge = |key: &Key<Subscription>| {
+            let stream = self.clients.subscriptions[*key].stream;
+            stream.is_some_and(|stream| self.network.streams[stream].blocked.is_some())
+        };
+        if !selecting.is_empty() && selecting.iter().all(is_blocked_bridge) {
             return None;
         }
         let consumers = selecting.len();

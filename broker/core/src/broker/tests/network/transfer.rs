@@ -4,7 +4,7 @@ use proptest::prelude::*;
 
 use super::NOTHING;
 use super::net::Net;
-use crate::admin::{Failure, Response};
+use crate::admin::{Destination, Failure, Response, Stall};
 use crate::broker::tests::harness::*;
 use crate::keyspace::network::{ACCEPTED_KIND, TRANSFER_KIND};
 use crate::{DestinationKind, Limits, Pattern, Policies, Rule, Settings};
@@ -124,6 +124,15 @@ fn a_full_queue_holds_back_only_itself_and_keeps_its_order() {
         net.brokers[0].depth("full") >= 4,
         "only one window is assigned"
     );
+    let (kind, name) = (DestinationKind::Queue, "full".to_owned());
+    let stalls = net.brokers[0].broker.stalls(&Destination { kind, name });
+    assert!(matches!(
+        stalls.unwrap()[..],
+        [Stall::Bridge {
+            refusal: Some(_),
+            ..
+        }]
+    ));
     net.consume(1, "full");
     let mut received = Vec::new();
     for _ in 0..20 {
@@ -135,6 +144,20 @@ fn a_full_queue_holds_back_only_itself_and_keeps_its_order() {
     }
     assert_eq!(received, sent);
     assert_eq!(net.brokers[0].notes.len(), 1);
+}
+
+#[test]
+fn a_large_message_is_retried_less_often() {
+    for (bytes, attempts) in [(10, 10), (5_000_000, 2)] {
+        let mut net = Net::of(vec![Limits::default(), small_queue()]);
+        forward_always(&mut net);
+        net.produce(0, "full", &["a", "b", &"c".repeat(bytes)]);
+        let before = net.brokers[1].refusals.len();
+        for _ in 0..10 {
+            net.tick(1_000);
+        }
+        assert_eq!(net.brokers[1].refusals.len() - before, attempts);
+    }
 }
 
 #[test]
