@@ -69,7 +69,7 @@ def test_a_masterslave_list_passes_a_silent_address_and_keeps_one_bridge(network
         a.start()
         settle(a, b)
         c.start()
-        until("c has been asked whether it is b's new master", lambda: lines(c, "client disconnected") + lines(c, "a connection"))
+        until("c has been probed", lambda: lines(c, "client disconnected") + lines(c, "a connection"))
         assert [(one["address"], one["state"]) for one in entries(a)] == [(url(b), "connected")]
         assert not lines(a, "cannot connect")
         b.kill()

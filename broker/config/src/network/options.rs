@@ -3,7 +3,7 @@
 use std::fmt;
 use std::ops::RangeInclusive;
 
-use crate::text::split_option;
+use crate::text::{lookalike, split_option};
 use crate::value::{Factor, closest};
 
 const INITIAL_DELAY: &str = "initialReconnectDelay";
@@ -119,13 +119,17 @@ fn check_implied(name: &str, value: &str, known: &[&str]) -> Result<(), String> 
 
 /// Removes the spaces and angle brackets around a URI. Refuses credentials without quoting them.
 pub(super) fn unwrap_uri(text: &str) -> Result<&str, String> {
-    if text.contains('@') || text.to_ascii_lowercase().contains("password") {
+    let (_, options) = text.split_once('?').unwrap_or_default();
+    if text.contains('@') || options.to_ascii_lowercase().contains("password") {
         return Err(
             "a network URI must not contain credentials: set user and password in the [[network]] table"
                 .to_owned(),
         );
     }
     let text = crate::trim_text(text);
+    if let Some((name, hint)) = text.chars().find_map(lookalike) {
+        return Err(format!("the URI contains {name}: {hint}"));
+    }
     let inner = text.strip_prefix('<').and_then(|it| it.strip_suffix('>'));
     Ok(inner.unwrap_or(text).trim())
 }

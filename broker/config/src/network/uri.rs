@@ -55,6 +55,11 @@ impl From<Endpoint> for Target {
 pub(super) fn openwire_endpoint(text: &str) -> Result<Endpoint, String> {
     let text = text.trim().trim_end_matches('/');
     let (scheme, authority) = text.split_once("://").unwrap_or(("tcp", text));
+    if authority.contains('/') {
+        return Err(format!(
+            "`{text}` is not one address: use the form tcp://broker-b:61616, with commas between addresses"
+        ));
+    }
     let scheme = scheme.trim().to_ascii_lowercase();
     let known = format!("{scheme}://host:1").parse::<Endpoint>();
     if scheme.starts_with("stomp") || !known.is_ok_and(|known| !known.transport.is_web()) {
