@@ -36,7 +36,7 @@ def test_a_login_goes_only_to_allowed_or_verified_addresses(multicast_network, t
     secure = multicast_network.broker("secure", announcing + keys)
     named = multicast_network.broker("named", f'{announcing}advertise_openwire = "tcp://localhost:0"')
     a = multicast_network.broker("a", announcing)
-    a.dial(MULTICAST, name="nobody", **LOGIN)
+    a.dial(f"{MULTICAST}?networkInterface=near", name="nobody", **LOGIN)
     a.dial(MULTICAST, name="tls", tls_ca=f"{tmp_path}/ca.pem", **LOGIN)
     a.dial(MULTICAST, name="block", allowed_addresses=["127.0.0.0/8"], **LOGIN)
     a.dial(MULTICAST, name="host", allowed_addresses=["localhost"], **LOGIN)
