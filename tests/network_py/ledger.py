@@ -15,6 +15,7 @@ from stomp_failover import Producer, close, connect
 
 # Limits a producer to about 200 messages a second.
 SEND_INTERVAL_SECONDS = 0.005
+LEAD_MAX = 100
 
 
 class Worker:
@@ -41,14 +42,21 @@ class Worker:
 
 
 class Sender:
-    """Sends numbered messages. A resend keeps its `message-id`, so the sender's own broker stores it once."""
+    """Sends numbered messages. A resend keeps its `message-id`, so the sender's own broker stores it once.
 
-    def __init__(self, member: Member, destination: str) -> None:
+    With a `receiver`, it stays at most `LEAD_MAX` messages ahead of it.
+    """
+
+    def __init__(self, member: Member, destination: str, receiver: "Receiver | None" = None) -> None:
+        self.receiver = receiver
         self.producer = Producer(static(*member.stomp_addresses(), scheme="failover"), destination)
         self.count = 0
         self.worker = Worker(self.send)
 
     def send(self) -> None:
+        if self.receiver and self.count - len(self.receiver.deliveries) >= LEAD_MAX:
+            self.producer.flush()
+            return
         self.count += 1
         number = f"{self.count:06d}"
         self.producer.send(f"{self.producer.destination}-{number}", number.encode())

@@ -6,7 +6,7 @@ import pytest
 
 import scenarios
 from brokers import until
-from ledger import Receiver, Sender, missing
+from ledger import LEAD_MAX, Receiver, Sender, missing
 from network import settle, table
 from traffic import Durable, numbered, remaining, take_and_leave
 
@@ -194,13 +194,13 @@ def test_nothing_is_lost_when_either_end_is_killed(network, dialer):
     network.start()
     routes = {"/queue/out": (group, apache), "/queue/in": (apache, group)}
     receivers = {queue: network.enter_context(closing(Receiver(to, queue))) for queue, (_, to) in routes.items()}
-    senders = {queue: Sender(source, queue) for queue, (source, _) in routes.items()}
+    senders = {queue: Sender(source, queue, receivers[queue]) for queue, (source, _) in routes.items()}
     for sender in senders.values():
         network.callback(sender.worker.stopping.set)
     for fault in (lambda: None, group.fail_over, lambda: (apache.stop(), apache.start())):
         fault()
         for receiver in receivers.values():
-            receiver.progress(100)
+            receiver.progress(LEAD_MAX + 20)
     for queue, sender in senders.items():
         sent = sender.finish()
         until(f"every message of {queue} arrives", lambda sent=sent, queue=queue: not missing(sent, receivers[queue]))
