@@ -204,3 +204,24 @@ def test_nothing_is_lost_when_either_end_is_killed(network, dialer):
     for queue, sender in senders.items():
         sent = sender.finish()
         until(f"every message of {queue} arrives", lambda sent=sent, queue=queue: not missing(sent, receivers[queue]))
+
+
+def test_a_restarted_activemq_gets_the_collected_messages_and_applies_selectors(network, topic, queue):
+    """ActiveMQ has a new broker id after the restart. Without conduits, it forwards only selected messages."""
+    ours, apache = network.broker("ours"), network.activemq("apache")
+    ours.dial(apache, duplex=True, conduit_subscriptions=False)
+    network.start()
+    settle(ours, apache)
+    durable = Durable(apache, topic)
+    settle(ours, apache)
+    apache.stop()
+    ours.bridged(apache, 0)
+    ours.send(topic, numbered(10))
+    apache.start()
+    assert durable.attach().bodies(10) == numbered(10)
+    assert [peer["durables"] for peer in ours.api("network")["peers"]] == [1]
+
+    for colour in ("red", "blue"):
+        apache.send(queue, [colour.encode()], colour=colour)
+    assert ours.consumer(queue, selector="colour = 'blue'").bodies(1) == [b"blue"]
+    assert apache.consumer(queue).bodies(1) == [b"red"]
