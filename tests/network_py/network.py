@@ -312,6 +312,13 @@ class Network(ExitStack):
         super().__init__()
         self.folder = folder
         self.members: list[Member] = []
+        self.callback(self.delete_stores)
+
+    def delete_stores(self) -> None:
+        """Stores preallocate their files, and the suite starts hundreds. Logs and configurations stay."""
+        for member in self.members:
+            for store in (self.folder / member.name).glob("data*"):
+                shutil.rmtree(store)
 
     def add(self, member: M) -> M:
         self.members.append(member)
