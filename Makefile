@@ -252,7 +252,7 @@ figures-jms: deps dist ## the JMS figures of docs/benchmarks.md (twenty minutes)
 	@REPLICAMQ_BIN=$(DIST_BIN) $(PYTHON) tests/jms/figures
 
 .PHONY: figures-network
-figures-network: deps dist ## the figures of docs/benchmarks.md for networks of brokers (five minutes; needs the package activemq)
+figures-network: deps dist ## the figures of docs/benchmarks.md for networks of brokers (needs the package activemq)
 	@REPLICAMQ_BIN=$(DIST_BIN) $(PYTHON) tests/benchmarks/network
 
 .PHONY: drill
