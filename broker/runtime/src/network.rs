@@ -38,7 +38,7 @@ pub(crate) struct Connectors {
     tasks: JoinSet<()>,
 }
 
-/// What the routes of one running connector share.
+/// The state shared by the routes of one running connector.
 struct Connector {
     config: NetworkConnector,
     settings: Settings,

@@ -151,7 +151,7 @@ fn invalid(text: &str, reason: &'static str) -> Refusal {
 }
 
 /// A refusal quotes the address; a client's megabyte is not quoted back.
-fn shortened(text: &str) -> String {
+pub(crate) fn shortened(text: &str) -> String {
     text.chars().take(200).collect()
 }
 

@@ -180,7 +180,7 @@ impl BridgeCommand {
     }
 }
 
-/// What a bridge's session has to pass on to the remote broker.
+/// An event that a bridge's session sends to the remote broker.
 #[derive(Debug, Clone, PartialEq)]
 pub enum BridgeEvent {
     Added(Demand),

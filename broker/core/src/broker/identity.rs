@@ -4,6 +4,7 @@ use replicamq_proto::store::v1::Header;
 
 use crate::broker::Broker;
 use crate::keyspace::identity;
+use crate::limits::identity::ID_PREFIX;
 
 impl Broker {
     /// The id in the store. `None` only if the store has none and the limits have no identity.
@@ -29,8 +30,8 @@ impl Broker {
     pub(super) fn unique_id(&self, number: u64) -> String {
         let epoch = self.epoch;
         match self.broker_id().and_then(|id| id.split('-').nth(1)) {
-            Some(broker) => format!("ID:replicamq-{broker}-{epoch}-{number}"),
-            None => format!("ID:replicamq-{epoch}-{number}"),
+            Some(broker) => format!("{ID_PREFIX}{broker}-{epoch}-{number}"),
+            None => format!("{ID_PREFIX}{epoch}-{number}"),
         }
     }
 

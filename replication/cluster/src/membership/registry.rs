@@ -22,7 +22,7 @@ const RETRY_AFTER: Duration = Duration::from_millis(500);
 #[derive(Debug)]
 pub struct Registry(KeeperAccess);
 
-/// What a registry does in its session.
+/// A registry's task in its ZooKeeper session.
 #[derive(Clone, Copy)]
 enum Job<'a> {
     Publish(&'a str),

@@ -3,7 +3,7 @@
 use crate::bridges::Network;
 use crate::bridges::endpoint::Host;
 
-/// What can go wrong with a link.
+/// A fault injected into a link.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LinkFault {
     /// Each direction ends at a random byte, and both ends get a reset.

@@ -1,4 +1,4 @@
-//! What a seed means for a network: its groups and connectors, and the clients of each group.
+//! Derives a network from a seed: its groups and connectors, and the clients of each group.
 //!
 //! Clients are placed so that every message can reach a consumer that stays until the end. A
 //! message that is left over is therefore always a defect of the broker.

@@ -23,7 +23,7 @@ const NAME: &str = "custody";
 /// The first byte of a transfer's key.
 const TRANSFER: u8 = b'o';
 
-/// What a network's configuration promises.
+/// The guarantees of a network's configuration.
 #[derive(Debug, Clone)]
 pub struct Rules {
     /// The message TTL. With one, a message never returns to a group either.
@@ -87,7 +87,7 @@ pub struct Custody {
     trails: Vec<Trail>,
     /// The last first delivery of each stream.
     order: BTreeMap<Stream, usize>,
-    /// What it has seen bridges do.
+    /// Counts of the observed bridge activity.
     pub figures: BridgeFigures,
 }
 
@@ -346,7 +346,7 @@ impl Custody {
     }
 }
 
-/// What one log entry does to queue messages.
+/// The changes to queue messages in one log entry.
 #[derive(Debug, Default)]
 struct Entry {
     dequeued: Vec<usize>,

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::demand::destinations;
+use super::demand::{destinations, is_in_reach, local};
 use crate::api::address::{ADVISORIES, Address, DestinationKind};
 use crate::api::audit::ClientAction;
 use crate::api::effect::Effect;
@@ -273,17 +273,6 @@ impl Broker {
     }
 }
 
-fn local(id: DemandId, destination: String) -> Demand {
-    Demand {
-        id,
-        origin: None,
-        destination,
-        selector: None,
-        priority: 0,
-        path: Vec::new(),
-    }
-}
-
 fn durable_id((client_id, name): &(String, String)) -> DemandId {
     DemandId::Durable {
         client_id: client_id.clone(),
@@ -305,7 +294,7 @@ fn passes(link: &Link, rights: Option<&Rights>, demand: &Demand) -> bool {
             && rights.is_none_or(|rights| rights.has(Right::Read, Address { kind, name }))
     };
     !demand.path.contains(&remote.id)
-        && (options.consumer_ttl).is_none_or(|ttl| demand.path.len() < ttl as usize)
+        && is_in_reach(demand, options)
         && destinations(&demand.destination, usize::MAX).is_ok_and(|all| all.iter().any(is_wanted))
 }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use prost::Message as _;
 
 use super::{is_news, note};
-use crate::api::address::{Address, DestinationKind};
+use crate::api::address::{Address, DestinationKind, shortened};
 use crate::api::effect::Effect;
 use crate::api::network::{BridgeNote, BridgeOptions, Demand, DemandId};
 use crate::api::refusal::Refusal;
@@ -35,6 +35,23 @@ pub(super) fn destinations(text: &str, name_bytes_max: usize) -> Result<Vec<Dest
     Ok(addresses.map(|one| Destination::new(one, false)).collect())
 }
 
+/// A demand that has crossed no bridge, without a selector or a priority.
+pub(super) fn local(id: DemandId, destination: String) -> Demand {
+    Demand {
+        id,
+        origin: None,
+        destination,
+        selector: None,
+        priority: 0,
+        path: Vec::new(),
+    }
+}
+
+/// Whether a bridge's consumer TTL lets a demand cross it.
+pub(super) fn is_in_reach(demand: &Demand, options: &BridgeOptions) -> bool {
+    (options.consumer_ttl).is_none_or(|ttl| demand.path.len() < ttl as usize)
+}
+
 impl Broker {
     pub(super) fn add_demand(
         &mut self,
@@ -44,10 +61,8 @@ impl Broker {
     ) {
         let link = &self.network.links[&key];
         self.network.peers[link.peer].counters.demand_received += 1;
-        let hops = demand.path.len();
-        let is_in_reach = (link.bridge.options.consumer_ttl).is_none_or(|ttl| hops < ttl as usize);
         let has_looped = (demand.path.iter()).any(|id| Some(id.as_str()) == self.broker_id());
-        if is_in_reach && !has_looped {
+        if is_in_reach(&demand, &link.bridge.options) && !has_looped {
             self.admit_demand(key, demand, effects);
         }
     }
@@ -122,7 +137,7 @@ impl Broker {
         {
             effects.push(note(BridgeNote::DemandIgnored {
                 broker: link.bridge.remote.name.clone(),
-                destination: destination.chars().take(200).collect(),
+                destination: shortened(destination),
                 reason: refusal.to_string(),
             }));
         }
@@ -252,12 +267,9 @@ impl Broker {
         let mut wanted = destinations(&record.destination, usize::MAX).unwrap_or_default();
         wanted.retain(|it| it.kind == DestinationKind::Topic && !it.is_temporary);
         let demand = Demand {
-            id: id.clone(),
-            origin: None,
-            destination: record.destination.clone(),
             selector: record.selector.clone(),
-            priority: 0,
             path: record.path.clone(),
+            ..local(id.clone(), record.destination.clone())
         };
         let demand = RemoteDemand {
             durable: Some(Box::new(StoredDemand {
@@ -340,15 +352,8 @@ impl Broker {
             }
         }
         for destination in options.static_destinations {
-            let demand = Demand {
-                id: DemandId::Consumer(format!("static:{destination}:1:1")),
-                origin: None,
-                destination,
-                selector: None,
-                priority: 0,
-                path: Vec::new(),
-            };
-            self.admit_demand(key, demand, effects);
+            let id = DemandId::Consumer(format!("static:{destination}:1:1"));
+            self.admit_demand(key, local(id, destination), effects);
         }
     }
 

@@ -1,4 +1,4 @@
-//! What operators see of the network, and how they take back the messages of a peer that is gone.
+//! Reports the network's status, and takes back the messages of a peer that is gone.
 
 use std::sync::Arc;
 

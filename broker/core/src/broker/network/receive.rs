@@ -98,6 +98,7 @@ impl Broker {
             && let Some(address) = header(&message, REPLY_TO)
         {
             self.expect_replies(address);
+            // Clients refuse to send to a temporary destination before they have had its advisory.
             self.publish_advisories(effects);
         }
         let send = Command::Send(Box::new(Send {

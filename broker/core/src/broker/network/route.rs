@@ -33,7 +33,7 @@ use crate::util::slab::Key;
 /// ActiveMQ's priority for a consumer one bridge away, with `decreaseNetworkConsumerPriority`.
 const DECREASED_PRIORITY: i64 = -5;
 
-/// What one peer wants from one destination.
+/// One peer's demand for one destination.
 #[derive(Debug, Default)]
 struct Plan<'a> {
     /// The demands that a bridge can serve now, each with that bridge.

@@ -42,7 +42,6 @@ impl Broker {
         if is_new && self.parse(&destination.name).is_ok() {
             self.linger(destination.clone());
             self.mirror_temporary(&destination);
-            // Clients refuse to send to a temporary destination before they have had its advisory.
             self.network.stale.insert(destination);
         }
     }

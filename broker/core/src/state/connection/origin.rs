@@ -9,6 +9,7 @@ use replicamq_proto::store::v1::{Header, Message};
 
 use crate::api::ids::ConnectionId;
 use crate::compatibility::Compatibility;
+use crate::limits::identity::ID_PREFIX;
 use crate::message::view::{MessageView, StoredFormat};
 use crate::state::connection::Connection;
 
@@ -77,6 +78,6 @@ impl Connection {
 /// that other connections use.
 pub(crate) fn own_temporary(address: &str) -> Option<(&str, &str)> {
     let (kind, unique) = address.strip_prefix("/remote-temp-")?.split_once('/')?;
-    let (_, name) = unique.strip_prefix("ID:replicamq-")?.split_once(':')?;
+    let (_, name) = unique.strip_prefix(ID_PREFIX)?.split_once(':')?;
     Some((kind, name))
 }

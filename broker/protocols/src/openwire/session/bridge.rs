@@ -24,7 +24,7 @@ use crate::session::{Login, Outputs};
 /// The remote broker's error text is cut to this length.
 const ERROR_CHARACTERS_MAX: usize = 500;
 
-/// What the dialing end of a bridge needs.
+/// The settings of a bridge's dialing end.
 #[derive(Debug, Clone)]
 pub struct Dial {
     pub options: BridgeOptions,

@@ -105,7 +105,7 @@ impl Net {
         self.links.len() - 1
     }
 
-    /// Whatever is on its way is lost.
+    /// Messages in flight are lost.
     pub(super) fn cut(&mut self, link: usize) {
         let link = &mut self.links[link];
         link.is_up = false;
@@ -162,7 +162,7 @@ impl Net {
         own.answered.remove(&1).unwrap()
     }
 
-    /// What a broker knows of its first peer.
+    /// The status of a broker's first peer.
     pub(super) fn peer_of(&self, broker: usize) -> PeerStatus {
         self.brokers[broker].broker.network_status().peers.remove(0)
     }

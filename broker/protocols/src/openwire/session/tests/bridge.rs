@@ -67,7 +67,7 @@ impl Pair {
         }
     }
 
-    /// What the other core hears of an event.
+    /// The command that the other core receives for an event.
     fn pass(&mut self, from: usize, event: BridgeEvent) -> BridgeCommand {
         self.heard = Default::default();
         self.ends[from].effect(&Effect::Bridge {
