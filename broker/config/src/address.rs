@@ -314,7 +314,7 @@ reads_like_a_flag!(
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeName(pub String);
 
-const NODE_NAME_BYTES_MAX: usize = 64;
+pub(super) const NODE_NAME_BYTES_MAX: usize = 64;
 
 impl FromStr for NodeName {
     type Err = String;

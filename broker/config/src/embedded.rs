@@ -34,7 +34,13 @@ impl Embedded {
             keys = keys.or(file::read(path, &mut origins)?);
         }
         // The default directory belongs to `replicamq serve`.
-        if keys.directory.is_none() && keys.store != Some(StoreKind::Memory) {
+        let is_replicated = keys.store.unwrap_or_default() == StoreKind::Replicated;
+        if keys.directory.is_none() && keys.sql_journal == Some(true) {
+            let problem = "sql_journal = true needs a directory for the journal";
+            return Err(Refusal::new("builder".to_owned(), problem.to_owned())
+                .cure("set the directory key"));
+        }
+        if keys.directory.is_none() && is_replicated {
             let problem = "the broker has neither a data directory nor the memory store";
             return Err(Refusal::new("builder".to_owned(), problem.to_owned())
                 .cure("call directory(path) to keep messages on disk, or memory()"));

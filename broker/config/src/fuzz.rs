@@ -88,6 +88,7 @@ fn load(mut keys: Keys, origins: Origins) -> Result<Loaded, Refusal> {
     let files = [
         &mut keys.security_token_file,
         &mut keys.secondary_token_file,
+        &mut keys.sql_password_file,
         &mut keys.zk_password_file,
         &mut keys.zk_sasl_password_file,
     ];

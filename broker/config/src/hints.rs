@@ -4,15 +4,17 @@ use super::keys::KEYS;
 use super::text::lookalike;
 
 /// ActiveMQ's attributes and options whose key is not the same name in snake case.
-const ACTIVEMQ_KEYS: [(&str, &str); 26] = [
+const ACTIVEMQ_KEYS: [(&str, &str); 30] = [
     ("anonymousAccessAllowed", "anonymous_access"),
     ("brokerName", "broker_name"),
     ("connectionTimeout", "connect_timeout"),
     ("connectionURL", "ldap_url"),
     ("connectionUsername", "ldap_bind_dn"),
+    ("createTablesOnStartup", "sql_create_tables"),
     ("dataDirectory", "directory"),
     ("expandRolesMatching", "ldap_nested_group_filter"),
     ("hbGracePeriodMultiplier", "heart_beat_grace"),
+    ("jdbcUrl", "sql_url"),
     ("logSize", "log_segment_bytes"),
     ("maxFrameSize", "frame_bytes_max"),
     ("maximumConnections", "connections_max"),
@@ -24,9 +26,11 @@ const ACTIVEMQ_KEYS: [(&str, &str); 26] = [
     ("roleName", "ldap_group_attribute"),
     ("roleSearchMatching", "ldap_group_filter"),
     ("storeUsage", "store_bytes_max"),
+    ("tablePrefix", "sql_table_prefix"),
     ("tempUsage", "temp_bytes_max"),
     ("transportConnector", "openwire"),
     ("transportConnectors", "openwire"),
+    ("useJournal", "sql_journal"),
     ("userBase", "ldap_user_base"),
     ("userRoleName", "ldap_user_group_attribute"),
     ("userSearchMatching", "ldap_user_filter"),

@@ -15,6 +15,7 @@ use super::endpoint::{Endpoint, List};
 use super::links::TlsMode;
 use super::network::DiscoveryUri;
 use super::policy::Table;
+use super::sql::{SqlUrl, TablePrefix};
 use super::store::StoreKind;
 use super::value::{Bytes, Factor, Interval, LogFormat, Secret, Share, SyncMode};
 
@@ -66,13 +67,13 @@ keys! {
     "Node" {
         /// Host name or IP address at which other nodes and clients reach this machine [default: the machine's host name]
         hostname: HostName, "REPLICAMQ_HOSTNAME", "NAME";
-        /// Name of this node in the cluster; it is recorded in the data directory and cannot be changed later [default: the hostname; a standalone broker keeps the name that its directory records]
+        /// Name of this node in the cluster; it is recorded in the data directory and cannot be changed later [default: the hostname, or HOSTNAME-PORT with the first client port for the shared and sql stores; a standalone broker keeps the name that its directory records]
         node: NodeName, "REPLICAMQ_NODE", "NAME";
-        /// Name of the broker, which clients see; use the same value on every node [default: zk_path with dots for slashes, or the node name without zk_address]
+        /// Name of the broker, which clients see; use the same value on every node [default: zk_path with dots for slashes, the last component of shared_directory, the name of the SQL database, or else the node name]
         broker_name: BrokerName, "REPLICAMQ_BROKER_NAME", "NAME";
-        /// Where messages are kept: replicated (in the data directory, and on the other nodes of a cluster) or memory (no files; everything is lost when the broker stops) [default: replicated]
+        /// Where messages are kept: replicated (in the data directory, and on the other nodes of a cluster), memory (no files; everything is lost when the broker stops), shared (in shared_directory) or sql (in the database at sql_url) [default: replicated]
         store: StoreKind, "REPLICAMQ_STORE", "KIND";
-        /// Data directory, created if it is missing; ~ and environment variables are expanded [default: replicamq/NODE, or replicamq/standalone without zk_address, in $XDG_DATA_HOME or ~/.local/share]
+        /// Data directory of the replicated store or the SQL journal, created if it is missing; ~ and environment variables are expanded [default: replicamq/NODE, replicamq/standalone without zk_address, or replicamq/sql-journal, in $XDG_DATA_HOME or ~/.local/share]
         directory: PathBuf, "REPLICAMQ_DIRECTORY", "DIR";
         /// Log filter: a level (off, error, warn, info, debug or trace), target=level pairs, or both, comma-separated [default: info,zookeeper_client=error]
         log: String, "REPLICAMQ_LOG", "FILTER";
@@ -92,7 +93,7 @@ keys! {
         admin: Connector, "REPLICAMQ_ADMIN", "URI";
         /// Addresses advertised to OpenWire clients, one for each address in openwire and in the same order [default: openwire, with hostname in place of 0.0.0.0]
         advertise_openwire: List<Endpoint>, "REPLICAMQ_ADVERTISE_OPENWIRE", "URI,…";
-        /// Whether OpenWire clients that use a failover: URI are sent the advertised addresses of all nodes: true or false [default: true in a cluster]
+        /// Whether OpenWire clients that use a failover: URI are sent the advertised addresses of all nodes: true or false [default: true in a cluster and for brokers that share a directory or database]
         update_cluster_clients: bool, "REPLICAMQ_UPDATE_CLUSTER_CLIENTS", "BOOL";
         /// Where the master announces its first OpenWire address to other brokers and to clients: multicast://GROUP or zookeeper:/PATH
         discovery_uri: DiscoveryUri, "REPLICAMQ_DISCOVERY_URI", "URI";
@@ -224,10 +225,32 @@ keys! {
         secondary_token_file: PathBuf, "REPLICAMQ_SECONDARY_TOKEN_FILE", "FILE";
         /// Maximum interval between heartbeats from the master to the replicas; must be shorter than lease [default: 50ms]
         heartbeat: Interval, "REPLICAMQ_HEARTBEAT", "TIME";
-        /// Time without contact with a quorum after which the master stops serving clients; must be shorter than suspicion [default: 500ms]
+        /// Time without contact with a quorum after which the master stops serving clients; must be shorter than suspicion; for the shared and sql stores, the time without a renewal of the lock, 500ms to 1h [default: 500ms; 5s for shared, 1500ms for sql]
         lease: Interval, "REPLICAMQ_LEASE", "TIME";
         /// Time without contact with the master after which a replica allows a new election; must be longer than lease [default: 800ms]
         suspicion: Interval, "REPLICAMQ_SUSPICION", "TIME";
+    }
+    "Shared directory and SQL database" {
+        /// Directory that all brokers mount, for store = shared; the broker that holds its lock is master
+        shared_directory: PathBuf, "REPLICAMQ_SHARED_DIRECTORY", "DIR";
+        /// Database for store = sql, as postgres://HOST:PORT/NAME, mysql://HOST:PORT/NAME or a JDBC URL; several hosts are tried in order, and the sslmode option selects TLS
+        sql_url: SqlUrl, "REPLICAMQ_SQL_URL", "URL";
+        /// User name for the database [default: the user in sql_url]
+        sql_user: String, "REPLICAMQ_SQL_USER", "NAME";
+        /// Password of sql_user [default: the password in sql_url]
+        sql_password: Secret, "REPLICAMQ_SQL_PASSWORD", "SECRET";
+        /// File containing the password of sql_user, as an alternative to sql_password
+        sql_password_file: PathBuf, "REPLICAMQ_SQL_PASSWORD_FILE", "FILE";
+        /// PEM file with the CA certificates used to verify the database server; it implies sslmode=verify-full unless sql_url sets a mode [default: the system's CA certificates]
+        sql_tls_ca: PathBuf, "REPLICAMQ_SQL_TLS_CA", "FILE";
+        /// Prefix of the table names, up to 30 letters, digits and underscores, so that several groups of brokers can use one database
+        sql_table_prefix: TablePrefix, "REPLICAMQ_SQL_TABLE_PREFIX", "PREFIX";
+        /// Whether missing tables are created at startup: true or false; `replicamq sql schema` prints their DDL [default: true]
+        sql_create_tables: bool, "REPLICAMQ_SQL_CREATE_TABLES", "BOOL";
+        /// Whether sends are confirmed from a journal in directory and written to the database later, which allows only one broker: true or false [default: false]
+        sql_journal: bool, "REPLICAMQ_SQL_JOURNAL", "BOOL";
+        /// Time for which changes stay in the journal before they are written to the database, 10ms to 1h [default: 5s]
+        sql_journal_interval: Interval, "REPLICAMQ_SQL_JOURNAL_INTERVAL", "TIME";
     }
     "Limits" {
         /// Maximum size of a client frame, and therefore of a message, 1KiB to 512MiB [default: 128MiB]
@@ -256,7 +279,7 @@ keys! {
         connection_bytes_max: Bytes, "REPLICAMQ_CONNECTION_BYTES_MAX", "BYTES";
         /// Memory for messages, as a size (at least 16MiB) or a percentage of the memory available to the process; half holds non-persistent messages, which overflow to the store, and half caches messages that are next for delivery [default: 128MiB]
         memory_bytes_max: Share, "REPLICAMQ_MEMORY_BYTES_MAX", "SIZE";
-        /// Maximum total size of stored messages, as a size or a percentage of the disk (of memory, for the memory store); producers block at the limit; 0 means no limit, which the memory store does not allow [default: 40%, or 25% for the memory store]
+        /// Maximum total size of stored messages, as a size or a percentage of the disk (of memory, for the memory store; the sql store takes only a size); producers block at the limit; 0 means no limit, which the memory store does not allow [default: 40%; 25% for the memory store, 0 for sql]
         store_bytes_max: Share, "REPLICAMQ_STORE_BYTES_MAX", "SIZE";
         /// Store usage, as a size or a percentage like store_bytes_max, at which non-persistent messages stop overflowing to the store and their producers block; 0 means that only store_bytes_max applies [default: 0]
         temp_bytes_max: Share, "REPLICAMQ_TEMP_BYTES_MAX", "SIZE";

@@ -33,6 +33,7 @@ mod resolve;
 mod secrets;
 mod settings;
 mod show;
+mod sql;
 mod store;
 mod text;
 #[cfg(test)]
@@ -69,6 +70,7 @@ pub use network::{
 pub use policy::reference as policy_reference;
 pub use refusal::Refusal;
 pub use settings::{Reloaded, Settings};
+pub use sql::{Database, DatabaseTls, DatabaseTlsMode, Dialect, Sql, SqlUrl, TablePrefix};
 pub use store::StoreKind;
 pub use text::{
     BOM, decode_text, has_utf16_bom, is_utf16, read_text, split_option, text_lines, trim_text,
@@ -92,8 +94,11 @@ pub struct Config {
     /// A standalone broker without a configured `node` takes the name that its directory records.
     pub adopts_node: bool,
     pub store: StoreKind,
-    /// Where messages are kept; may not exist yet. The memory store does not use it.
+    /// Where messages are kept; may not exist yet. It is `shared_directory` for the shared store and holds the journal
+    /// of a journaled SQL store. The memory store and the plain SQL store do not use it.
     pub directory: PathBuf,
+    /// Set if and only if `store` is `Sql`.
+    pub sql: Option<Sql>,
     /// `None`: a standalone broker.
     pub cluster: Option<Cluster>,
     /// When a send is safe.
@@ -131,7 +136,7 @@ pub struct Config {
     /// Messages get the verified name of their sender as `JMSXUserID`.
     pub populate_jmsx_user_id: bool,
     pub compatibility: Compatibility,
-    /// `None` unless it is configured; the default depends on `cluster` and `node`.
+    /// `None` unless it is configured or the store is shared or SQL; the default depends on `cluster` and `node`.
     pub broker_name: Option<String>,
     /// A filter that parses.
     pub log: String,
@@ -241,7 +246,7 @@ pub struct Cluster {
     pub tls: Option<ReplicationTls>,
 }
 
-/// Invariant: heartbeat < lease < suspicion.
+/// Invariant: heartbeat < lease < suspicion, except that the lease of a shared or SQL store may be longer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Intervals {
     pub heartbeat: Duration,
@@ -294,6 +299,12 @@ pub struct Loaded {
 }
 
 impl Config {
+    /// Whether brokers compete for the lock of one store, and the losers wait as standbys.
+    pub fn has_standbys(&self) -> bool {
+        let is_shared = |sql: &Sql| sql.journal_interval.is_none();
+        self.store == StoreKind::Shared || self.sql.as_ref().is_some_and(is_shared)
+    }
+
     /// The first port that takes STOMP without TLS.
     pub fn plain_stomp(&self) -> Option<&Listen> {
         let is_plain = |port: &&ClientPort| port.transport == Transport::Tcp;

@@ -69,6 +69,9 @@ fn floor(text: &str, at: usize) -> usize {
 
 /// Secrets stay out of terminals and logs, even when they are badly written.
 fn without_secret(line: &str) -> String {
+    if let Some(shown) = without_database_url(line) {
+        return shown;
+    }
     let key = line.split('=').next().unwrap_or_default();
     let lower = key.to_ascii_lowercase();
     let Some(at) = ["token", "password"]
@@ -87,6 +90,25 @@ fn without_secret(line: &str) -> String {
     } else {
         format!("{} {LEFT_OUT}", &key[..end])
     }
+}
+
+/// Keeps only the key of a line with a database URL, which can hold a password in many ways.
+fn without_database_url(line: &str) -> Option<String> {
+    const MARKS: [&str; 6] = [
+        "sql_url",
+        "jdbc:",
+        "postgres:/",
+        "postgresql:/",
+        "mysql:/",
+        "mariadb:/",
+    ];
+    let lower = line.to_ascii_lowercase();
+    let in_key = |c: char| c.is_alphanumeric() || matches!(c, '_' | '-');
+    let key = line.trim_start_matches([' ', '\t', '"', '\'']);
+    let end = line.len() - key.trim_start_matches(in_key).len();
+    let key = line[..end].replace(['"', '\''], "");
+    let has_url = MARKS.iter().any(|mark| lower.contains(mark));
+    has_url.then(|| format!("{key} = \"…\""))
 }
 
 /// Hides a value that holds a password, as a URI or an inline table can.

@@ -5,9 +5,11 @@ mod authentication;
 mod clients;
 mod limits;
 mod links;
+mod locked;
 mod network;
 mod paths;
 mod permissions;
+mod sql;
 mod store;
 
 use std::fs;
@@ -86,15 +88,12 @@ impl Resolver {
         let store = self.store()?;
         self.check_standalone()?;
         self.expand_paths(surroundings.variables)?;
-        let adopts_node = self.keys.node.is_none() && self.keys.zk_address.is_none();
+        let has_node = self.keys.node.is_some();
+        let adopts_node = !has_node && self.keys.zk_address.is_none() && !store.is_locked();
         let (hostname, node, directory) = self.identity(surroundings);
-        if store == StoreKind::Memory {
-            self.keys.directory = None;
-        } else {
-            self.check_directory(&directory)?;
-            self.warn_of_activemq_store(&directory);
-        }
+        let directory = self.store_directory(store, directory)?;
         self.check_paths()?;
+        let sql = self.sql(store)?;
         let limits = self.limits()?;
         let mut clients = self.client_ports(&hostname, &limits)?;
         self.announce(&mut clients)?;
@@ -110,15 +109,20 @@ impl Resolver {
         let secondary_token = self.secondary_token(security_token.as_ref())?;
         let is_clustered = self.keys.zk_address.is_some();
         let cluster = is_clustered.then(|| self.cluster(&hostname)).transpose()?;
-        let intervals = self.intervals(cluster.is_some())?;
+        let intervals = if store.is_locked() {
+            self.lock_intervals(store)?
+        } else {
+            self.intervals(cluster.is_some())?
+        };
         let log = self.keys.log.get_or_insert_with(|| LOG.to_owned()).clone();
         let log = self.filter(&log)?;
-        let is_told = cluster.is_some();
-        let config = Config {
+        let is_told = cluster.is_some() || store.is_locked() && self.keys.sql_journal != Some(true);
+        let mut config = Config {
             node,
             adopts_node,
             store,
             directory,
+            sql,
             cluster,
             sync,
             security_token,
@@ -143,27 +147,32 @@ impl Resolver {
             compatibility: self.keys.compatibility.get_or_insert_default().0,
             log,
             log_format: *self.keys.log_format.get_or_insert(LogFormat::Text),
-            settings: crate::Settings::of(&self.keys),
+            settings: crate::Settings::default(),
         };
+        if store.is_locked() {
+            self.name_by_store(&mut config, &hostname, has_node);
+        }
+        config.settings = crate::Settings::of(&self.keys);
         self.check_ports(&config)?;
         let exposures = config.exposures().into_iter();
         self.warnings
             .extend(exposures.map(|(risk, remedy)| format!("{risk}; {remedy}")));
         self.warn_of_what_is_unusual(&config);
+        self.warn_of_unreachable_admin(&config);
         self.warn_of_permissions(&config);
         Ok(config)
     }
 
     /// It need not be there yet; what cannot become a directory is said here.
-    fn check_directory(&self, directory: &Path) -> Result<(), Refusal> {
+    fn check_directory(&self, key: &str, directory: &Path) -> Result<(), Refusal> {
         let problem = if directory.as_os_str().is_empty() {
-            "directory is empty: a path is required".to_owned()
+            format!("{key} is empty: a path is required")
         } else if fs::metadata(directory).is_ok_and(|found| !found.is_dir()) {
-            format!("directory = {} is a file", directory.display())
+            format!("{key} = {} is a file", directory.display())
         } else {
             return Ok(());
         };
-        Err(self.refuse("directory", problem).cure(
+        Err(self.refuse(key, problem).cure(
             "specify a directory, such as \"/var/lib/replicamq\"; it is created if it is missing",
         ))
     }
@@ -208,19 +217,7 @@ impl Resolver {
                 .refuse("replicas", format!("replicas = {replicas} needs ZooKeeper, but zk_address is not set"))
                 .cure("set zk_address, such as \"127.0.0.1:2181\", or remove replicas for a standalone broker"));
         }
-        let meant = [
-            ("zk_path", keys.zk_path.is_some()),
-            ("zk_password", keys.zk_password.is_some()),
-            ("zk_password_file", keys.zk_password_file.is_some()),
-            ("zk_session_timeout", keys.zk_session_timeout.is_some()),
-            ("bind", keys.bind.is_some()),
-            (
-                "advertise_replication",
-                keys.advertise_replication.is_some(),
-            ),
-        ];
-        let mut meant = meant.into_iter().chain(links::cluster_keys(keys));
-        if let Some((key, _)) = meant.find(|(_, set)| *set) {
+        if let Some(key) = self.first_cluster_key() {
             return Err(self
                 .refuse(key, format!("{key} applies only to a cluster node, but zk_address is not set"))
                 .cure(&format!("set zk_address, such as \"127.0.0.1:2181\", or remove {key} for a standalone broker")));
@@ -238,6 +235,24 @@ impl Resolver {
         Ok(())
     }
 
+    /// The first key that is set and that only a cluster node may set, besides `zk_address` and `replicas`.
+    fn first_cluster_key(&self) -> Option<&'static str> {
+        let keys = &self.keys;
+        let meant = [
+            ("zk_path", keys.zk_path.is_some()),
+            ("zk_password", keys.zk_password.is_some()),
+            ("zk_password_file", keys.zk_password_file.is_some()),
+            ("zk_session_timeout", keys.zk_session_timeout.is_some()),
+            ("bind", keys.bind.is_some()),
+            (
+                "advertise_replication",
+                keys.advertise_replication.is_some(),
+            ),
+        ];
+        let mut meant = meant.into_iter().chain(links::cluster_keys(keys));
+        meant.find_map(|(key, is_set)| is_set.then_some(key))
+    }
+
     fn identity(&mut self, surroundings: &Surroundings) -> (String, String, PathBuf) {
         let of_machine = || {
             let name = surroundings.hostname.as_deref().map_or("", str::trim);
@@ -251,7 +266,11 @@ impl Resolver {
             .node
             .get_or_insert_with(|| NodeName(hostname.0.replace(':', "-")))
             .clone();
-        let own = if clustered { &node.0 } else { "standalone" };
+        let own = match self.keys.store {
+            Some(StoreKind::Sql) => "sql-journal",
+            _ if clustered => &node.0,
+            _ => "standalone",
+        };
         let home = || surroundings.data_home.join("replicamq").join(own);
         let directory = self.keys.directory.get_or_insert_with(home).clone();
         (hostname.0, node.0, directory)
@@ -348,6 +367,7 @@ impl Resolver {
                 &self.keys.zk_sasl_password,
                 &self.keys.zk_sasl_password_file,
             ),
+            "sql_password" => (&self.keys.sql_password, &self.keys.sql_password_file),
             "secondary_token" => (&self.keys.secondary_token, &self.keys.secondary_token_file),
             _ => (&self.keys.security_token, &self.keys.security_token_file),
         };
@@ -515,10 +535,7 @@ impl Resolver {
             && beyond
             && admin.bind.is_loopback()
         {
-            warn(format!(
-                "admin listens on {} only: while this node is master, admin requests from other machines cannot reach it (to allow them, set admin = \"tcp://0.0.0.0:{}\" and a security_token)",
-                admin.bind, admin.bind.port
-            ));
+            warn(admin_on_loopback(admin));
         }
         let here_only = |port: &ClientPort| port.listen.bind.is_loopback();
         if let Some(first) = config.clients.first()
@@ -533,6 +550,13 @@ impl Resolver {
             ));
         }
     }
+}
+
+fn admin_on_loopback(admin: &Listen) -> String {
+    format!(
+        "admin listens on {} only: while this node is master, admin requests from other machines cannot reach it (to allow them, set admin = \"tcp://0.0.0.0:{}\" and a security_token)",
+        admin.bind, admin.bind.port
+    )
 }
 
 fn loopback(port: u16) -> Connector {

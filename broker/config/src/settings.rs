@@ -118,7 +118,9 @@ impl Config {
         let zk_password = |config: &Self| config.cluster.as_ref()?.zk_password.clone();
         let ldap_password = |config: &Self| Some(config.authentication.ldap.clone()?.bind?.1);
         let zk_login = |config: &Self| Some(config.cluster.as_ref()?.zk_security.sasl.clone()?.1);
+        let sql_password = |config: &Self| config.sql.as_ref()?.database.password.clone();
         match key {
+            "sql_password" => sql_password(self) != sql_password(new),
             "network" => self.network != new.network,
             "secondary_token" => self.secondary_token != new.secondary_token,
             "zk_sasl_password" => zk_login(self) != zk_login(new),

@@ -15,6 +15,17 @@ pub enum StoreKind {
     #[default]
     Replicated,
     Memory,
+    /// A log and RocksDB in a directory that several brokers share. The holder of its lock is master.
+    Shared,
+    /// Tables in a PostgreSQL, MySQL or MariaDB database.
+    Sql,
+}
+
+impl StoreKind {
+    /// Whether a lock in the store selects the master.
+    pub fn is_locked(self) -> bool {
+        matches!(self, Self::Shared | Self::Sql)
+    }
 }
 
 impl FromStr for StoreKind {
@@ -24,7 +35,11 @@ impl FromStr for StoreKind {
         match text.trim().to_ascii_lowercase().as_str() {
             "replicated" => Ok(Self::Replicated),
             "memory" => Ok(Self::Memory),
-            _ => Err(format!("`{text}` is not a store: use replicated or memory")),
+            "shared" => Ok(Self::Shared),
+            "sql" => Ok(Self::Sql),
+            _ => Err(format!(
+                "`{text}` is not a store: use replicated or memory, or shared or sql for master/slave without ZooKeeper"
+            )),
         }
     }
 }
@@ -34,8 +49,13 @@ impl fmt::Display for StoreKind {
         f.write_str(match self {
             Self::Replicated => "replicated",
             Self::Memory => "memory",
+            Self::Shared => "shared",
+            Self::Sql => "sql",
         })
     }
 }
 
-reads_like_a_flag!(StoreKind, "\"replicated\" or \"memory\"");
+reads_like_a_flag!(
+    StoreKind,
+    "\"replicated\", \"memory\", \"shared\" or \"sql\""
+);

@@ -115,7 +115,7 @@ impl Resolver {
     }
 
     /// The value of a key, or its default, if it lies in `range`.
-    fn within<T: Copy + PartialOrd + Display>(
+    pub(super) fn within<T: Copy + PartialOrd + Display>(
         &mut self,
         (key, field): (&'static str, Field<T>),
         default: T,

@@ -11,6 +11,9 @@ use crate::refusal::Refusal;
 fn path_keys(keys: &mut Keys) -> Vec<(&'static str, &mut Option<PathBuf>)> {
     vec![
         ("directory", &mut keys.directory),
+        ("shared_directory", &mut keys.shared_directory),
+        ("sql_password_file", &mut keys.sql_password_file),
+        ("sql_tls_ca", &mut keys.sql_tls_ca),
         ("security_token_file", &mut keys.security_token_file),
         ("zk_password_file", &mut keys.zk_password_file),
         ("secondary_token_file", &mut keys.secondary_token_file),
@@ -60,7 +63,10 @@ impl Resolver {
     }
 
     fn make_directory_absolute(&mut self) {
-        let directory = self.keys.directory.as_mut();
+        let (key, directory) = match &mut self.keys.shared_directory {
+            Some(shared) => ("shared_directory", Some(shared)),
+            None => ("directory", self.keys.directory.as_mut()),
+        };
         let Some(directory) = directory.filter(|directory| directory.is_relative()) else {
             return;
         };
@@ -68,9 +74,9 @@ impl Resolver {
         let Some(absolute) = absolute.filter(|path| path.to_str().is_some()) else {
             return;
         };
-        if matches!(self.origins.of("directory"), Origin::File { .. }) {
+        if matches!(self.origins.of(key), Origin::File { .. }) {
             self.warnings.push(format!(
-                "directory = \"{}\" is relative to the working directory, not to the configuration file: write \"{}\" to open the same store from anywhere",
+                "{key} = \"{}\" is relative to the working directory, not to the configuration file: write \"{}\" to open the same store from anywhere",
                 directory.display(),
                 absolute.display()
             ));

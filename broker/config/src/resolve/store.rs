@@ -1,5 +1,7 @@
 //! Checks the choice of store, and sets the defaults that depend on it.
 
+use std::path::PathBuf;
+
 use super::Resolver;
 use crate::StoreKind;
 use crate::refusal::Refusal;
@@ -16,10 +18,45 @@ const LOCAL_MEM: SyncMode = SyncMode {
 impl Resolver {
     pub(super) fn store(&mut self) -> Result<StoreKind, Refusal> {
         let store = *self.keys.store.get_or_insert_default();
-        if store == StoreKind::Memory {
-            self.memory_store()?;
+        let shared = self.keys.shared_directory.as_ref();
+        self.check_store_key(shared.map(|_| "shared_directory"), StoreKind::Shared)?;
+        self.check_store_key(super::sql::first_key(&self.keys), StoreKind::Sql)?;
+        match store {
+            StoreKind::Replicated => {}
+            StoreKind::Memory => self.memory_store()?,
+            StoreKind::Shared | StoreKind::Sql => self.locked_store(store)?,
         }
         Ok(store)
+    }
+
+    /// Refuses `key`, which is set, unless the store is the one that it belongs to.
+    fn check_store_key(&self, key: Option<&str>, owner: StoreKind) -> Result<(), Refusal> {
+        let store = self.keys.store.unwrap_or_default();
+        let Some(key) = key.filter(|_| store != owner) else {
+            return Ok(());
+        };
+        let actual = self.shown("store", store);
+        Err(self
+            .refuse(
+                key,
+                format!("{key} applies only to store = \"{owner}\", but {actual}"),
+            )
+            .cure(&format!("set store = \"{owner}\", or remove {key}")))
+    }
+
+    /// Checks the directory that the store uses, and returns it. A store without one gets `directory` back unchecked.
+    pub(super) fn store_directory(
+        &mut self,
+        store: StoreKind,
+        directory: PathBuf,
+    ) -> Result<PathBuf, Refusal> {
+        if store == StoreKind::Replicated || self.keys.sql_journal == Some(true) {
+            self.check_directory("directory", &directory)?;
+            self.warn_of_activemq_store(&directory);
+        } else {
+            self.keys.directory = None;
+        }
+        Ok(self.shared_directory()?.unwrap_or(directory))
     }
 
     fn memory_store(&mut self) -> Result<(), Refusal> {
