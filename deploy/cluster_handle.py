@@ -84,15 +84,17 @@ def wait_for_port(port: int, process: subprocess.Popen) -> None:
 
 
 class LocalCluster:
-    def __init__(self, folder: Path):
-        self.folder = folder
+    def __init__(self, folder: Path, store: str = "replicated"):
+        """`store` is a value of local-cluster's --store."""
+        self.folder, self.store = folder, store
 
     def run(self, command: str, *arguments: str, quiet: bool = False) -> None:
         output = subprocess.DEVNULL if quiet else None
-        subprocess.run([str(SCRIPT), command, str(self.folder), *arguments], check=True, stdout=output)
+        store = ["--store", self.store] if self.store != "replicated" and command in ("configure", "start") else []
+        subprocess.run([str(SCRIPT), *store, command, str(self.folder), *arguments], check=True, stdout=output)
 
     def running(self) -> bool:
-        return any(self.folder.glob("*.pid"))
+        return any(self.folder.glob("*.pid")) or (self.folder / "database/server.pid").exists()
 
     def settings(self) -> dict:
         lines = (self.folder / "cluster.env").read_text().splitlines()
@@ -132,7 +134,15 @@ class LocalCluster:
 
     def complete(self) -> dict:
         """The status once every node follows one master and has all that it has."""
-        return self.until("every replica caught up", caught_up)
+        if self.store == "replicated":
+            return self.until("every replica caught up", caught_up)
+        return self.until("one master, and every other broker a standby", self.has_standbys)
+
+    def has_standbys(self, status: dict) -> bool:
+        """Asks each broker too, because the registry lists a broker for a moment after it has been killed."""
+        configurations = sorted(self.folder.glob("node-*.toml"))
+        answers = map(ask, configurations)
+        return has_standbys(status, len(configurations)) and all(one and one["master"] == status["master"] for one in answers)
 
     def depth(self, queue: str) -> tuple[int, int]:
         """Messages of a queue: all of them, and those of them that are with a consumer."""
@@ -156,6 +166,12 @@ class LocalCluster:
 
     def restart(self, node: str) -> None:
         self.run("start-node", node.rsplit("-", 1)[1], quiet=True)
+
+
+def has_standbys(status: dict, brokers: int) -> bool:
+    """Whether one of the brokers that share a store is master and the others are standbys."""
+    roles = sorted(member["role"] for member in status["members"])
+    return roles == ["master"] + ["standby"] * (brokers - 1) and not status["incomplete"]
 
 
 def caught_up(status: dict) -> bool:
