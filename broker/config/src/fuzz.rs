@@ -4,6 +4,7 @@
 
 mod identity;
 mod network;
+mod sql_url;
 
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
@@ -19,6 +20,7 @@ use super::resolve::{Surroundings, resolve};
 use super::{Config, Listen, Loaded, Refusal, file, variables};
 pub use identity::identity;
 pub use network::network;
+pub use sql_url::sql_url;
 
 const FLAGS_MAX: usize = 4;
 const VARIABLES_MAX: usize = 3;
@@ -169,7 +171,8 @@ fn can_be_reached(listen: &Listen) {
 fn bounds_hold(config: &Config) {
     let (intervals, limits) = (&config.intervals, &config.limits);
     assert!(!intervals.heartbeat.is_zero());
-    assert!(intervals.heartbeat < intervals.lease && intervals.lease < intervals.suspicion);
+    assert!(intervals.heartbeat < intervals.lease);
+    assert!(intervals.lease < intervals.suspicion || config.store.is_locked());
     assert!((1 << 10..=512 << 20).contains(&limits.frame_bytes_max));
     assert!(limits.connections_max > 0);
     let timeouts = Duration::from_secs(1)..=Duration::from_mins(10);

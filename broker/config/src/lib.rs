@@ -380,10 +380,12 @@ pub fn load(given: Keys, matches: &ArgMatches, file: Option<&Path>) -> Result<Lo
     Ok(loaded)
 }
 
-/// A node's configuration from its file alone: for tools that talk to the node.
+/// A node's configuration from its file, for tools that talk to the node. The environment only supplies what the file
+/// omits of a shared or SQL store's location and login.
 pub fn load_file(path: &Path) -> Result<Config, Refusal> {
     let mut origins = Origins::default();
     let keys = file::read(path, &mut origins)?;
+    let keys = store::with_variables(keys, paths::process_variable)?;
     let loaded = resolve::resolve(keys, origins, &resolve::Surroundings::here())?;
     Ok(loaded.config)
 }

@@ -88,8 +88,7 @@ impl Resolver {
         let store = self.store()?;
         self.check_standalone()?;
         self.expand_paths(surroundings.variables)?;
-        let has_node = self.keys.node.is_some();
-        let adopts_node = !has_node && self.keys.zk_address.is_none() && !store.is_locked();
+        let adopts_node = self.keys.node.is_none() && self.keys.zk_address.is_none();
         let (hostname, node, directory) = self.identity(surroundings);
         let directory = self.store_directory(store, directory)?;
         self.check_paths()?;
@@ -109,11 +108,7 @@ impl Resolver {
         let secondary_token = self.secondary_token(security_token.as_ref())?;
         let is_clustered = self.keys.zk_address.is_some();
         let cluster = is_clustered.then(|| self.cluster(&hostname)).transpose()?;
-        let intervals = if store.is_locked() {
-            self.lock_intervals(store)?
-        } else {
-            self.intervals(cluster.is_some())?
-        };
+        let intervals = self.intervals(store, cluster.is_some())?;
         let log = self.keys.log.get_or_insert_with(|| LOG.to_owned()).clone();
         let log = self.filter(&log)?;
         let is_told = cluster.is_some() || store.is_locked() && self.keys.sql_journal != Some(true);
@@ -150,17 +145,21 @@ impl Resolver {
             settings: crate::Settings::default(),
         };
         if store.is_locked() {
-            self.name_by_store(&mut config, &hostname, has_node);
+            self.name_by_store(&mut config, &hostname);
         }
         config.settings = crate::Settings::of(&self.keys);
         self.check_ports(&config)?;
+        self.warn(&config);
+        Ok(config)
+    }
+
+    fn warn(&mut self, config: &Config) {
         let exposures = config.exposures().into_iter();
         self.warnings
             .extend(exposures.map(|(risk, remedy)| format!("{risk}; {remedy}")));
-        self.warn_of_what_is_unusual(&config);
-        self.warn_of_unreachable_admin(&config);
-        self.warn_of_permissions(&config);
-        Ok(config)
+        self.warn_of_what_is_unusual(config);
+        self.warn_of_unreachable_admin(config);
+        self.warn_of_permissions(config);
     }
 
     /// It need not be there yet; what cannot become a directory is said here.
@@ -410,7 +409,10 @@ impl Resolver {
             .cure("use letters, digits and punctuation without spaces, such as the output of `openssl rand -hex 32`"))
     }
 
-    fn intervals(&mut self, clustered: bool) -> Result<Intervals, Refusal> {
+    fn intervals(&mut self, store: StoreKind, clustered: bool) -> Result<Intervals, Refusal> {
+        if store.is_locked() {
+            return self.lock_intervals(store);
+        }
         let usual = replicamq_quorum::Limits::default();
         let keys = &self.keys;
         let heartbeat = keys

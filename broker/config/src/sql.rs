@@ -2,6 +2,8 @@
 
 mod options;
 mod prefix;
+#[cfg(test)]
+mod tests;
 mod tls;
 mod url;
 

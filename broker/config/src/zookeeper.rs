@@ -9,7 +9,7 @@ use super::origin::Origins;
 use super::paths::process_variable;
 use super::refusal::Refusal;
 use super::value::Secret;
-use super::{expanded, file, resolve, secrets};
+use super::{StoreKind, expanded, file, resolve, secrets};
 
 /// The ZooKeeper keys that a file or the environment sets.
 #[derive(Debug)]
@@ -26,6 +26,7 @@ impl ZooKeeperKeys {
     pub fn load(explicit: Option<&Path>) -> Result<Self, Refusal> {
         let path = |name| process_variable(name).map(PathBuf::from);
         let variables = Self(Keys {
+            store: variable("REPLICAMQ_STORE")?,
             zk_address: variable("REPLICAMQ_ZK_ADDRESS")?,
             zk_path: variable("REPLICAMQ_ZK_PATH")?,
             zk_password: variable("REPLICAMQ_ZK_PASSWORD")?,
@@ -61,6 +62,10 @@ impl ZooKeeperKeys {
     /// The settings for TLS and SASL. Those in `flags` override the others.
     pub fn security(&self, flags: Keys) -> Result<ZkSecurity, Refusal> {
         resolve::zk_security(Self(flags).or(Self(self.0.clone())).0)
+    }
+
+    pub fn store(&self) -> StoreKind {
+        self.0.store.unwrap_or_default()
     }
 
     pub fn address(&self) -> Option<String> {

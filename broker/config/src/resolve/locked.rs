@@ -89,8 +89,9 @@ impl Resolver {
     }
 
     /// Gives the brokers of one store different node names and the same broker name.
-    pub(super) fn name_by_store(&mut self, config: &mut Config, hostname: &str, has_node: bool) {
-        if !has_node {
+    pub(super) fn name_by_store(&mut self, config: &mut Config, hostname: &str) {
+        // A broker without a configured name must not adopt the one that a shared store records.
+        if std::mem::take(&mut config.adopts_node) {
             config.node = default_node(config, hostname);
             self.keys.node = Some(NodeName(config.node.clone()));
         }
@@ -125,3 +126,7 @@ fn default_node(config: &Config, hostname: &str) -> String {
     name.truncate(NODE_NAME_BYTES_MAX - suffix.len());
     name + &suffix
 }
+
+#[cfg(test)]
+#[path = "locked_test.rs"]
+mod tests;

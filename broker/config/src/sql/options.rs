@@ -68,6 +68,9 @@ impl Options {
             }
             // pgjdbc reads `ssl` without a value as `ssl=true`.
             let is_flag = key == "ssl" && value.is_empty();
+            if !is_flag && is_security(&key) && !option.contains('=') {
+                return refuse(format!("`{name}` needs a value"), "write NAME=VALUE");
+            }
             entries.push(Entry {
                 name: name.to_owned(),
                 key,

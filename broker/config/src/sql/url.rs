@@ -75,12 +75,6 @@ impl SqlUrl {
     pub(crate) fn of(database: &Database) -> Self {
         Self(write(database, |password| encode(password.reveal())))
     }
-
-    /// The dialect that the scheme names, even if the rest is invalid.
-    pub fn dialect(&self) -> Option<Dialect> {
-        let (scheme, _) = Scheme::split(trim_text(&self.0)).ok()?;
-        Some(scheme.dialect)
-    }
 }
 
 impl FromStr for SqlUrl {
@@ -192,6 +186,14 @@ fn parse(text: &str, ca: Option<&Path>) -> Result<Database, UrlError> {
             "the database name contains `;`, `&` or `=`",
             "put `?` before the first option and `&` between options",
         );
+    }
+    // In `user:1/a?b=c@host/name`, the first `/` and the `?` belong to a password.
+    let cuts_login = |option: &str| {
+        let after = option.split_once('@').unwrap_or_default().1;
+        after.contains('/') && !option.contains("password=")
+    };
+    if query.split('&').any(cuts_login) {
+        return refuse("an option contains `@` and then `/`", ESCAPING);
     }
     let (login, hosts) = authority.rsplit_once('@').unwrap_or(("", authority));
     let (user, password) = login.split_once(':').unwrap_or((login, ""));
