@@ -40,11 +40,11 @@ pub struct CheckArgs {
 enum Test {
     /// The node's thread is not stuck
     Live,
-    /// The node is in sync, in a cluster that has a master
+    /// The node is in sync or a standby, and there is a master
     Ready,
     /// The node serves clients
     Master,
-    /// The other nodes keep a quorum if this one stops
+    /// The other nodes keep a quorum if this one stops, or another broker on the same store can serve
     CanStop,
 }
 
@@ -58,7 +58,9 @@ impl Test {
             Self::Ready if health.is_ready => Ok("is ready"),
             Self::Ready => Err(format!("is not ready: {reason}")),
             Self::Master if health.is_master => Ok("is master"),
-            Self::Master if health.is_ready => Err("is not master: it is a replica".to_owned()),
+            Self::Master if health.is_ready => {
+                Err("is not master: it is a replica or a standby".to_owned())
+            }
             Self::Master => Err(format!("is not master: {reason}")),
             Self::CanStop if health.can_stop => Ok("can be stopped"),
             Self::CanStop => Err(format!(

@@ -30,6 +30,8 @@ use replicamq_config::{self as config, AdminUrl, Interval};
 /// Shows the master and its epoch, the lag of each replica, the depth of each destination, recent elections and current
 /// problems. Any node can be queried; a replica gets the missing details from the master. The exit code is 0 whenever the
 /// node answers: use `replicamq check` to test its health.
+///
+/// With a shared directory or a SQL database, it shows the store's location and the standbys instead of replicas.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:

@@ -1,5 +1,6 @@
 //! The answer, for people and for programs.
 
+mod locked;
 mod text;
 
 use std::collections::BTreeMap;
@@ -59,6 +60,12 @@ pub struct Report {
     /// The directly connected brokers of a network of brokers.
     #[serde(default)]
     pub network_peers: Vec<NetworkPeer>,
+    /// `replicated`, `memory`, `shared`, `sql` or `sql_journal`; empty from an older release.
+    #[serde(default)]
+    pub store: String,
+    /// The shared directory, or the database's URL without credentials.
+    #[serde(default)]
+    pub store_location: String,
 }
 
 /// One node.
@@ -181,6 +188,8 @@ impl From<StatusResponse> for Report {
                 .map(Election::from)
                 .collect(),
             network_peers: peers.iter().map(NetworkPeer::from).collect(),
+            store: answer.store,
+            store_location: answer.store_location,
         }
     }
 }
@@ -258,6 +267,9 @@ impl Report {
                 .filter(|member| member.role == name)
                 .count()
         };
+        if self.has_locked_store() {
+            return role("master") == 1 && role("standby") + 1 == self.members.len();
+        }
         let replicas = self.replicas as usize;
         role("master") == 1
             && role("master") + role("replica") == replicas

@@ -12,25 +12,29 @@ impl Report {
             "" => "-".to_owned(),
             text => text.to_owned(),
         };
-        let mut lines = vec![format!(
-            "cluster {}  epoch {}  master {}  sync {}  ZooKeeper {}",
-            known(&self.cluster),
-            self.epoch,
-            if self.master.is_empty() {
-                "none"
-            } else {
-                &self.master
-            },
-            self.sync,
-            self.zookeeper,
-        )];
+        let master = if self.master.is_empty() {
+            "none"
+        } else {
+            &self.master
+        };
+        let mut lines = vec![if self.has_locked_store() {
+            self.store_line(master)
+        } else {
+            format!(
+                "cluster {}  epoch {}  master {master}  sync {}  ZooKeeper {}",
+                known(&self.cluster),
+                self.epoch,
+                self.sync,
+                self.zookeeper
+            )
+        }];
         if self.master.is_empty() {
             lines.push(format!("no master: {}", known(&self.no_master)));
             if !self.claimed_by.is_empty() {
                 lines.push(format!("last master: {}", self.claimed_by));
             }
         }
-        if self.elections > 0 {
+        if self.elections > 0 && !self.has_locked_store() {
             lines.push(format!(
                 "elections since {} started: {}; last reason: {}",
                 self.node,
@@ -42,8 +46,12 @@ impl Report {
             lines.push(format!("incomplete: {}", self.incomplete));
         }
         lines.push(String::new());
-        let members: Vec<Vec<String>> = self.members.iter().map(Member::cells).collect();
-        lines.extend(table(&Member::HEADINGS, &members));
+        if self.has_locked_store() {
+            lines.extend(self.broker_table());
+        } else {
+            let members: Vec<Vec<String>> = self.members.iter().map(Member::cells).collect();
+            lines.extend(table(&Member::HEADINGS, &members));
+        }
         lines.extend(self.members.iter().filter_map(Member::aside_line));
         lines.extend(self.members.iter().filter_map(Member::unfilled_line));
         let short = self.members.iter().filter(|one| one.is_short_of_space);
