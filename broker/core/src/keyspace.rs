@@ -53,6 +53,7 @@ pub(crate) mod network;
 pub(crate) mod queue;
 pub(crate) mod schedule;
 pub(crate) mod staged;
+pub mod summary;
 pub(crate) mod topic;
 
 /// A stored key or value that this broker did not write so.

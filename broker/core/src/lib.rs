@@ -58,6 +58,8 @@ pub use keyspace::body::CHUNK_BYTES;
 pub use keyspace::format::FORMAT as KEYSPACE_FORMAT;
 #[doc(hidden)]
 pub use keyspace::format::RELEASE_0_2 as CHUNKS_FORMAT;
+#[doc(hidden)]
+pub use keyspace::summary;
 pub use limits::identity::Identity;
 pub use limits::{Limits, MESSAGE_BYTES_MAX, TRANSACTION_BYTES_MAX};
 #[doc(hidden)]

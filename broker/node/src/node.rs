@@ -283,6 +283,12 @@ impl Node {
             && self.quorum.lease_held(now.monotonic_ms)
     }
 
+    /// See [`Quorum::limit_lease`].
+    #[doc(hidden)]
+    pub fn limit_lease(&mut self, ends_ms: u64) {
+        self.quorum.limit_lease(ends_ms);
+    }
+
     /// The replicated log's part, to be looked at.
     #[must_use]
     pub fn quorum(&self) -> &Quorum {

@@ -108,7 +108,8 @@ impl Builder {
     /// Starts the broker on its own threads.
     ///
     /// A standalone broker accepts clients when this returns. A cluster node has opened its store, and joins its cluster
-    /// in the background: see [`Broker::wait_until_master`].
+    /// in the background, and a broker on a shared directory or a database has tried its lock once: see
+    /// [`Broker::wait_until_master`].
     ///
     /// # Errors
     /// [`Error::Config`] for an invalid setting, and [`Error::Failed`] if a port or the store cannot be opened.
@@ -116,7 +117,13 @@ impl Builder {
         self.invalid.map_or(Ok(()), Err)?;
         let invalid = |refusal: replicamq_config::Refusal| Error::Config(refusal.to_string());
         let mut loaded = self.sources.load().map_err(invalid)?;
-        if loaded.config.store == StoreKind::Replicated && !cfg!(feature = "rocksdb") {
+        if loaded.config.store == StoreKind::Sql && !cfg!(feature = "sql") {
+            let problem = "store = \"sql\" needs the `sql` feature of the replicamq crate";
+            return Err(Error::Config(problem.to_owned()));
+        }
+        let store = loaded.config.store;
+        if matches!(store, StoreKind::Replicated | StoreKind::Shared) && !cfg!(feature = "rocksdb")
+        {
             let problem = "a data directory needs the `rocksdb` feature of the replicamq crate: enable it, or call memory()";
             return Err(Error::Config(problem.to_owned()));
         }
@@ -124,7 +131,7 @@ impl Builder {
         for warning in &loaded.warnings {
             tracing::warn!("{warning}");
         }
-        let is_standalone = loaded.config.cluster.is_none();
+        let is_standalone = loaded.config.cluster.is_none() && !loaded.config.has_standbys();
         let broker = Broker::launch(loaded.config, None, None, Arc::new(self.sources))?;
         if is_standalone {
             broker.wait_until_master().await?;

@@ -57,6 +57,9 @@ mod listener;
 mod local;
 mod network;
 mod run;
+#[cfg(feature = "sql")]
+#[doc(hidden)]
+pub mod sql;
 
 pub use admin::library::{Admin, ClusterStatus, DestinationStatus, DurableStatus, MemberStatus};
 pub use broker::Broker;

@@ -14,6 +14,7 @@ mod disk;
 pub(crate) mod engine;
 pub(crate) mod formats;
 mod free_ports;
+pub(crate) mod group;
 mod group_commit;
 pub(crate) mod identity;
 pub(crate) mod inbox;
@@ -44,6 +45,7 @@ use crate::admin::{self, AdminHandle, Asked, HttpRoutes, Monitor};
 use crate::listener::Reserved;
 use addresses::Addresses;
 use engine::Ended;
+use group::Group;
 use moderation::Moderation;
 use progress::{Listeners, Progress};
 
@@ -114,7 +116,7 @@ pub(crate) async fn serve(
         tasks.spawn(Arc::clone(controls.admin.monitor()).pulse());
         log_admin_port(address, &listen.advertised, config.admin_tls);
     }
-    if config.cluster.is_some() {
+    if config.cluster.is_some() || config.has_standbys() {
         tasks.spawn(controls.admin.clone().watch_digest());
     }
     let incarnation = controls.admin.incarnation().to_owned();
@@ -145,6 +147,11 @@ pub(crate) async fn serve(
         damaged: false,
     };
     let lives = async {
+        let (monitor, progress) = (&process.monitor, process.progress.clone());
+        if let Some(group) = Group::start(&process.config, &process.incarnation, monitor, progress)?
+        {
+            return process.live_in(group, &mut ports).await;
+        }
         loop {
             match process.live(&mut ports).await? {
                 Ended::Stopped => return anyhow::Ok(()),

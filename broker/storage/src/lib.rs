@@ -1,37 +1,53 @@
 //! The interface between a node and its store, and the backends that implement it.
 //!
-//! A backend takes atomic batches and ordered range reads, and reports their completion as events. It never
-//! interprets keys or values. `contract.rs` tests every backend against the rules on [`Storage`].
+//! A backend takes atomic batches and ordered range reads, and reports their completion as events. Its behavior
+//! never depends on what keys or values mean. `contract.rs` tests every backend against the rules on [`Storage`].
 #![doc(hidden)]
 
 #[cfg(test)]
 mod contract;
 mod fault;
+mod group;
 mod memory;
 #[cfg(feature = "rocksdb")]
 mod replicated;
+#[cfg(feature = "rocksdb")]
+pub mod shared;
+#[cfg(feature = "sql")]
+pub mod sql;
 
 use std::fmt::Debug;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use bytes::Bytes;
 use replicamq_core::LoadRequest;
 use replicamq_quorum::{Entry, Epoch, NodeId, Position, Sequence};
 
 pub use fault::Fault;
+pub use group::Roster;
 pub use memory::Memory;
 #[cfg(feature = "rocksdb")]
 pub use replicated::Replicated;
+
+/// How often the holder of a lock renews its lease within the lease's duration.
+pub const RENEWALS_PER_LEASE: u32 = 6;
+
+/// Saturates at `u64::MAX`.
+pub fn milliseconds(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}
 
 /// A key-value store that is written through a log of batches.
 ///
 /// Requests do not wait for I/O. The owner collects their results with [`Storage::poll_event`], and must poll again
 /// after each request, because a backend that completes a request at once wakes no task.
 ///
-/// Dropping a backend completes the requests that it has accepted, and may block.
+/// Dropping a backend completes the requests that it has accepted, and may block. The SQL store leaves that to its worker.
 pub trait Storage: Debug + Send {
-    /// Adds entries that continue the log, without making them visible. Reported by `Logged`, which may cover
-    /// several calls.
+    /// Adds entries that continue the log. Reported by `Logged`, which may cover several calls. A backend with a
+    /// [`Storage::replica`] keeps them invisible until they are applied. In any other, `Logged` commits them, so a
+    /// read that is reported later may include them.
     fn append(&mut self, entries: Vec<Entry>);
 
     /// Records a vote once all appended entries are durable. Reported by `PromiseStored`.
@@ -111,6 +127,13 @@ pub enum Event {
     Scrubbed,
     /// A scrub found corrupt data that no request has needed yet.
     Corrupt(Fault),
+    /// The lock that this backend depends on is held until then, on the clock of `replicamq_transport`.
+    Lease {
+        /// In milliseconds.
+        ends_ms: u64,
+    },
+    /// That lock is lost, for this reason. Nothing further is reported as durable.
+    LockLost(String),
     /// The backend cannot continue, and may leave requests unanswered.
     Failed(Fault),
 }

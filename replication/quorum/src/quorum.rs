@@ -97,6 +97,8 @@ pub struct Quorum {
     /// The lease as it was last told.
     lease: bool,
     lease_ends_ms: u64,
+    /// See [`Quorum::limit_lease`].
+    lease_limit_ms: u64,
 }
 
 impl Quorum {
@@ -134,6 +136,7 @@ impl Quorum {
             role: Role::Electing,
             lease: false,
             lease_ends_ms: 0,
+            lease_limit_ms: u64::MAX,
             config,
         }
     }
@@ -224,6 +227,13 @@ impl Quorum {
     #[must_use]
     pub fn lease_ends_ms(&self) -> u64 {
         self.lease_ends_ms
+    }
+
+    /// Ends the lease at `ends_ms` at the latest, for a master that depends on a lock outside the quorum.
+    /// It takes effect with the next step.
+    #[doc(hidden)]
+    pub fn limit_lease(&mut self, ends_ms: u64) {
+        self.lease_limit_ms = ends_ms;
     }
 
     /// What this node is.
@@ -601,7 +611,9 @@ impl Quorum {
             },
         };
         self.lease_ends_ms = match &self.state {
-            State::Master(master) => self.heard_until(master, self.config.limits.lease_ms),
+            State::Master(master) => self
+                .heard_until(master, self.config.limits.lease_ms)
+                .min(self.lease_limit_ms),
             State::Electing(_) | State::Candidate(_) | State::Replica(_) => 0,
         };
         let held = self.lease_held(self.now_ms);

@@ -5,11 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use replicamq_cluster::MemberInfo;
 use replicamq_node::Node;
 use replicamq_proto::admin::v1 as wire;
-use replicamq_quorum::{NodeId, Role};
+use replicamq_quorum::{NodeId, Quorum, Role};
 use replicamq_storage::Usage;
 
 use super::convert::{self, absent, fill_own, fill_replica, name, waiting};
 use super::{ABSENT, AdminError, Answer, Asked};
+use crate::run::group::{GroupView, STANDBY};
 use crate::run::network::Network;
 use crate::run::{formats, without_master};
 
@@ -28,6 +29,8 @@ pub(crate) struct Board {
     no_checkpoint: String,
     client_addresses: String,
     is_short_of_space: bool,
+    /// Set if the store has a lock for which brokers compete.
+    group: Option<GroupView>,
 }
 
 impl Board {
@@ -45,6 +48,7 @@ impl Board {
             no_checkpoint: String::new(),
             client_addresses: String::new(),
             is_short_of_space: false,
+            group: None,
         }
     }
 
@@ -72,6 +76,23 @@ impl Board {
         self.members = members;
     }
 
+    pub(crate) fn group(&self) -> Option<&GroupView> {
+        self.group.as_ref()
+    }
+
+    pub(crate) fn set_group(&mut self, group: GroupView) {
+        self.members.clone_from(&group.members);
+        self.group = Some(group);
+    }
+
+    /// The node that serves clients, as far as this one knows.
+    pub(crate) fn serving_master(&self, quorum: &Quorum) -> Option<NodeId> {
+        match &self.group {
+            Some(group) => group.master.as_ref().map(|(master, _)| master.clone()),
+            None => quorum.serving_master(),
+        }
+    }
+
     pub(crate) fn note(&mut self, note: &str) {
         note.clone_into(&mut self.last_note);
     }
@@ -92,7 +113,7 @@ impl Board {
     pub(crate) fn status(&self, node: &Node, network: &Network, sizes: Usage) -> Answer {
         let quorum = node.quorum();
         let (epoch, claimed_by) = quorum.known_epoch();
-        let serving = quorum.serving_master();
+        let serving = self.serving_master(quorum);
         let mut members: Vec<_> = self
             .members
             .iter()
@@ -120,7 +141,7 @@ impl Board {
                 fill_replica(member, &replica, node.quorum().positions().2.0);
             }
         }
-        let status = wire::StatusResponse {
+        let mut status = wire::StatusResponse {
             node: self.node.as_str().to_owned(),
             cluster: self.cluster.clone(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -145,6 +166,9 @@ impl Board {
             problems: super::drift::problems(&self.members, serving.as_ref()),
             ..Default::default()
         };
+        if let Some(group) = &self.group {
+            describe_group(&mut status, group);
+        }
         let master = self.master();
         Answer { status, master }
     }
@@ -156,6 +180,10 @@ impl Board {
 
     /// The admin connector of the master that this node follows.
     pub(crate) fn master(&self) -> Option<String> {
+        if let Some(group) = self.group.as_ref().filter(|group| !group.has_lock) {
+            let address = self.admin_address(&group.master.as_ref()?.0);
+            return address.filter(|address| !address.is_empty());
+        }
         match &self.role {
             Role::Replica { master, .. } => self
                 .members
@@ -231,6 +259,22 @@ impl Board {
             replication_tls: info.replication_tls.as_deref().unwrap_or("off").to_owned(),
             admin_tls: info.admin_address.starts_with("https://"),
             ..Default::default()
+        }
+    }
+}
+
+/// Replaces the fields that describe a quorum.
+fn describe_group(status: &mut wire::StatusResponse, group: &GroupView) {
+    "unused".clone_into(&mut status.zookeeper);
+    group.no_master().clone_into(&mut status.no_master);
+    status.claimed_by.clone_from(&status.master);
+    status.epoch = group.master.as_ref().map_or(0, |(_, epoch)| *epoch);
+    for member in &mut status.members {
+        let is_own = member.node == status.node;
+        member.connected = true;
+        member.is_in_sync = !is_own || group.obstacle.is_empty();
+        if is_own && !group.has_lock {
+            STANDBY.clone_into(&mut member.role);
         }
     }
 }

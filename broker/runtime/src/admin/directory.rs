@@ -23,7 +23,7 @@ pub(super) struct DataDirectory {
 
 impl DataDirectory {
     pub(super) fn of(config: &Config) -> Option<Self> {
-        (config.store == StoreKind::Replicated).then(|| Self {
+        matches!(config.store, StoreKind::Replicated | StoreKind::Shared).then(|| Self {
             directory: config.directory.clone(),
             looking: Arc::new(Semaphore::new(1)),
         })

@@ -47,6 +47,10 @@ impl AdminHandle {
 
 /// Why stopping the answering node would interrupt the service, or why that cannot be ruled out.
 fn obstacle_to_stop(status: &wire::StatusResponse) -> Option<String> {
+    if status.zookeeper == "unused" {
+        let is_alone = status.master == status.node && status.members.len() == 1;
+        return is_alone.then(|| "it is the master, and there is no standby".to_owned());
+    }
     if status.replicas == 1 {
         return Some("it is the only node".to_owned());
     }
@@ -104,6 +108,15 @@ mod tests {
         let can_stop = |node, members| obstacle_to_stop(&status(node, members)).is_none();
         assert!(can_stop("a", "abd") && can_stop("c", "abc") && can_stop("b", "abcde"));
         assert!(!can_stop("a", "abc") && !can_stop("b", "abc") && !can_stop("b", "ab"));
+    }
+
+    #[test]
+    fn the_master_of_a_shared_store_can_stop_if_it_has_a_standby() {
+        for (node, members, can_stop) in [("a", "a", false), ("a", "ab", true), ("b", "ab", true)] {
+            let mut status = status(node, members);
+            status.zookeeper = "unused".to_owned();
+            assert_eq!(obstacle_to_stop(&status).is_none(), can_stop);
+        }
     }
 
     #[test]

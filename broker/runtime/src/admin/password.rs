@@ -22,7 +22,11 @@ pub(super) fn hash(password: &[u8]) -> Hashed {
 
 /// Reads the stored digest. Without one, generates a password and logs it. It blocks.
 pub(super) fn load_or_generate(config: &Config) -> Hashed {
-    let path = (config.store != StoreKind::Memory).then(|| config.directory.join(FILE));
+    let has_directory = match &config.sql {
+        Some(sql) => sql.journal_interval.is_some(),
+        None => config.store != StoreKind::Memory,
+    };
+    let path = has_directory.then(|| config.directory.join(FILE));
     if let Some(path) = &path
         && let Some(hashed) = read(path)
     {

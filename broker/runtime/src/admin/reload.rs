@@ -101,7 +101,8 @@ impl AdminHandle {
     }
 
     pub(super) async fn own_reload(&self, request: &ReloadRequest) -> ReloadResponse {
-        let mut nodes = if request.local || self.config().cluster.is_none() {
+        let is_alone = self.config().cluster.is_none() && !self.config().has_standbys();
+        let mut nodes = if request.local || is_alone {
             vec![self.reload_here(request.dry_run).await]
         } else {
             self.reload_everywhere(request.dry_run).await

@@ -31,6 +31,7 @@ use crate::run::client_audit::ClientAudit;
 use crate::run::clients::Clients;
 use crate::run::discards::DiscardLog;
 use crate::run::disk::DiskWatch;
+use crate::run::group::{LockLost, Seat};
 use crate::run::group_commit::GroupCommit;
 use crate::run::network::{Happened, Network};
 use crate::run::observe::Probe;
@@ -75,6 +76,8 @@ pub(crate) struct Engine {
     pub(crate) node: Node,
     pub(crate) storage: Box<dyn Storage>,
     pub(crate) network: Network,
+    /// Set if the store has a lock for which brokers compete.
+    pub(super) seat: Option<Seat>,
     pub(crate) clients: Clients,
     pub(super) group_commit: GroupCommit,
     pub(crate) board: Board,
@@ -116,6 +119,7 @@ impl Engine {
         asked: &mut mpsc::Receiver<Asked>,
     ) -> anyhow::Result<Ended> {
         self.update_format(&BTreeMap::new());
+        let began_ms = clock::monotonic_ms();
         let mut ticks = tokio::time::interval(self.tick);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
@@ -135,6 +139,7 @@ impl Engine {
                 happened = self.network.next() => self.on_network(happened)?,
                 _ = ticks.tick() => {
                     self.on_tick();
+                    self.check_lease(began_ms)?;
                     self.end_if_fatal()?;
                     self.end_if_panicked()?;
                 }
@@ -264,6 +269,7 @@ impl Engine {
         self.apply_reloads();
         self.on_quorum(QuorumEvent::Tick);
         self.advertise();
+        self.tend_group();
         self.observe_state();
         self.tend_disk();
         self.client_audit.summarize(clock::monotonic_ms());
@@ -271,9 +277,15 @@ impl Engine {
             .update(self.node.discarded(), clock::monotonic_ms());
         let quorum = self.node.quorum();
         let now_ms = clock::monotonic_ms();
-        let without = quorum.serving_master().is_none();
+        let without = self.board.serving_master(quorum).is_none();
         if let Some(passed) = self.reminder.due(without, now_ms) {
-            if self.is_standalone() {
+            if let Some(group) = self.board.group() {
+                tracing::warn!(
+                    "no master for {} s: {}",
+                    passed.as_secs(),
+                    group.no_master()
+                );
+            } else if self.is_standalone() {
                 tracing::warn!("still recovering the store after {} s", passed.as_secs());
             } else {
                 let reason = without_master::reason(quorum);
@@ -305,6 +317,8 @@ impl Engine {
                 }
                 self.on_quorum(QuorumEvent::Sound);
             }
+            StorageEvent::Lease { ends_ms } => self.on_lease(ends_ms),
+            StorageEvent::LockLost(reason) => return Err(LockLost(reason).into()),
             StorageEvent::Corrupt(fault) => self.on_rotten(fault)?,
             StorageEvent::Failed(fault) => self.on_fatal(fault)?,
         }
@@ -404,6 +418,7 @@ impl Engine {
                 Effect::Load(request) => self.storage.load(request),
                 Effect::Serve { epoch } => {
                     self.log_serving(epoch);
+                    self.tend_group();
                     self.clients.identify(self.node.broker_id());
                     self.clients.open()?;
                 }
@@ -451,7 +466,9 @@ impl Engine {
             QuorumEffect::Role(role) => self.role_changed(&role),
             QuorumEffect::Committed { .. } => {}
             QuorumEffect::Lease { held } => {
-                if self.is_standalone() {
+                if self.seat.is_some() && !held {
+                    tracing::warn!("the lease has lapsed; client requests are paused");
+                } else if self.is_standalone() {
                     tracing::debug!(held, "lease changed");
                 } else if held {
                     tracing::info!("quorum established; serving client requests");
@@ -464,7 +481,7 @@ impl Engine {
             ),
             QuorumEffect::Note(note) => {
                 self.board.note(&note);
-                if !self.is_standalone() || note.starts_with(DISK_NOTE) {
+                if !self.is_standalone() || (note.starts_with(DISK_NOTE) && self.seat.is_none()) {
                     self.say(&note);
                 }
             }
@@ -526,7 +543,7 @@ impl Engine {
 
     /// Logs what the broker recovered before it serves clients.
     fn log_serving(&self, epoch: Epoch) {
-        if !self.is_standalone() {
+        if !self.is_standalone() || self.seat.is_some() {
             tracing::info!(%epoch, "this node is master");
         }
         let mut queues = self.node.destinations(None, usize::MAX);

@@ -77,6 +77,13 @@ impl Network {
         }
     }
 
+    /// For a standby, which never stands for election.
+    pub(crate) fn idle() -> Self {
+        Self::Standalone {
+            events: VecDeque::new(),
+        }
+    }
+
     pub(crate) async fn next(&mut self) -> Happened {
         match self {
             Self::Standalone { events } => match events.pop_front() {

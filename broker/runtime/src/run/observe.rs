@@ -113,8 +113,10 @@ impl Engine {
 
     pub(super) fn observe_state(&mut self) {
         let (now, quorum) = (now(), self.node.quorum());
-        let master = quorum.serving_master();
+        let master = self.board.serving_master(quorum);
+        let is_standby = self.board.group().is_some_and(|group| !group.has_lock);
         let readiness = match quorum.role() {
+            _ if is_standby && master.is_some() => Readiness::Replica,
             _ if !quorum.is_filled() => Readiness::Resynchronizing,
             Role::Rising { .. } => Readiness::Recovering,
             _ if master.is_none() => Readiness::NoMaster,

@@ -51,7 +51,10 @@ impl Engine {
     }
 
     pub(crate) fn is_member(&self, node: &NodeId, process: &str) -> bool {
-        self.network.is_member(node, process)
+        match &self.seat {
+            Some(seat) => seat.is_member(node, process),
+            None => self.network.is_member(node, process),
+        }
     }
 
     /// Begins a request to the broker. The answer is dropped if this node steps down first.
@@ -85,6 +88,10 @@ impl Engine {
         to: Option<&NodeId>,
         dry_run: bool,
     ) -> Result<TransferResponse, AdminError> {
+        if self.seat.is_some() {
+            let refusal = "the master of a shared directory or a SQL database cannot choose its successor: stop it, and a standby takes over at once";
+            return Err(AdminError::Refused(refusal.to_owned()));
+        }
         let begun = if dry_run {
             self.node.quorum().successor(to)
         } else {

@@ -39,16 +39,20 @@ impl Engine {
             self.node
                 .reconfigure(policies, rules, now(), &mut self.effects);
         }
-        if let Some(Some(digest)) = changed(&mut self.reloads.digest)
-            && let Network::Cluster(cluster) = &self.network
-        {
-            cluster.membership.advertise_access(digest);
+        if let Some(Some(digest)) = changed(&mut self.reloads.digest) {
+            if let Network::Cluster(cluster) = &self.network {
+                cluster.membership.advertise_access(digest);
+            } else if let Some(seat) = &mut self.seat {
+                seat.advertise_access(digest);
+            }
         }
     }
 
     /// The other nodes of the cluster, with the admin address of each that is present.
     pub(crate) fn peers(&self) -> Vec<(String, Option<String>)> {
-        let others = self.node.quorum().voters();
+        let listed = self.board.group().into_iter();
+        let listed = listed.flat_map(|group| group.members.keys());
+        let others = self.node.quorum().voters().chain(listed);
         let others = others.filter(|node| *node != self.board.node());
         let peer = |node| (ToString::to_string(node), self.board.admin_address(node));
         others.map(peer).collect()

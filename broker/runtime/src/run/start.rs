@@ -12,7 +12,7 @@ use anyhow::Context;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use replicamq_config::{self as config, Durability, StoreKind};
-use replicamq_core::Limits as CoreLimits;
+use replicamq_core::{Limits as CoreLimits, MESSAGE_BYTES_MAX};
 use replicamq_node::{Config as NodeConfig, Node};
 use replicamq_quorum::{
     Config as QuorumConfig, Copy, Limits as QuorumLimits, NodeId, Recovered, SyncMode,
@@ -27,6 +27,7 @@ use super::clients::Clients;
 use super::discards::DiscardLog;
 use super::disk::DiskWatch;
 use super::engine::{Ended, Engine, now};
+use super::group::{Group, LockLost, Seat};
 use super::group_commit::GroupCommit;
 use super::machine::{disk_bytes, memory_bytes};
 use super::memory::Shares;
@@ -44,30 +45,42 @@ use crate::network::Connectors;
 const TICK_MAX: Duration = Duration::from_millis(25);
 
 /// An open store, and the node's connection to its cluster.
-struct Backend {
+pub(super) struct Backend {
     storage: Box<dyn Storage>,
-    recovered: Recovered,
+    pub(super) recovered: Recovered,
     network: Network,
     /// Bounds the entries that are accepted and not yet applied.
-    in_flight_bytes_max: usize,
+    pub(super) in_flight_bytes_max: usize,
     /// Producers are blocked below this much free space.
-    free_bytes_min: u64,
+    pub(super) free_bytes_min: u64,
+    /// The size to which percentages in limits refer; `None`: that of the data directory's volume.
+    pub(super) capacity_bytes: Option<u64>,
+    /// The largest stored message that the store accepts.
+    pub(super) message_bytes_max: usize,
     /// Waits until nothing but `storage` uses the store.
     released: BoxFuture<'static, ()>,
+    /// Waits until the store has closed, after `storage` is dropped.
+    pub(super) closed: BoxFuture<'static, ()>,
 }
 
 impl Backend {
-    fn standalone(storage: impl Storage + 'static, node: &NodeId) -> Self {
+    pub(super) fn standalone(storage: impl Storage + 'static, node: &NodeId) -> Self {
         Self {
             storage: Box::new(storage),
             recovered: Recovered::default(),
             network: Network::standalone(node),
             in_flight_bytes_max: usize::MAX,
             free_bytes_min: 1,
+            capacity_bytes: None,
+            message_bytes_max: usize::MAX,
             released: async {}.boxed(),
+            closed: async {}.boxed(),
         }
     }
 }
+
+/// A backend's `released` and `closed`.
+type Closing = [BoxFuture<'static, ()>; 2];
 
 /// Breaks if the node's life ended before it began to run.
 type Opening = anyhow::Result<ControlFlow<Ended, Backend>>;
@@ -107,17 +120,98 @@ impl Process {
         let backend = match self.config.store {
             StoreKind::Memory => {
                 tracing::info!("using the memory store: messages are lost when the broker stops");
-                Backend::standalone(Memory::default(), &node)
+                Backend {
+                    capacity_bytes: Some(memory_bytes()?),
+                    ..Backend::standalone(Memory::default(), &node)
+                }
             }
+            StoreKind::Shared | StoreKind::Sql => unreachable!("these stores belong to a group"),
             StoreKind::Replicated => match self.open_replicated(&mut board).await? {
                 ControlFlow::Continue(backend) => backend,
                 ControlFlow::Break(ended) => return Ok(ended),
             },
         };
         self.progress.ready();
-        let node_config = self.node_config(node, backend.in_flight_bytes_max)?;
+        let (mut engine, closing) = self.engine(backend, board, ports, None)?;
+        let ended = engine.run(&mut self.stop, &mut self.asked).await;
+        let repairable = self.config.cluster.is_some() && engine.node.quorum().is_filled();
+        let (retired, closed) = take_down(engine, closing).await;
+        closed.await?;
+        let ended = outcome(ended, repairable)?;
+        *ports = retired?;
+        Ok(ended)
+    }
+
+    /// All lives of a broker whose store has a lock.
+    pub(super) async fn live_in(
+        &mut self,
+        mut group: Group,
+        ports: &mut Vec<Reserved>,
+    ) -> anyhow::Result<()> {
+        let lives = async {
+            while let Some(backend) = self.stand_by(&mut group, ports).await? {
+                let board = self.board(&NodeId::new(&self.config.node));
+                self.progress.ready();
+                let seat = Some(group.seat(true));
+                let (mut engine, closing) = self.engine(backend, board, ports, seat)?;
+                let ended = engine.run(&mut self.stop, &mut self.asked).await;
+                let lost = ended.map_err(anyhow::Error::downcast::<LockLost>);
+                if let Err(Ok(reason)) = &lost {
+                    tracing::warn!("no longer master: {reason}; closing the client connections");
+                }
+                let (retired, closed) = take_down(engine, closing).await;
+                group.close(closed);
+                match lost {
+                    Ok(_) => break,
+                    Err(lost) => drop(lost?),
+                }
+                *ports = retired?;
+            }
+            anyhow::Ok(())
+        };
+        let lived = lives.await;
+        let left = group.leave().await;
+        lived.and(left)
+    }
+
+    /// Answers operators until the lock is taken. `None` if the broker is told to stop first.
+    async fn stand_by(
+        &mut self,
+        group: &mut Group,
+        ports: &mut Vec<Reserved>,
+    ) -> anyhow::Result<Option<Backend>> {
+        let node = NodeId::new(&self.config.node);
+        let idle = Backend {
+            network: Network::idle(),
+            capacity_bytes: Some(0),
+            ..Backend::standalone(Memory::default(), &node)
+        };
+        let seat = Some(group.seat(false));
+        let (mut engine, closing) = self.engine(idle, self.board(&node), ports, seat)?;
+        // A standby's loop has no clients and no entries, so it can be cancelled anywhere.
+        let acquired = tokio::select! {
+            ended = engine.run(&mut self.stop, &mut self.asked) => ended.map(|_| None),
+            backend = group.acquire() => backend.map(Some),
+        };
+        *ports = take_down(engine, closing).await.0?;
+        acquired
+    }
+
+    fn engine(
+        &self,
+        backend: Backend,
+        board: Board,
+        ports: &mut Vec<Reserved>,
+        seat: Option<Seat>,
+    ) -> anyhow::Result<(Engine, Closing)> {
+        let node_config = self.node_config(board.node().clone(), &backend)?;
+        let mut node = Node::new(node_config, &backend.recovered, now());
+        if seat.is_some() {
+            node.limit_lease(0);
+        }
         let mut engine = Engine {
-            node: Node::new(node_config, &backend.recovered, now()),
+            node,
+            seat,
             storage: backend.storage,
             network: backend.network,
             clients: self.clients(std::mem::take(ports)),
@@ -146,18 +240,8 @@ impl Process {
             effects: Vec::new(),
         };
         engine.apply_reloads();
-        let ended = engine.run(&mut self.stop, &mut self.asked).await;
-        drop(engine.probe);
-        let repairable = self.config.cluster.is_some() && engine.node.quorum().is_filled();
-        let retired = engine.clients.retire().await;
-        engine.fetching.shutdown().await;
-        engine.network.stop().await;
-        backend.released.await;
-        let storage = engine.storage;
-        tokio::task::spawn_blocking(move || drop(storage)).await?;
-        let ended = outcome(ended, repairable)?;
-        *ports = retired?;
-        Ok(ended)
+        engine.tend_group();
+        Ok((engine, [backend.released, backend.closed]))
     }
 
     fn board(&self, node: &NodeId) -> Board {
@@ -167,7 +251,8 @@ impl Process {
         board
     }
 
-    fn node_config(&self, node: NodeId, in_flight: usize) -> anyhow::Result<NodeConfig> {
+    fn node_config(&self, node: NodeId, backend: &Backend) -> anyhow::Result<NodeConfig> {
+        let in_flight = backend.in_flight_bytes_max;
         let config = &self.config;
         let ms = |interval: Duration| u64::try_from(interval.as_millis()).unwrap_or(u64::MAX);
         let usual = QuorumLimits::default();
@@ -184,9 +269,10 @@ impl Process {
                 ..usual
             },
         };
-        let capacity = || match config.store {
-            StoreKind::Replicated => disk_bytes(&config.directory),
-            StoreKind::Memory => memory_bytes(),
+        let capacity = || {
+            backend
+                .capacity_bytes
+                .map_or_else(|| disk_bytes(&config.directory), Ok)
         };
         let memory = config.limits.memory_bytes_max.of(memory_bytes)?;
         let half = usize::try_from(memory / 2).unwrap_or(usize::MAX);
@@ -195,9 +281,10 @@ impl Process {
         let usual_overdraft = CoreLimits::default().overdraft_bytes_max;
         let limits = CoreLimits {
             overdraft_bytes_max: match config.store {
-                StoreKind::Replicated => usual_overdraft,
+                StoreKind::Replicated | StoreKind::Shared | StoreKind::Sql => usual_overdraft,
                 StoreKind::Memory => usual_overdraft.min(store_bytes_max),
             },
+            message_bytes_max: MESSAGE_BYTES_MAX.min(backend.message_bytes_max),
             connections_max: config.limits.connections_max,
             duplicate_window: config.limits.duplicate_window,
             destinations_max: config.limits.destinations_max,
@@ -223,6 +310,28 @@ impl Process {
         };
         Ok(NodeConfig { quorum, limits })
     }
+}
+
+/// Closes the clients and leaves the cluster. Returns the client ports, and the future that closes the store.
+async fn take_down(
+    mut engine: Engine,
+    [released, closed]: Closing,
+) -> (
+    anyhow::Result<Vec<Reserved>>,
+    impl Future<Output = anyhow::Result<()>> + Send + 'static,
+) {
+    drop(engine.probe);
+    let retired = engine.clients.retire().await.map_err(Into::into);
+    engine.fetching.shutdown().await;
+    engine.network.stop().await;
+    let storage = engine.storage;
+    let close = async move {
+        released.await;
+        tokio::task::spawn_blocking(move || drop(storage)).await?;
+        closed.await;
+        Ok(())
+    };
+    (retired, close)
 }
 
 /// How a life of the node ended. Damage is repaired once: a store that is damaged again before it is in

@@ -1,6 +1,7 @@
 //! Derives the conditions that need an operator's attention from a status.
 
 use bytesize::ByteSize;
+use replicamq_config::StoreKind;
 use replicamq_proto::admin::v1 as wire;
 use replicamq_quorum::majority;
 use replicamq_transport::clock;
@@ -18,13 +19,14 @@ const ELECTIONS_FREQUENT: usize = 4;
 const ELECTIONS_WINDOW_MINUTES: u64 = 10;
 
 /// The problems that every node derives itself, so a replica does not copy them from the master.
-const DERIVED: [&str; 14] = [
+const DERIVED: [&str; 15] = [
     "users_differ",
     "rules_differ",
     "policies_differ",
     "no_master",
     "master_unreachable",
     "no_spare_node",
+    "no_standby",
     "node_absent",
     "node_disconnected",
     "node_resynchronizing",
@@ -47,6 +49,15 @@ impl AdminHandle {
     pub(in crate::admin) fn add_process_fields(&self, status: &mut wire::StatusResponse) {
         let monitor = self.monitor();
         status.broker_name = broker_name(self.config());
+        status.store = self.config().store.to_string();
+        if let Some(sql) = &self.config().sql {
+            status.store_location = sql.database.to_string();
+            if sql.journal_interval.is_some() {
+                "sql_journal".clone_into(&mut status.store);
+            }
+        } else if self.config().store == StoreKind::Shared {
+            status.store_location = self.config().directory.display().to_string();
+        }
         status.started_ms = monitor.started_ms;
         status.recent_elections = monitor.elections().list(clock::unix_ms());
     }
@@ -60,6 +71,11 @@ impl AdminHandle {
     ) {
         let mut problems = Problems(std::mem::take(&mut status.problems));
         problems.of_cluster(status, masters.is_some() || status.master == status.node);
+        if self.config().has_standbys() && !status.master.is_empty() && status.members.len() == 1 {
+            let summary = "There is no standby, so a failure of the master stops the service.";
+            let remedy = "Start another broker with the same store.";
+            problems.add(INFO, "no_standby", summary.to_owned(), remedy);
+        }
         problems.of_elections(&status.recent_elections, clock::unix_ms());
         problems.of_node(status);
         if let Some(totals) = totals {

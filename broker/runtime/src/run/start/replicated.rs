@@ -12,6 +12,7 @@ use std::time::Duration;
 use anyhow::{Context, anyhow};
 use futures::FutureExt;
 use replicamq_cluster::SnapshotManifest;
+use replicamq_config::Config;
 use replicamq_quorum::NodeId;
 use replicamq_storage::Replicated;
 use replicamq_store::{
@@ -24,7 +25,7 @@ use self::join::Joined;
 pub use self::join::keeper_access;
 pub use self::security::keeper_security;
 use super::{Backend, Opening, sync_mode};
-use crate::admin::Board;
+use crate::admin::{Board, Monitor};
 use crate::run::Process;
 use crate::run::engine::Ended;
 use crate::run::machine::disk_bytes;
@@ -146,28 +147,7 @@ impl Process {
 
     async fn open_store(&self, notify: Notify) -> anyhow::Result<Opened> {
         let config = &self.config;
-        let mut options = Options {
-            incarnation: Some(self.incarnation.clone()),
-            created_unfilled: config.cluster.is_some(),
-            adopts: config.cluster.is_some(),
-            segment_bytes: config.limits.log_segment_bytes,
-            retention_bytes: config.limits.log_retention_bytes,
-            retention_age: config.limits.log_retention_age,
-            sync_observer: Some(Arc::clone(&self.monitor.syncs) as _),
-            scrub: scrub(config.limits.scrub_rate),
-            sync: if sync_mode(config.sync).syncs() {
-                StoreSync::Disk
-            } else {
-                StoreSync::Memory
-            },
-            ..Options::new(&config.directory, &config.node)
-        };
-        if let Some(budget) = disk_budget(&config.directory) {
-            options = budget.apply(options);
-            if config.limits.is_log_retention_default {
-                options.retention_bytes = options.retention_bytes.min(budget.retention_bytes());
-            }
-        }
+        let options = store_options(config, &self.incarnation, &self.monitor);
         tracing::info!(node = config.node, directory = %config.directory.display(), "opening the store");
         let opened = tokio::task::spawn_blocking(move || Store::open(options, notify)).await??;
         // A standalone broker reports its recovered messages instead, once it serves.
@@ -183,6 +163,37 @@ impl Process {
     }
 }
 
+/// Blocks while it measures the volume.
+pub(in crate::run) fn store_options(
+    config: &Config,
+    incarnation: &str,
+    monitor: &Monitor,
+) -> Options {
+    let mut options = Options {
+        incarnation: Some(incarnation.to_owned()),
+        created_unfilled: config.cluster.is_some(),
+        adopts: config.cluster.is_some(),
+        segment_bytes: config.limits.log_segment_bytes,
+        retention_bytes: config.limits.log_retention_bytes,
+        retention_age: config.limits.log_retention_age,
+        sync_observer: Some(Arc::clone(&monitor.syncs) as _),
+        scrub: scrub(config.limits.scrub_rate),
+        sync: if sync_mode(config.sync).syncs() {
+            StoreSync::Disk
+        } else {
+            StoreSync::Memory
+        },
+        ..Options::new(&config.directory, &config.node)
+    };
+    if let Some(budget) = disk_budget(&config.directory) {
+        options = budget.apply(options);
+        if config.limits.is_log_retention_default {
+            options.retention_bytes = options.retention_bytes.min(budget.retention_bytes());
+        }
+    }
+    options
+}
+
 fn scrub(bytes_per_second: u64) -> Option<Scrub> {
     let scrub = Scrub {
         bytes_per_second,
@@ -192,7 +203,7 @@ fn scrub(bytes_per_second: u64) -> Option<Scrub> {
 }
 
 /// The budget for the volume that holds a directory, or will hold it once it is created.
-fn disk_budget(directory: &Path) -> Option<DiskBudget> {
+pub(in crate::run) fn disk_budget(directory: &Path) -> Option<DiskBudget> {
     let directory = std::path::absolute(directory).ok()?;
     let existing = directory.ancestors().find(|path| path.exists())?;
     DiskBudget::of_volume(disk_bytes(existing).ok()?)

@@ -1,0 +1,219 @@
+//! Opens a connection to the first server that accepts writes, and sets up its session.
+
+use std::time::Duration;
+
+use replicamq_config::{Address, Database, DatabaseTlsMode, Dialect};
+use sqlx::ConnectOptions;
+use sqlx::mysql::{MySqlConnectOptions, MySqlSslMode};
+use sqlx::postgres::{PgConnectOptions, PgSslMode};
+use tokio::time::timeout;
+
+use super::connection::Connection;
+use super::error::{ErrorKind, READ_ONLY, SqlError};
+
+/// For each server.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Multi-row statements differ by table and by their number of rows.
+const STATEMENTS_CACHED: usize = 256;
+
+/// Enough for a chunk of a large body, the largest selector, and a statement with many rows.
+const PACKET_BYTES_MIN: u64 = 4 << 20;
+
+/// What the broker needs to know about a server.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Server {
+    /// MySQL's `max_allowed_packet`.
+    pub(super) packet_bytes_max: Option<u64>,
+    /// A setting with which the server can lose committed transactions.
+    pub(super) unsafe_setting: Option<&'static str>,
+}
+
+/// Connects. The server ends the session if it stays idle in a transaction for longer than `idle_max`.
+pub(super) async fn connect(
+    database: &Database,
+    name: &str,
+    idle_max: Duration,
+) -> Result<(Connection, Server), SqlError> {
+    let mut errors = Vec::new();
+    for server in &database.servers {
+        let opened = async {
+            match database.dialect {
+                Dialect::Postgres => postgres(database, server, name, idle_max).await,
+                Dialect::MySql => mysql(database, server, idle_max).await,
+            }
+        };
+        match timeout(CONNECT_TIMEOUT, Box::pin(opened)).await {
+            Ok(Ok(opened)) => return Ok(opened),
+            Ok(Err(error)) => errors.push((server, error)),
+            Err(_) => errors.push((server, SqlError::timeout())),
+        }
+    }
+    if let [(_, error)] = &errors[..] {
+        return Err(error.clone());
+    }
+    // The primary may be down for a moment while its replicas are read-only.
+    let may_pass = |(_, error): &(_, SqlError)| error.kind() == ErrorKind::Transient;
+    let kind = if errors.iter().any(may_pass) {
+        ErrorKind::Transient
+    } else {
+        ErrorKind::Configuration
+    };
+    let texts = errors.iter();
+    let texts = texts.map(|(server, error)| format!("{}: {error}", server.authority()));
+    Err(SqlError::new(kind, texts.collect::<Vec<_>>().join("; ")))
+}
+
+/// Ends the other sessions that were opened with `name` and marked by [`mark_session`], and so their transactions.
+pub(super) async fn end_session(connection: &mut Connection, name: &str) -> Result<(), SqlError> {
+    let params = [name.into()];
+    if connection.dialect() == Dialect::Postgres {
+        let sql = "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = ? AND pid <> pg_backend_pid()";
+        return connection.execute(sql, &params).await.map(drop);
+    }
+    let sql = "SELECT CAST(NULLIF(IS_USED_LOCK(?), CONNECTION_ID()) AS SIGNED)";
+    match connection.query_one(sql, &params).await?.number(0)? {
+        0 => Ok(()),
+        id => connection.run(&format!("KILL CONNECTION {id}")).await,
+    }
+}
+
+/// Makes a session findable by its name. Unlike a connection id, the name cannot pass to an unrelated session.
+pub(super) async fn mark_session(connection: &mut Connection, name: &str) -> Result<(), SqlError> {
+    if connection.dialect() == Dialect::MySql {
+        let params = [name.into()];
+        connection.query("SELECT GET_LOCK(?, 1)", &params).await?;
+    }
+    Ok(())
+}
+
+async fn postgres(
+    database: &Database,
+    server: &Address,
+    name: &str,
+    idle_max: Duration,
+) -> Result<(Connection, Server), SqlError> {
+    let mut options = PgConnectOptions::new_without_pgpass()
+        .host(&server.host)
+        .port(server.port)
+        .database(&database.name)
+        .application_name(name)
+        .statement_cache_capacity(STATEMENTS_CACHED)
+        .disable_statement_logging()
+        .ssl_mode(match database.tls.mode {
+            DatabaseTlsMode::Disable => PgSslMode::Disable,
+            DatabaseTlsMode::Prefer => PgSslMode::Prefer,
+            DatabaseTlsMode::Require => PgSslMode::Require,
+            DatabaseTlsMode::VerifyCa => PgSslMode::VerifyCa,
+            DatabaseTlsMode::VerifyFull => PgSslMode::VerifyFull,
+        });
+    if let Some(socket) = &database.socket {
+        options = options.socket(socket);
+    }
+    if let Some(user) = &database.user {
+        options = options.username(user);
+    }
+    if let Some(password) = &database.password {
+        options = options.password(password.reveal());
+    }
+    if let Some(ca) = &database.tls.ca {
+        options = options.ssl_root_cert(ca);
+    }
+    if let Some((certificate, key)) = &database.tls.identity {
+        options = options.ssl_client_cert(certificate).ssl_client_key(key);
+    }
+    let mut connection = Connection::Postgres(options.connect().await?);
+    // A queue's table is often empty when a plan is made, and a cached sequential scan would stay when it fills.
+    let settings = format!(
+        "SET enable_seqscan = off; SET enable_bitmapscan = off; SET jit = off; SET plan_cache_mode = force_generic_plan; \
+         SET client_min_messages = error; SET default_transaction_isolation = 'read committed'; \
+         SET statement_timeout = 0; SET lock_timeout = 1000; SET idle_in_transaction_session_timeout = {}; \
+         SELECT set_config('synchronous_commit', 'on', false) WHERE current_setting('synchronous_commit') = 'off'",
+        idle_max.as_millis().min(i32::MAX as u128)
+    );
+    connection.run(&settings).await?;
+    if let Some(schema) = &database.schema {
+        let sql = "SELECT set_config('search_path', ?, false)";
+        connection.query(sql, &[schema.as_str().into()]).await?;
+    }
+    let sql = "SELECT current_setting('transaction_read_only'), current_setting('server_encoding'), current_setting('fsync')";
+    let row = connection.query_one(sql, &[]).await?;
+    if row.text(0)?.as_deref() == Some("on") {
+        return Err(SqlError::new(ErrorKind::Configuration, READ_ONLY));
+    }
+    let encoding = row.text(1)?.unwrap_or_default();
+    if !["UTF8", "SQL_ASCII"].contains(&encoding.as_str()) {
+        let text = format!(
+            "the database's encoding is {encoding}, which cannot hold every destination name: create it with ENCODING 'UTF8'"
+        );
+        return Err(SqlError::new(ErrorKind::Configuration, text));
+    }
+    let server = Server {
+        packet_bytes_max: None,
+        unsafe_setting: (row.text(2)?.as_deref() == Some("off")).then_some("fsync = off"),
+    };
+    Ok((connection, server))
+}
+
+async fn mysql(
+    database: &Database,
+    server: &Address,
+    idle_max: Duration,
+) -> Result<(Connection, Server), SqlError> {
+    let mut options = MySqlConnectOptions::new()
+        .host(&server.host)
+        .port(server.port)
+        .database(&database.name)
+        .found_rows(true)
+        .statement_cache_capacity(STATEMENTS_CACHED)
+        .disable_statement_logging()
+        .ssl_mode(match database.tls.mode {
+            DatabaseTlsMode::Disable => MySqlSslMode::Disabled,
+            DatabaseTlsMode::Prefer => MySqlSslMode::Preferred,
+            DatabaseTlsMode::Require => MySqlSslMode::Required,
+            DatabaseTlsMode::VerifyCa => MySqlSslMode::VerifyCa,
+            DatabaseTlsMode::VerifyFull => MySqlSslMode::VerifyIdentity,
+        });
+    if let Some(socket) = &database.socket {
+        options = options.socket(socket);
+    }
+    if let Some(user) = &database.user {
+        options = options.username(user);
+    }
+    if let Some(password) = &database.password {
+        options = options.password(password.reveal());
+    }
+    if let Some(ca) = &database.tls.ca {
+        options = options.ssl_ca(ca);
+    }
+    if let Some((certificate, key)) = &database.tls.identity {
+        options = options.ssl_client_cert(certificate).ssl_client_key(key);
+    }
+    let mut connection = Connection::MySql(options.connect().await?);
+    // MySQL has no limit for idle transactions alone. A running broker's sessions are never idle for that long.
+    let idle_seconds = (idle_max.as_secs() + 2).min(86_400);
+    let settings = format!(
+        "SET SESSION autocommit = 1, sql_mode = 'STRICT_ALL_TABLES,NO_ENGINE_SUBSTITUTION', sql_safe_updates = 0, \
+         sql_select_limit = 18446744073709551615, innodb_lock_wait_timeout = 1, lock_wait_timeout = 5, \
+         wait_timeout = {idle_seconds}, net_read_timeout = {idle_seconds}"
+    );
+    connection.run(&settings).await?;
+    let sql = "SELECT CAST(@@read_only AS CHAR), CAST(@@max_allowed_packet AS SIGNED), CAST(@@innodb_flush_log_at_trx_commit AS SIGNED)";
+    let row = connection.query_one(sql, &[]).await?;
+    if !matches!(row.text(0)?.as_deref(), Some("0" | "OFF")) {
+        return Err(SqlError::new(ErrorKind::Configuration, READ_ONLY));
+    }
+    let packet_bytes_max = row.number(1)?;
+    if packet_bytes_max < PACKET_BYTES_MIN {
+        let text = format!(
+            "the server's max_allowed_packet is {packet_bytes_max} bytes, and the broker needs at least {PACKET_BYTES_MIN}: set it to 64M"
+        );
+        return Err(SqlError::new(ErrorKind::Configuration, text));
+    }
+    let is_unsafe = matches!(row.number(2)?, 0 | 2);
+    let server = Server {
+        packet_bytes_max: Some(packet_bytes_max),
+        unsafe_setting: is_unsafe.then_some("innodb_flush_log_at_trx_commit other than 1"),
+    };
+    Ok((connection, server))
+}
