@@ -23,7 +23,7 @@ use replicamq_tools::{
 
 use crate::source::{Arguments, Source};
 use crate::systemd::Systemd;
-use crate::{cluster, hash_password, logging, open_files, signals, user};
+use crate::{cluster, hash_password, logging, open_files, signals, sql, user};
 
 /// A replicated message broker that keeps its messages when a node fails.
 #[derive(Debug, Parser)]
@@ -59,6 +59,7 @@ enum Command {
     Scheduled(scheduled::ScheduledArgs),
     Transactions(transactions::TransactionsArgs),
     Cluster(cluster::ClusterArgs),
+    Sql(sql::SqlArgs),
     Network(network::NetworkArgs),
     Bench(bench::BenchArgs),
     Drill(drill::DrillArgs),
@@ -73,6 +74,7 @@ enum Command {
 ///
 /// Without arguments, this starts a standalone broker on 127.0.0.1. With zk_address, it starts a cluster node: the nodes
 /// elect a master through ZooKeeper, and a send is confirmed once a majority of them have the message on disk.
+/// With store = "shared" or "sql", brokers compete for the lock of one directory or database, without ZooKeeper.
 ///
 /// Each key can be set in the configuration file (zk_address), as a flag (--zk-address) or as an environment variable
 /// (REPLICAMQ_ZK_ADDRESS). Flags override environment variables, which override the file.
@@ -133,6 +135,7 @@ pub(crate) fn dispatch() -> anyhow::Result<ExitCode> {
         Command::Bench(args) => on_one_thread(bench::bench(args)),
         Command::Drill(args) => on_one_thread(drill::drill(args)),
         Command::Reload(args) => on_one_thread(reload::reload(args)),
+        Command::Sql(args) => sql::sql(args).map(|()| ExitCode::SUCCESS),
         Command::User(args) => user::user(args).map(|()| ExitCode::SUCCESS),
         Command::Completions(args) => {
             generate::completions(&args, Cli::command()).map(|()| ExitCode::SUCCESS)

@@ -1,6 +1,7 @@
 //! `replicamq cluster`: what an operator decides about a cluster's nodes.
 #![expect(clippy::doc_markdown, reason = "these comments are what --help prints")]
 
+mod journal;
 mod loss;
 mod transfer;
 
@@ -146,6 +147,10 @@ impl KeeperArgs {
         let keys = ZooKeeperKeys::load(self.config.as_deref())?;
         let address = match self.zk_address.clone().or_else(|| keys.address()) {
             Some(address) => address,
+            None if keys.store().is_locked() => bail!(
+                "store = \"{}\" does not use ZooKeeper, and brokers join by starting: `replicamq status` lists them",
+                keys.store()
+            ),
             None if self.config.is_some() => {
                 bail!("this configuration is for a standalone broker: it has no zk_address")
             }

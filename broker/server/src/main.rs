@@ -10,6 +10,7 @@ mod logging;
 mod open_files;
 mod signals;
 mod source;
+mod sql;
 mod systemd;
 mod user;
 

@@ -28,6 +28,10 @@ use replicamq_config::{self as config, Cluster, Config};
 /// If tables of the store are damaged, --salvage drops the files that are partly unreadable and replays the remaining
 /// log. Messages that existed only in those files are lost, and some consumed messages may be delivered again. The same
 /// applies to unreadable disk sectors.
+///
+/// With store = "shared", stop all brokers; the command treats the shared directory like a standalone broker's. With
+/// store = "sql", it releases a journaled database from its journal, so that a broker with another journal or with none
+/// can use it. Changes that are only in the old journal are lost; there are none after a clean stop.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -59,6 +63,16 @@ pub(super) async fn accept_loss(args: &AcceptLossArgs) -> anyhow::Result<()> {
     if config.store == config::StoreKind::Memory {
         bail!("this configuration uses the memory store, which has no data to recover");
     }
+    if let Some(sql) = &config.sql {
+        if args.salvage {
+            bail!("--salvage does not apply to a SQL database: run the command without it");
+        }
+        return super::journal::release(sql, args.dry_run).await;
+    }
+    accept_in_directory(args, &config).await
+}
+
+async fn accept_in_directory(args: &AcceptLossArgs, config: &Config) -> anyhow::Result<()> {
     let directory = &config.directory;
     let node = NodeId::new(&config.node);
     let options = Options {
@@ -133,7 +147,8 @@ fn node_config(args: &AcceptLossArgs) -> anyhow::Result<Config> {
     if let Some(directory) = &args.directory {
         config.directory = config::expanded(directory)?;
     }
-    if config.adopts_node
+    // A shared directory records one name, whichever broker opens it.
+    if (config.adopts_node || config.store == config::StoreKind::Shared)
         && let Some(owner) = owner(&config.directory)?
     {
         config.node = owner;

@@ -22,6 +22,8 @@ const LOOK_EVERY: Duration = Duration::from_millis(20);
 /// The master stops accepting messages, waits until the other node has caught up, and hands over. No messages are lost,
 /// and clients with a failover: URI pause for a fraction of a second. If the other node does not take over within a
 /// second, the master resumes. A master that receives SIGTERM hands over in the same way.
+///
+/// With a shared directory or a SQL database, stop the master instead: a standby then takes over.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
