@@ -36,6 +36,14 @@ groups:
           summary: "One more failure stops {{ $labels.job }}."
           description: "Bring the other nodes back before you stop or restart any node."
 
+      - alert: ReplicaMQNoStandby
+        expr: replicamq_standbys == 0 and on (job) (count by (job) (up{job=~"replicamq.*"}) > 1)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "No standby can take over from {{ $labels.instance }}."
+          description: "Start the other brokers, and check that all use the same shared_directory, or sql_url and sql_table_prefix."
+
       - alert: ReplicaMQReplicaLagging
         expr: replicamq_replica_lag_seconds > 30 and replicamq_replica_in_sync == 0
         for: 2m

@@ -50,6 +50,23 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'up{job="replicamq", instance="a"}', values: 1x30}
+      - {series: 'up{job="replicamq", instance="b"}', values: 1x30}
+      - {series: 'replicamq_standbys{job="replicamq", instance="a"}', values: 1x9 0x20}
+      - {series: 'up{job="replicamq-single", instance="c"}', values: 1x30}
+      - {series: 'replicamq_standbys{job="replicamq-single", instance="c"}', values: 0x30}
+    alert_rule_test:
+      - {alertname: ReplicaMQNoStandby, eval_time: 14m}
+      - alertname: ReplicaMQNoStandby
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {job: replicamq, instance: a, severity: warning}
+            exp_annotations:
+              summary: "No standby can take over from a."
+              description: "Start the other brokers, and check that all use the same shared_directory, or sql_url and sql_table_prefix."
+
+  - interval: 1m
+    input_series:
       - {series: 'replicamq_nodes_in_sync{job="replicamq", instance="a"}', values: 3x9 2x20}
       - {series: 'replicamq_cluster_nodes{job="replicamq", instance="a"}', values: 3x30}
       - {series: 'replicamq_nodes_in_sync{job="alone", instance="a"}', values: 1x30}

@@ -9,6 +9,7 @@ mod error;
 mod guard;
 mod legacy;
 mod monitoring;
+mod store;
 
 use std::sync::Arc;
 

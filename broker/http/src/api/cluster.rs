@@ -44,7 +44,7 @@ async fn get_user(Auth(admin): Auth) -> Json<User> {
     })
 }
 
-/// The nodes, their roles and lag, recent elections and current problems.
+/// The store, the nodes, their roles and lag, recent elections and current problems.
 ///
 /// It is answered also without a master. The lists of destinations and durable subscriptions are empty; they have their own paths.
 #[utoipa::path(get, path = "/status", tag = "cluster", responses((status = OK, description = "The status", body = StatusResponse)))]
@@ -75,6 +75,8 @@ async fn get_history(Auth(admin): Auth) -> Answer<HistoryResponse> {
 }
 
 /// Hand the master role to another node (role admin).
+///
+/// It is refused with a shared directory or a SQL database, where a standby takes over when the master stops.
 #[utoipa::path(
     post, path = "/transfer", tag = "cluster", request_body = TransferRequest,
     responses((status = OK, description = "The transfer has begun", body = TransferResponse)),

@@ -8,6 +8,7 @@ use super::link::Link;
 use super::page::{Page, Section};
 use super::{Context, format, text};
 use crate::error::HttpError;
+use crate::store;
 
 /// The rows of the overview's short lists.
 const SUMMARY_ROWS: u32 = 5;
@@ -101,7 +102,12 @@ async fn patience<T, E>(call: impl Future<Output = Result<T, E>>) -> Option<T> {
 }
 
 fn is_clustered(status: &wire::StatusResponse) -> bool {
-    status.zookeeper != "standalone"
+    status.zookeeper != "standalone" && !store::is_locked(status)
+}
+
+/// Whether the master role can pass from one node to another.
+fn can_fail_over(status: &wire::StatusResponse) -> bool {
+    is_clustered(status) || store::has_standbys(status)
 }
 
 /// The page that helps with a problem, and the text of the link.
@@ -126,11 +132,22 @@ fn role(member: &wire::MemberStatus) -> (&str, &'static str) {
         "master" => ("Master", "accent"),
         "replica" if member.connected => ("Replica", "good"),
         "replica" => ("Replica", "plain"),
+        "standby" => ("Standby", "good"),
         "unfilled" => ("Resynchronizing", "warning"),
         "candidate" => ("Candidate", "warning"),
         "electing" => ("Electing", "warning"),
         "absent" => ("Down", "critical"),
         other => (other, "plain"),
+    }
+}
+
+/// What a broker of a shared directory or a database is doing.
+fn lock_state(member: &wire::MemberStatus) -> &'static str {
+    match member.role.as_str() {
+        "master" => "Holds the lock",
+        "standby" => "Waits for the lock",
+        "absent" => "Not reachable",
+        _ => "Opening the store",
     }
 }
 
@@ -148,6 +165,48 @@ fn lag(member: &wire::MemberStatus) -> String {
                 format::bytes(bytes),
                 format::duration(time)
             )
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn page(store: &str, zookeeper: &str, peer_role: &str) -> String {
+        let member = |node: &str, role: &str| wire::MemberStatus {
+            node: node.to_owned(),
+            role: role.to_owned(),
+            connected: true,
+            ..Default::default()
+        };
+        let status = wire::StatusResponse {
+            master: "a".to_owned(),
+            store: store.to_owned(),
+            store_location: "/mnt/<orders>".to_owned(),
+            zookeeper: zookeeper.to_owned(),
+            members: vec![member("a", "master"), member("b", peer_role)],
+            ..Default::default()
+        };
+        let overview = Overview {
+            status: &status,
+            totals: None,
+            charts: Vec::new(),
+            deepest: Vec::new(),
+            elections: &[],
+        };
+        overview.render().unwrap()
+    }
+
+    #[test]
+    fn the_overview_shows_a_shared_store_instead_of_replication() {
+        let cluster = page("replicated", "connected", "replica");
+        let shared = page("shared", "unused", "standby");
+        for text in ["ZooKeeper", "entries committed", "Caught up"] {
+            assert!(cluster.contains(text) && !shared.contains(text), "{text}");
+        }
+        for text in ["Shared directory", "/mnt/&", "Standby", "Holds the lock"] {
+            assert!(shared.contains(text) && !cluster.contains(text), "{text}");
         }
     }
 }

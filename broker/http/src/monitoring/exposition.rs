@@ -3,6 +3,8 @@
 //! A node reports only itself. The master adds the broker and the replication links, so sums over nodes are correct.
 
 mod network;
+#[cfg(test)]
+mod tests;
 
 use std::fmt;
 use std::time::Duration;
@@ -16,7 +18,16 @@ use replicamq_proto::admin::v1::{
     BrokerTotals, DestinationStatus, MemberStatus, NetworkStatus, StatusResponse,
 };
 
-const ROLES: [&str; 5] = ["master", "replica", "candidate", "electing", "resyncing"];
+use crate::store;
+
+const ROLES: [&str; 6] = [
+    "master",
+    "replica",
+    "standby",
+    "candidate",
+    "electing",
+    "resyncing",
+];
 const SEVERITIES: [&str; 3] = ["critical", "warning", "info"];
 
 /// A metric without labels of its own: its name, type and help, and how to read it from a `T`.
@@ -49,10 +60,14 @@ const NODE: &[Column<StatusResponse>] = &[
 ];
 
 #[rustfmt::skip]
-const STORE: &[Column<MemberStatus>] = &[
+const LOG: &[Column<MemberStatus>] = &[
     ("log_appended_position", Gauge, "The last entry in the node's log.", |own| Count(own.appended)),
     ("log_committed_position", Gauge, "The last entry that the node knows to be committed.", |own| Count(own.committed)),
     ("log_applied_position", Gauge, "The last entry that is applied to the node's store.", |own| Count(own.applied)),
+];
+
+#[rustfmt::skip]
+const FILES: &[Column<MemberStatus>] = &[
     ("disk_log_bytes", Gauge, "Space that the log takes.", |own| Count(own.log_bytes)),
     ("disk_store_bytes", Gauge, "Space that the store takes.", |own| Count(own.store_bytes)),
     ("disk_short", Gauge, "Whether free space is too low to store more messages.", |own| flag(own.is_short_of_space)),
@@ -182,7 +197,13 @@ impl Writer<'_> {
         let help = "The node's name and release.";
         self.family(("node_info", Gauge, help), [(identity, Count(1))])?;
         self.table(NODE, &[([], status)])?;
-        if status.zookeeper != "standalone" {
+        let labels = [
+            ("store", &*status.store),
+            ("location", &*status.store_location),
+        ];
+        let help = "The kind of store, and the shared directory or database.";
+        self.family(("store_info", Gauge, help), [(labels, Count(1))])?;
+        if status.zookeeper != "standalone" && !store::is_locked(status) {
             let help = "Whether the node has a session with ZooKeeper.";
             self.gauge(
                 "zookeeper_connected",
@@ -212,16 +233,27 @@ impl Writer<'_> {
         };
         let roles = ROLES.map(|one| ([("role", one)], flag(one == role)));
         self.family(("role", Gauge, "Whether the node has this role."), roles)?;
-        self.table(STORE, &[([], own)])
+        if !store::is_locked(status) {
+            self.table(LOG, &[([], own)])?;
+        }
+        if store::has_files(status) {
+            self.table(FILES, &[([], own)])?;
+        }
+        Ok(())
     }
 
     fn master(&mut self, status: &StatusResponse, totals: &BrokerTotals) -> fmt::Result {
         let in_sync = status.members.iter().filter(|one| one.is_in_sync).count();
         let help = "Nodes that are in sync, including the master.";
         self.gauge("nodes_in_sync", help, Count(in_sync as u64))?;
-        let replicas = status.members.iter().filter(|one| one.node != status.node);
-        let replicas = replicas.map(|one| ([("replica", &*one.node)], one));
-        self.table(REPLICA, &replicas.collect::<Vec<_>>())?;
+        if store::has_standbys(status) {
+            let help = "Brokers that wait for the store's lock.";
+            self.gauge("standbys", help, Count(store::standbys(status)))?;
+        } else {
+            let replicas = status.members.iter().filter(|one| one.node != status.node);
+            let replicas = replicas.map(|one| ([("replica", &*one.node)], one));
+            self.table(REPLICA, &replicas.collect::<Vec<_>>())?;
+        }
         self.table(BROKER, &[([], totals)])?;
         self.network(status.network.as_ref().unwrap_or(&NetworkStatus::default()))?;
         let discarded = status.discarded.iter();

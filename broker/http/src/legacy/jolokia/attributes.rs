@@ -75,7 +75,7 @@ const BROKER: &[Attribute] = &[
     Attribute("BrokerVersion", STRING, Nothing, B(|_| env!("CARGO_PKG_VERSION").into())),
     Attribute("Slave", "boolean", Health, B(|f| (!f.health.is_master).into())),
     Attribute("Persistent", "boolean", Nothing, B(|f| (f.admin.config().store != replicamq_config::StoreKind::Memory).into())),
-    Attribute("DataDirectory", STRING, Nothing, B(|f| f.admin.config().directory.to_string_lossy().into())),
+    Attribute("DataDirectory", STRING, Nothing, B(data_directory)),
     Attribute("UptimeMillis", "long", Status, B(|f| uptime_ms(f).into())),
     Attribute("Uptime", STRING, Status, B(|f| humantime::format_duration(Duration::from_secs(uptime_ms(f) / 1_000)).to_string().into())),
     Attribute("TransportConnectors", MAP, Nothing, B(|f| f.names.connectors.iter().rev().cloned().collect())),
@@ -101,6 +101,15 @@ const BROKER: &[Attribute] = &[
     Attribute("DurableTopicSubscribers", NAMES, Subscribers, B(|f| f.subscribers(|s| s.durable.is_some() && s.is_active()))),
     Attribute("InactiveDurableTopicSubscribers", NAMES, Subscribers, B(|f| f.subscribers(|s| !s.is_active()))),
 ];
+
+/// Empty for a SQL store without a journal, which has no directory.
+fn data_directory(facts: &Facts) -> Value {
+    let config = facts.admin.config();
+    match &config.sql {
+        Some(sql) if sql.journal_interval.is_none() => "".into(),
+        _ => config.directory.to_string_lossy().into(),
+    }
+}
 
 const HEALTH: &[Attribute] = &[Attribute("CurrentStatus", STRING, Status, B(health))];
 
