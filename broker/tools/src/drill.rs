@@ -2,6 +2,7 @@
 
 mod ledger;
 mod load;
+mod mode;
 mod rounds;
 mod summary;
 mod target;
@@ -36,7 +37,7 @@ enum Drill {
 /// In each round, the drill runs producers and consumers, signals the master, and measures the time until a new master
 /// acknowledges a send and delivers a message. It then restarts the old master, stops the load, and checks that every
 /// acknowledged message arrived once and in order. The round ends when every node has caught up and the
-/// queues are empty.
+/// queues are empty. With a shared directory or a database, the old master returns as a standby instead of catching up.
 ///
 /// A message is lost if its send was acknowledged but it never arrived. It is duplicated if it arrived twice without the
 /// redelivered flag, or again after its acknowledgement was confirmed. It is reordered if it first arrived after a later
@@ -86,11 +87,10 @@ struct KillMasterArgs {
     )]
     compose_file: PathBuf,
 
-    /// For --target compose: the broker services; each service name must also be its node name
+    /// For --target compose: the broker services; each service name must also be its node name [default: the file's services named broker-N]
     #[arg(
         long,
         value_delimiter = ',',
-        default_value = "broker-1,broker-2,broker-3",
         value_name = "NAME,…",
         help_heading = "Target"
     )]
@@ -155,9 +155,9 @@ struct KillMasterArgs {
 enum Fault {
     /// SIGKILL: the master dies immediately
     Kill,
-    /// SIGTERM: the master hands over to a replica first, as in a planned restart
+    /// SIGTERM: the master hands over to a replica or releases its lock first, as in a planned restart
     Terminate,
-    /// SIGSTOP, later SIGCONT: the master hangs with its connections open, and then resumes
+    /// SIGSTOP, later SIGCONT: the master hangs with its connections open, and then resumes; not for a shared directory
     Stop,
 }
 

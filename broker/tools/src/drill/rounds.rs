@@ -6,6 +6,7 @@ use anyhow::{Context, bail};
 use tokio::time::sleep;
 
 use super::load::{Gate, Load, LoadPlan};
+use super::mode::{Mode, are_standbys_ready};
 use super::summary::{Row, Summary, heading};
 use super::target::Target;
 use super::{DrillNode, Fault, KillMasterArgs};
@@ -25,6 +26,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 struct Rounds<'a> {
     args: &'a KillMasterArgs,
     target: Target,
+    mode: Mode,
     nodes: Vec<DrillNode>,
     load: Load,
     rows: Vec<Row>,
@@ -40,9 +42,10 @@ pub(super) async fn run(args: KillMasterArgs) -> anyhow::Result<()> {
         "waiting until {} nodes follow one master",
         nodes.len()
     ));
-    caught_up(&nodes, args.catch_up_timeout.0)
+    let mode = caught_up(&nodes, args.catch_up_timeout.0)
         .await
         .context("the cluster is not ready")?;
+    mode.check(args.signal)?;
     let plan = LoadPlan {
         broker: BrokerUri {
             addresses: nodes
@@ -68,6 +71,7 @@ pub(super) async fn run(args: KillMasterArgs) -> anyhow::Result<()> {
     let mut rounds = Rounds {
         args: &args,
         target,
+        mode,
         nodes,
         load,
         rows: Vec::new(),
@@ -83,7 +87,7 @@ pub(super) async fn run(args: KillMasterArgs) -> anyhow::Result<()> {
 impl Rounds<'_> {
     async fn all(&mut self) -> anyhow::Result<()> {
         if !self.args.json {
-            terminal::line(&heading()).map_err(terminal::Output)?;
+            terminal::line(&heading(self.mode)).map_err(terminal::Output)?;
         }
         for round in 1..=self.args.rounds.get() {
             let row = self
@@ -224,7 +228,7 @@ impl Rounds<'_> {
         let text = if self.args.json {
             serde_json::to_string(&summary).context("write the summary as JSON")?
         } else {
-            format!("\n{}", summary.lines().join("\n"))
+            format!("\n{}", summary.lines(self.mode).join("\n"))
         };
         text.lines()
             .try_for_each(terminal::line)
@@ -298,12 +302,39 @@ async fn master(nodes: &[DrillNode]) -> anyhow::Result<(String, u64)> {
     found.context("no node reports that it is master")
 }
 
-/// Waits until every node follows one master and misses nothing.
-async fn caught_up(nodes: &[DrillNode], limit: Duration) -> anyhow::Result<()> {
+/// The mode that the first responding node reports.
+async fn mode(nodes: &[DrillNode]) -> Option<Mode> {
+    for node in nodes {
+        if let Ok(status) = ask(&node.admin, true).await {
+            return Some(Mode::of(&status));
+        }
+    }
+    None
+}
+
+async fn is_ready(nodes: &[DrillNode], mode: Mode) -> bool {
+    if mode == Mode::Replicated {
+        return report(nodes, Report::is_caught_up).await.is_some();
+    }
+    let mut statuses = Vec::new();
+    for node in nodes {
+        match ask(&node.admin, true).await {
+            Ok(status) => statuses.push(status),
+            Err(_) => return false,
+        }
+    }
+    are_standbys_ready(&statuses)
+}
+
+/// Waits until every node follows one master and misses nothing, or is its standby.
+async fn caught_up(nodes: &[DrillNode], limit: Duration) -> anyhow::Result<Mode> {
     let began_ms = clock::monotonic_ms();
     loop {
-        if report(nodes, Report::is_caught_up).await.is_some() {
-            return Ok(());
+        let mode = mode(nodes).await;
+        if let Some(mode) = mode
+            && is_ready(nodes, mode).await
+        {
+            return Ok(mode);
         }
         if u128::from(clock::monotonic_ms() - began_ms) > limit.as_millis() {
             let Some(last) = report(nodes, |_| true).await else {
@@ -313,8 +344,12 @@ async fn caught_up(nodes: &[DrillNode], limit: Duration) -> anyhow::Result<()> {
                 };
                 bail!("no node responds; first node: {reason}");
             };
+            let problem = match mode {
+                None | Some(Mode::Replicated) => "not every node has caught up",
+                Some(_) => "not every broker is the master or its standby",
+            };
             bail!(
-                "not every node has caught up after {} s:\n{}",
+                "{problem} after {} s:\n{}",
                 limit.as_secs(),
                 last.lines().join("\n")
             );

@@ -3,6 +3,7 @@
 use serde::Serialize;
 
 use super::ledger::Counts;
+use super::mode::Mode;
 
 /// One round. The names are part of the interface of `--json`.
 #[derive(Debug, Clone, Serialize)]
@@ -17,7 +18,7 @@ pub(super) struct Row {
     pub(super) all_acknowledged_ms: u64,
     /// From the signal to the first message that the new master delivered.
     pub(super) delivered_ms: u64,
-    /// From the start of the old master until it had everything.
+    /// From the start of the old master until it had everything, or until it was a standby.
     pub(super) caught_up_ms: u64,
     pub(super) sent: u64,
     pub(super) lost: u64,
@@ -53,8 +54,9 @@ fn line(cells: &[String; 13]) -> String {
     padded.collect::<Vec<_>>().join("  ")
 }
 
-pub(super) fn heading() -> String {
-    line(&HEADINGS.map(|(heading, _)| heading.to_owned()))
+pub(super) fn heading(mode: Mode) -> String {
+    let recovered = mode.recovered_state().to_uppercase();
+    line(&HEADINGS.map(|(heading, _)| heading.replace("CAUGHT UP", &recovered)))
 }
 
 impl Row {
@@ -141,7 +143,7 @@ impl Summary {
         }
     }
 
-    pub(super) fn lines(&self) -> Vec<String> {
+    pub(super) fn lines(&self, mode: Mode) -> Vec<String> {
         let time = |name: &str, spread: Spread| {
             format!(
                 "{name:34} p50 {:>5} ms  p99 {:>5} ms  max {:>5} ms",
@@ -153,7 +155,10 @@ impl Summary {
             time("signal to first acknowledged send", self.acknowledged_ms),
             time("signal to all producers resumed", self.all_acknowledged_ms),
             time("signal to first delivery", self.delivered_ms),
-            time("restart to caught up", self.caught_up_ms),
+            time(
+                &format!("restart to {}", mode.recovered_state()),
+                self.caught_up_ms,
+            ),
             format!(
                 "sent {}, acknowledged {}, received {}; lost {}, duplicated {}, reordered {}, unknown {}; redelivered {}",
                 self.sent,

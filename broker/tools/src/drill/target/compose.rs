@@ -29,11 +29,21 @@ impl Compose {
             .with_context(|| format!("find {} (--compose-file)", file.display()))?;
         let mut version = Command::new("docker");
         version.args(["compose", "version"]);
-        Ok(Self {
+        let mut compose = Self {
             file,
             services: services.to_vec(),
             plugin: output(version).await.is_ok(),
-        })
+        };
+        if compose.services.is_empty() {
+            compose.services = broker_services(&compose.run(&["config", "--services"]).await?);
+        }
+        if compose.services.is_empty() {
+            bail!(
+                "{} has no services named broker-N: name the brokers with --services",
+                compose.file.display()
+            );
+        }
+        Ok(compose)
     }
 
     /// As `deploy/docker/compose` calls it, so that the project has the same name.
@@ -108,6 +118,17 @@ impl Compose {
     }
 }
 
+/// The names of the form `broker-N` in a list with one service per line, sorted.
+fn broker_services(list: &str) -> Vec<String> {
+    let is_broker = |name: &&str| {
+        let number = name.strip_prefix("broker-");
+        number.is_some_and(|number| number.parse::<u32>().is_ok())
+    };
+    let mut names: Vec<String> = list.lines().filter(is_broker).map(str::to_owned).collect();
+    names.sort();
+    names
+}
+
 /// The token that compose takes from its .env file.
 fn token(file: &Path) -> anyhow::Result<Option<Secret>> {
     let Ok(text) = fs::read_to_string(file) else {
@@ -125,6 +146,12 @@ fn token(file: &Path) -> anyhow::Result<Option<Secret>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_default_services_are_the_numbered_brokers() {
+        let list = "database\nbroker-2\nbroker-proxy\nbroker-1\n";
+        assert_eq!(broker_services(list), ["broker-1", "broker-2"]);
+    }
 
     #[test]
     fn the_token_is_found_among_other_variables() {
