@@ -1,6 +1,7 @@
 """What the Java programs here are run against: ActiveMQ, whose clients they are, or a cluster of ours with the same policies."""
 
 import subprocess
+from functools import partial
 from pathlib import Path
 
 import doors
@@ -9,6 +10,7 @@ from cluster_handle import LocalCluster, binary
 from memory_broker import MemoryBroker
 
 HERE = Path(__file__).resolve().parent
+LOG_LINES_SHOWN = 30
 
 
 class Original:
@@ -70,6 +72,11 @@ class Ours:
     def stop(self) -> None:
         self.cluster.run("stop")
 
+    def show_logs(self) -> None:
+        """Prints the end of each broker's log, which is deleted with the folder."""
+        for log in sorted(self.cluster.folder.glob("node-*.log")):
+            print(f"The end of {log.name}:", *log.read_text(errors="replace").splitlines()[-LOG_LINES_SHOWN:], sep="\n  ", flush=True)
+
     def address(self, protocol: str) -> str:
         """HOST:PORT of the master."""
         if protocol == "ssl":
@@ -95,6 +102,25 @@ class InMemory(Ours):
     new_cluster = MemoryBroker
 
 
+class Standby(Ours):
+    """A master and a standby on a shared directory or a database."""
+
+    def __init__(self, folder: Path, store: str):
+        self.new_cluster = partial(LocalCluster, store=store)
+        super().__init__(folder)
+
+
+class Journaled(Ours):
+    """One broker with a journal in front of PostgreSQL."""
+
+    new_cluster = partial(LocalCluster, store="journal")
+
+    def fail(self) -> None:
+        """Kills the broker. Returns once it has restarted."""
+        self.cluster.run("kill-node", "1", quiet=True)
+        self.cluster.run("start", quiet=True)
+
+
 def for_java(folder: Path) -> None:
     """The certificates of the broker and of a client, and the authority, as Java wants them: broker.p12, orders.p12, ca.p12."""
     for name in ("broker", "orders"):
@@ -105,4 +131,5 @@ def for_java(folder: Path) -> None:
     subprocess.run(command, cwd=folder, check=True, capture_output=True)
 
 
-KINDS = {"activemq": Original, "replicamq": Ours, "memory": InMemory}
+KINDS = {"activemq": Original, "replicamq": Ours, "memory": InMemory, "journal": Journaled}
+KINDS |= {store: partial(Standby, store=store) for store in ("shared", "postgres", "mariadb", "mysql")}

@@ -33,7 +33,7 @@ def progress(client: subprocess.Popen[str]) -> Progress:
 
 
 def fail_master(cluster: LocalCluster, client: subprocess.Popen[str], fault: signal.Signals) -> int:
-    """Returns the slowest send in milliseconds. The master stays away until the client has recovered."""
+    """Returns the slowest send in milliseconds. The master stays away until the client has recovered, unless it is alone."""
     master = cluster.complete()["master"]
     progress(client)
     if fault == signal.SIGSTOP:
@@ -43,6 +43,9 @@ def fail_master(cluster: LocalCluster, client: subprocess.Popen[str], fault: sig
         finally:
             cluster.signal(master, signal.SIGCONT)
     cluster.run("kill-node" if fault == signal.SIGKILL else "stop-node", master.rsplit("-", 1)[1], quiet=True)
+    if cluster.store == "journal":
+        cluster.restart(master)
+        return progress(client).slowest_send_ms
     recovered = progress(client)
     cluster.restart(master)
     return recovered.slowest_send_ms
@@ -59,12 +62,19 @@ def pause_client(cluster: LocalCluster, client: subprocess.Popen[str]) -> None:
         raise NotReached(f"a client that paused for {CLIENT_PAUSE_SECONDS} s lost its connection")
 
 
+def faults(cluster: LocalCluster) -> list[signal.Signals]:
+    """No broker can replace a frozen master that holds a directory's lock."""
+    if cluster.store in ("shared", "journal"):
+        return [signal.SIGTERM, signal.SIGKILL]
+    return [signal.SIGTERM, signal.SIGSTOP, signal.SIGKILL]
+
+
 def drill(cluster: LocalCluster, java: Sequence[str], rounds: int) -> bool:
     """Prints the waits for each fault. They are measurements: only a stuck client or a lost message fails the drill."""
     command = [*java, "replicamq.drill.DefaultClient", cluster.settings()["JMS_URI"]]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as client:
         try:
-            for fault in (signal.SIGTERM, signal.SIGSTOP, signal.SIGKILL):
+            for fault in faults(cluster):
                 waits = [fail_master(cluster, client, fault) for _ in range(rounds)]
                 summary = f"median {statistics.median(waits):.0f} ms, max {max(waits)} ms"
                 print(f"default Java client, {rounds} x {fault.name} of the master: {summary}", flush=True)

@@ -1,12 +1,14 @@
 """One real cluster for all tests here: ZooKeeper and three brokers on free loopback ports.
 
-With `--store memory`, one standalone broker with the memory store replaces the cluster.
+With `--store memory`, one standalone broker with the memory store replaces the cluster. With `--store shared`, `postgres`,
+`mariadb` or `mysql`, a master and a standby on that store replace it.
 """
 
 import itertools
 import os
 import sys
 import time
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -22,18 +24,21 @@ import doors  # noqa: E402
 from client import Client  # noqa: E402
 from memory_broker import MemoryBroker  # noqa: E402
 
+STORES = ("replicated", "memory", "shared", "postgres", "mariadb", "mysql")
+
 
 def pytest_addoption(parser):
-    parser.addoption("--store", choices=("replicated", "memory"), default="replicated", help="the store of the brokers under test")
+    parser.addoption("--store", choices=STORES, default="replicated", help="the store of the brokers under test")
 
 
 def pytest_configure(config):
     config.addinivalue_line("markers", "restarts_broker: restarts, kills or fails over a broker; deselected by --store memory")
+    config.addinivalue_line("markers", "replaces_frozen_master: deselected by --store shared, where a frozen master keeps its lock")
 
 
 def pytest_collection_modifyitems(config, items):
-    if config.getoption("store") == "memory":
-        deselected = [item for item in items if item.get_closest_marker("restarts_broker")]
+    if marker := {"memory": "restarts_broker", "shared": "replaces_frozen_master"}.get(config.getoption("store")):
+        deselected = [item for item in items if item.get_closest_marker(marker)]
         config.hook.pytest_deselected(items=deselected)
         items[:] = [item for item in items if item not in deselected]
 
@@ -41,13 +46,14 @@ def pytest_collection_modifyitems(config, items):
 @pytest.fixture(scope="session")
 def store(pytestconfig):
     """The value of `--store` for a standalone broker that a test starts itself."""
-    return pytestconfig.getoption("store")
+    return "memory" if pytestconfig.getoption("store") == "memory" else "replicated"
 
 
 @pytest.fixture(scope="session")
-def new_cluster(store):
+def new_cluster(pytestconfig):
     """Creates an unconfigured cluster in a folder, or the memory broker that replaces it."""
-    return MemoryBroker if store == "memory" else LocalCluster
+    store = pytestconfig.getoption("store")
+    return MemoryBroker if store == "memory" else partial(LocalCluster, store=store)
 
 
 @pytest.fixture(scope="session")

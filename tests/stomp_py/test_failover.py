@@ -53,6 +53,7 @@ def test_a_killed_master_costs_nothing_that_was_acknowledged(cluster, queue):
     assert gap < GAP_SECONDS_MAX
 
 
+@pytest.mark.replaces_frozen_master
 def test_a_hanging_master_costs_nothing_either(cluster, queue):
     master, gap = send_through(cluster, queue, lambda node: cluster.signal(node, signal.SIGSTOP))
     try:
@@ -107,7 +108,7 @@ def test_what_was_consumed_does_not_come_back(cluster, client, queue, rounds):
 
 def test_a_replica_that_dies_is_not_noticed(cluster, client, queue):
     status = cluster.complete()
-    replica = next(member["node"] for member in status["members"] if member["role"] == "replica")
+    replica = next(member["node"] for member in status["members"] if member["role"] in ("replica", "standby"))
     one = client()
     one.send(queue, b"before")
     cluster.kill(replica)
