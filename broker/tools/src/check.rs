@@ -44,7 +44,7 @@ enum Test {
     Ready,
     /// The node serves clients
     Master,
-    /// The other nodes keep a quorum if this one stops, or another broker on the same store can serve
+    /// The other nodes keep a quorum if this one stops; with a shared directory or a database, a master has a standby
     CanStop,
 }
 
