@@ -299,6 +299,14 @@ pub struct Loaded {
 }
 
 impl Config {
+    /// Whether the store keeps files in `directory`.
+    pub fn uses_directory(&self) -> bool {
+        match &self.sql {
+            Some(sql) => sql.journal_interval.is_some(),
+            None => self.store != StoreKind::Memory,
+        }
+    }
+
     /// Whether brokers compete for the lock of one store, and the losers wait as standbys.
     pub fn has_standbys(&self) -> bool {
         let is_shared = |sql: &Sql| sql.journal_interval.is_none();

@@ -9,4 +9,6 @@ pub struct Roster {
     pub brokers: BTreeMap<String, String>,
     /// The process that holds the lock, or that held it last.
     pub holder: Option<String>,
+    /// The holder has stopped renewing a lock that does not expire.
+    pub is_holder_stalled: bool,
 }

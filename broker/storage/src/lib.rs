@@ -1,11 +1,9 @@
 //! The interface between a node and its store, and the backends that implement it.
 //!
 //! A backend takes atomic batches and ordered range reads, and reports their completion as events. Its behavior
-//! never depends on what keys or values mean. `contract.rs` tests every backend against the rules on [`Storage`].
+//! never depends on what keys or values mean. `tests/contract` tests every backend against the rules on [`Storage`].
 #![doc(hidden)]
 
-#[cfg(test)]
-mod contract;
 mod fault;
 mod group;
 mod memory;

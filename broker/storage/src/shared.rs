@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! LOCK                  the store's own lock, which also excludes standalone brokers and offline tools
-//! group/master.lock     the lock for which the brokers compete, with the holder's process id
+//! group/master.lock     the lock for which the brokers compete, with the holder's process id and last renewal
 //! group/PROCESS.broker  one for each running broker
 //! ```
 //!
@@ -86,7 +86,7 @@ impl Renewal {
         let renew = move || {
             loop {
                 let ends_ms = clock::monotonic_ms().saturating_add(lease_ms);
-                let renewed = lock.renew().map(|()| Event::Lease { ends_ms });
+                let renewed = lock.renew(ends_ms).map(|()| Event::Lease { ends_ms });
                 drop(to.try_send(renewed.unwrap_or_else(Event::LockLost)));
                 let waited = stopped.recv_timeout(lease / RENEWALS_PER_LEASE);
                 if waited != Err(RecvTimeoutError::Timeout) {

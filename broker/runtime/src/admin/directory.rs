@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use replicamq_config::{Config, StoreKind};
+use replicamq_config::Config;
 use replicamq_proto::admin::v1 as wire;
 use replicamq_store::Aside;
 use tokio::sync::Semaphore;
@@ -23,7 +23,7 @@ pub(super) struct DataDirectory {
 
 impl DataDirectory {
     pub(super) fn of(config: &Config) -> Option<Self> {
-        matches!(config.store, StoreKind::Replicated | StoreKind::Shared).then(|| Self {
+        config.uses_directory().then(|| Self {
             directory: config.directory.clone(),
             looking: Arc::new(Semaphore::new(1)),
         })

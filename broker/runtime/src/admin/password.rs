@@ -7,7 +7,7 @@ use std::path::Path;
 
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD as BASE64;
-use replicamq_config::{Config, StoreKind};
+use replicamq_config::Config;
 use sha2::{Digest, Sha256};
 
 /// The file in the data directory that holds the password's digest.
@@ -22,11 +22,7 @@ pub(super) fn hash(password: &[u8]) -> Hashed {
 
 /// Reads the stored digest. Without one, generates a password and logs it. It blocks.
 pub(super) fn load_or_generate(config: &Config) -> Hashed {
-    let has_directory = match &config.sql {
-        Some(sql) => sql.journal_interval.is_some(),
-        None => config.store != StoreKind::Memory,
-    };
-    let path = has_directory.then(|| config.directory.join(FILE));
+    let path = config.uses_directory().then(|| config.directory.join(FILE));
     if let Some(path) = &path
         && let Some(hashed) = read(path)
     {

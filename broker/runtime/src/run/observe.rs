@@ -136,6 +136,15 @@ impl Engine {
         monitor.vitals().report(readiness, now.monotonic_ms);
         let denials = std::mem::take(&mut self.client_audit.denials);
         monitor.client_denials.fetch_add(denials, Ordering::Relaxed);
+        if let Some(group) = self.board.group() {
+            let outlook = Outlook {
+                own: self.board.node(),
+                master: master.as_ref(),
+                epoch: group.master.as_ref().map(|(_, epoch)| *epoch),
+                is_leading: group.has_lock,
+            };
+            monitor.elections().observe_lock(outlook, now.unix_ms);
+        }
         if self.is_standalone() {
             return;
         }

@@ -88,8 +88,12 @@ fn settings(config: &Config, tls: Option<Arc<Acceptor>>) -> Settings {
         ..usual
     };
     let is_replicated = config.cluster.as_ref().is_some_and(|it| it.replicas > 1);
+    // A standby can replace a frozen master of a database when its lease ends, but never that of a directory.
+    let lease_ms = (config.sql.is_some() && config.has_standbys())
+        .then(|| replicamq_storage::milliseconds(config.intervals.lease));
+    let inactivity_ms = lease_ms.map(|lease_ms| lease_ms.max(FAILOVER_INACTIVITY_MS));
     let openwire = OpenWireSettings {
-        failover_inactivity_ms: is_replicated.then_some(FAILOVER_INACTIVITY_MS),
+        failover_inactivity_ms: inactivity_ms.or(is_replicated.then_some(FAILOVER_INACTIVITY_MS)),
         broker_name: broker_name(config),
         ..OpenWireSettings::default()
     };

@@ -115,9 +115,10 @@ impl MasterLock {
     }
 
     /// Proves that the file system responds and still grants the lock: NFS fails a write under a lock that it revoked.
-    pub(super) fn renew(&self) -> Result<(), String> {
+    /// The `stamp` must grow, and shows the standbys that this broker is running.
+    pub(super) fn renew(&self, stamp: u64) -> Result<(), String> {
         let file = &self.locked.file;
-        let written = file.write_all_at(self.process.as_bytes(), 0);
+        let written = file.write_all_at(format!("{} {stamp}", self.process).as_bytes(), 0);
         written.and_then(|()| file.sync_data()).map_err(|error| {
             let path = self.locked.path.display();
             self.lose(format!("cannot write the lock file {path}: {error}"))
@@ -156,7 +157,7 @@ mod tests {
         let take = |process| MasterLock::try_take(directory.path(), process).unwrap();
         let first = take("first").unwrap();
         // A check opens and closes the file, which must not release the lock.
-        first.renew().unwrap();
+        first.renew(1).unwrap();
         assert!(take("second").is_none());
         drop(first);
         assert!(take("second").is_some());
@@ -171,6 +172,6 @@ mod tests {
         fs::rename(lock.locked.path(), &aside).unwrap();
         assert!(lock.verify().unwrap_err().ends_with("was removed"));
         fs::rename(&aside, lock.locked.path()).unwrap();
-        assert!(lock.renew().unwrap_err().ends_with("was removed"));
+        assert!(lock.renew(1).unwrap_err().ends_with("was removed"));
     }
 }

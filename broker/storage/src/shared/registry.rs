@@ -6,7 +6,9 @@
 use std::fs::{self, File};
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
+use replicamq_transport::clock;
 use rustix::fs::{FlockOperation, flock};
 
 use super::GROUP;
@@ -23,23 +25,33 @@ pub struct Registry {
     process: String,
     /// The broker's file, and its content.
     own: Option<(LockedFile, String)>,
+    lease_ms: u64,
+    /// The content of the master's lock file, and when it was first read.
+    renewal: (String, u64),
 }
 
 impl Registry {
-    pub fn new(directory: &Path, process: &str) -> Self {
+    pub fn new(directory: &Path, process: &str, lease: Duration) -> Self {
         Self {
             directory: directory.join(GROUP),
             process: process.to_owned(),
             own: None,
+            lease_ms: crate::milliseconds(lease),
+            renewal: (String::new(), 0),
         }
     }
 
     /// Publishes `text` for this broker, and reads what all have published.
     pub fn announce(&mut self, text: &str) -> io::Result<Roster> {
         self.publish(text)?;
-        let holder = File::open(self.directory.join(MASTER_LOCK)).and_then(read);
+        let renewal = File::open(self.directory.join(MASTER_LOCK)).and_then(read);
+        let (renewal, now_ms) = (renewal.unwrap_or_default(), clock::monotonic_ms());
+        if renewal != self.renewal.0 {
+            self.renewal = (renewal, now_ms);
+        }
         let mut roster = Roster {
-            holder: holder.ok(),
+            holder: self.renewal.0.split_whitespace().next().map(str::to_owned),
+            is_holder_stalled: now_ms - self.renewal.1 > self.lease_ms,
             ..Roster::default()
         };
         for entry in fs::read_dir(&self.directory)? {
@@ -101,7 +113,8 @@ mod tests {
     fn the_roster_has_the_running_brokers_and_the_holder() {
         let directory = tempfile::tempdir().unwrap();
         let _lock = MasterLock::try_take(directory.path(), "b").unwrap();
-        let [mut a, mut b] = ["a", "b"].map(|name| Registry::new(directory.path(), name));
+        let [mut a, mut b] =
+            ["a", "b"].map(|name| Registry::new(directory.path(), name, Duration::MAX));
         b.announce("a long text").unwrap();
         b.announce("short").unwrap();
         let roster = a.announce("first").unwrap();

@@ -82,6 +82,11 @@ impl Changes {
         }
     }
 
+    /// The number of changed keys.
+    pub(super) fn len(&self) -> usize {
+        self.keys.len()
+    }
+
     pub(super) fn bytes(&self) -> usize {
         self.bytes
     }

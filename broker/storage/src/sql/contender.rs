@@ -189,7 +189,7 @@ impl Contender {
 
     async fn open(
         &mut self,
-        (connection, server): (Connection, &Server),
+        (mut connection, server): (Connection, &Server),
         tenure: Tenure,
         row: LockRow,
     ) -> Result<Opened, SqlError> {
@@ -202,7 +202,12 @@ impl Contender {
             Some((directory, interval)) => {
                 let reports = reports.clone();
                 let opened = blocking(move || directory.open(row.last_entry, interval, reports));
-                Some(opened.await?).unzip()
+                let opened = opened.await;
+                if opened.is_err() {
+                    // The broker that has the right journal should not have to wait.
+                    drop(within(ATTEMPT_TIMEOUT, tenure.release(&mut connection)).await);
+                }
+                Some(opened?).unzip()
             }
             None => (None, None),
         };

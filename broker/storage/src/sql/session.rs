@@ -27,6 +27,10 @@ const OPERATION_TIMEOUT_MIN: Duration = Duration::from_secs(2);
 /// No client waits for a checkpoint, and it may be large.
 const CHECKPOINT_TIMEOUT: Duration = Duration::from_mins(1);
 
+/// The time that a slow server may need for a row, and for a KiB.
+const ROW_TIME: Duration = Duration::from_micros(250);
+const KIB_TIME: Duration = Duration::from_micros(200);
+
 /// Why the worker ends.
 #[derive(Debug)]
 pub(super) enum Stop {
@@ -40,6 +44,8 @@ pub(super) struct Session {
     database: Database,
     connection: Option<Connection>,
     tenure: Tenure,
+    /// The configured lease. That of `tenure` is longer during a large transaction.
+    lease: Duration,
     /// Ranges whose rows count as deleted, as the lock row has them.
     pending_deletes: Ranges,
     events: mpsc::Sender<Event>,
@@ -70,6 +76,7 @@ impl Session {
         Self {
             database,
             connection: Some(connection),
+            lease: tenure.lease,
             tenure,
             pending_deletes,
             events,
@@ -100,8 +107,35 @@ impl Session {
         if clock::monotonic_ms() < self.renewal_due_ms() {
             return Ok(());
         }
-        self.commit(&Changes::default(), Rows::new(), self.tenure.last_entry)
-            .await
+        self.renew().await
+    }
+
+    async fn renew(&mut self) -> Result<(), Stop> {
+        let transaction = Transaction {
+            last_entry: self.tenure.last_entry,
+            rows: Rows::new(),
+            pending_deletes: None,
+        };
+        self.change(Change::Commit(&transaction)).await
+    }
+
+    /// A transaction locks the lock row, so the lease cannot be renewed during it. A large one takes a longer lease first.
+    async fn commit_large(
+        &mut self,
+        transaction: &Transaction,
+        allowance: Duration,
+    ) -> Result<(), Stop> {
+        self.tenure.lease = self.lease + allowance;
+        self.reported_ms = None;
+        self.renew().await?;
+        self.change(Change::Commit(transaction)).await?;
+        // The next renewal shortens the lease, and the node has to know that before.
+        let ends_ms = self.reported_ms.unwrap_or_default() + milliseconds(self.tenure.lease);
+        let ends_ms = ends_ms.min(clock::monotonic_ms() + milliseconds(self.lease));
+        self.report(Event::Lease { ends_ms }).await;
+        self.tenure.lease = self.lease;
+        (self.renewed_ms, self.reported_ms) = (None, None);
+        Ok(())
     }
 
     /// Writes `rows`, which were made from `changes`. The rows of deleted ranges are left to [`Self::sweep`].
@@ -125,7 +159,13 @@ impl Session {
             rows,
             pending_deletes: (pending != self.pending_deletes).then(|| pending.encode()),
         };
-        self.change(Change::Commit(&transaction)).await?;
+        let count = |number: usize| u32::try_from(number).unwrap_or(u32::MAX);
+        let allowance = ROW_TIME * count(changes.len()) + KIB_TIME * count(changes.bytes() >> 10);
+        if allowance > self.lease / 3 && !self.is_journaled {
+            self.commit_large(&transaction, allowance).await?;
+        } else {
+            self.change(Change::Commit(&transaction)).await?;
+        }
         self.tenure.last_entry = last_entry;
         self.pending_deletes = pending;
         Ok(())
@@ -258,7 +298,7 @@ impl Session {
         if self.is_journaled {
             CHECKPOINT_TIMEOUT
         } else {
-            OPERATION_TIMEOUT_MIN.max(self.tenure.lease / 2)
+            OPERATION_TIMEOUT_MIN.max(self.tenure.lease.saturating_sub(self.lease / 2))
         }
     }
 
@@ -268,7 +308,7 @@ impl Session {
             return Ok(connection);
         }
         let name = session_name(&self.tenure.process);
-        let (mut connection, _) = connect(&self.database, &name, self.tenure.lease).await?;
+        let (mut connection, _) = connect(&self.database, &name, self.lease).await?;
         // The server may not have noticed that the previous connection is gone.
         if let Err(error) = end_session(&mut connection, &name).await {
             tracing::debug!("cannot end the previous database session: {error}");

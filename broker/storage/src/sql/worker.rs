@@ -17,7 +17,8 @@ use super::session::{Session, Stop};
 use crate::{Event, Fault};
 
 /// A transaction takes no further entry at this size, so that it ends well within the lease.
-const TRANSACTION_BYTES_MAX: usize = 2 << 20;
+const TRANSACTION_BYTES_MAX: usize = 1 << 20;
+const TRANSACTION_ROWS_MAX: usize = 1_000;
 
 /// A checkpoint is due early when it has this much to write.
 const CHECKPOINT_BYTES_MAX: usize = 8 << 20;
@@ -154,6 +155,7 @@ impl Worker {
                 || unwritten.batch_bytes >= JOURNALED_BYTES_MAX
         } else {
             unwritten.batch_bytes >= TRANSACTION_BYTES_MAX
+                || unwritten.changes.len() >= TRANSACTION_ROWS_MAX
         }
     }
 

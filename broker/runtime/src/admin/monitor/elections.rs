@@ -40,6 +40,8 @@ pub(crate) struct Elections {
     /// Epochs up to this one are recorded, or began before this process.
     settled_epoch: Option<u64>,
     cause: Option<Cause>,
+    /// The last master of a store with a lock.
+    holder: Option<NodeId>,
 }
 
 impl Elections {
@@ -82,6 +84,20 @@ impl Elections {
             self.recent.push_front(election);
             self.recent.truncate(RECENT_MAX);
         }
+    }
+
+    /// Like [`Self::observe`] for a store with a lock, where a takeover counts as an election.
+    pub(crate) fn observe_lock(&mut self, outlook: Outlook<'_>, now_ms: u64) {
+        // A broker opens or closes its store at every takeover, and still knows the previous master.
+        self.master.clone_from(&self.holder);
+        if self.pending.is_none() {
+            self.cause = self.holder.as_ref().map(|holder| Cause {
+                text: format!("the master {holder} stopped or lost the lock"),
+                unnoticed_ms: 0,
+            });
+        }
+        self.observe(outlook, now_ms);
+        self.holder = outlook.master.cloned().or(self.holder.take());
     }
 
     fn begin(&mut self, outlook: Outlook<'_>, now_ms: u64) {
@@ -160,6 +176,31 @@ fn explain(own: &NodeId, note: &str) -> Option<Cause> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_takeover_of_a_lock_is_recorded_with_the_previous_master() {
+        let mut elections = Elections::default();
+        let (own, other) = (NodeId::new("a"), NodeId::new("b"));
+        for (master, epoch, now_ms) in [(Some(&other), 4, 0), (None, 0, 100), (Some(&own), 5, 130)]
+        {
+            let outlook = Outlook {
+                own: &own,
+                master,
+                epoch: master.map(|_| epoch),
+                is_leading: false,
+            };
+            elections.observe_lock(outlook, now_ms);
+            elections.interrupt();
+        }
+        let [takeover] = &elections.list(200)[..] else {
+            panic!("joining a master is no takeover");
+        };
+        assert_eq!(takeover.cause, "the master b stopped or lost the lock");
+        assert_eq!(
+            (&*takeover.master, takeover.epoch, takeover.duration_ms),
+            ("a", 5, 30)
+        );
+    }
 
     /// Node `a` sees this master, or none if the name is empty.
     fn see(elections: &mut Elections, master: &str, epoch: u64, now_ms: u64) {

@@ -49,7 +49,7 @@ pub(super) fn parts(config: &Config, process: &str, monitor: &Arc<Monitor>) -> P
         held: None,
         is_usable: false,
     };
-    let registry = shared::Registry::new(&config.directory, process);
+    let registry = shared::Registry::new(&config.directory, process, config.intervals.lease);
     let registry = DirectoryRegistry(Arc::new(Mutex::new(registry)));
     (Box::new(lock), Box::new(registry))
 }

@@ -34,6 +34,10 @@ pub(crate) struct GroupView {
     /// Why this broker cannot try the lock; empty if it can.
     pub(crate) obstacle: String,
     pub(crate) has_lock: bool,
+    /// Names a master that is frozen; empty if there is none.
+    stalled: String,
+    /// The roster could be read, so `members` has the other brokers.
+    pub(super) is_complete: bool,
 }
 
 impl Record {
@@ -88,6 +92,7 @@ impl GroupView {
             master: own.epoch.map(|epoch| (own_node.clone(), epoch)),
             members: BTreeMap::from([(own_node, own.member(own.epoch.is_some()))]),
             has_lock,
+            is_complete: roster.brokers.contains_key(own_process),
             ..Self::default()
         };
         for (process, text) in &roster.brokers {
@@ -108,7 +113,11 @@ impl GroupView {
                 let suffix: String = process.chars().take(4).collect();
                 node = NodeId::new(&format!("{node}-{suffix}"));
             }
-            if let Some(epoch) = record.epoch {
+            if record.epoch.is_some() && roster.is_holder_stalled {
+                view.stalled = format!(
+                    "{node} holds the lock and has stopped renewing it: end that process, or restore its access to the directory"
+                );
+            } else if let Some(epoch) = record.epoch {
                 view.master = Some((node.clone(), epoch));
             }
             view.members
@@ -122,6 +131,7 @@ impl GroupView {
         match self.master {
             Some(_) => "",
             None if !self.obstacle.is_empty() => &self.obstacle,
+            None if !self.stalled.is_empty() => &self.stalled,
             None if self.has_lock => "this broker has taken the lock and is preparing to serve",
             None => "the lock is held by a broker that is starting, or its lease has yet to expire",
         }
@@ -148,6 +158,7 @@ mod tests {
         let roster = Roster {
             brokers: brokers.collect(),
             holder: Some(holder.to_owned()),
+            is_holder_stalled: false,
         };
         let view = GroupView::of(&roster, "own", &record("a", 1, None), false);
         let members = view.members.iter();

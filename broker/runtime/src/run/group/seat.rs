@@ -127,7 +127,8 @@ impl Engine {
             tracing::info!("{text}");
             self.progress.status(&text);
         }
-        if let Some(told) = &self.addresses {
+        // Clients need the standbys' addresses most when this broker has lost the store.
+        if let Some(told) = self.addresses.as_ref().filter(|_| view.is_complete) {
             Addresses::of(&view.members).tell(told);
         }
         self.board.set_group(view);

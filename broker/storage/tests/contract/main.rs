@@ -1,7 +1,11 @@
-//! The rules of [`Storage`], tested against every backend. A new backend adds one `contract!` line.
+//! The rules of [`Storage`], tested against every backend. A new backend adds a `Backend` and a test.
+#![cfg(all(test, feature = "rocksdb", feature = "sql"))]
+
+mod backends;
 
 use std::collections::BTreeMap;
 use std::future::poll_fn;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -12,48 +16,49 @@ use replicamq_core::LoadRequest;
 use replicamq_proto::store::v1::op::Kind;
 use replicamq_proto::store::v1::{Batch, DeleteRange, Op, Put};
 use replicamq_quorum::{Entry, Epoch, Event as LogEvent, Position, Sequence};
-use tempfile::TempDir;
+use replicamq_storage::{Event, Storage, Usage};
 
-use crate::{Event, Memory, Storage};
+use crate::backends::{Backend, Server, Site};
 
 const PATIENCE: Duration = Duration::from_secs(30);
-const EPOCH: Epoch = Epoch(1);
 
 type Pairs = Vec<(Bytes, Bytes)>;
 
-/// An empty backend in which a node has voted for itself.
+/// A backend in which a node has voted for itself.
 struct Subject {
     storage: Box<dyn Storage>,
     last: Sequence,
-    _directory: Option<TempDir>,
+    epoch: Epoch,
+    site: Site,
 }
 
 impl Subject {
-    async fn new(storage: impl Storage + 'static, directory: Option<TempDir>) -> Self {
+    async fn new(backend: &Backend) -> Self {
+        Self::open(Site::new(backend), Epoch(1)).await
+    }
+
+    async fn open(mut site: Site, epoch: Epoch) -> Self {
+        let (storage, last) = site.open().await;
         let mut subject = Self {
-            storage: Box::new(storage),
-            last: Sequence(0),
-            _directory: directory,
+            storage,
+            last: last.sequence,
+            epoch,
+            site,
         };
-        subject.storage.store_vote(EPOCH);
-        subject
-            .reported(LogEvent::PromiseStored { epoch: EPOCH })
-            .await;
+        subject.storage.store_vote(epoch);
+        subject.reported(LogEvent::PromiseStored { epoch }).await;
         subject
     }
 
-    async fn memory() -> Self {
-        Self::new(Memory::default(), None).await
-    }
-
-    #[cfg(feature = "rocksdb")]
-    async fn replicated() -> Self {
-        use replicamq_store::{Options, Store};
-
-        let directory = TempDir::new().unwrap();
-        let (notify, wrap) = crate::Replicated::prepare();
-        let opened = Store::open(Options::new(directory.path(), "node"), notify).unwrap();
-        Self::new(wrap(opened.store.into()), Some(directory)).await
+    /// Closes the store and opens it again, unless it is the memory store.
+    async fn reopen(self) -> Self {
+        if matches!(self.site.backend, Backend::Memory) {
+            return self;
+        }
+        drop(self.storage);
+        let mut subject = Self::open(self.site, Epoch(self.epoch.0 + 1)).await;
+        subject.storage.replay(subject.last);
+        subject
     }
 
     /// Skips events until `select` takes one.
@@ -72,14 +77,20 @@ impl Subject {
         self.until(select).await;
     }
 
-    async fn append_bytes(&mut self, batch: Bytes) -> Entry {
+    fn submit(&mut self, batch: Bytes) -> Entry {
         self.last = self.last.next();
         let position = Position {
-            epoch: EPOCH,
+            epoch: self.epoch,
             sequence: self.last,
         };
         let entry = Entry { position, batch };
         self.storage.append(vec![entry.clone()]);
+        entry
+    }
+
+    async fn append_bytes(&mut self, batch: Bytes) -> Entry {
+        let entry = self.submit(batch);
+        let position = entry.position;
         let logged = LogEvent::Logged {
             appended: position,
             durable: position,
@@ -158,9 +169,11 @@ fn range(from: impl AsRef<[u8]>, to: impl AsRef<[u8]>) -> LoadRequest {
     }
 }
 
-async fn an_entry_is_invisible_until_it_is_applied(mut subject: Subject) {
+async fn an_entry_is_visible_once_it_is_applied_and_in_a_replica_not_before(mut subject: Subject) {
     let entry = subject.append(vec![put("a", "1"), put("b", "")]).await;
-    assert_eq!(subject.show(range("", "")).await, "");
+    if subject.storage.replica().is_some() {
+        assert_eq!(subject.show(range("", "")).await, "");
+    }
     let sequence = entry.position.sequence;
     subject.storage.apply(vec![entry]);
     subject.reported(LogEvent::Applied { sequence }).await;
@@ -171,7 +184,9 @@ async fn replay_applies_the_log_up_to_a_position_once(mut subject: Subject) {
     let first = subject.append(vec![put("a", "1")]).await;
     subject.append_bytes(Bytes::new()).await;
     let third = subject.append(vec![put("a", "3")]).await;
-    subject.append(vec![put("a", "4")]).await;
+    if subject.storage.replica().is_some() {
+        subject.append(vec![put("a", "4")]).await;
+    }
     subject.storage.replay(third.position.sequence);
     assert_eq!(subject.show(range("", "")).await, "a=3");
     subject.storage.apply(vec![first]);
@@ -202,11 +217,16 @@ async fn a_read_respects_its_range_and_limits(mut subject: Subject) {
 
 async fn an_invalid_batch_fails_the_store(mut subject: Subject) {
     let ops = vec![Op { kind: None }];
-    let entry = subject
-        .append_bytes(Batch { ops }.encode_to_vec().into())
-        .await;
-    subject.storage.apply(vec![entry]);
-    subject.fails().await;
+    let entry = subject.submit(Batch { ops }.encode_to_vec().into());
+    let is_logged = |event| match event {
+        Event::Log(LogEvent::Logged { durable, .. }) if durable == entry.position => Some(true),
+        Event::Failed(_) => Some(false),
+        _ => None,
+    };
+    if subject.until(is_logged).await {
+        subject.storage.apply(vec![entry]);
+        subject.fails().await;
+    }
 }
 
 async fn replaying_a_missing_entry_fails_the_store(mut subject: Subject) {
@@ -219,7 +239,7 @@ async fn random_batches_match_an_ordered_map(mut subject: Subject) {
     let key = |random: &mut StdRng| -> Bytes {
         let length = random.random_range(1..3);
         (0..length)
-            .map(|_| [0, 1, 127, 128, 255][random.random_range(0..5)])
+            .map(|_| b"\0dem\x80\xff"[random.random_range(0..6)])
             .collect()
     };
     let mut model = BTreeMap::new();
@@ -248,45 +268,106 @@ async fn random_batches_match_an_ordered_map(mut subject: Subject) {
             });
         }
         subject.write(operations).await;
-        let from = key(&mut random);
-        let expected = model.range(from.clone()..);
-        let expected: Pairs = expected
+        if round % 20 == 19 {
+            subject = subject.reopen().await;
+        }
+        let request = LoadRequest {
+            pairs_max: random.random_range(1..30),
+            ..range(key(&mut random), "")
+        };
+        let mut rest = model.range(request.from.clone()..);
+        let expected: Pairs = (rest.by_ref().take(request.pairs_max))
             .map(|(key, value)| (key.clone(), value.clone()))
             .collect();
-        assert_eq!(subject.load(range(from, "")).await, (expected, false));
+        let more = rest.next().is_some();
+        assert_eq!(subject.load(request).await, (expected, more));
     }
 }
 
-macro_rules! contract {
-    ($backend:ident) => {
-        contract!($backend:
-            an_entry_is_invisible_until_it_is_applied
-            replay_applies_the_log_up_to_a_position_once
-            a_read_respects_its_range_and_limits
-            an_invalid_batch_fails_the_store
-            replaying_a_missing_entry_fails_the_store
-            random_batches_match_an_ordered_map
-        );
-    };
-    ($backend:ident: $($rule:ident)+) => {
-        mod $backend {
-            $(
-                #[tokio::test]
-                async fn $rule() {
-                    super::$rule(super::Subject::$backend().await).await;
-                }
-            )+
-        }
-    };
+async fn a_large_deleted_range_stays_deleted_and_takes_new_keys(mut subject: Subject) {
+    let key = |number: u32| format!("m{number:05}");
+    let many = (0..5_000).map(|number| put(key(number), "old"));
+    subject.write(many.collect()).await;
+    let mut subject = subject.reopen().await;
+    let operations = vec![delete_range(key(1), key(4_999)), put(key(7), "same")];
+    subject.write(operations).await;
+    subject.write(vec![put(key(4_000), "later")]).await;
+    let expected = "m00000=old m00007=same m04000=later m04999=old";
+    assert_eq!(subject.show(range("", "")).await, expected);
+    let mut subject = subject.reopen().await;
+    assert_eq!(subject.show(range("", "")).await, expected);
 }
 
-contract!(memory);
-#[cfg(feature = "rocksdb")]
-contract!(replicated);
+async fn a_long_read_and_large_values_are_complete(mut subject: Subject) {
+    let small = (0..9_000).map(|number| (bytes(format!("a{number:04}")), bytes("1")));
+    let large = (0..4).map(|number| (bytes([b'm', number]), bytes(vec![number; 1_500_000])));
+    let expected: Pairs = small.chain(large).collect();
+    let puts = expected.iter().map(|(key, value)| put(key, value));
+    subject.write(puts.collect()).await;
+    let mut subject = subject.reopen().await;
+    assert!(subject.load(range("", "")).await == (expected, false));
+}
+
+async fn check(backend: Backend) {
+    macro_rules! rules {
+        ($($rule:ident)+) => {$(
+            Box::pin($rule(Subject::new(&backend).await)).await;
+        )+};
+    }
+    rules! {
+        an_entry_is_visible_once_it_is_applied_and_in_a_replica_not_before
+        replay_applies_the_log_up_to_a_position_once
+        a_read_respects_its_range_and_limits
+        an_invalid_batch_fails_the_store
+        replaying_a_missing_entry_fails_the_store
+        random_batches_match_an_ordered_map
+        a_large_deleted_range_stays_deleted_and_takes_new_keys
+        a_long_read_and_large_values_are_complete
+    }
+}
+
+/// Without a journal, with one that is written at once, and with one that is written only on closing.
+async fn check_database(kind: &str) {
+    let server = Server::start(kind);
+    for interval in [None, Some(Duration::ZERO), Some(Duration::from_hours(1))] {
+        check(Backend::Sql(Arc::clone(&server), interval)).await;
+    }
+}
+
+#[tokio::test]
+async fn memory() {
+    check(Backend::Memory).await;
+}
+
+#[tokio::test]
+async fn replicated() {
+    check(Backend::Replicated).await;
+}
+
+#[tokio::test]
+async fn shared_directory() {
+    check(Backend::Shared).await;
+}
+
+#[tokio::test]
+async fn postgres() {
+    check_database("postgres").await;
+}
+
+#[tokio::test]
+async fn mariadb() {
+    check_database("mariadb").await;
+}
+
+#[tokio::test]
+#[ignore = "needs conda-forge's MySQL, which `make test-stores-long` installs"]
+async fn mysql() {
+    check_database("mysql").await;
+}
 
 #[tokio::test]
 async fn the_memory_store_counts_only_live_data() {
-    let mut subject = Subject::memory().await;
+    let mut subject = Subject::new(&Backend::Memory).await;
     subject
         .write(vec![
             put("a", "123"),
@@ -299,5 +380,5 @@ async fn the_memory_store_counts_only_live_data() {
     subject
         .write(vec![Kind::Delete(bytes("c")), delete_range("a", "c")])
         .await;
-    assert_eq!(subject.storage.usage(), crate::Usage::default());
+    assert_eq!(subject.storage.usage(), Usage::default());
 }
