@@ -1,0 +1,86 @@
+# A master and a standby on MariaDB. Start them with `make compose-up STORE=mysql`, or set REPLICAMQ_SECURITY_TOKEN and
+# DATABASE_PASSWORD in .env and run `docker compose up -d` in this directory.
+#
+# The brokers and the database communicate over the internal `cluster` network. The `clients` network carries the ports
+# published to clients on this machine. To use an existing server, change REPLICAMQ_SQL_URL, remove the `database` service
+# and remove `depends_on`.
+
+x-broker: &broker
+  image: replicamq:local
+  build:
+    context: ../../..
+    dockerfile: deploy/docker/Dockerfile
+  depends_on:
+    - database
+  restart: unless-stopped
+  read_only: true
+  cap_drop:
+    - ALL
+  security_opt:
+    - no-new-privileges:true
+  stop_grace_period: 30s
+
+x-environment: &environment
+  REPLICAMQ_STORE: sql
+  REPLICAMQ_SQL_URL: mysql://database:3306/activemq
+  REPLICAMQ_SQL_USER: activemq
+  REPLICAMQ_SQL_PASSWORD: ${DATABASE_PASSWORD:?set a long random password in .env}
+  REPLICAMQ_ADMIN_LOGIN: "true"
+  REPLICAMQ_SECURITY_TOKEN: ${REPLICAMQ_SECURITY_TOKEN:?set a long random token in .env, the same for all brokers}
+
+services:
+  database:
+    image: replicamq-mysql:local
+    build: .
+    environment:
+      DATABASE_PASSWORD: ${DATABASE_PASSWORD:?set a long random password in .env}
+    restart: unless-stopped
+    stop_grace_period: 30s
+    cap_drop:
+      - ALL
+    security_opt:
+      - no-new-privileges:true
+    networks:
+      - cluster
+    volumes:
+      - database:/var/lib/database
+
+  broker-1:
+    <<: *broker
+    environment:
+      <<: *environment
+      REPLICAMQ_NODE: broker-1
+      REPLICAMQ_HOSTNAME: broker-1.cluster
+    networks:
+      cluster:
+        aliases:
+          - broker-1.cluster
+      clients: {}
+    ports:
+      - "127.0.0.1:${STOMP_PORT_1:-61613}:61613"
+      - "127.0.0.1:${OPENWIRE_PORT_1:-61616}:61616"
+      - "127.0.0.1:${ADMIN_PORT_1:-8161}:8161"
+
+  broker-2:
+    <<: *broker
+    environment:
+      <<: *environment
+      REPLICAMQ_NODE: broker-2
+      REPLICAMQ_HOSTNAME: broker-2.cluster
+    networks:
+      cluster:
+        aliases:
+          - broker-2.cluster
+      clients: {}
+    ports:
+      - "127.0.0.1:${STOMP_PORT_2:-61623}:61613"
+      - "127.0.0.1:${OPENWIRE_PORT_2:-61626}:61616"
+      - "127.0.0.1:${ADMIN_PORT_2:-8162}:8161"
+
+networks:
+  cluster:
+    internal: true
+  clients: {}
+
+volumes:
+  database: {}

@@ -1,0 +1,67 @@
+# A master and a standby on one volume. Start them with `make compose-up STORE=shared`, or set REPLICAMQ_SECURITY_TOKEN in .env
+# and run `docker compose up -d` in this directory.
+#
+# The brokers communicate over the internal `cluster` network. The `clients` network carries the ports published to clients on
+# this machine. For brokers on several machines, the volume must meet the requirements in docs/shared-directory.md.
+
+x-broker: &broker
+  image: replicamq:local
+  build:
+    context: ../../..
+    dockerfile: deploy/docker/Dockerfile
+  volumes:
+    - shared:/var/lib/replicamq
+  restart: unless-stopped
+  read_only: true
+  cap_drop:
+    - ALL
+  security_opt:
+    - no-new-privileges:true
+  stop_grace_period: 30s
+
+x-environment: &environment
+  REPLICAMQ_STORE: shared
+  REPLICAMQ_SHARED_DIRECTORY: /var/lib/replicamq
+  REPLICAMQ_ADMIN_LOGIN: "true"
+  REPLICAMQ_SECURITY_TOKEN: ${REPLICAMQ_SECURITY_TOKEN:?set a long random token in .env, the same for all brokers}
+
+services:
+  broker-1:
+    <<: *broker
+    environment:
+      <<: *environment
+      REPLICAMQ_NODE: broker-1
+      REPLICAMQ_HOSTNAME: broker-1.cluster
+    networks:
+      cluster:
+        aliases:
+          - broker-1.cluster
+      clients: {}
+    ports:
+      - "127.0.0.1:${STOMP_PORT_1:-61613}:61613"
+      - "127.0.0.1:${OPENWIRE_PORT_1:-61616}:61616"
+      - "127.0.0.1:${ADMIN_PORT_1:-8161}:8161"
+
+  broker-2:
+    <<: *broker
+    environment:
+      <<: *environment
+      REPLICAMQ_NODE: broker-2
+      REPLICAMQ_HOSTNAME: broker-2.cluster
+    networks:
+      cluster:
+        aliases:
+          - broker-2.cluster
+      clients: {}
+    ports:
+      - "127.0.0.1:${STOMP_PORT_2:-61623}:61613"
+      - "127.0.0.1:${OPENWIRE_PORT_2:-61626}:61616"
+      - "127.0.0.1:${ADMIN_PORT_2:-8162}:8161"
+
+networks:
+  cluster:
+    internal: true
+  clients: {}
+
+volumes:
+  shared: {}
