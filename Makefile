@@ -25,15 +25,20 @@ CARGO_FUZZ := 0.13.2
 CLUSTER ?= .demo
 # Messages that the demo sends.
 COUNT ?= 5005
+# The store of `demo`, `cluster-up`, `drill`, `bench` and `compose-*`: replicated, shared, postgres or mysql, which runs MariaDB.
+STORE ?=
+LOCAL_STORE := $(patsubst mysql,mariadb,$(STORE))
+STORE_FLAG := $(if $(STORE),--store $(LOCAL_STORE))
 DEPS ?= all
 COMPOSE := deploy/docker/compose
+COMPOSE_STORE := $(patsubst mariadb,mysql,$(filter-out replicated,$(STORE)))
 
 .PHONY: help
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{ printf "  %-20s %s\n", $$1, $$2 }'
 
 .PHONY: deps
-deps: ## install missing packages (DEPS=build, demo, lint, tests, python or all)
+deps: ## install missing packages (DEPS=build, demo, shared, postgres, mariadb, mysql, lint, tests, python or all)
 	@echo "Checking dependencies"
 	deploy/deps $(DEPS)
 
@@ -48,10 +53,11 @@ build-dev: ## build the binary for the demo and the tests, which compiles faster
 	@$(CARGO) build --locked --workspace --bins --examples
 	echo "Built $(DEV_BIN)"
 
-demo demo-network cluster-up drill test test-rust test-clients test-memory test-admin test-network test-network-long test-jms test-deploy test-upgrade: BIN = $(DEV_BIN)
+demo demo-network cluster-up drill test test-rust test-clients test-memory test-admin test-network test-network-long test-stores test-stores-long test-jms test-deploy test-upgrade: BIN = $(DEV_BIN)
 bench nemesis: BIN = $(RELEASE_BIN)
-demo demo-network cluster-up bench: DEPS = demo
-test test-long test-jms: DEPS = tests
+demo cluster-up bench: DEPS = $(or $(filter shared postgres mariadb,$(patsubst journal,postgres,$(LOCAL_STORE))),demo)
+demo-network: DEPS = demo
+test test-long test-jms figures-stores: DEPS = tests
 check: DEPS = lint
 
 .PHONY: dist
@@ -60,16 +66,16 @@ dist: ## build the self-contained binary that ships, with link-time optimization
 	echo "Built $(DIST_BIN)"
 
 .PHONY: demo
-demo: deps build-dev ## start three brokers, kill the master under load, and check every message (KEEP=1 leaves them running)
-	@$(PYTHON) deploy/demo --count $(COUNT) $(if $(KEEP),--keep) $(CLUSTER)
+demo: deps build-dev ## start three brokers, kill the master under load, and check every message (KEEP=1 leaves them running; STORE=shared, postgres or mysql: two brokers)
+	@$(PYTHON) deploy/demo $(STORE_FLAG) --count $(COUNT) $(if $(KEEP),--keep) $(CLUSTER)
 
 .PHONY: demo-network
 demo-network: deps build-dev ## bridge two groups of three, kill both masters under load, and check every message (KEEP=1 leaves them running)
 	@$(PYTHON) deploy/demo-network --count $(COUNT) $(if $(KEEP),--keep) $(CLUSTER)-network
 
 .PHONY: cluster-up
-cluster-up: deps build-dev ## start a local cluster of three in CLUSTER (.demo)
-	@deploy/local-cluster start $(CLUSTER)
+cluster-up: deps build-dev ## start a local cluster of three in CLUSTER (.demo), or two brokers on a STORE
+	@deploy/local-cluster $(STORE_FLAG) start $(CLUSTER)
 
 .PHONY: cluster-status
 cluster-status: ## show the local cluster's status
@@ -84,14 +90,14 @@ check: deps lint ## lint and the fast tests
 	$(CARGO) test --locked --workspace --lib --bins --test tidy
 
 .PHONY: test
-test: deps test-rust test-clients test-memory test-admin test-network test-deploy ## the full test suite
+test: deps test-rust test-clients test-memory test-admin test-network test-stores test-deploy ## the full test suite
 
 .PHONY: test-rust
 test-rust: build-dev ## unit tests, the simulator and cluster tests with real processes
 	$(CARGO) test --locked --workspace
 
 .PHONY: test-long
-test-long: deps test-upgrade test-network-long test-install ## slow tests: mixed-version clusters, networks under many faults, and installation
+test-long: deps test-upgrade test-network-long test-stores-long test-install ## slow tests: mixed-version clusters, networks and stores under many faults, and installation
 
 .PHONY: test-upgrade
 test-upgrade: build-dev ## upgrade a running cluster from the previous release, and downgrade it again
@@ -162,9 +168,25 @@ test-network: build-dev ## networks of brokers, also with ActiveMQ at the other 
 test-network-long: build-dev ## two replicated groups under many failovers and broken links
 	$(PYTHON) -m pytest -p no:cacheprovider -s tests/network_py/test_failover.py tests/network_py/test_demo.py --long
 
+.PHONY: test-stores
+test-stores: build-dev ## the shared-directory and SQL stores, against real database servers
+	$(PYTHON) -m pytest -p no:cacheprovider tests/stores_py
+	$(PYTHON) tests/jms/run --against postgres --only XaTest TimeTest DurableTest TransactionTest Drill --rounds 1
+
+.PHONY: test-stores-long
+test-stores-long: build-dev ## the same under many faults, the client suites against every store, and the stores in containers
+	deploy/deps mysql
+	$(PYTHON) -m pytest -p no:cacheprovider tests/stores_py --long
+	for store in shared postgres mariadb journal $$(if [ -x $(CACHE)/mysql/bin/mysqld ]; then echo mysql; fi); do
+	    $(PYTHON) tests/jms/run --against $$store
+	done
+	for store in shared postgres mariadb; do $(PYTHON) -m pytest -p no:cacheprovider tests/stomp_py --store $$store; done
+	$(PYTHON) -m pytest -p no:cacheprovider tests/deploy_py -m long --long
+
 .PHONY: test-jms
-test-jms: deps $(if $(filter replicamq memory,$(AGAINST)),build-dev) ## Java programs with ActiveMQ's own client, against ActiveMQ (AGAINST=replicamq or memory: ours; ONLY=class: its tests; ROUNDS=n: kills)
-	@$(PYTHON) tests/jms/run $(if $(AGAINST),--against $(AGAINST)) $(if $(ONLY),--only $(ONLY)) $(if $(ROUNDS),--rounds $(ROUNDS))
+test-jms: deps $(if $(filter-out activemq,$(AGAINST)),build-dev) ## Java programs with ActiveMQ's own client, against ActiveMQ (AGAINST=replicamq, memory, shared, postgres, mariadb, mysql or journal: ours; ONLY=class: its tests; ROUNDS=n: kills)
+	@$(if $(filter mysql,$(AGAINST)),deploy/deps mysql)
+	$(PYTHON) tests/jms/run $(if $(AGAINST),--against $(AGAINST)) $(if $(ONLY),--only $(ONLY)) $(if $(ROUNDS),--rounds $(ROUNDS))
 
 .PHONY: test-deploy
 test-deploy: build-dev ## scripts, systemd units, the documents' commands, and the container cluster where Docker is usable
@@ -205,16 +227,16 @@ image: ## the container image replicamq:local
 	@$(COMPOSE) image
 
 .PHONY: compose-up
-compose-up: ## ZooKeeper and three brokers in containers
-	@$(COMPOSE) up
+compose-up: ## ZooKeeper and three brokers in containers, or two brokers on a STORE
+	@$(COMPOSE) $(COMPOSE_STORE) up
 
 .PHONY: compose-status
 compose-status: ## show the container cluster's status
-	@$(COMPOSE) status
+	@$(COMPOSE) $(COMPOSE_STORE) status
 
 .PHONY: compose-down
 compose-down: ## stop the container cluster and remove its volumes
-	@$(COMPOSE) down
+	@$(COMPOSE) $(COMPOSE_STORE) down
 
 .PHONY: compose-network-up
 compose-network-up: ## ZooKeeper and two bridged groups of three brokers in containers
@@ -226,7 +248,7 @@ compose-network-down: ## stop the two groups and remove their volumes
 
 .PHONY: bench
 bench: deps build ## measure throughput and latency against the local cluster (BENCH="--producers 8 …")
-	@deploy/local-cluster start $(CLUSTER)
+	@deploy/local-cluster $(STORE_FLAG) start $(CLUSTER)
 	. $(CLUSTER)/cluster.env
 	$(REPLICAMQ_BIN) bench --broker "$$BROKER_URI" $(BENCH)
 	echo "The cluster is still running: 'make clean' stops and removes it"
@@ -255,6 +277,10 @@ figures-jms: deps dist ## the JMS figures of docs/benchmarks.md (twenty minutes)
 figures-network: deps dist ## the figures of docs/benchmarks.md for networks of brokers (needs the package activemq)
 	@REPLICAMQ_BIN=$(DIST_BIN) $(PYTHON) tests/benchmarks/network
 
+.PHONY: figures-stores
+figures-stores: deps dist ## the figures of docs/benchmarks.md for the shared-directory and SQL stores, against ActiveMQ's JDBC store
+	@REPLICAMQ_BIN=$(DIST_BIN) $(PYTHON) tests/benchmarks/stores
+
 .PHONY: drill
 drill: cluster-up ## kill the local cluster's master ROUNDS times under load (SIGNAL=terminate: planned stops); fails on any loss
 	@$(REPLICAMQ_BIN) drill kill-master --rounds $(or $(ROUNDS),10) --signal $(or $(SIGNAL),kill) --target local --local-dir $(CLUSTER)
@@ -269,7 +295,7 @@ install: dist ## put the binary, the systemd unit and the sample configuration u
 	@$(SUDO) install -D -m 0755 $(DIST_BIN) $(INSTALLED)/bin/replicamq
 	$(SUDO) install -D -m 0644 -t $(INSTALLED)/lib/systemd/system deploy/systemd/replicamq@.service
 	$(SUDO) sed -i 's#/usr/local/#$(PREFIX)/#' $(INSTALLED)/lib/systemd/system/replicamq@.service
-	$(SUDO) install -D -m 0644 -t $(INSTALLED)/share/doc/replicamq deploy/replicamq.toml docs/*.md LICENSE
+	$(SUDO) install -D -m 0644 -t $(INSTALLED)/share/doc/replicamq deploy/replicamq.toml deploy/systemd/shared-directory.conf docs/*.md LICENSE
 	$(SUDO) install -D -m 0644 -t $(INSTALLED)/share/doc/replicamq/images docs/images/*
 	$(SUDO) $(DIST_BIN) man --directory $(INSTALLED)/share/man/man1
 	$(DIST_BIN) completions bash | $(SUDO) install -D -m 0644 /dev/stdin $(INSTALLED)/share/bash-completion/completions/replicamq
