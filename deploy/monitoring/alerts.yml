@@ -37,7 +37,10 @@ groups:
           description: "Bring the other nodes back before you stop or restart any node."
 
       - alert: ReplicaMQNoStandby
-        expr: replicamq_standbys == 0 and on (job) (count by (job) (up{job=~"replicamq.*"}) > 1)
+        expr: >-
+          replicamq_nodes_in_sync == 1
+          and on (job, instance) replicamq_store_info{store=~"shared|sql"}
+          and on (job) (count by (job) (up{job=~"replicamq.*"}) > 1)
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -52,9 +52,11 @@ tests:
     input_series:
       - {series: 'up{job="replicamq", instance="a"}', values: 1x30}
       - {series: 'up{job="replicamq", instance="b"}', values: 1x30}
-      - {series: 'replicamq_standbys{job="replicamq", instance="a"}', values: 1x9 0x20}
+      - {series: 'replicamq_nodes_in_sync{job="replicamq", instance="a"}', values: 2x9 1x20}
+      - {series: 'replicamq_store_info{job="replicamq", instance="a", store="sql"}', values: 1x30}
       - {series: 'up{job="replicamq-single", instance="c"}', values: 1x30}
-      - {series: 'replicamq_standbys{job="replicamq-single", instance="c"}', values: 0x30}
+      - {series: 'replicamq_nodes_in_sync{job="replicamq-single", instance="c"}', values: 1x30}
+      - {series: 'replicamq_store_info{job="replicamq-single", instance="c", store="shared"}', values: 1x30}
     alert_rule_test:
       - {alertname: ReplicaMQNoStandby, eval_time: 14m}
       - alertname: ReplicaMQNoStandby
