@@ -41,8 +41,8 @@ const MAY_DEPEND: &[(&str, &[&str], &[&str])] = &[
     ("transport", &["config"], &["rustix", "tokio", "tracing"]),
     (
         "storage",
-        &["core", "proto", "quorum", "store"],
-        &["prost", "tokio"],
+        &["config", "core", "log", "proto", "quorum", "store", "transport"],
+        &["prost", "rand", "rustix", "sqlx", "tokio", "tracing"],
     ),
     (
         "tools",
@@ -73,6 +73,7 @@ const WORLDLY: &[&str] = &[
     "zookeeper-client",
     "rand",
     "socket2",
+    "sqlx",
 ];
 
 /// Past this a file has a second idea.

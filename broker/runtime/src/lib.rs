@@ -27,8 +27,10 @@
 //! | [`Builder::memory`] | In memory, until the broker stops | None |
 //! | [`Builder::directory`] | On disk | `rocksdb` |
 //! | [`Builder::directory`] and [`Builder::cluster`] | On the disks of a quorum of nodes | `rocksdb` |
+//! | [`Builder::set`] of `store` to `shared` | In a directory that several brokers share | `rocksdb` |
+//! | [`Builder::set`] of `store` to `sql` | In PostgreSQL, MySQL or MariaDB | `sql` |
 //!
-//! `rocksdb` is a default feature. With `default-features = false`, the crate builds without a C++ compiler.
+//! Both are default features. With `default-features = false`, the crate builds without a C++ compiler.
 //!
 //! # The broker and its host
 //!
