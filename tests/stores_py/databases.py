@@ -109,6 +109,17 @@ class Database:
         rows = self.run(f"SELECT table_name FROM information_schema.tables WHERE table_schema = '{schema}'")
         return sorted(name.upper() for (name,) in rows)
 
+    @contextlib.contextmanager
+    def read_only(self) -> Iterator[None]:
+        """On PostgreSQL this applies to new sessions only."""
+        if self.is_postgres:
+            self.server.sql(f"ALTER DATABASE {self.name} SET default_transaction_read_only = on")
+            yield
+            self.server.sql(f"ALTER DATABASE {self.name} RESET default_transaction_read_only")
+        else:
+            with self.server.setting("read_only", 1):
+                yield
+
     def waits(self) -> bool:
         """Whether a session waits for a row lock."""
         if self.is_postgres:

@@ -70,7 +70,6 @@ def test_a_commit_that_arrives_after_the_reconnection_is_not_applied_twice(group
     check_stored_once(group, database, client, receipts)
 
 
-@pytest.mark.mariadb
 def test_a_send_is_confirmed_only_after_the_commit(group, database, link, client):
     link.stall_before_commit()
     receipts = send_async(client, MARKER)
@@ -98,6 +97,16 @@ def test_clients_stay_connected_and_wait_while_the_database_restarts(groups, dat
 
 
 @pytest.mark.mariadb
+def test_clients_wait_while_the_server_is_read_only_for_a_time(group, database, link, client):
+    with database.read_only():
+        link.cut()
+        link.restore()
+        receipts = send_async(client, MARKER)
+        until("the master logs the cause", lambda: "read-only" in group.log())
+        assert receipts() == 0
+    check_stored_once(group, database, client, receipts)
+
+
 def test_raising_the_epoch_stops_the_masters_writes(groups, database):
     group = groups.start(database, 1)
     with closing(Witness(group.master())) as witness:

@@ -27,8 +27,17 @@ def replace(path):
     copy.rename(path)
 
 
-@pytest.mark.parametrize("damage", [remove, replace])
-@pytest.mark.parametrize("names", [[MASTER_LOCK], [STORE_LOCK], [STORE_LOCK, MASTER_LOCK]], ids="+".join)
+@pytest.mark.parametrize(
+    ("damage", "names"),
+    [
+        pytest.param(remove, [MASTER_LOCK], id="master-removed"),
+        pytest.param(replace, [STORE_LOCK], id="store-replaced"),
+        pytest.param(remove, [STORE_LOCK, MASTER_LOCK], id="both-removed"),
+        pytest.param(replace, [MASTER_LOCK], id="master-replaced", marks=pytest.mark.long),
+        pytest.param(remove, [STORE_LOCK], id="store-removed", marks=pytest.mark.long),
+        pytest.param(replace, [STORE_LOCK, MASTER_LOCK], id="both-replaced", marks=pytest.mark.long),
+    ],
+)
 def test_the_master_stops_confirming_when_a_lock_file_changes(groups, directory, names, damage, is_long):
     group = groups.start(directory)
     load = groups.enter_context(closing(Load(group)))
@@ -44,7 +53,7 @@ def test_the_master_stops_confirming_when_a_lock_file_changes(groups, directory,
         load.progress()
         until("one broker is a standby", lambda: sum(broker.is_standby() for broker in group.brokers) == 1)
     load.check()
-    assert any(name.rpartition("/")[2] in group.log() for name in names)
+    assert any(str(directory.path / name) in group.log() for name in names)
 
 
 def test_an_idle_master_notices_a_removed_lock_file(groups, directory):

@@ -127,6 +127,8 @@ def kill_database(scene):
 
 
 FAULTS = (kill, freeze, freeze_before_commit, freeze_in_packet, black_hole, reset, restart_database, kill_database)
+# Milder forms of other faults.
+VARIANTS = (freeze, reset, restart_database)
 
 
 def shuffled(faults):
@@ -139,7 +141,9 @@ def test_kills_on_a_shared_directory_lose_nothing(groups, directory, is_long):
     Scene(groups, directory, LONG_LEASE).run(*[kill] * (30 if is_long else 3))
 
 
-@pytest.mark.parametrize("fault", FAULTS)
+@pytest.mark.parametrize(
+    "fault", [pytest.param(fault, marks=pytest.mark.long) if fault in VARIANTS else fault for fault in FAULTS]
+)
 def test_a_fault_loses_nothing_and_only_one_master_confirms(groups, database, fault):
     Scene(groups, database).run(fault)
 
@@ -155,7 +159,6 @@ def test_many_faults_in_random_order(groups, database):
     Scene(groups, database).run(*shuffled(FAULTS * LONG_ROUNDS))
 
 
-@pytest.mark.mariadb
 def test_a_master_that_still_trusts_its_lease_cannot_write_after_a_takeover(groups, database):
     """The lease ends early by the database's clock, so only the epoch check stops the frozen master's writes."""
     scene = Scene(groups, database, LONG_LEASE)

@@ -3,8 +3,6 @@
 import shutil
 from contextlib import closing
 
-import pytest
-
 from brokers import until
 from load import Load
 from traffic import numbered, take_and_leave
@@ -26,7 +24,6 @@ def check_refused(group):
     assert "journal" in output and "accept-loss" in output, output
 
 
-@pytest.mark.mariadb
 def test_only_messages_that_wait_reach_the_database(groups, database, link):
     """A checkpoint can catch the one message that is under way, so a few of the quick ones may be written."""
     group = journaled(groups, database, "1s", sql_url=database.url(link.port)).start()
@@ -42,7 +39,6 @@ def test_only_messages_that_wait_reach_the_database(groups, database, link):
     has_depths(database, {"queue://waiting": 3})
 
 
-@pytest.mark.mariadb
 def test_a_kill_before_the_checkpoint_loses_nothing(groups, database):
     group = journaled(groups, database).start()
     broker = group.master()
@@ -89,7 +85,6 @@ def test_sends_are_confirmed_while_the_database_is_down(groups, database):
     assert client.bodies(22) == [b"before", *numbered(20), b"during"]
 
 
-@pytest.mark.mariadb
 def test_a_second_broker_is_refused(groups, database):
     """The copy waits to see whether the lease is renewed, which happens every second."""
     group = journaled(groups, database, lease="6s").start()
@@ -112,7 +107,6 @@ def test_a_second_broker_is_refused(groups, database):
     assert group.start().contents("/queue/orders") == numbered(3)
 
 
-@pytest.mark.mariadb
 def test_accept_loss_releases_the_database_and_the_old_journal_is_refused(groups, database):
     old = journaled(groups, database).start()
     lost = old.master()

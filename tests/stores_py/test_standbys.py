@@ -1,10 +1,13 @@
 """One master and its standbys, on a shared directory and on a database."""
 
 import random
+import time
+from pathlib import Path
 
 import pytest
 
 from brokers import until
+from lacking import not_tested
 from traffic import Durable, numbered, remaining, take_and_leave
 
 CHECKS = ("live", "ready", "master")
@@ -18,7 +21,6 @@ def has_roles(broker, **roles):
     until(f"{broker.name} reports {roles}", lambda: broker.roles() == roles)
 
 
-@pytest.mark.mariadb
 def test_standbys_keep_their_ports_closed_and_name_the_holder(groups, store):
     one, *standbys = groups.start(store, 3).brokers
     assert (passed(one), one.accepts_clients()) == (list(CHECKS), True)
@@ -85,7 +87,6 @@ def test_a_reload_reaches_every_broker_and_applies_after_a_takeover(groups, stor
         group.send("/queue/small", numbered(2))
 
 
-@pytest.mark.mariadb
 def test_scheduled_messages_subscriptions_and_large_bodies_survive_a_takeover(groups, store):
     group = groups.start(store)
     durable = Durable(group, "/topic/prices", selector="region = 'north'")
@@ -105,6 +106,22 @@ def test_scheduled_messages_subscriptions_and_large_bodies_survive_a_takeover(gr
     assert consumer.bodies(1) == [b"soon"]
     assert remaining(consumer, group, "/queue/later") == []
     assert successor.run("scheduled", "list").count("later") == 1
+
+
+def test_a_broker_whose_clock_is_ahead_does_not_take_the_lease(groups, database):
+    library = next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"), None)
+    if not library:
+        not_tested("libfaketime is missing: run make deps")
+    group = groups.create(database)
+    one, two = group.brokers
+    two.environment = {"LD_PRELOAD": str(library), "FAKETIME": "+1d", "FAKETIME_DONT_FAKE_MONOTONIC": "1"}
+    group.start()
+    assert two.log()[:10] > one.log()[:10]
+    has_roles(one, one="master", two="standby")
+    one.stop()
+    assert group.master() is two
+    # A lease by its own clock would last for a day.
+    assert int(database.run("SELECT TIME FROM ACTIVEMQ_LOCK")[0][0]) < (time.time() + 3600) * 1000
 
 
 def test_brokers_without_node_names_are_told_apart_by_their_ports(groups, store):

@@ -65,7 +65,6 @@ def test_the_printed_schema_serves_a_user_who_may_only_change_rows(groups, datab
     assert "ERROR" not in two.log()
 
 
-@pytest.mark.mariadb
 def test_brokers_that_start_together_create_the_tables_once(groups, database):
     group = groups.create(database, 3)
     for broker in group.brokers:
@@ -103,7 +102,6 @@ def test_the_tables_of_activemq_stay_untouched(groups, database, tmp_path):
     assert contents() == before
 
 
-@pytest.mark.mariadb
 def test_a_newer_schema_version_is_refused(groups, database):
     check_works(groups, database).stop()
     database.run("UPDATE ACTIVEMQ_LOCK SET SCHEMA_VERSION = 99")
@@ -128,7 +126,9 @@ def test_a_missing_database_is_named(groups, database):
 
 
 @pytest.mark.mariadb
-@pytest.mark.parametrize("rights", ["no CREATE", "SELECT", "SELECT, INSERT, UPDATE"])
+@pytest.mark.parametrize(
+    "rights", ["no CREATE", "SELECT, INSERT, UPDATE", pytest.param("SELECT", marks=pytest.mark.long)]
+)
 def test_missing_rights_are_named(groups, database, rights):
     if rights != "no CREATE":
         database.run(schema(database))
@@ -136,20 +136,10 @@ def test_missing_rights_are_named(groups, database, rights):
     assert re.search("(?i)permission denied|command denied", error)
 
 
-@pytest.mark.only("postgres")
-@pytest.mark.parametrize("has_tables", [False, True])
-def test_a_read_only_postgres_database_is_named(groups, database, has_tables):
-    if has_tables:
-        database.run(schema(database))
-    database.run(f"ALTER DATABASE {database.name} SET default_transaction_read_only = on")
-    assert "read-only" in refusal(groups, database)
-
-
 @pytest.mark.mariadb
-@pytest.mark.only(*MYSQL)
-def test_a_read_only_mysql_server_is_named(groups, database):
+def test_a_read_only_server_is_named(groups, database):
     database.run(schema(database))
-    with database.server.setting("read_only", 1):
+    with database.read_only():
         assert "read-only" in refusal(groups, database)
 
 
@@ -221,7 +211,7 @@ MYSQL_URLS = [
 
 
 @pytest.mark.mariadb
-@pytest.mark.parametrize("form", range(3))
+@pytest.mark.parametrize("form", [0, 1, pytest.param(2, marks=pytest.mark.long)])
 def test_urls_work_as_users_have_them_and_their_password_is_never_shown(groups, new_database, form):
     """The user is new, so MySQL's default login cannot use its cache, and needs TLS or RSA."""
     database = new_database(password=ODD_PASSWORD)

@@ -68,7 +68,6 @@ def test_the_lock_row_holds_a_lease_by_the_clock_of_the_database(groups, databas
     assert database.run(lock)[0][1:3] == ["two", str(int(epoch) + 1)]
 
 
-@pytest.mark.mariadb
 def test_a_durable_subscription_is_one_row_and_keeps_its_messages(groups, database):
     group = groups.start(database, 1)
     audit = Durable(group, "/topic/prices", selector="region = 'north'")
@@ -91,7 +90,6 @@ def test_a_durable_subscription_is_one_row_and_keeps_its_messages(groups, databa
     assert [row[2] for row in database.run(rows)] == ["audit"]
 
 
-@pytest.mark.mariadb
 @pytest.mark.parametrize("command", ["purge", "delete"])
 def test_the_rows_of_a_purged_or_deleted_queue_go_despite_a_failover(groups, database, command, is_long):
     """Another session locks a row in the middle of the queue, which stops the deletion there until the master dies."""
@@ -122,7 +120,6 @@ def test_the_rows_of_a_purged_or_deleted_queue_go_despite_a_failover(groups, dat
     assert group.contents("/queue/kept") == numbered(3)
 
 
-@pytest.mark.mariadb
 def test_the_chunks_of_a_large_message_go_when_it_is_consumed(groups, database):
     group = groups.start(database, 1)
     state_bytes = "SELECT SUM(VALUE_BYTES) FROM ACTIVEMQ_STATE"
@@ -134,7 +131,6 @@ def test_the_chunks_of_a_large_message_go_when_it_is_consumed(groups, database):
     assert database.depths() == {}
 
 
-@pytest.mark.mariadb
 def test_two_groups_share_a_database_under_different_prefixes(groups, database):
     east = groups.start(database, 1, sql_table_prefix="EAST_")
     west = groups.start(database, 1, sql_table_prefix="west_")
