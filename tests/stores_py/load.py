@@ -9,7 +9,7 @@ import stomp
 
 from brokers import WAIT_SECONDS, until
 from ledger import Receiver, Sender, Worker, duplicates
-from standbys import Broker, Group
+from standbys import LONG_LEASE, Broker, Group
 from stomp_failover import Producer, close, connect
 
 NUMBERS = itertools.count(1)
@@ -27,15 +27,16 @@ def confirm_at(broker: Broker) -> float:
 
 
 class Witness(stomp.ConnectionListener):  # type: ignore[misc]
-    """A producer that stays with one broker and never resends, so each of its receipts is that broker's promise."""
+    """A producer that stays with the current master and never resends, so each receipt is that broker's promise."""
 
-    def __init__(self, broker: Broker) -> None:
+    def __init__(self, group: Group) -> None:
+        self.group = group
         self.queue = f"/queue/witness.{next(NUMBERS)}"
         self.numbers = itertools.count(1)
         self.sent: dict[bytes, float] = {}
         self.confirmed: list[bytes] = []
         self.is_gone = False
-        self.connection, _ = connect([broker.address("stomp")], self.listener, time.monotonic() + WAIT_SECONDS)
+        self.connection, _ = connect(group.stomp_addresses(), self.listener, time.monotonic() + WAIT_SECONDS)
         self.worker = Worker(self.step)
 
     def listener(self) -> "Witness":
@@ -51,6 +52,9 @@ class Witness(stomp.ConnectionListener):  # type: ignore[misc]
         self.sent[body] = time.monotonic()
         with contextlib.suppress(stomp.exception.StompException, OSError, AttributeError):
             self.connection.send(self.queue, body, headers={"persistent": "true", "receipt": body.decode()})
+
+    def on_connecting(self, address: tuple[str, int]) -> None:
+        self.broker = self.group.brokers[self.group.stomp_addresses().index(address)]
 
     def on_receipt(self, frame: Any) -> None:
         self.confirmed.append(frame.headers["receipt-id"].encode())
@@ -91,23 +95,27 @@ class Load:
     def progress(self) -> None:
         self.receiver.progress(PROGRESS)
 
-    def witness(self, broker: Broker) -> Witness:
-        self.witnesses.append(Witness(broker))
+    def witness(self) -> Witness:
+        self.progress()
+        self.witnesses.append(Witness(self.group))
         self.witnesses[-1].progress()
         return self.witnesses[-1]
 
     def check(self) -> None:
         """Nothing confirmed is lost, repeated or reordered, and no message returned after its acknowledgement."""
         flowing, waiting = self.flowing.finish(), self.waiting.finish()
-        # A message that had returned would be acknowledged before the last one, and so be removed twice.
-        self.group.send("/queue/flowing", [b"end"])
-        until("the last message arrives", lambda: b"end" in self.receiver.deliveries)
+        until("the last message arrives", lambda: flowing[-1] in self.receiver.deliveries)
+        for witness in self.witnesses:
+            witness.close()
+        # The remaining checks read what the store holds, and must not be interrupted by a lapse of the lease.
+        self.group.stop()
+        self.group.brokers[0].configure(lease=LONG_LEASE).start()
         until("the queue drains", lambda: self.group.depth("flowing") == 0)
-        assert list(dict.fromkeys(self.receiver.deliveries)) == [*flowing, b"end"]
+        assert list(dict.fromkeys(self.receiver.deliveries)) == flowing
+        # A message that returned after its acknowledgement was confirmed has been removed twice.
         assert duplicates(self.receiver) == []
         assert self.group.contents("/queue/waiting") == waiting
         for witness in self.witnesses:
-            witness.close()
             witness.check(self.group.contents(witness.queue))
         print(f"{len(flowing) + len(waiting) + sum(len(one.confirmed) for one in self.witnesses)} messages confirmed")
 

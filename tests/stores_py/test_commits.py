@@ -109,7 +109,7 @@ def test_clients_wait_while_the_server_is_read_only_for_a_time(group, database, 
 
 def test_raising_the_epoch_stops_the_masters_writes(groups, database):
     group = groups.start(database, 1)
-    with closing(Witness(group.master())) as witness:
+    with closing(Witness(group)) as witness:
         witness.progress()
         witness.worker.stop()
         until("all sends are confirmed", lambda: len(witness.confirmed) == len(witness.sent))

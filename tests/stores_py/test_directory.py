@@ -42,8 +42,7 @@ def test_the_master_stops_confirming_when_a_lock_file_changes(groups, directory,
     group = groups.start(directory)
     load = groups.enter_context(closing(Load(group)))
     for _ in range(10 if is_long else 1):
-        load.progress()
-        witness = load.witness(group.master())
+        witness = load.witness()
         damage(directory.path / names[0])
         damaged = time.monotonic()
         for name in names[1:]:
@@ -99,8 +98,7 @@ def test_the_master_closes_its_clients_while_the_mount_hangs(groups, tmp_path):
     mount = groups.beneath.enter_context(loop_mount(tmp_path / "mount"))
     group = groups.start(Directory(mount / "orders"), lease="1500ms")
     load = groups.enter_context(closing(Load(group)))
-    load.progress()
-    witness = load.witness(group.master())
+    witness = load.witness()
     with hanging(mount):
         frozen = time.monotonic()
         witness.send()
@@ -113,10 +111,8 @@ def test_the_master_closes_its_clients_while_the_mount_hangs(groups, tmp_path):
 def test_a_frozen_holder_blocks_the_takeover(groups, directory):
     group = groups.start(directory, lease="1500ms")
     load = groups.enter_context(closing(Load(group)))
-    load.progress()
-    holder = group.master()
+    holder = load.witness().broker
     (standby,) = (broker for broker in group.brokers if broker is not holder)
-    load.witness(holder)
     holder.freeze()
     until("the standby sees that the lease has lapsed", lambda: not standby.passes("ready"))
     assert not standby.accepts_clients()

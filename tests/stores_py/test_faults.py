@@ -36,9 +36,8 @@ class Scene:
         self.load = groups.enter_context(closing(Load(self.group)))
 
     def attach(self):
-        self.load.progress()
-        master = self.group.master()
-        return master, self.load.witness(master)
+        witness = self.load.witness()
+        return witness.broker, witness
 
     def take_over(self, old, witness, recover):
         """Expects a successor to confirm while the fault lasts. `recover` ends the fault."""

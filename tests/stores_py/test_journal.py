@@ -60,9 +60,7 @@ def test_kills_during_checkpoints_lose_nothing(groups, database, is_long):
     group = journaled(groups, database, "100ms").start()
     load = groups.enter_context(closing(Load(group)))
     for _ in range(30 if is_long else 3):
-        load.progress()
-        broker = group.master()
-        load.witness(broker)
+        broker = load.witness().broker
         broker.kill()
         database.expire_lease()
         broker.start()
