@@ -122,6 +122,24 @@ def test_a_frozen_holder_blocks_the_takeover(groups, directory):
     load.check()
 
 
+def test_removing_the_lock_files_of_a_frozen_holder_loses_nothing(groups, directory):
+    """An operator may take them for stale. The holder still has the store open, and writes when it resumes."""
+    group = groups.start(directory)
+    load = groups.enter_context(closing(Load(group)))
+    witness = load.witness()
+    (standby,) = (broker for broker in group.brokers if broker is not witness.broker)
+    witness.broker.freeze()
+    for name in (STORE_LOCK, MASTER_LOCK):
+        remove(directory.path / name)
+    removed = time.monotonic()
+    witness.send()
+    until("the standby reacts", lambda: standby.passes("master") or "waiting for the store" in standby.log())
+    witness.broker.thaw()
+    witness.dismissed(removed)
+    load.progress()
+    load.check()
+
+
 def test_private_data_directories_change_nothing(groups, directory):
     """The systemd unit and the container image set REPLICAMQ_DIRECTORY."""
     group = groups.create(directory)
