@@ -219,6 +219,9 @@ async fn listen(
         ReplicationClient::new(channel).max_decoding_message_size(shared.config.message_bytes_max);
     let request = sign(&shared.token, Request::new(ReceiverStream::new(outbound)));
     let mut inbound = client.follow(request).await?.into_inner();
+    // After a partition, the connection for calls may stay silent for seconds until TCP retransmits. A handover
+    // cannot wait that long.
+    shared.forget_channel(master);
     let mut joined = Joined::new(shared.config.message_bytes_max);
     while let Some(message) = inbound.next().await {
         let message = joined

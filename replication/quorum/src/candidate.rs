@@ -170,8 +170,14 @@ impl Quorum {
         if let Some((master, epoch)) = answer.master.clone()
             && master != self.config.node
         {
+            // The others follow a master that hands over until its successor claims, and it tells that only once.
+            let hearsay_ms = if electing.designated && from != master {
+                self.config.limits.transfer_ms
+            } else {
+                HEARSAY_MS
+            };
             let hearsay = electing.lost.as_ref() == Some(&master)
-                && self.now_ms < electing.since_ms + HEARSAY_MS;
+                && self.now_ms < electing.since_ms + hearsay_ms;
             if epoch >= self.promised && !hearsay && !busy {
                 self.learn(epoch, Some(master.clone()));
                 self.follow(master, epoch, effects);

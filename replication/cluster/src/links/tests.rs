@@ -1,5 +1,6 @@
 //! Two nodes on real sockets.
 
+mod healed;
 mod pieces;
 mod refused;
 mod snapshots;

@@ -171,15 +171,20 @@ fn who_cannot_take_over_is_named() {
 fn the_word_of_the_master_that_leaves_is_enough_to_stand() {
     let mut five = quorum(&ten());
     five.config.replicas = 5;
-    called(five);
+    called(five, 40);
 }
 
 #[test]
 fn a_designated_replica_waits_for_nobody_better() {
-    called(quorum(&ten()));
+    called(quorum(&ten()), 40);
 }
 
-fn called(mut node: Quorum) {
+#[test]
+fn a_designated_replica_waits_for_a_slow_master_although_others_still_follow_it() {
+    called(quorum(&ten()), 900);
+}
+
+fn called(mut node: Quorum, answer_ms: u64) {
     step(&mut node, keeper(1, "a"), 0);
     step(&mut node, promise_stored(1), 10);
     let beat = Entries {
@@ -210,6 +215,20 @@ fn called(mut node: Quorum) {
         unreachable!("it is one");
     };
     first.rank = 1;
-    let effects = step(&mut node, received("a", Message::AskAnswer(first)), 40);
+    let following = AskAnswer {
+        unwilling: Some("a is master in epoch 1".to_owned()),
+        master: Some((NodeId::new("a"), crate::Epoch(1))),
+        ..first.clone()
+    };
+    step(
+        &mut node,
+        received("c", Message::AskAnswer(following)),
+        answer_ms,
+    );
+    let effects = step(
+        &mut node,
+        received("a", Message::AskAnswer(first)),
+        answer_ms,
+    );
     assert!(claims(&effects), "{effects:?}");
 }
