@@ -41,7 +41,15 @@ const MAY_DEPEND: &[(&str, &[&str], &[&str])] = &[
     ("transport", &["config"], &["rustix", "tokio", "tracing"]),
     (
         "storage",
-        &["config", "core", "log", "proto", "quorum", "store", "transport"],
+        &[
+            "config",
+            "core",
+            "log",
+            "proto",
+            "quorum",
+            "store",
+            "transport",
+        ],
         &["prost", "rand", "rustix", "sqlx", "tokio", "tracing"],
     ),
     (

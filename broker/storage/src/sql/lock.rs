@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use sha2::{Digest, Sha256};
 
 use super::connection::{Connection, Param};
 use super::error::{ErrorKind, SqlError};
@@ -38,9 +39,10 @@ pub(super) struct Tenure {
     pub(super) last_entry: u64,
 }
 
-/// The name of the session in which a process writes.
+/// The name of the session in which a process writes. Every user of a server can see it, so it hides the process id,
+/// by which brokers recognize each other.
 pub(super) fn session_name(process: &str) -> String {
-    format!("replicamq-{process}")
+    format!("replicamq-{:.24x}", Sha256::digest(process))
 }
 
 impl LockRow {

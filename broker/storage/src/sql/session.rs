@@ -168,6 +168,11 @@ impl Session {
         }
         self.tenure.last_entry = last_entry;
         self.pending_deletes = pending;
+        // A commit that was only read back may have been interrupted while it waited for a synchronous replica.
+        // A later commit waits for that replica again.
+        if self.renewed_ms.is_none() {
+            self.renew().await?;
+        }
         Ok(())
     }
 

@@ -207,7 +207,10 @@ mod tests {
             reordered: 0,
             unknown: 3,
         };
-        assert_eq!(row.line().chars().count(), heading().chars().count());
+        assert_eq!(
+            row.line().chars().count(),
+            heading(Mode::Replicated).chars().count()
+        );
         assert!(row.line().ends_with("      3"), "{}", row.line());
         let summary = Summary::of(
             &[row],
@@ -218,13 +221,13 @@ mod tests {
             },
         );
         assert_eq!(summary.lost, 2);
-        let last = summary.lines().pop().unwrap();
+        let last = summary.lines(Mode::Replicated).pop().unwrap();
         assert!(last.contains("lost 2"), "{last}");
         assert!(last.contains("unknown 3"), "{last}");
         assert!(
-            summary.lines()[1].contains("p50   412 ms"),
+            summary.lines(Mode::Replicated)[1].contains("p50   412 ms"),
             "{:?}",
-            summary.lines()
+            summary.lines(Mode::Replicated)
         );
     }
 }

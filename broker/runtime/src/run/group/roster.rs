@@ -110,8 +110,7 @@ impl GroupView {
                 if namesake.client_addresses == record.client_addresses && !holds_lock {
                     continue;
                 }
-                let suffix: String = process.chars().take(4).collect();
-                node = NodeId::new(&format!("{node}-{suffix}"));
+                node = NodeId::new(&format!("{node}#{}", view.members.len() + 1));
             }
             if record.epoch.is_some() && roster.is_holder_stalled {
                 view.stalled = format!(
@@ -182,7 +181,7 @@ mod tests {
             ("earlier", record("a", 1, None)),
             ("1234abcd", record("a", 2, Some(1))),
         ];
-        assert_eq!(roles("1234abcd", &others), ["a standby", "a-1234 master"]);
+        assert_eq!(roles("1234abcd", &others), ["a standby", "a#2 master"]);
     }
 
     #[test]
