@@ -33,7 +33,7 @@ def progress(client: subprocess.Popen[str]) -> Progress:
 
 
 def fail_master(cluster: LocalCluster, client: subprocess.Popen[str], fault: signal.Signals) -> int:
-    """Returns the slowest send in milliseconds. The master stays away until the client has recovered, unless it is alone."""
+    """Returns the slowest send in milliseconds. A master with a successor stays away until the client recovers."""
     master = cluster.complete()["master"]
     progress(client)
     if fault == signal.SIGSTOP:
