@@ -81,7 +81,7 @@ def test_the_drill_finds_the_brokers_and_loses_nothing(containers, signal):
 @pytest.mark.long
 def test_messages_outlive_the_containers(containers):
     containers.replicamq("send", "--broker", containers.uri(), "/queue/kept", "in the volume")
-    containers.compose("rm", "--stop", "--force")
+    containers.compose("rm", "--stop", "--force", "-v")
     containers.compose("up")
     containers.ready()
     assert containers.replicamq("browse", "--broker", containers.uri(), "/queue/kept") == "in the volume\n"
