@@ -77,6 +77,23 @@ def test_a_clean_stop_hands_over_and_the_former_master_returns_as_standby(groups
     assert group.contents("/queue/orders") == numbered(6, start=4)
 
 
+@pytest.mark.only("postgres")
+def test_a_broker_that_is_stopped_while_it_takes_the_lease_releases_it(groups, database):
+    """A trigger prolongs the statement that begins the second epoch."""
+    group = groups.start(database)
+    one, two = group.brokers
+    database.run(
+        "CREATE FUNCTION delay() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_sleep(0.7); RETURN NEW; END';"
+        "CREATE TRIGGER delay BEFORE UPDATE ON ACTIVEMQ_LOCK FOR EACH ROW"
+        " WHEN (OLD.EPOCH = 1 AND NEW.EPOCH = 2) EXECUTE FUNCTION delay()"
+    )
+    one.stop()
+    sleeping = "SELECT 1 FROM pg_stat_activity WHERE wait_event = 'PgSleep'"
+    until("the standby takes the lease", lambda: database.run(sleeping) or two.passes("master"))
+    two.stop()
+    assert database.run("SELECT COALESCE(BROKER_NAME, 'free') FROM ACTIVEMQ_LOCK FOR UPDATE") == [["free"]]
+
+
 def test_a_reload_reaches_every_broker_and_applies_after_a_takeover(groups, store):
     group = groups.start(store, 3)
     one, _, three = group.brokers
