@@ -147,3 +147,24 @@ def test_a_database_moves_into_journaled_mode_and_out_of_it(groups, database):
     assert plain.start().contents("/queue/orders") == [b"plain", b"journaled"]
     plain.stop()
     has_depths(database, {})
+
+
+def test_an_outage_shows_in_the_status_and_a_failed_last_checkpoint_in_the_log(groups, database):
+    group = journaled(groups, database, NEVER, lease="1500ms").start()
+    broker = group.master()
+
+    def is_reported():
+        return "store_unavailable" in [one["code"] for one in broker.status()["problems"]]
+
+    with database.server.stopped():
+        until("the outage is reported", is_reported)
+    until("the outage has ended", lambda: not is_reported())
+    with database.server.stopped():
+        group.send("/queue/orders", numbered(3))
+        broker.stop()
+    assert "the last checkpoint failed" in broker.log()
+    assert "the database has the whole journal" not in broker.log()
+    broker.start().stop()
+    assert "from the journal that the database lacked" in broker.log()
+    assert "the database has the whole journal" in broker.log()
+    assert database.depths() == {"queue://orders": 3}

@@ -44,8 +44,6 @@ use tokio::task::JoinSet;
 use crate::admin::{self, AdminHandle, Asked, HttpRoutes, Monitor};
 use crate::listener::Reserved;
 use addresses::Addresses;
-use engine::Ended;
-use group::Group;
 use moderation::Moderation;
 use progress::{Listeners, Progress};
 
@@ -146,23 +144,10 @@ pub(crate) async fn serve(
         progress: controls.progress,
         damaged: false,
     };
-    let lives = async {
-        let (monitor, progress) = (&process.monitor, process.progress.clone());
-        if let Some(group) = Group::start(&process.config, &process.incarnation, monitor, progress)?
-        {
-            return process.live_in(group, &mut ports).await;
-        }
-        loop {
-            match process.live(&mut ports).await? {
-                Ended::Stopped => return anyhow::Ok(()),
-                ended => process.prepare_next_life(ended).await?,
-            }
-        }
-    };
     // The node is cancelled only if another task has panicked.
     tokio::select! {
         biased;
-        lived = lives => lived?,
+        lived = process.live_all(&mut ports) => lived?,
         Some(Err(panic)) = tasks.join_next() => return Err(panic.into()),
     }
     tasks.shutdown().await;

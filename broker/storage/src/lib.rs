@@ -130,6 +130,8 @@ pub enum Event {
         /// In milliseconds.
         ends_ms: u64,
     },
+    /// Requests wait because the backend is failing, for this reason. An empty reason ends that.
+    Outage(String),
     /// That lock is lost, for this reason. Nothing further is reported as durable.
     LockLost(String),
     /// The backend cannot continue, and may leave requests unanswered.

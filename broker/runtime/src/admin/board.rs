@@ -269,6 +269,16 @@ fn describe_group(status: &mut wire::StatusResponse, group: &GroupView) {
     group.no_master().clone_into(&mut status.no_master);
     status.claimed_by.clone_from(&status.master);
     status.epoch = group.master.as_ref().map_or(0, |(_, epoch)| *epoch);
+    if !group.outage.is_empty() {
+        status.problems.push(wire::Problem {
+            code: "store_unavailable".to_owned(),
+            severity: "critical".to_owned(),
+            summary: format!("The master cannot use its database: {}.", group.outage),
+            remedy:
+                "Restore the database or the connection to it. The broker then continues by itself."
+                    .to_owned(),
+        });
+    }
     for member in &mut status.members {
         let is_own = member.node == status.node;
         member.connected = true;

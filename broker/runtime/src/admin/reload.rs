@@ -114,9 +114,9 @@ impl AdminHandle {
     async fn reload_everywhere(&self, dry_run: bool) -> Vec<NodeReload> {
         let peers = timeout(LOOP_TIMEOUT, self.on_node(|engine| Ok(engine.peers())));
         let (mut reachable, mut unreachable) = (Vec::new(), Vec::new());
-        let peers = peers.await.ok().and_then(Result::ok).unwrap_or_else(|| {
+        let peers = peers.await.ok().and_then(Result::ok).flatten().unwrap_or_else(|| {
             let reason =
-                "unknown, because this node has not joined its cluster: reload them with --local";
+                "unknown, because this node has not joined its cluster or cannot reach its store: reload them with --local";
             unreachable.push(failed("other nodes", reason.to_owned()));
             Vec::new()
         });

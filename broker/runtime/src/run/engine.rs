@@ -183,6 +183,8 @@ impl Engine {
         };
         if let Ok(done) = timeout(FINISH_MAX, finished).await {
             done?;
+        } else if self.seat.is_some() {
+            tracing::warn!("stopping before the store has confirmed the last changes");
         } else {
             tracing::warn!(
                 "handover timed out: stopping before another node caught up and became master"
@@ -318,6 +320,7 @@ impl Engine {
                 self.on_quorum(QuorumEvent::Sound);
             }
             StorageEvent::Lease { ends_ms } => self.on_lease(ends_ms),
+            StorageEvent::Outage(reason) => self.on_outage(reason),
             StorageEvent::LockLost(reason) => return Err(LockLost(reason).into()),
             StorageEvent::Corrupt(fault) => self.on_rotten(fault)?,
             StorageEvent::Failed(fault) => self.on_fatal(fault)?,

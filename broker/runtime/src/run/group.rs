@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use replicamq_config::{Config, StoreKind};
+use replicamq_config::Config;
 use replicamq_storage::Roster;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -24,8 +24,10 @@ use tokio::time::{sleep, timeout};
 pub(crate) use self::roster::GroupView;
 use self::roster::Record;
 pub(crate) use self::seat::{LockLost, Seat};
+use super::engine::stopped;
 use super::progress::Progress;
 use super::start::Backend;
+use crate::admin::Monitor;
 
 /// The time between two attempts to take the lock.
 const ATTEMPT_INTERVAL: Duration = Duration::from_millis(100);
@@ -66,6 +68,23 @@ trait Registry: Send {
 
 type Parts = (Box<dyn Lock>, Box<dyn Registry>);
 
+/// The builder has refused a store whose feature is disabled.
+#[cfg_attr(
+    not(feature = "rocksdb"),
+    expect(unused_variables, reason = "the stores of other features use them")
+)]
+fn parts(config: &Config, process: &str, monitor: &Arc<Monitor>) -> Option<Parts> {
+    #[cfg(feature = "rocksdb")]
+    if config.store == replicamq_config::StoreKind::Shared {
+        return Some(directory::parts(config, process, monitor));
+    }
+    #[cfg(feature = "sql")]
+    if config.sql.is_some() {
+        return Some(database::parts(config, process));
+    }
+    None
+}
+
 /// A process's membership, which lasts over all its lives.
 pub(super) struct Group {
     lock: Box<dyn Lock>,
@@ -86,24 +105,16 @@ impl Group {
     pub(super) fn start(
         config: &Config,
         process: &str,
-        monitor: &Arc<crate::admin::Monitor>,
+        monitor: &Arc<Monitor>,
         progress: Progress,
-    ) -> anyhow::Result<Option<Self>> {
-        let (lock, registry): Parts = match config.store {
-            StoreKind::Replicated | StoreKind::Memory => return Ok(None),
-            #[cfg(feature = "rocksdb")]
-            StoreKind::Shared => directory::parts(config, process, monitor),
-            #[cfg(feature = "sql")]
-            StoreKind::Sql => database::parts(config, process),
-            #[cfg(not(all(feature = "rocksdb", feature = "sql")))]
-            store => anyhow::bail!("the feature for store = \"{store}\" is disabled"),
-        };
+    ) -> Option<Self> {
+        let (lock, registry) = parts(config, process, monitor)?;
         let (is_listed, listing) = watch::channel(None);
         let (record, records) = watch::channel(Record::of(config));
         let (rosters, roster) = watch::channel(Roster::default());
         let mut announcer = JoinSet::new();
         announcer.spawn(announce(registry, listing, records, rosters));
-        Ok(Some(Self {
+        Some(Self {
             lock,
             process: process.to_owned(),
             is_listed,
@@ -113,7 +124,7 @@ impl Group {
             progress,
             announcer,
             closing: JoinSet::new(),
-        }))
+        })
     }
 
     /// The node loop's side, for one life.
@@ -122,8 +133,11 @@ impl Group {
         Seat::new(self.process.clone(), self.record.clone(), news, has_lock)
     }
 
-    /// Waits for the lock, and opens the store.
-    pub(super) async fn acquire(&mut self) -> anyhow::Result<Backend> {
+    /// Waits for the lock, and opens the store. `None` if the broker is told to stop between two attempts.
+    pub(super) async fn acquire(
+        &mut self,
+        mut stop: watch::Receiver<bool>,
+    ) -> anyhow::Result<Option<Backend>> {
         if !self.closing.is_empty() {
             self.obstruct("this broker is still closing the store".to_owned());
             self.closed().await?;
@@ -138,7 +152,7 @@ impl Group {
                 Attempt::Acquired(backend) => {
                     self.obstruct(String::new());
                     self.progress.opened();
-                    return Ok(*backend);
+                    return Ok(Some(*backend));
                 }
                 Attempt::Held => self.obstruct(String::new()),
                 Attempt::Obstructed(reason) => {
@@ -152,7 +166,9 @@ impl Group {
                 self.progress.opened();
                 self.progress.ready();
             }
-            sleep(ATTEMPT_INTERVAL).await;
+            if timeout(ATTEMPT_INTERVAL, stopped(&mut stop)).await.is_ok() {
+                return Ok(None);
+            }
         }
     }
 

@@ -89,7 +89,7 @@ impl Engine {
         dry_run: bool,
     ) -> Result<TransferResponse, AdminError> {
         if self.seat.is_some() {
-            let refusal = "the master of a shared directory or a SQL database cannot choose its successor: stop it, and a standby takes over at once";
+            let refusal = "the master of a shared directory or a SQL database cannot choose its successor: if there is a standby, stop the master, and the standby takes over at once";
             return Err(AdminError::Refused(refusal.to_owned()));
         }
         let begun = if dry_run {

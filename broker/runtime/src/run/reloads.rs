@@ -48,13 +48,16 @@ impl Engine {
         }
     }
 
-    /// The other nodes of the cluster, with the admin address of each that is present.
-    pub(crate) fn peers(&self) -> Vec<(String, Option<String>)> {
+    /// The other nodes of the cluster, with the admin address of each that is present. `None` if they are unknown.
+    pub(crate) fn peers(&self) -> Option<Vec<(String, Option<String>)>> {
+        if self.board.group().is_some_and(|group| !group.is_complete) {
+            return None;
+        }
         let listed = self.board.group().into_iter();
         let listed = listed.flat_map(|group| group.members.keys());
         let others = self.node.quorum().voters().chain(listed);
         let others = others.filter(|node| *node != self.board.node());
         let peer = |node| (ToString::to_string(node), self.board.admin_address(node));
-        others.map(peer).collect()
+        Some(others.map(peer).collect())
     }
 }

@@ -5,6 +5,7 @@ pub(crate) mod replicated;
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,6 +20,7 @@ use replicamq_quorum::{
 };
 use replicamq_storage::{Fault, Memory, Storage};
 use tokio::task::JoinSet;
+use tokio::time::timeout;
 
 use super::Process;
 use super::attempts::Attempts;
@@ -43,6 +45,9 @@ use crate::network::Connectors;
 
 /// The node does what is due at least so often: a scheduled message comes no later than that.
 const TICK_MAX: Duration = Duration::from_millis(25);
+
+/// A standby that is told to stop waits so long for its last attempt to take the lock.
+const LAST_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// An open store, and the node's connection to its cluster.
 pub(super) struct Backend {
@@ -113,8 +118,23 @@ impl Process {
         )
     }
 
+    /// Runs one life after another, until the broker is told to stop.
+    pub(super) async fn live_all(&mut self, ports: &mut Vec<Reserved>) -> anyhow::Result<()> {
+        let progress = self.progress.clone();
+        if let Some(group) = Group::start(&self.config, &self.incarnation, &self.monitor, progress)
+        {
+            return Box::pin(self.live_in(group, ports)).await;
+        }
+        loop {
+            match self.live(ports).await? {
+                Ended::Stopped => return Ok(()),
+                ended => self.prepare_next_life(ended).await?,
+            }
+        }
+    }
+
     /// One life: from opening the store to closing it.
-    pub(super) async fn live(&mut self, ports: &mut Vec<Reserved>) -> anyhow::Result<Ended> {
+    async fn live(&mut self, ports: &mut Vec<Reserved>) -> anyhow::Result<Ended> {
         let node = NodeId::new(&self.config.node);
         let mut board = self.board(&node);
         let backend = match self.config.store {
@@ -143,11 +163,7 @@ impl Process {
     }
 
     /// All lives of a broker whose store has a lock.
-    pub(super) async fn live_in(
-        &mut self,
-        mut group: Group,
-        ports: &mut Vec<Reserved>,
-    ) -> anyhow::Result<()> {
+    async fn live_in(&mut self, mut group: Group, ports: &mut Vec<Reserved>) -> anyhow::Result<()> {
         let lives = async {
             while let Some(backend) = self.stand_by(&mut group, ports).await? {
                 let board = self.board(&NodeId::new(&self.config.node));
@@ -189,9 +205,14 @@ impl Process {
         let seat = Some(group.seat(false));
         let (mut engine, closing) = self.engine(idle, self.board(&node), ports, seat)?;
         // A standby's loop has no clients and no entries, so it can be cancelled anywhere.
+        let mut acquire = pin!(group.acquire(self.stop.clone()));
         let acquired = tokio::select! {
-            ended = engine.run(&mut self.stop, &mut self.asked) => ended.map(|_| None),
-            backend = group.acquire() => backend.map(Some),
+            ended = engine.run(&mut self.stop, &mut self.asked) => {
+                // An attempt in progress may have taken the lease, which only closing the store releases.
+                ended?;
+                timeout(LAST_ATTEMPT_TIMEOUT, acquire).await.unwrap_or(Ok(None))
+            }
+            backend = &mut acquire => backend,
         };
         *ports = take_down(engine, closing).await.0?;
         acquired

@@ -18,7 +18,7 @@ pub(super) async fn release(sql: &Sql, is_dry_run: bool) -> anyhow::Result<()> {
     }
     print(&[
         "Releasing the database loses the changes that are only in this journal: recent messages are missing, and recently consumed ones are delivered again.".to_owned(),
-        "There are no such changes if the broker stopped cleanly while the database was reachable.".to_owned(),
+        "There are no such changes if the broker logged \"the database has the whole journal\" when it last stopped.".to_owned(),
     ])?;
     if is_dry_run {
         return print(&["Nothing was accepted: --dry-run.".to_owned()]);

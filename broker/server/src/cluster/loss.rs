@@ -31,7 +31,8 @@ use replicamq_config::{self as config, Cluster, Config};
 ///
 /// With store = "shared", stop all brokers; the command treats the shared directory like a standalone broker's. With
 /// store = "sql", it releases a journaled database from its journal, so that a broker with another journal or with none
-/// can use it. Changes that are only in the old journal are lost; there are none after a clean stop.
+/// can use it. Changes that are only in the old journal are lost; there are none if the broker logged
+/// "the database has the whole journal" when it stopped.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:

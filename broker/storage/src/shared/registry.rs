@@ -119,9 +119,9 @@ mod tests {
         b.announce("short").unwrap();
         let roster = a.announce("first").unwrap();
         assert_eq!(roster.holder.as_deref(), Some("b"));
-        assert_eq!(Vec::from_iter(roster.brokers.values()), ["first", "short"]);
+        assert!(roster.brokers.values().eq(["first", "short"]), "{roster:?}");
         drop(b);
         let roster = a.announce("first").unwrap();
-        assert_eq!(Vec::from_iter(roster.brokers.keys()), ["a"]);
+        assert!(roster.brokers.keys().eq(["a"]), "{roster:?}");
     }
 }

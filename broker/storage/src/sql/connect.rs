@@ -50,7 +50,10 @@ pub(super) async fn connect(
         }
     }
     if let [(_, error)] = &errors[..] {
-        return Err(error.clone());
+        return Err(match &database.socket {
+            Some(socket) => SqlError::new(error.kind(), format!("{}: {error}", socket.display())),
+            None => error.clone(),
+        });
     }
     // The primary may be down for a moment while its replicas are read-only.
     let may_pass = |(_, error): &(_, SqlError)| error.kind() == ErrorKind::Transient;

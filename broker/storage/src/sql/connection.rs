@@ -109,9 +109,9 @@ impl Connection {
     pub(super) async fn run(&mut self, sql: &str) -> Result<(), SqlError> {
         let sql = sqlx::raw_sql(AssertSqlSafe(sql));
         match self {
-            Self::Postgres(connection) => drop(sql.execute(connection).await?),
-            Self::MySql(connection) => drop(sql.execute(connection).await?),
-        }
+            Self::Postgres(to) => sql.execute(to).await?.rows_affected(),
+            Self::MySql(to) => sql.execute(to).await?.rows_affected(),
+        };
         Ok(())
     }
 

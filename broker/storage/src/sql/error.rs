@@ -68,6 +68,12 @@ impl From<sqlx::Error> for SqlError {
                 format!("cannot reach the database: {error}"),
             ),
             sqlx::Error::Configuration(_) => Self::new(ErrorKind::Configuration, error.to_string()),
+            sqlx::Error::Protocol(_) => Self::new(
+                ErrorKind::Transient,
+                format!(
+                    "the server's response is not that of the database type in sql_url: {error}"
+                ),
+            ),
             _ => Self::new(ErrorKind::Transient, format!("database error: {error}")),
         }
     }
@@ -93,7 +99,10 @@ fn of_server(error: &dyn sqlx::error::DatabaseError) -> SqlError {
             misconfigured("the database does not exist: create it, or correct sql_url")
         }
         "3F000" => misconfigured("the schema does not exist: create it, or correct sql_url"),
-        "42501" | "1044" | "1142" | "1143" => misconfigured(
+        "1044" => misconfigured(
+            "the database does not exist, or the user has no privileges on it: create it, and grant them",
+        ),
+        "42501" | "1142" | "1143" => misconfigured(
             "the database user lacks a privilege: it needs SELECT, INSERT, UPDATE and DELETE on the broker's tables, and CREATE until they exist",
         ),
         "25006" | "1290" | "1792" | "1836" => misconfigured(READ_ONLY),

@@ -239,11 +239,13 @@ impl Tables {
             let name = self.name(table);
             if self.exists(to, table).await? {
                 continue;
-            } else if is_complete {
+            }
+            if is_complete {
                 return Err(SqlError::refusal(format!(
                     "the table {name} is missing, although the broker's other tables exist: restore the database, or drop those too and lose their messages"
                 )));
-            } else if !creates {
+            }
+            if !creates {
                 return Err(not_created(&format!("the table {name} does not exist")));
             }
         }
@@ -306,7 +308,7 @@ fn foreign(table: &str) -> SqlError {
 
 fn not_created(problem: &str) -> SqlError {
     let text = format!(
-        "{problem}, and sql_create_tables is false: run the statements that `replicamq sql schema` prints"
+        "{problem}, and sql_create_tables is false: run the statements that `replicamq sql schema` prints, in the database and schema that sql_url names"
     );
     SqlError::new(ErrorKind::Configuration, text)
 }

@@ -189,6 +189,7 @@ impl Session {
                 Ok(Ok(())) => {
                     if self.logged.take().is_some() {
                         tracing::info!("the database is available again");
+                        drop(self.events.try_send(Event::Outage(String::new())));
                     }
                     return Ok(());
                 }
@@ -327,6 +328,7 @@ impl Session {
         let text = error.to_string();
         if self.logged.as_ref() != Some(&text) {
             tracing::warn!("{text}; trying again");
+            drop(self.events.try_send(Event::Outage(text.clone())));
             self.logged = Some(text);
         }
         if self.events.is_closed() {

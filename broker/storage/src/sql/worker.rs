@@ -87,8 +87,13 @@ impl Worker {
 
     /// Ends when the lock is lost, or when the node has dropped the store and its entries are written.
     pub(super) async fn run(mut self) {
-        if let Err(Stop::Report(event)) = self.serve().await {
-            self.session.report(event).await;
+        match (self.serve().await, self.checkpoints.is_some()) {
+            (Err(Stop::Report(event)), _) => self.session.report(event).await,
+            (Err(Stop::Closed), true) => tracing::warn!(
+                "the last checkpoint failed, so only the journal has the latest changes; the next start writes them"
+            ),
+            (Ok(()), true) => tracing::info!("the database has the whole journal"),
+            (Ok(()) | Err(Stop::Closed), false) => {}
         }
         self.session.close().await;
         if let Some(checkpoints) = self.checkpoints {
@@ -253,6 +258,7 @@ impl Worker {
 
     /// Takes the entries that an earlier process journaled and did not write to the database.
     async fn replay_journal(&mut self) -> Result<(), Stop> {
+        let written = self.last_entry;
         while let Some(checkpoints) = &self.checkpoints {
             let entries = checkpoints.recovered_after(Sequence(self.last_entry)).await;
             let entries =
@@ -266,6 +272,9 @@ impl Worker {
             if self.is_full() {
                 self.write().await?;
             }
+        }
+        if let count @ 1.. = self.last_entry - written {
+            tracing::info!("replayed {count} commit(s) from the journal that the database lacked");
         }
         Ok(())
     }

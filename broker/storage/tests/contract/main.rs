@@ -1,5 +1,6 @@
 //! The rules of [`Storage`], tested against every backend. A new backend adds a `Backend` and a test.
-#![cfg(all(test, feature = "rocksdb", feature = "sql"))]
+#![cfg(test)]
+#![cfg(all(feature = "rocksdb", feature = "sql"))]
 
 mod backends;
 

@@ -32,6 +32,9 @@ pub(super) async fn list(ListArgs { search, common }: &ListArgs) -> anyhow::Resu
         let mut status = ask(&access, false).await?;
         if !status.incomplete.is_empty() {
             terminal::remark(&format!("incomplete: {}", status.incomplete));
+        } else if status.master.is_empty() {
+            let reason = &status.no_master;
+            terminal::remark(&format!("incomplete: there is no master: {reason}"));
         }
         status.destinations.retain(|one| one.kind == Queue.as_str());
         status.destinations

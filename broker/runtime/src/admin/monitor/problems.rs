@@ -150,7 +150,10 @@ impl Problems {
             let summary = format!("This node cannot query the master {}.", status.master);
             self.add(WARNING, "master_unreachable", summary, &status.incomplete);
         }
-        for member in &status.members {
+        // Without ZooKeeper, only a frozen master is listed as absent, and `no_master` says so.
+        let is_told =
+            |member: &&wire::MemberStatus| status.zookeeper == "unused" && member.role == ABSENT;
+        for member in status.members.iter().filter(|member| !is_told(member)) {
             self.of_member(member, has_masters_view && !status.master.is_empty());
         }
         let vacant = (status.replicas as usize).saturating_sub(status.members.len());

@@ -6,6 +6,7 @@ use anyhow::anyhow;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use replicamq_config::Config;
+use replicamq_core::MESSAGE_BYTES_MAX;
 use replicamq_quorum::{Epoch, NodeId};
 use replicamq_storage::Roster;
 use replicamq_storage::sql::{self, Contender, ErrorKind, Opened, Settings};
@@ -65,6 +66,12 @@ impl DatabaseLock {
         backend.in_flight_bytes_max = IN_FLIGHT_BYTES_MAX;
         backend.capacity_bytes = Some(0);
         backend.message_bytes_max = usize::try_from(opened.value_bytes_max).unwrap_or(usize::MAX);
+        if backend.message_bytes_max < MESSAGE_BYTES_MAX {
+            tracing::info!(
+                "the server's max_allowed_packet limits one row, and so a message's properties, to {} bytes",
+                backend.message_bytes_max
+            );
+        }
         backend.closed = async move {
             if timeout(limit, worker.join_next()).await.is_err() {
                 tracing::warn!("the database did not respond while the store was closed");

@@ -112,7 +112,7 @@ impl Contender {
                         directory.display()
                     ))),
                     None if error.is_unreadable() => {
-                        Err(anyhow!(error).context(damaged(directory)))
+                        Err(anyhow!("{error}; {}", damaged(directory)))
                     }
                     None => Err(error.into()),
                 };
@@ -129,7 +129,7 @@ impl Contender {
                 .damage
                 .map(|damage| format!("the store is damaged: {damage}"));
             let cause = cause.unwrap_or_else(|| "the store is damaged".to_owned());
-            return Err(anyhow!(cause).context(damaged(directory)));
+            bail!("{cause}; {}", damaged(directory));
         }
         opened.store.set_cluster(ALONE)?;
         let storage = wrap(opened.store).context("watch the lock files")?;

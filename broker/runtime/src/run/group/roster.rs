@@ -35,9 +35,11 @@ pub(crate) struct GroupView {
     pub(crate) obstacle: String,
     pub(crate) has_lock: bool,
     /// Names a master that is frozen; empty if there is none.
-    stalled: String,
+    pub(super) stalled: String,
+    /// Why the store that this broker has open is failing; empty if it is not.
+    pub(crate) outage: String,
     /// The roster could be read, so `members` has the other brokers.
-    pub(super) is_complete: bool,
+    pub(crate) is_complete: bool,
 }
 
 impl Record {

@@ -31,6 +31,8 @@ pub(crate) struct Seat {
     /// The board's view is out of date.
     is_stale: bool,
     has_lock: bool,
+    /// Why the open store is failing; empty if it is not.
+    outage: String,
     /// The end of the lease; `None` before the first renewal.
     lease_ends_ms: Option<u64>,
 }
@@ -50,6 +52,7 @@ impl Seat {
             obstacle,
             is_stale: true,
             has_lock,
+            outage: String::new(),
             lease_ends_ms: None,
         }
     }
@@ -80,6 +83,7 @@ impl Seat {
             let roster = self.roster.borrow_and_update();
             let mut view = GroupView::of(&roster, &self.process, &record.borrow(), self.has_lock);
             view.obstacle.clone_from(&self.obstacle.borrow_and_update());
+            view.outage.clone_from(&self.outage);
             view
         })
     }
@@ -91,6 +95,13 @@ impl Engine {
             seat.lease_ends_ms = Some(ends_ms);
             self.node.limit_lease(ends_ms);
             self.on_quorum(QuorumEvent::Tick);
+        }
+    }
+
+    pub(in crate::run) fn on_outage(&mut self, reason: String) {
+        if let Some(seat) = &mut self.seat {
+            seat.outage = reason;
+            seat.is_stale = true;
         }
     }
 
@@ -126,6 +137,9 @@ impl Engine {
             let text = format!("standby: the lock is held by {master} ({addresses})");
             tracing::info!("{text}");
             self.progress.status(&text);
+        }
+        if !view.stalled.is_empty() && self.board.group().is_none_or(|old| old.stalled.is_empty()) {
+            tracing::warn!("{}", view.stalled);
         }
         // Clients need the standbys' addresses most when this broker has lost the store.
         if let Some(told) = self.addresses.as_ref().filter(|_| view.is_complete) {
