@@ -13,6 +13,9 @@ DRIVERS = {
 POOL = ("commons-dbcp2", "commons-pool2")
 # More than the producers and consumers of any caller, so that none waits for a connection.
 CONNECTIONS = 24
+# The default locker keeps a transaction open, which stops PostgreSQL from reclaiming dead rows in every database.
+ADAPTER = """<jdbcPersistenceAdapter dataSource="#pool" lockKeepAlivePeriod="5000">
+<locker><lease-database-locker lockAcquireSleepInterval="10000"/></locker></jdbcPersistenceAdapter>"""
 
 
 def missing_jars(kind: str) -> list[str]:
@@ -34,7 +37,7 @@ def activemq_on(folder: Path, database: Database, heap: str) -> ActiveMQ:
     }
     pool = '<bean id="pool" class="org.apache.commons.dbcp2.BasicDataSource" destroy-method="close">'
     pool += "".join(f'<property name="{name}" value="{value}"/>' for name, value in properties.items()) + "</bean>"
-    xml = PLAIN.replace('<kahaDB directory="{folder}/data/kahadb"/>', '<jdbcPersistenceAdapter dataSource="#pool"/>')
+    xml = PLAIN.replace('<kahaDB directory="{folder}/data/kahadb"/>', ADAPTER)
     broker = ActiveMQ(folder, xml.replace("</beans>", pool + "</beans>"), heap, "openwire", "stomp")
     (folder / "lib").mkdir()
     for name in (jar, *POOL):
