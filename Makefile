@@ -176,7 +176,7 @@ test-stores: build-dev ## the shared-directory and SQL stores, against real data
 .PHONY: test-stores-long
 test-stores-long: build-dev ## the same under many faults, the client suites against every store, and the stores in containers
 	deploy/deps mysql
-	if [ -x $(CACHE)/mysql/bin/mysqld ]; then $(CARGO) test --locked --workspace --test contract -- --ignored; fi
+	if [ -x $(CACHE)/mysql/bin/mysqld ]; then MYSQL_SERVER=mysql $(CARGO) test --locked --workspace --test contract mysql; fi
 	$(PYTHON) -m pytest -p no:cacheprovider tests/stores_py --long
 	for store in shared postgres mariadb journal $$(if [ -x $(CACHE)/mysql/bin/mysqld ]; then echo mysql; fi); do
 	    $(PYTHON) tests/jms/run --against $$store

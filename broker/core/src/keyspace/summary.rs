@@ -5,7 +5,6 @@
 use prost::Message as _;
 
 use super::{durable, parse_number, parse_sequence, queue, topic};
-use crate::api::address::DestinationKind;
 
 /// The first byte of the keys of messages in queues and in topics.
 pub const MESSAGE_KINDS: [u8; 2] = [b'm', b't'];
@@ -60,20 +59,15 @@ struct Head {
     priority: u32,
 }
 
-/// The kind and name in the record of a queue or topic.
-pub fn destination(key: &[u8], value: &[u8]) -> Option<(DestinationKind, String)> {
+/// ActiveMQ's name for the queue or topic in a record, such as `queue://orders`.
+pub fn destination(key: &[u8], value: &[u8]) -> Option<String> {
     parse_number(*key.first()?, key).ok()?;
-    match key[0] {
-        queue::KIND => Some((
-            DestinationKind::Queue,
-            queue::Record::decode(value).ok()?.name,
-        )),
-        topic::KIND => Some((
-            DestinationKind::Topic,
-            topic::Record::decode(value).ok()?.name,
-        )),
-        _ => None,
-    }
+    let (scheme, name) = match key[0] {
+        queue::KIND => ("queue", queue::Record::decode(value).ok()?.name),
+        topic::KIND => ("topic", topic::Record::decode(value).ok()?.name),
+        _ => return None,
+    };
+    Some(format!("{scheme}://{name}"))
 }
 
 /// The summary of a message in a queue or topic.
@@ -134,7 +128,7 @@ mod tests {
         assert_eq!(summary.destination, topic::key(3));
         assert_eq!(
             destination(&summary.destination, &record.encode_to_vec()),
-            Some((DestinationKind::Topic, "prices".to_owned()))
+            Some("topic://prices".to_owned())
         );
     }
 

@@ -5,7 +5,6 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use replicamq_core::DestinationKind;
 use replicamq_core::summary::{self, DESTINATION_KINDS};
 
 use super::changes::Changes;
@@ -37,10 +36,7 @@ impl Containers {
             return;
         }
         match value.and_then(|value| summary::destination(key, value)) {
-            Some((DestinationKind::Queue, name)) => {
-                self.0.insert(key.into(), format!("queue://{name}"))
-            }
-            Some((_, name)) => self.0.insert(key.into(), format!("topic://{name}")),
+            Some(container) => self.0.insert(key.into(), container),
             None => self.0.remove(key),
         };
     }

@@ -355,15 +355,11 @@ async fn postgres() {
     check_database("postgres").await;
 }
 
+/// `make test-stores-long` repeats this with `MYSQL_SERVER=mysql`.
 #[tokio::test]
-async fn mariadb() {
-    check_database("mariadb").await;
-}
-
-#[tokio::test]
-#[ignore = "needs conda-forge's MySQL, which `make test-stores-long` installs"]
-async fn mysql() {
-    check_database("mysql").await;
+async fn mariadb_or_mysql() {
+    let kind = std::env::var("MYSQL_SERVER");
+    check_database(kind.as_deref().unwrap_or("mariadb")).await;
 }
 
 #[tokio::test]
