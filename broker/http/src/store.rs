@@ -1,4 +1,4 @@
-//! What a status says about the kind of store, for the console and the metrics.
+//! Derives the kind of store from a status, for the console and the metrics.
 
 use replicamq_proto::admin::v1::StatusResponse;
 

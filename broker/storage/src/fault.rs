@@ -3,6 +3,10 @@
 use std::error::Error;
 use std::fmt;
 
+use replicamq_quorum::Sequence;
+
+use crate::Event;
+
 /// Displays as the backend's own error.
 #[derive(Debug)]
 pub struct Fault {
@@ -16,6 +20,27 @@ enum Kind {
     Corruption,
     /// Holds the corruption to report if the read is not tried again.
     Unreadable(Box<Fault>),
+}
+
+/// A backend was used against its contract, or has broken it.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Defect {
+    #[error("entry {0} is not a batch of store changes; this is a defect: report it")]
+    InvalidBatch(Sequence),
+    #[error("entry {0} cannot be applied: it was never appended; this is a defect: report it")]
+    NotAppended(Sequence),
+    #[cfg(feature = "sql")]
+    #[error("the SQL store has too many requests; this is a defect: report it")]
+    Overrun,
+    #[cfg(feature = "sql")]
+    #[error("the SQL store has stopped")]
+    Stopped,
+}
+
+impl From<Defect> for Event {
+    fn from(defect: Defect) -> Self {
+        Self::Failed(Fault::new(defect))
+    }
 }
 
 impl Fault {

@@ -1,4 +1,4 @@
-//! What the brokers that compete for one store know about each other.
+//! The list of the brokers that compete for one store.
 
 use std::collections::BTreeMap;
 

@@ -53,7 +53,11 @@ pub trait Storage: Debug + Send {
 
     /// Makes appended entries visible, in order and each one atomically. Entries that are already visible are
     /// skipped. Reported by `Applied`, which may cover several calls.
-    fn apply(&mut self, entries: Vec<Entry>);
+    fn apply(&mut self, entries: Vec<Entry>) {
+        if let Some(last) = entries.last() {
+            self.replay(last.position.sequence);
+        }
+    }
 
     /// Like [`Storage::apply`] for the logged entries up to and including `to`.
     fn replay(&mut self, to: Sequence);

@@ -13,7 +13,8 @@ use replicamq_proto::store::v1::op::Kind;
 use replicamq_proto::store::v1::{Batch, DeleteRange};
 use replicamq_quorum::{Entry, Epoch, Event as LogEvent, Sequence};
 
-use crate::{Event, Fault, Storage, Usage};
+use crate::fault::Defect;
+use crate::{Event, Storage, Usage};
 
 /// An empty store whose contents end with it.
 #[derive(Debug, Default)]
@@ -26,14 +27,6 @@ pub struct Memory {
     applied: Sequence,
     /// At most one for each request.
     events: VecDeque<Event>,
-}
-
-#[derive(Debug, thiserror::Error)]
-enum Defect {
-    #[error("entry {0} is not a batch of store changes; this is a defect: report it")]
-    InvalidBatch(Sequence),
-    #[error("entry {0} cannot be applied: it was never appended; this is a defect: report it")]
-    NotAppended(Sequence),
 }
 
 impl Memory {
@@ -121,18 +114,12 @@ impl Storage for Memory {
         self.events.push_back(Event::Log(stored));
     }
 
-    fn apply(&mut self, entries: Vec<Entry>) {
-        if let Some(last) = entries.last() {
-            self.replay(last.position.sequence);
-        }
-    }
-
     fn replay(&mut self, to: Sequence) {
         let event = match self.apply_up_to(to) {
             Ok(()) => Event::Log(LogEvent::Applied {
                 sequence: self.applied,
             }),
-            Err(defect) => Event::Failed(Fault::new(defect)),
+            Err(defect) => defect.into(),
         };
         self.events.push_back(event);
     }

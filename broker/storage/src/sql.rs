@@ -38,7 +38,8 @@ use self::journal::JournalWriter;
 pub use self::registry::Registry;
 pub use self::schema::schema;
 use self::worker::Command;
-use crate::{Event, Fault, Storage, Usage};
+use crate::fault::Defect;
+use crate::{Event, Storage, Usage};
 
 /// The length of each queue between the node and the worker. The node has far fewer requests outstanding.
 const QUEUE_MAX: usize = 65_536;
@@ -50,7 +51,7 @@ pub struct Settings {
     /// The data directory, for the journal.
     pub directory: PathBuf,
     pub node: String,
-    /// Differs from the id of every other process. At most 40 characters.
+    /// Differs from the id of every other process. At most 64 characters.
     pub process: String,
     pub lease: Duration,
 }
@@ -66,24 +67,6 @@ pub struct Sql {
     /// The entries that are appended and not yet applied.
     log: VecDeque<Entry>,
     applied: Sequence,
-}
-
-#[derive(Debug, thiserror::Error)]
-enum Defect {
-    #[error("entry {0} is not a batch of store changes; this is a defect: report it")]
-    InvalidBatch(Sequence),
-    #[error("entry {0} cannot be applied: it was never appended; this is a defect: report it")]
-    NotAppended(Sequence),
-    #[error("the SQL store has too many requests; this is a defect: report it")]
-    Overrun,
-    #[error("the SQL store has stopped")]
-    Stopped,
-}
-
-impl From<Defect> for Event {
-    fn from(defect: Defect) -> Self {
-        Self::Failed(Fault::new(defect))
-    }
 }
 
 impl Sql {
@@ -108,12 +91,6 @@ impl Storage for Sql {
     fn store_vote(&mut self, epoch: Epoch) {
         let stored = LogEvent::PromiseStored { epoch };
         self.ready.push_back(Event::Log(stored));
-    }
-
-    fn apply(&mut self, entries: Vec<Entry>) {
-        if let Some(last) = entries.last() {
-            self.replay(last.position.sequence);
-        }
     }
 
     fn replay(&mut self, to: Sequence) {

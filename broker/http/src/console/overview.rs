@@ -141,7 +141,7 @@ fn role(member: &wire::MemberStatus) -> (&str, &'static str) {
     }
 }
 
-/// What a broker of a shared directory or a database is doing.
+/// The state of a broker with respect to the lock of a shared directory or a database.
 fn lock_state(member: &wire::MemberStatus) -> &'static str {
     match member.role.as_str() {
         "master" => "Holds the lock",

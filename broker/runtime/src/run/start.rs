@@ -18,7 +18,7 @@ use replicamq_node::{Config as NodeConfig, Node};
 use replicamq_quorum::{
     Config as QuorumConfig, Copy, Limits as QuorumLimits, NodeId, Recovered, SyncMode,
 };
-use replicamq_storage::{Fault, Memory, Storage};
+use replicamq_storage::{Fault, Memory, Storage, milliseconds};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
@@ -57,7 +57,7 @@ pub(super) struct Backend {
     /// Bounds the entries that are accepted and not yet applied.
     pub(super) in_flight_bytes_max: usize,
     /// Producers are blocked below this much free space.
-    pub(super) free_bytes_min: u64,
+    free_bytes_min: u64,
     /// The size to which percentages in limits refer; `None`: that of the data directory's volume.
     pub(super) capacity_bytes: Option<u64>,
     /// The largest stored message that the store accepts.
@@ -275,7 +275,6 @@ impl Process {
     fn node_config(&self, node: NodeId, backend: &Backend) -> anyhow::Result<NodeConfig> {
         let in_flight = backend.in_flight_bytes_max;
         let config = &self.config;
-        let ms = |interval: Duration| u64::try_from(interval.as_millis()).unwrap_or(u64::MAX);
         let usual = QuorumLimits::default();
         let quorum = QuorumConfig {
             node,
@@ -283,9 +282,9 @@ impl Process {
             weight: config.cluster.as_ref().map_or(1, |c| c.weight),
             sync: sync_mode(config.sync),
             limits: QuorumLimits {
-                heartbeat_ms: ms(config.intervals.heartbeat),
-                lease_ms: ms(config.intervals.lease),
-                suspicion_ms: ms(config.intervals.suspicion),
+                heartbeat_ms: milliseconds(config.intervals.heartbeat),
+                lease_ms: milliseconds(config.intervals.lease),
+                suspicion_ms: milliseconds(config.intervals.suspicion),
                 unapplied_bytes_max: usual.unapplied_bytes_max.min(in_flight),
                 ..usual
             },

@@ -20,7 +20,7 @@ const STATEMENTS_CACHED: usize = 256;
 /// Enough for a chunk of a large body, the largest selector, and a statement with many rows.
 const PACKET_BYTES_MIN: u64 = 4 << 20;
 
-/// What the broker needs to know about a server.
+/// The server settings that affect the broker.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Server {
     /// MySQL's `max_allowed_packet`.

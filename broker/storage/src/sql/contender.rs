@@ -27,7 +27,7 @@ const SETUP_TIMEOUT: Duration = Duration::from_secs(30);
 /// For reading and taking the lock.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// What a statement may need beside the value of its one row.
+/// The bytes that a statement may need in addition to the value of its one row.
 const ROW_OVERHEAD_BYTES: u64 = 512 << 10;
 
 /// A broker that wants the lease.

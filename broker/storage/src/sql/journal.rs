@@ -24,8 +24,9 @@ use replicamq_log::{Fill, Floor, Index, Log, LogError, LogOptions, Notes, RealDi
 use replicamq_quorum::{Entry, Epoch, Event as LogEvent, Position, Sequence};
 use tokio::sync::{mpsc, oneshot};
 
+use super::QUEUE_MAX;
 use super::error::SqlError;
-use super::{Defect, QUEUE_MAX};
+use crate::fault::Defect;
 use crate::{Event, Fault};
 
 const KIND: &str = "journal";

@@ -9,11 +9,11 @@ use replicamq_quorum::{Entry, Event as LogEvent, Position, Sequence};
 use replicamq_transport::clock;
 use tokio::sync::mpsc;
 
-use super::Defect;
 use super::changes::Changes;
 use super::journal::Checkpoints;
 use super::rows::Containers;
 use super::session::{Session, Stop};
+use crate::fault::Defect;
 use crate::{Event, Fault};
 
 /// A transaction takes no further entry at this size, so that it ends well within the lease.

@@ -17,7 +17,7 @@ use super::{Attempt, Lock, Parts, Registry};
 use crate::admin::Monitor;
 use crate::run::machine::disk_bytes;
 use crate::run::start::Backend;
-use crate::run::start::replicated::{ALONE, disk_budget, store_options};
+use crate::run::start::replicated::{ALONE, store_options};
 
 /// The name under which a new shared directory is recorded, since it belongs to no one node.
 const OWNER: &str = "shared";
@@ -136,10 +136,7 @@ impl Contender {
         let mut backend = Backend::standalone(storage, &NodeId::new(&config.node));
         backend.recovered = opened.recovered;
         backend.capacity_bytes = Some(disk_bytes(directory)?);
-        if let Some(budget) = disk_budget(directory) {
-            backend.in_flight_bytes_max = budget.in_flight_bytes();
-            backend.free_bytes_min = budget.block_below_bytes();
-        }
+        backend.fit_to_volume(directory);
         Ok(Attempt::Acquired(Box::new(backend)))
     }
 }

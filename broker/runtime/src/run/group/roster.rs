@@ -24,7 +24,7 @@ pub(super) struct Record {
     pub(super) access: Option<AccessDigest>,
 }
 
-/// What a broker knows about its group.
+/// One broker's view of its group.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct GroupView {
     /// Includes this broker.

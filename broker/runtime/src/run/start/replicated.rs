@@ -37,6 +37,16 @@ const SCRUB_EVERY: Duration = Duration::from_hours(1);
 /// In place of a cluster's id, in the directory of a broker that stands alone.
 pub const ALONE: &str = "standalone";
 
+impl Backend {
+    /// Sets the limits that depend on the size of the volume that holds `directory`.
+    pub(in crate::run) fn fit_to_volume(&mut self, directory: &Path) {
+        if let Some(budget) = disk_budget(directory) {
+            self.in_flight_bytes_max = budget.in_flight_bytes();
+            self.free_bytes_min = budget.block_below_bytes();
+        }
+    }
+}
+
 impl Process {
     pub(super) async fn open_replicated(&mut self, board: &mut Board) -> Opening {
         let (notify, wrap) = Replicated::prepare();
@@ -57,10 +67,7 @@ impl Process {
                 Err(error) => return superseded(error).map(ControlFlow::Break),
             }
         }
-        if let Some(budget) = disk_budget(&self.config.directory) {
-            backend.in_flight_bytes_max = budget.in_flight_bytes();
-            backend.free_bytes_min = budget.block_below_bytes();
-        }
+        backend.fit_to_volume(&self.config.directory);
         // Waits for a checkpoint that is being made. Connections that outlive the links
         // hold on to what is lent, and find nothing.
         backend.released = async move { drop(lent.write().await.take()) }.boxed();
@@ -203,7 +210,7 @@ fn scrub(bytes_per_second: u64) -> Option<Scrub> {
 }
 
 /// The budget for the volume that holds a directory, or will hold it once it is created.
-pub(in crate::run) fn disk_budget(directory: &Path) -> Option<DiskBudget> {
+fn disk_budget(directory: &Path) -> Option<DiskBudget> {
     let directory = std::path::absolute(directory).ok()?;
     let existing = directory.ancestors().find(|path| path.exists())?;
     DiskBudget::of_volume(disk_bytes(existing).ok()?)
