@@ -19,6 +19,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     tonic_prost_build::configure()
         .bytes(".")
         .boxed(".replicamq.store.v1.Message.external_body")
+        .boxed(".replicamq.store.v1.Message.mqtt")
         .build_client(false)
         .build_server(false)
         .compile_fds(protox::compile(messages, ["."])?)?;

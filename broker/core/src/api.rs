@@ -9,6 +9,8 @@ pub(crate) mod cron;
 pub(crate) mod effect;
 pub(crate) mod ids;
 #[doc(hidden)]
+pub mod mqtt;
+#[doc(hidden)]
 pub mod network;
 pub(crate) mod operation;
 pub(crate) mod refusal;

@@ -368,6 +368,7 @@ impl Broker {
             Command::Body(BodyStep::Refuse { refusal, .. }) => return Err(*refusal),
             Command::Body(_) => unreachable!("`transfer` takes it"),
             Command::Bridge(command) => self.bridge_command(connection, *command, effects)?,
+            Command::Mqtt(_) => return Err(Refusal::NotConnected),
             Command::Xa(xa) => self.xa(connection, &xa, effects)?,
             Command::Recover { receipt } => {
                 effects.push(self.recover(connection, receipt));
@@ -527,6 +528,7 @@ fn is_patient(command: &Command) -> bool {
         | Command::Abort { .. }
         | Command::Spoil { .. }
         | Command::Xa(_)
+        | Command::Mqtt(_)
         | Command::Recover { .. }
         | Command::Body(_)
         | Command::SetPrincipal(_)
@@ -560,6 +562,7 @@ fn transaction_of(command: &Command) -> Option<TransactionId> {
         | Command::Recover { .. }
         | Command::Body(_)
         | Command::Bridge(_)
+        | Command::Mqtt(_)
         | Command::SetPrincipal(_)
         | Command::Flush { .. } => None,
     }
@@ -573,6 +576,7 @@ pub(crate) fn owed(command: &Command) -> Option<Receipt> {
         | Command::Flush { receipt } => Some(*receipt),
         Command::Xa(xa) => Some(xa.receipt),
         Command::Bridge(command) => command.receipt(),
+        Command::Mqtt(request) => request.receipt,
         Command::Send(send) => send.receipt,
         Command::Subscribe(subscribe) => subscribe.receipt,
         Command::Acknowledge(acknowledge) => acknowledge.receipt,

@@ -42,6 +42,8 @@ pub use api::effect::{Delivery, Effect, LoadRequest, Note};
 pub use api::ids::DeliveryId;
 pub use api::ids::{ConnectionId, Receipt, SubscriptionId, TransactionId};
 #[doc(hidden)]
+pub use api::mqtt;
+#[doc(hidden)]
 pub use api::network;
 pub use api::operation::{Action, Operated, Operation, Progress};
 pub use api::refusal::BranchFault;

@@ -41,6 +41,7 @@ impl World {
             | ClientEffect::Waits { connection, .. }
             | ClientEffect::Chunk { connection, .. }
             | ClientEffect::Bridge { connection, .. }
+            | ClientEffect::MqttOpened { connection, .. }
             | ClientEffect::Hold { connection }
             | ClientEffect::Resume { connection } => *connection,
             ClientEffect::Deliver(delivery) => delivery.connection,
@@ -68,6 +69,7 @@ impl World {
             | ClientEffect::Waits { .. }
             | ClientEffect::Chunk { .. }
             | ClientEffect::Bridge { .. }
+            | ClientEffect::MqttOpened { .. }
             | ClientEffect::Hold { .. }
             | ClientEffect::Resume { .. }
             | ClientEffect::Operated { .. }

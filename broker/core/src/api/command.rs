@@ -11,6 +11,7 @@ use replicamq_proto::store::v1::Message;
 
 use crate::access::Principal;
 use crate::api::ids::{DeliveryId, Receipt, SubscriptionId, TransactionId};
+use crate::api::mqtt;
 use crate::api::network::BridgeCommand;
 use crate::api::refusal::Refusal;
 use crate::api::schedule::Schedule;
@@ -168,6 +169,9 @@ pub enum Command {
     /// A step of a network bridge.
     #[doc(hidden)]
     Bridge(Box<BridgeCommand>),
+    /// A step of an MQTT session.
+    #[doc(hidden)]
+    Mqtt(Box<mqtt::Request>),
     /// Nothing but an answer once everything this connection asked before is done.
     Flush {
         /// The answer.
@@ -188,7 +192,7 @@ pub struct Peer {
     /// The verified identity; `None` if the broker does not authenticate clients.
     #[doc(hidden)]
     pub principal: Option<Arc<Principal>>,
-    /// `openwire`, `stomp`, `bridge`, `http` or `in-process`.
+    /// `openwire`, `stomp`, `amqp`, `mqtt`, `bridge`, `http` or `in-process`.
     #[doc(hidden)]
     pub protocol: &'static str,
     /// The scheme of its connector; empty without a client socket.

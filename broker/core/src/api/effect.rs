@@ -10,6 +10,7 @@ use crate::api::admin::{Failure, Response};
 use crate::api::audit::AuditEvent;
 use crate::api::command::Peer;
 use crate::api::ids::{ConnectionId, DeliveryId, Receipt, SubscriptionId};
+use crate::api::mqtt::Opened;
 use crate::api::network::{BridgeEvent, BridgeNote};
 use crate::api::operation::Operated;
 use crate::api::refusal::Refusal;
@@ -116,6 +117,14 @@ pub enum Effect {
         connection: ConnectionId,
         /// What it has to pass on.
         event: Box<BridgeEvent>,
+    },
+    /// An MQTT session was started or resumed.
+    #[doc(hidden)]
+    MqttOpened {
+        /// Its connection.
+        connection: ConnectionId,
+        /// Its state.
+        opened: Box<Opened>,
     },
     /// Tell the operators.
     Note(Note),

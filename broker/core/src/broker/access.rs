@@ -65,6 +65,7 @@ impl Broker {
             | Command::SetPrincipal(_)
             // A forwarded message is checked as a send, and a remote consumer when it is routed.
             | Command::Bridge(_)
+            | Command::Mqtt(_)
             | Command::Flush { .. } => Ok(()),
         }
     }

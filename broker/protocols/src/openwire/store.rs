@@ -100,6 +100,8 @@ impl Message {
             broker_in_ms: 0,
             broker_path: Vec::new(),
             was_delivered: false,
+            envelope: Bytes::new(),
+            mqtt: None,
             compressed: self.compressed,
         };
         Ok((stored, schedule))

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::{Buf, BytesMut};
 use thiserror::Error;
 
-use super::{Flow, SessionConfig, Speaking};
+use super::{Flow, SessionConfig, Speaker};
 use crate::detect::{Detected, Protocol, detect};
 use crate::stranger::turn_away;
 use crate::{openwire, stomp};
@@ -59,7 +59,7 @@ impl Opening {
         &mut self,
         input: &mut BytesMut,
         write: &mut BytesMut,
-    ) -> Result<Speaking, Flow> {
+    ) -> Result<Box<dyn Speaker>, Flow> {
         if self.fault.is_some() {
             input.clear();
             return Err(Flow::Close);
@@ -73,11 +73,11 @@ impl Opening {
             Detected::Protocol(Protocol::Stomp) | Detected::Unknown => {
                 let (config, id) = (Arc::clone(&self.config), std::mem::take(&mut self.id));
                 let session = stomp::Session::new(config, id, self.opened_ms);
-                return Ok(Speaking::Stomp(Box::new(session)));
+                return Ok(Box::new(session));
             }
             Detected::Protocol(Protocol::OpenWire) => {
                 let session = openwire::Session::new(Arc::clone(&self.config), self.opened_ms);
-                return Ok(Speaking::OpenWire(Box::new(session)));
+                return Ok(Box::new(session));
             }
             Detected::Protocol(found) => found,
         };

@@ -61,6 +61,7 @@ pub(crate) fn show(command: &Command) -> String {
         Command::Xa(xa) => show_xa(xa),
         Command::SetPrincipal(principal) => format!("{principal:?}"),
         Command::Bridge(command) => format!("{command:?}"),
+        Command::Mqtt(request) => format!("{request:?}"),
         Command::Withdraw { receipts } => {
             let numbers: Vec<u64> = receipts.iter().map(|receipt| receipt.0).collect();
             format!("withdraw {numbers:?}")

@@ -207,6 +207,7 @@ impl Driver {
             | Effect::BrowseEnd { .. }
             | Effect::Chunk { .. }
             | Effect::Bridge { .. }
+            | Effect::MqttOpened { .. }
             | Effect::Operated { .. }
             | Effect::Answered { .. }
             | Effect::Note(_)

@@ -236,6 +236,7 @@ impl World {
                 | Effect::Waits { .. }
                 | Effect::Chunk { .. }
                 | Effect::Bridge { .. }
+                | Effect::MqttOpened { .. }
                 | Effect::Hold { .. }
                 | Effect::Resume { .. }
                 | Effect::Operated { .. }

@@ -361,6 +361,7 @@ impl Harness {
                 Effect::Replaced { connection } => self.replaced.push(connection),
                 Effect::Note(Note::Audit(event)) => self.audits.push(*event),
                 Effect::Note(note) => self.notes.push(note),
+                Effect::MqttOpened { .. } => {}
                 Effect::Bridge { connection, event } => {
                     self.bridged.push_back((connection, *event));
                 }

@@ -43,6 +43,7 @@ pub(super) fn passes(command: &Command) -> bool {
         | Command::Withdraw { .. }
         | Command::SetPrincipal(_)
         | Command::Bridge(_)
+        | Command::Mqtt(_)
         | Command::Recover { .. } => true,
         Command::Acknowledge(acknowledge) => acknowledge.transaction.is_none(),
         Command::Send(_)
@@ -90,6 +91,7 @@ pub(in crate::broker) fn bytes(command: &Command) -> usize {
         | Command::Withdraw { .. }
         | Command::SetPrincipal(_)
         | Command::Bridge(_)
+        | Command::Mqtt(_)
         | Command::Flush { .. } => cost(0),
     }
 }
