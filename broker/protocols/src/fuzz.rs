@@ -2,6 +2,7 @@
 
 mod bridge;
 mod frames;
+mod message_formats;
 mod openwire;
 mod openwire_session;
 mod session;
@@ -12,6 +13,7 @@ use replicamq_fuzzing::Input;
 
 pub use bridge::bridge;
 pub use frames::stomp_frames;
+pub use message_formats::message_formats;
 pub use openwire::openwire;
 pub use openwire_session::openwire_session;
 pub use session::stomp_session;
@@ -68,6 +70,11 @@ mod tests {
         fn random_bridges_pass(data in proptest::collection::vec(proptest::prop_oneof![0..9_u8, proptest::sample::select(&b"a.>,"[..])], 0..300)) {
             super::bridge(&data);
         }
+    }
+
+    #[test]
+    fn the_corpus_of_message_formats_passes() {
+        replay("message_formats", super::message_formats);
     }
 
     #[test]

@@ -7,11 +7,13 @@
 
 #![warn(clippy::indexing_slicing)]
 
+mod amqp;
 pub mod detect;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
 #[doc(hidden)]
 pub mod local;
+mod mqtt;
 pub mod openwire;
 mod plain;
 mod schedule;

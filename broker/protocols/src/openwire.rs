@@ -12,6 +12,7 @@ mod fields;
 mod format;
 mod frame;
 mod ids;
+mod native;
 mod part;
 mod read;
 mod received;

@@ -7,10 +7,11 @@ use std::borrow::Cow;
 use std::fmt::{Debug, LowerExp};
 
 use miniz_oxide::inflate::decompress_to_vec_zlib_with_limit;
-use replicamq_core::{Content, MESSAGE_BYTES_MAX, MessageView, Primitive, Text};
+use replicamq_core::{BodyKind, Content, MESSAGE_BYTES_MAX, MessageView, Primitive, Text};
 use replicamq_proto::store::v1::{BodyType, Message};
 use thiserror::Error;
 
+use crate::amqp;
 use crate::transform::{self, Conversion};
 
 /// What stands before the octets of a text, and before those of deflated octets: how many they are.
@@ -44,6 +45,9 @@ impl Body {
 
 /// Whether [`body`] may take long.
 pub(crate) fn is_laborious(message: &Message) -> bool {
+    if message.encoded_body {
+        return message.body.len() > transform::AT_ONCE_BYTES_MAX;
+    }
     MessageView::new(message).is_compressed()
         && (message.body.len() > AT_ONCE_BYTES_MAX || message.external_body.is_some())
 }
@@ -76,6 +80,12 @@ pub(crate) fn body(message: &Message) -> Result<Cow<'_, [u8]>, Unreadable> {
     let view = MessageView::new(message);
     let (bytes, is_compressed) = match view.content() {
         Content::Plain(bytes) => return Ok(Cow::Borrowed(bytes)),
+        Content::Amqp(_) if matches!(view.body_type(), BodyType::Map | BodyType::Stream) => {
+            return transform::body(message, Some(Conversion::DESCRIBED));
+        }
+        Content::Amqp(sections) => {
+            return Ok(amqp::message::decode_body(sections, view.body_type()));
+        }
         Content::OpenWire {
             bytes,
             is_compressed,
@@ -99,6 +109,18 @@ pub(crate) fn body(message: &Message) -> Result<Cow<'_, [u8]>, Unreadable> {
         | BodyType::Blob
         | BodyType::Empty => Ok(Cow::Borrowed(&[])),
     }
+}
+
+/// Whether the message is a text whose [`body`] is valid UTF-8. A STOMP text need not be.
+pub(crate) fn is_utf8_text(message: &Message) -> bool {
+    let view = MessageView::new(message);
+    view.body_kind() == BodyKind::Text
+        && match (view.content(), &message.external_body) {
+            _ if view.is_compressed() => true,
+            (_, Some(external)) => external.is_utf8,
+            (Content::Plain(bytes), None) => str::from_utf8(bytes).is_ok(),
+            (Content::OpenWire { .. } | Content::Amqp(_), None) => true,
+        }
 }
 
 /// Deflated octets. Clients deflate what lies behind them in their memory, too.

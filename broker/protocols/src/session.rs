@@ -53,7 +53,9 @@ pub use refusals::Refusals;
 
 pub(crate) use heartbeat::{GRACE_PERCENT, Pulse};
 pub(crate) use intake::Intake;
-pub(crate) use large::{Chunk, WHOLE_FRAME_BYTES_MAX, for_openwire, for_stomp, marker};
+pub(crate) use large::{
+    Chunk, Rendition, WHOLE_FRAME_BYTES_MAX, for_bytes, for_openwire, for_stomp, marker,
+};
 pub(crate) use owed::Owed;
 pub(crate) use speaker::Speaker;
 

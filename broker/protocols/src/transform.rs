@@ -17,6 +17,7 @@ use replicamq_core::{Content, MessageView, Primitive, PrimitiveList, PrimitiveMa
 use replicamq_proto::store::v1::{BodyType, Message};
 
 use crate::plain::{self, Unreadable};
+use crate::{amqp, mqtt};
 
 pub(crate) use parse::transform_sent;
 
@@ -34,7 +35,7 @@ pub const DESCRIBE_HEADER: &str = "replicamq.describe-body";
 pub const BODY_TYPE_HEADER: &str = "replicamq.body-type";
 
 /// Converting a larger body can take more than a millisecond.
-const AT_ONCE_BYTES_MAX: usize = 4 << 10;
+pub(crate) const AT_ONCE_BYTES_MAX: usize = 4 << 10;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Syntax {
@@ -101,14 +102,23 @@ pub struct Conversion(Style);
 enum Style {
     ActiveMq(Transformation),
     Described,
+    Amqp,
+    Mqtt,
 }
 
 impl Conversion {
+    /// Maps and streams become ordinary JSON, and a string object its text.
+    pub(crate) const DESCRIBED: Self = Self(Style::Described);
+    /// The result is the body section of an AMQP message.
+    pub(crate) const AMQP: Self = Self(Style::Amqp);
+    /// The result is an MQTT payload.
+    pub(crate) const MQTT: Self = Self(Style::Mqtt);
+
     /// The value of the delivery's `transformation` header, which replaces the producer's.
     pub(crate) fn name(self) -> Option<&'static str> {
         match self.0 {
             Style::ActiveMq(transformation) => transformation.name(),
-            Style::Described => None,
+            Style::Described | Style::Amqp | Style::Mqtt => None,
         }
     }
 }
@@ -153,8 +163,8 @@ fn default(message: &Message, subject: Subject) -> Option<Transformation> {
 fn subject(message: &Message) -> Subject {
     let view = MessageView::new(message);
     match (view.format(), view.body_type()) {
-        (StoredFormat::OpenWire, BodyType::Map) => Subject::Map,
-        (StoredFormat::OpenWire, BodyType::Object) => Subject::Object,
+        (StoredFormat::OpenWire | StoredFormat::Amqp, BodyType::Map) => Subject::Map,
+        (StoredFormat::OpenWire | StoredFormat::Amqp, BodyType::Object) => Subject::Object,
         // Clients always give their messages a body type.
         (StoredFormat::Stomp, BodyType::Unspecified)
             if message.body.is_empty() && is_typed_advisory(message) =>
@@ -164,6 +174,8 @@ fn subject(message: &Message) -> Subject {
         (
             StoredFormat::OpenWire
             | StoredFormat::Stomp
+            | StoredFormat::Amqp
+            | StoredFormat::Mqtt
             | StoredFormat::Unspecified
             | StoredFormat::Unknown,
             _,
@@ -197,12 +209,15 @@ pub(crate) fn body(
     message: &Message,
     conversion: Option<Conversion>,
 ) -> Result<Cow<'_, [u8]>, Unreadable> {
-    let Some(Conversion(style)) = conversion else {
-        return plain::body(message);
+    let style = match conversion {
+        None => return plain::body(message),
+        Some(Conversion::AMQP) => return amqp::message::body_section(message).map(Cow::Owned),
+        Some(Conversion::MQTT) => return mqtt::message::inline_payload(message),
+        Some(Conversion(style)) => style,
     };
     let view = MessageView::new(message);
     let is_stream = match view.content() {
-        Content::OpenWire { .. } => view.body_type() == BodyType::Stream,
+        Content::OpenWire { .. } | Content::Amqp(_) => view.body_type() == BodyType::Stream,
         Content::Plain(_) => false,
     };
     let text = match (subject(message), style) {
@@ -216,7 +231,7 @@ pub(crate) fn body(
         (Subject::Object, _) => {
             let content = content(message)?;
             match (object::string(&content)?, style) {
-                (text, Style::Described) => text
+                (text, Style::Described | Style::Amqp | Style::Mqtt) => text
                     .map(|text| text.read().into_owned())
                     .unwrap_or_default(),
                 (text, Style::ActiveMq(_)) => {
@@ -239,7 +254,9 @@ pub(crate) fn content(message: &Message) -> Result<Cow<'_, [u8]>, Unreadable> {
         // The connection loads every body that is small enough to convert.
         return Err(Unreadable::TooLarge);
     }
-    match MessageView::new(message).content() {
+    let view = MessageView::new(message);
+    match view.content() {
+        Content::Amqp(sections) => Ok(amqp::message::decode_body(sections, view.body_type())),
         Content::OpenWire {
             bytes,
             is_compressed: true,

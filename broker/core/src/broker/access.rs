@@ -18,6 +18,7 @@ use crate::broker::destinations::temporary::Written;
 use crate::broker::destinations::wildcard_queue::collected_topics;
 use crate::broker::inbound::schedule::is_errand_address;
 use crate::message::header::{REPLY_TO, USER_ID, header};
+use crate::message::view::{MessageView, StoredFormat};
 use crate::policy::permission::{Right, Rights};
 use crate::state::connection::{Connection, Subscription};
 use crate::state::network::destination::Destination;
@@ -203,6 +204,32 @@ impl Broker {
         let connection = self.clients.subscriptions[subscription].connection;
         let rights = self.clients.connections[connection].rights.as_ref();
         rights.is_none_or(|rights| may_read(rights, address))
+    }
+
+    /// An AMQP message cannot be edited, so a false `user-id` is refused where the broker vouches for senders.
+    /// The session passes the claimed names as `JMSXUserID` headers, which are removed here.
+    pub(super) fn check_claimed_user(
+        &self,
+        connection: Key<Connection>,
+        message: &mut Message,
+    ) -> Result<(), Refusal> {
+        if MessageView::new(message).format() != StoredFormat::Amqp {
+            return Ok(());
+        }
+        let principal = self.clients.connections[connection].peer.principal.as_ref();
+        let mut is_true = true;
+        for claim in message
+            .headers
+            .extract_if(.., |header| header.name == USER_ID)
+        {
+            is_true &= principal.is_some_and(|principal| principal.name == claim.value);
+        }
+        if is_true || !self.limits.populates_user_id {
+            return Ok(());
+        }
+        Err(Refusal::Unfit {
+            reason: "the user-id or JMSXUserID of the message is not the authenticated user: leave it out".to_owned(),
+        })
     }
 
     /// Replaces the `JMSXUserID` of a client's message. The protocols remove a property of that name.

@@ -168,6 +168,7 @@ impl Broker {
     pub(super) fn detach_body(&mut self, message: &mut Message) {
         if message.body.len() >= DETACHED_BYTES_MIN
             && message.body_type() != BodyType::Unspecified
+            && !message.encoded_body
             && self.may_write(format::RELEASE_0_2)
         {
             let survey = self.begin_body(MessageView::new(message).chunk_encoding());

@@ -36,6 +36,7 @@ pub const RELEASE_0_2: u32 = 6;
 pub(crate) fn of(message: &Message) -> u32 {
     match MessageView::new(message).format() {
         StoredFormat::OpenWire => OPENWIRE,
+        StoredFormat::Amqp | StoredFormat::Mqtt => RELEASE_0_2,
         // A message of an unknown format was read from this store, so it requires nothing new.
         StoredFormat::Stomp | StoredFormat::Unspecified | StoredFormat::Unknown => FIRST,
     }

@@ -17,6 +17,8 @@ pub const GROUP_ID: &str = "JMSXGroupID";
 pub const GROUP_SEQUENCE: &str = "JMSXGroupSeq";
 /// The address to which a moved message was first sent.
 pub const ORIGINAL_DESTINATION: &str = "original-destination";
+/// The media type of the body. JMS has no such field, so it is a property there.
+pub const CONTENT_TYPE: &str = "content-type";
 /// The location of a blob message's data.
 pub const BLOB_URL: &str = "remoteBlobUrl";
 /// The media type of a blob message's data.

@@ -21,6 +21,11 @@ pub enum StoredFormat {
     Stomp,
     /// Typed properties in a primitive map, and an OpenWire `content` as the body.
     OpenWire,
+    /// An AMQP message in `envelope` and `body`. Its fields are repeated as in [`Self::OpenWire`].
+    Amqp,
+    /// An MQTT payload, with its property block in `envelope`. The properties are repeated as in
+    /// [`Self::OpenWire`].
+    Mqtt,
     /// No session created the message. Its headers and body are read like those of [`Self::Stomp`].
     Unspecified,
     /// An unrecognized format number. A new format also raises the keyspace format, so only a
@@ -34,6 +39,8 @@ impl StoredFormat {
         match Format::try_from(message.format) {
             Ok(Format::Stomp) => Self::Stomp,
             Ok(Format::Openwire) => Self::OpenWire,
+            Ok(Format::Amqp) => Self::Amqp,
+            Ok(Format::Mqtt) => Self::Mqtt,
             Ok(Format::Unspecified) => Self::Unspecified,
             Err(prost::UnknownEnumValue(_)) => Self::Unknown,
         }
@@ -72,6 +79,8 @@ pub enum Content<'a> {
         /// Whether the producer deflated it.
         is_compressed: bool,
     },
+    /// AMQP body sections that hold anything but one string or binary. They are never stored in chunks.
+    Amqp(&'a [u8]),
 }
 
 /// The result of a lookup by name. A header stays a `str`, so that a selector need not validate it again.
@@ -192,7 +201,9 @@ impl<'a> MessageView<'a> {
     #[inline]
     pub fn openwire_properties(self) -> &'a [u8] {
         match self.format {
-            StoredFormat::OpenWire => &self.message.properties,
+            StoredFormat::OpenWire | StoredFormat::Amqp | StoredFormat::Mqtt => {
+                &self.message.properties
+            }
             StoredFormat::Stomp | StoredFormat::Unspecified | StoredFormat::Unknown => &[],
         }
     }
@@ -204,12 +215,14 @@ impl<'a> MessageView<'a> {
             StoredFormat::Stomp | StoredFormat::Unspecified | StoredFormat::Unknown => {
                 self.header(name).map(Property::Header)
             }
-            StoredFormat::OpenWire => match PrimitiveMap::new(&self.message.properties).get(name) {
-                Some(value) => Some(Property::Typed(value)),
-                // That header holds `JMSType`, and a JMS producer may have a property named `type` too.
-                None if name == header::TYPE => None,
-                None => self.header(name).map(Property::Header),
-            },
+            StoredFormat::OpenWire | StoredFormat::Amqp | StoredFormat::Mqtt => {
+                match PrimitiveMap::new(&self.message.properties).get(name) {
+                    Some(value) => Some(Property::Typed(value)),
+                    // That header holds `JMSType`, and a JMS producer may have a property named `type` too.
+                    None if name == header::TYPE => None,
+                    None => self.header(name).map(Property::Header),
+                }
+            }
         }
     }
 
@@ -218,7 +231,11 @@ impl<'a> MessageView<'a> {
     pub(crate) fn is_from_jms(self) -> bool {
         match self.format {
             StoredFormat::OpenWire => self.header("transformation").is_none(),
-            StoredFormat::Stomp | StoredFormat::Unspecified | StoredFormat::Unknown => false,
+            StoredFormat::Stomp
+            | StoredFormat::Amqp
+            | StoredFormat::Mqtt
+            | StoredFormat::Unspecified
+            | StoredFormat::Unknown => false,
         }
     }
 
@@ -226,9 +243,11 @@ impl<'a> MessageView<'a> {
     #[inline]
     pub fn body_type(self) -> BodyType {
         match self.format {
-            StoredFormat::Stomp | StoredFormat::OpenWire | StoredFormat::Unspecified => {
-                self.message.body_type()
-            }
+            StoredFormat::Stomp
+            | StoredFormat::OpenWire
+            | StoredFormat::Amqp
+            | StoredFormat::Mqtt
+            | StoredFormat::Unspecified => self.message.body_type(),
             StoredFormat::Unknown => BodyType::Bytes,
         }
     }
@@ -255,9 +274,12 @@ impl<'a> MessageView<'a> {
     pub fn content(self) -> Content<'a> {
         let bytes = &*self.message.body;
         match self.format {
-            StoredFormat::Stomp | StoredFormat::Unspecified | StoredFormat::Unknown => {
-                Content::Plain(bytes)
-            }
+            StoredFormat::Amqp if self.message.encoded_body => Content::Amqp(bytes),
+            StoredFormat::Stomp
+            | StoredFormat::Amqp
+            | StoredFormat::Mqtt
+            | StoredFormat::Unspecified
+            | StoredFormat::Unknown => Content::Plain(bytes),
             StoredFormat::OpenWire => Content::OpenWire {
                 bytes,
                 is_compressed: self.message.compressed,
@@ -269,7 +291,7 @@ impl<'a> MessageView<'a> {
     #[inline]
     pub fn is_compressed(self) -> bool {
         match self.content() {
-            Content::Plain(_) => false,
+            Content::Plain(_) | Content::Amqp(_) => false,
             Content::OpenWire { is_compressed, .. } => is_compressed,
         }
     }
@@ -278,7 +300,7 @@ impl<'a> MessageView<'a> {
     pub fn chunk_encoding(self) -> Encoding {
         match self.content() {
             Content::OpenWire { .. } if self.body_type() == BodyType::Text => Encoding::JavaText,
-            Content::OpenWire { .. } | Content::Plain(_) => Encoding::Plain,
+            Content::OpenWire { .. } | Content::Plain(_) | Content::Amqp(_) => Encoding::Plain,
         }
     }
 }

@@ -33,7 +33,7 @@ pub fn transformation(data: &[u8]) {
         let rendered = rendered.expect("what was accepted can be delivered");
         match MessageView::new(&message).content() {
             Content::Plain(_) => assert_eq!(*rendered, *data),
-            Content::OpenWire { .. } => {}
+            Content::OpenWire { .. } | Content::Amqp(_) => {}
         }
     }
     let named = NAMES.into_iter().filter_map(Transformation::named);

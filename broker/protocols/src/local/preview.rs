@@ -7,6 +7,8 @@ use miniz_oxide::{DataFormat, MZFlush, MZStatus};
 use replicamq_core::{BodyKind, Content, MessageView, Text, header};
 use replicamq_proto::store::v1::Message;
 
+use crate::amqp;
+
 /// The length that precedes an OpenWire text, and deflated bytes.
 const LENGTH_BYTES: usize = 4;
 
@@ -60,6 +62,11 @@ impl Preview {
                     kind = BodyKind::Bytes;
                 }
                 (stored.into(), stored_length)
+            }
+            (_, Content::Amqp(_)) => {
+                let content = amqp::message::decode_body(stored, view.body_type());
+                let length = content.len() as u64;
+                (content, length)
             }
             _ if view.is_compressed() => {
                 let (content, length) = decompress(kind, stored, bytes_max);

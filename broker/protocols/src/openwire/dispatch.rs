@@ -4,7 +4,7 @@
 use bytes::{BufMut, BytesMut};
 use replicamq_core::header::REPLY_TO;
 use replicamq_core::network::TransferNumbers;
-use replicamq_core::{BodyKind, Content, Delivery, MessageView};
+use replicamq_core::{BodyKind, Content, Conversion, Delivery, MessageView};
 use replicamq_proto::store::v1::{self as store, Header};
 
 use super::destination::Place;
@@ -14,9 +14,10 @@ use super::structure::{Coded, Encode};
 use super::write::{TEXT_BYTES_MAX, Writer, put_back};
 use super::{
     BaseCommand, BrokerId, ConsumerId, Message, MessageDispatch, MessageId, MessageType,
-    ProducerId, Structure, TransactionId, advisory, text,
+    ProducerId, Structure, TransactionId, advisory, native, text,
 };
-use crate::session::for_openwire;
+use crate::amqp;
+use crate::session::{Rendition, for_openwire};
 
 /// The types of values in a primitive map.
 const INTEGER: u8 = 5;
@@ -76,6 +77,28 @@ pub(super) struct Forward<'a> {
 }
 
 impl Forward<'_> {
+    /// Whether the message travels in its own format: see [`native`].
+    fn is_native(&self) -> bool {
+        self.numbers.is_some() && native::is_needed(self.message)
+    }
+
+    fn kind(&self) -> MessageType {
+        if self.is_native() {
+            MessageType::Bytes
+        } else {
+            kind(MessageView::new(self.message))
+        }
+    }
+
+    /// How an external body is inserted into the frame.
+    pub(super) fn rendition(&self) -> Option<Rendition> {
+        if self.is_native() {
+            let body = self.message.external_body.as_ref()?;
+            return Some((Conversion::None, body.length));
+        }
+        for_openwire(self.message)
+    }
+
     pub(super) fn numbers_of(message: &Message) -> TransferNumbers {
         TransferNumbers {
             number: message.arrival.cast_unsigned(),
@@ -87,12 +110,13 @@ impl Forward<'_> {
 
 impl Encode for Forward<'_> {
     fn code(&self) -> u8 {
-        Message::CODE + kind(MessageView::new(self.message)) as u8
+        Message::CODE + self.kind() as u8
     }
 
     fn write(&self, writer: &mut Writer<'_>) {
         let stored = Stored {
             forward: Some(self),
+            kind: self.kind(),
             redeliveries: self.message.was_delivered.into(),
             ..Stored::alone(self.message)
         };
@@ -169,7 +193,14 @@ impl<'a> Stored<'a> {
         !self.view.is_field(&header.name) || self.reply_to.is_none() && header.name == REPLY_TO
     }
 
+    fn is_native(&self) -> bool {
+        self.forward.is_some_and(Forward::is_native)
+    }
+
     fn write_properties(&self, writer: &mut Writer<'_>) {
+        if self.is_native() {
+            return writer.bytes(Some(&native::pack(self.message)));
+        }
         let typed = self.view.openwire_properties();
         let headers = self.message.headers.iter();
         let mut own = headers.rev().filter(|header| self.is_property(header));
@@ -216,7 +247,19 @@ impl<'a> Stored<'a> {
 
     fn write_content(&self, writer: &mut Writer<'_>) {
         let is_text = self.kind == MessageType::Text;
-        match (self.view.content(), for_openwire(self.message)) {
+        let rendition = self
+            .forward
+            .map_or_else(|| for_openwire(self.message), Forward::rendition);
+        match (self.view.content(), rendition) {
+            (Content::Amqp(_), _) if self.is_native() => writer.bytes(None),
+            (Content::Amqp(sections), _) => {
+                let content = amqp::message::decode_body(sections, self.view.body_type());
+                if is_text && !content.is_empty() {
+                    writer.bytes_by(|out| text::put_long(&content, out));
+                } else {
+                    writer.bytes(Some(&*content).filter(|content| !content.is_empty()));
+                }
+            }
             (Content::OpenWire { .. }, Some((_, length))) => writer.external_bytes(length, false),
             (Content::Plain(_), Some((_, length))) => writer.external_bytes(length, is_text),
             (Content::OpenWire { bytes, .. }, None) => {
@@ -226,7 +269,8 @@ impl<'a> Stored<'a> {
                 writer.bytes_by(|out| text::put_long(body, out));
             }
             (Content::Plain(body), None) => {
-                writer.bytes(Some(body).filter(|_| self.kind == MessageType::Bytes));
+                let has_content = matches!(self.kind, MessageType::Bytes | MessageType::Object);
+                writer.bytes(Some(body).filter(|_| has_content));
             }
         }
     }
@@ -303,7 +347,7 @@ impl Stored<'_> {
         };
         writer.long(arrival.cast_signed());
         writer.text(self.view.user_id());
-        writer.bool(false);
+        writer.bool(self.is_native());
         if writer.speaks(2, u8::MAX) {
             writer.bool(false);
         }

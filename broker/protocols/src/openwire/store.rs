@@ -102,6 +102,7 @@ impl Message {
             was_delivered: false,
             envelope: Bytes::new(),
             mqtt: None,
+            encoded_body: false,
             compressed: self.compressed,
         };
         Ok((stored, schedule))

@@ -57,7 +57,7 @@ pub(crate) fn for_openwire(message: &Message) -> Option<Rendition> {
     let view = MessageView::new(message);
     let is_converted = match view.content() {
         Content::Plain(_) => view.body_type() == BodyType::Text && body.is_utf8,
-        Content::OpenWire { .. } => false,
+        Content::OpenWire { .. } | Content::Amqp(_) => false,
     };
     Some(if is_converted {
         (Conversion::ToModifiedUtf8, body.converted_length)
@@ -78,6 +78,16 @@ pub(crate) fn for_stomp(message: &Message) -> Option<Rendition> {
         (Content::OpenWire { .. }, BodyType::Bytes) | (Content::Plain(_), _) => {
             Some((Conversion::None, body.length))
         }
-        (Content::OpenWire { .. }, _) => None,
+        (Content::OpenWire { .. } | Content::Amqp(_), _) => None,
     }
+}
+
+/// For an AMQP or MQTT consumer, which also gets a serialized object as bytes.
+pub(crate) fn for_bytes(message: &Message) -> Option<Rendition> {
+    let body = message.external_body.as_ref()?;
+    let view = MessageView::new(message);
+    if view.body_type() == BodyType::Object && !view.is_compressed() {
+        return Some((Conversion::None, body.length));
+    }
+    for_stomp(message)
 }

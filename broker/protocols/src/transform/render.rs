@@ -23,7 +23,7 @@ impl From<Malformed> for Unreadable {
 pub(super) fn value(value: &Primitive<'_>, style: Style) -> Result<String, Unreadable> {
     let mut out = Output(String::new());
     match style {
-        Style::Described => out.json(value)?,
+        Style::Described | Style::Amqp | Style::Mqtt => out.json(value)?,
         Style::ActiveMq(transformation) if transformation.syntax == Syntax::Xml => {
             out.xml(value, 0)?;
         }

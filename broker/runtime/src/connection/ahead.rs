@@ -37,7 +37,9 @@ impl Ahead {
 
 fn bytes(group: &[Effect]) -> usize {
     let each = group.iter().map(|effect| match effect {
-        Effect::Deliver(delivery) => size_of::<Effect>() + delivery.message.body.len(),
+        Effect::Deliver(delivery) => {
+            size_of::<Effect>() + delivery.message.body.len() + delivery.message.envelope.len()
+        }
         _ => EFFECT_BYTES,
     });
     each.sum()

@@ -305,6 +305,7 @@ impl Broker {
         let about = Message {
             body: Bytes::new(),
             external_body: None,
+            envelope: Bytes::new(),
             // They may be a part of all that came with the message.
             properties: Bytes::copy_from_slice(&message.properties),
             ..message.clone()

@@ -28,6 +28,9 @@ impl Broker {
         mut send: Box<Send>,
         effects: &mut Vec<Effect>,
     ) -> Result<Safe, Refusal> {
+        if format::of(&send.message) == format::RELEASE_0_2 {
+            self.require_format(format::RELEASE_0_2, "an AMQP or MQTT message")?;
+        }
         self.name_own(connection, &mut send.message)?;
         if is_errand(&send.message) {
             return self.take_errand(connection, &send, effects);
@@ -67,6 +70,7 @@ impl Broker {
         let key = send.duplicate_key.as_ref();
         let digest = key.map(|key| self.digest(&message.destination, key));
         self.complete(&mut message);
+        self.check_claimed_user(connection, &mut message)?;
         self.set_user_id(connection, &mut message);
         let mut targets = std::iter::once(&route.target).chain(&route.others);
         let is_for_topics = targets.any(|target| matches!(target, Target::Topic(_)));

@@ -43,7 +43,9 @@ impl Connection {
         let is_local = !origin.compatibility.is_activemq() || origin.has_no_local_durable;
         let client_id = self.client_id.as_deref();
         let tag = match MessageView::new(message).format() {
-            StoredFormat::Stomp => Some(&*origin.tag),
+            // MQTT defines no-local by the client id, whatever the compatibility setting.
+            StoredFormat::Mqtt => return client_id.filter(|_| is_for_topics),
+            StoredFormat::Stomp | StoredFormat::Amqp => Some(&*origin.tag),
             StoredFormat::OpenWire | StoredFormat::Unspecified | StoredFormat::Unknown => None,
         };
         client_id.filter(|_| is_for_topics && is_local).or(tag)

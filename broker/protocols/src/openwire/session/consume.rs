@@ -16,7 +16,7 @@ use crate::openwire::{
     ConsumerControl, ConsumerInfo, Destination, DestinationType, Dispatch, MessageDispatch,
     MessagePull, TooLarge,
 };
-use crate::session::{Gap, Outputs, for_openwire};
+use crate::session::{Gap, Outputs, Rendition, for_openwire};
 
 /// A pull with this timeout wants an answer at once…
 const AT_ONCE: i64 = -1;
@@ -161,15 +161,15 @@ impl Session {
         if consumer.pull != Pull::Answered {
             self.consumers.set_pull(subscription, Pull::Answered);
         }
-        self.note_gap(&delivery.message);
+        self.note_gap(&delivery.message, for_openwire(&delivery.message));
         let external_bytes = self.gap.as_ref().map_or(0, |gap| gap.bytes);
         let bytes = write.len() - begin + usize::try_from(external_bytes).unwrap_or(0);
         self.consumers.wrote(subscription, delivery.delivery, bytes);
     }
 
     /// Remembers where the frame just written lacks the external body of its message, if it has one.
-    pub(super) fn note_gap(&mut self, message: &Arc<store::Message>) {
-        let external = for_openwire(message).zip(self.encoder.tail_bytes);
+    pub(super) fn note_gap(&mut self, message: &Arc<store::Message>, rendition: Option<Rendition>) {
+        let external = rendition.zip(self.encoder.tail_bytes);
         self.gap = external.map(|((conversion, bytes), tail_bytes)| Gap {
             message: Arc::clone(message),
             conversion,

@@ -10,7 +10,7 @@ use super::{Bridging, for_core, path_of};
 use crate::openwire::dispatch::Forward;
 use crate::openwire::session::exception::Exception;
 use crate::openwire::session::{Answer, Failure, Session, wanted};
-use crate::openwire::{Destination, ExceptionResponse, Message};
+use crate::openwire::{Destination, ExceptionResponse, Message, Unfit, native};
 use crate::session::Outputs;
 
 impl Session {
@@ -28,11 +28,11 @@ impl Session {
             numbers: bridging.bridge.remote.is_replicamq.then_some(numbers),
             message,
         };
-        let number = numbers.number;
+        let (number, rendition) = (numbers.number, forward.rendition());
         match self.encoder.encode(&forward, write) {
             Ok(()) => {
                 bridging.forwarded.insert(base.command_id, number);
-                self.note_gap(message);
+                self.note_gap(message, rendition);
             }
             Err(too_large) => {
                 let reason =
@@ -59,7 +59,11 @@ impl Session {
         let broker_path = path_of(sent.broker_path.take());
         let was_delivered = sent.redelivery_counter > 0;
         let destination = sent.destination.as_ref().map(Destination::exact_address);
-        let (message, _) = self.stored(sent).map_err(Exception::from)?;
+        let is_native = numbers.is_some() && sent.received_by_df_bridge;
+        let (mut message, _) = self.stored(sent).map_err(Exception::from)?;
+        if is_native {
+            native::unpack(&mut message).map_err(|error| Exception::from(Unfit::from(error)))?;
+        }
         out.commands.push(for_core(BridgeCommand::Receive {
             message: store::Message {
                 destination: destination.unwrap_or_default(),

@@ -1,0 +1,4 @@
+//! AMQP 1.0.
+
+pub(crate) mod message;
+mod types;
