@@ -43,6 +43,8 @@ use opening::Opening;
 pub use crate::openwire::{BridgeState, Dial};
 pub use crate::plain::Body;
 pub use crate::transform::Conversion;
+#[doc(hidden)]
+pub use config::{AmqpSettings, MqttSettings};
 pub use config::{OpenWireSettings, SessionConfig};
 pub use heartbeat::HeartBeat;
 #[doc(hidden)]

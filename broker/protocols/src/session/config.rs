@@ -33,6 +33,53 @@ pub struct SessionConfig {
     pub stomp: stomp::Settings,
     /// What only OpenWire has.
     pub openwire: OpenWireSettings,
+    /// AMQP's settings.
+    #[doc(hidden)]
+    pub amqp: AmqpSettings,
+    /// MQTT's settings.
+    #[doc(hidden)]
+    pub mqtt: MqttSettings,
+}
+
+/// Settings and limits of AMQP sessions.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct AmqpSettings {
+    /// The largest message that a client may send, over all of its transfer frames.
+    pub message_bytes_max: usize,
+    /// The `max-frame-size` of the broker's `open`. At least 512.
+    pub frame_bytes_max: u32,
+    /// A client that is silent for this long is disconnected; 0 disables the check.
+    pub idle_timeout_ms: u64,
+}
+
+impl Default for AmqpSettings {
+    fn default() -> Self {
+        Self {
+            message_bytes_max: 16 * 1024 * 1024,
+            frame_bytes_max: 128 * 1024,
+            idle_timeout_ms: 30_000,
+        }
+    }
+}
+
+/// Settings and limits of MQTT sessions.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct MqttSettings {
+    /// The largest packet that a client may send.
+    pub packet_bytes_max: usize,
+    /// The keep-alive interval of clients that ask for none; 0 lets them stay silent.
+    pub default_keep_alive_ms: u64,
+}
+
+impl Default for MqttSettings {
+    fn default() -> Self {
+        Self {
+            packet_bytes_max: 16 * 1024 * 1024,
+            default_keep_alive_ms: 0,
+        }
+    }
 }
 
 /// Settings and bounds of OpenWire alone.
@@ -101,6 +148,8 @@ impl Default for SessionConfig {
             compatibility: Compatibility::default(),
             stomp: stomp::Settings::default(),
             openwire: OpenWireSettings::default(),
+            amqp: AmqpSettings::default(),
+            mqtt: MqttSettings::default(),
         }
     }
 }

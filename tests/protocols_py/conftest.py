@@ -1,0 +1,102 @@
+"""Brokers for the AMQP and MQTT tests."""
+
+import itertools
+import sys
+from pathlib import Path
+
+import pytest
+
+ROOT = Path(__file__).resolve().parents[2]
+# tests/jms comes last, because tests/admin_py has a module named `brokers` too.
+FOLDERS = (
+    "deploy",
+    "tests/admin_py",
+    "tests/support",
+    "tests/stomp_py",
+    "tests/network_py",
+    "tests/stores_py",
+    "tests/benchmarks",
+    "tests/jms",
+)
+sys.path += [str(ROOT / folder) for folder in FOLDERS]
+
+from servers import Broker, ProtocolCluster, make_certificates  # noqa: E402
+
+NUMBERS = itertools.count(1)
+
+
+def pytest_addoption(parser):
+    parser.addoption("--long", action="store_true", help="also run the slow tests, and inject more faults")
+
+
+def pytest_configure(config):
+    config.addinivalue_line("markers", "long: runs only with --long")
+
+
+def pytest_collection_modifyitems(config, items):
+    if not config.getoption("long"):
+        config.hook.pytest_deselected(items=[item for item in items if item.get_closest_marker("long")])
+        items[:] = [item for item in items if not item.get_closest_marker("long")]
+
+
+@pytest.fixture(scope="session")
+def long(pytestconfig):
+    """Whether --long was given, for tests that scale their work."""
+    return pytestconfig.getoption("long")
+
+
+@pytest.fixture(scope="session")
+def certificates(tmp_path_factory):
+    return make_certificates(tmp_path_factory.mktemp("certificates"))
+
+
+@pytest.fixture(scope="session")
+def broker(tmp_path_factory, certificates):
+    """A shared standalone broker without users, with tcp://, ssl://, ws:// and wss:// connectors."""
+    with Broker(tmp_path_factory.mktemp("broker"), certificates=certificates) as shared:
+        yield shared
+
+
+@pytest.fixture
+def start_broker(tmp_path, certificates):
+    """Starts a `Broker` of the test's own, and stops it after the test."""
+    started = []
+
+    def start(configuration="", users=None, tls=False):
+        started.append(Broker(tmp_path / f"broker-{len(started)}", configuration, users, certificates if tls else None))
+        return started[-1].start()
+
+    yield start
+    for one in started:
+        one.stop()
+
+
+@pytest.fixture(scope="session")
+def shared_cluster(tmp_path_factory):
+    with ProtocolCluster(tmp_path_factory.mktemp("cluster")) as shared:
+        yield shared
+
+
+@pytest.fixture
+def cluster(shared_cluster):
+    """A shared cluster of three. Nodes that an earlier test killed are running again."""
+    shared_cluster.heal()
+    return shared_cluster
+
+
+@pytest.fixture
+def name(request):
+    """A name that no other test uses. It is one level of a topic in every protocol."""
+    return f"{request.node.originalname}-{next(NUMBERS)}"
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_makereport(item, call):
+    """Adds the end of each broker's log to the report of a failed test."""
+    report = yield
+    if report.failed and call.when == "call":
+        folders = [getattr(item.funcargs.get(name), "folder", None) for name in ("broker", "cluster")]
+        for folder in filter(None, [*folders, item.funcargs.get("tmp_path")]):
+            for log in sorted(folder.rglob("node*.log")):
+                report.sections.append((str(log), log.read_text(errors="replace")[-3000:]))
+    return report
