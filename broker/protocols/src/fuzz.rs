@@ -3,6 +3,7 @@
 mod bridge;
 mod frames;
 mod message_formats;
+mod mqtt_session;
 mod openwire;
 mod openwire_session;
 mod session;
@@ -14,6 +15,7 @@ use replicamq_fuzzing::Input;
 pub use bridge::bridge;
 pub use frames::stomp_frames;
 pub use message_formats::message_formats;
+pub use mqtt_session::mqtt_session;
 pub use openwire::openwire;
 pub use openwire_session::openwire_session;
 pub use session::stomp_session;

@@ -204,6 +204,12 @@ impl Session {
         }
     }
 
+    /// A delivery that the session held back and can write now. Handle it like an effect of the core.
+    #[doc(hidden)]
+    pub fn take_deferred(&mut self) -> Option<Effect> {
+        self.speaker_mut()?.take_deferred()
+    }
+
     /// Where the frame that [`Session::effect`] has just written lacks an external body.
     #[doc(hidden)]
     pub fn take_gap(&mut self) -> Option<Gap> {

@@ -385,6 +385,7 @@ impl Conversation<'_> {
         loop {
             let (before, from) = (self.input.len(), self.out.write.len());
             self.session.allow_chunks(self.local.may_chunk());
+            self.session.set_unix_ms(clock::unix_ms());
             let mut flow =
                 self.session
                     .receive(&mut self.input, clock::monotonic_ms(), &mut self.out);
@@ -453,6 +454,9 @@ impl Conversation<'_> {
 
     /// Waits for the client, the node loop, room or the clock.
     async fn wait(&mut self) -> Result<(), End> {
+        if let Some(effect) = self.session.take_deferred() {
+            return self.encode(vec![effect]).await;
+        }
         if let Some(group) = self.ahead.pop() {
             return self.encode(group).await;
         }

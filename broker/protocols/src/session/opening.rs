@@ -8,7 +8,7 @@ use thiserror::Error;
 use super::{Flow, SessionConfig, Speaker};
 use crate::detect::{Detected, Protocol, detect};
 use crate::stranger::turn_away;
-use crate::{openwire, stomp};
+use crate::{mqtt, openwire, stomp};
 
 /// Why a connection got no session of any protocol.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
@@ -77,6 +77,10 @@ impl Opening {
             }
             Detected::Protocol(Protocol::OpenWire) => {
                 let session = openwire::Session::new(Arc::clone(&self.config), self.opened_ms);
+                return Ok(Box::new(session));
+            }
+            Detected::Protocol(Protocol::Mqtt) => {
+                let session = mqtt::Session::new(Arc::clone(&self.config), self.opened_ms);
                 return Ok(Box::new(session));
             }
             Detected::Protocol(found) => found,

@@ -38,6 +38,10 @@ pub(crate) trait Speaker: Debug + Send + Sync {
 
     fn keep_alive(&mut self, _write: &mut BytesMut) {}
 
+    fn take_deferred(&mut self) -> Option<Effect> {
+        None
+    }
+
     fn laborious<'a>(&self, _effect: &'a Effect) -> Option<&'a Arc<Message>> {
         None
     }

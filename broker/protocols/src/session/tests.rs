@@ -64,7 +64,6 @@ fn what_is_not_spoken_is_told_so_in_its_own_language() {
             "HTTP/1.1 400 Bad",
         ),
         (b"AMQP\0\x01\0\0", "AMQP", error),
-        (b"\x10\x0c\0\x04MQTT\x04", "MQTT", "\x20\x02\0\x01"),
         (b"\x16\x03\x01\x02\0", "TLS", error),
     ] {
         for at in 0..bytes.len() {
@@ -76,7 +75,7 @@ fn what_is_not_spoken_is_told_so_in_its_own_language() {
             assert!(said.starts_with(answer), "{name}: {said:?}");
             let fault = talk.session.fault().unwrap();
             assert!(fault.contains(&format!("look like {name}:")), "{fault}");
-            assert!(name == "MQTT" || said.contains(&fault), "{said}");
+            assert!(said.contains(&fault), "{said}");
             assert!(talk.session.is_closing());
             assert_eq!(talk.session.deadline(), None);
             assert_eq!(talk.says(b"more"), Flow::Close, "it stays closed");
