@@ -304,7 +304,7 @@ install: dist ## put the binary, the systemd unit and the sample configuration u
 	@$(SUDO) install -D -m 0755 $(DIST_BIN) $(INSTALLED)/bin/replicamq
 	$(SUDO) install -D -m 0644 -t $(INSTALLED)/lib/systemd/system deploy/systemd/replicamq@.service
 	$(SUDO) sed -i 's#/usr/local/#$(PREFIX)/#' $(INSTALLED)/lib/systemd/system/replicamq@.service
-	$(SUDO) install -D -m 0644 -t $(INSTALLED)/share/doc/replicamq deploy/replicamq.toml deploy/systemd/shared-directory.conf docs/*.md LICENSE
+	$(SUDO) install -D -m 0644 -t $(INSTALLED)/share/doc/replicamq deploy/replicamq.toml deploy/systemd/shared-directory.conf deploy/haproxy/haproxy.cfg docs/*.md LICENSE
 	$(SUDO) install -D -m 0644 -t $(INSTALLED)/share/doc/replicamq/images docs/images/*
 	$(SUDO) $(DIST_BIN) man --directory $(INSTALLED)/share/man/man1
 	$(DIST_BIN) completions bash | $(SUDO) install -D -m 0644 /dev/stdin $(INSTALLED)/share/bash-completion/completions/replicamq

@@ -11,7 +11,8 @@ ENV REPLICAMQ_DIRECTORY=/var/lib/replicamq \
     REPLICAMQ_OPENWIRE=tcp://0.0.0.0:61616 \
     REPLICAMQ_STOMP=tcp://0.0.0.0:61613 \
     REPLICAMQ_ADMIN=tcp://0.0.0.0:8161
-EXPOSE 61613 61616 61619 8161
+# REPLICAMQ_AMQP and REPLICAMQ_MQTT open 5672 and 1883. They are not set here, where they would override a configuration file.
+EXPOSE 1883 5672 61613 61616 61619 8161
 VOLUME /var/lib/replicamq
 USER replicamq
 STOPSIGNAL SIGTERM

@@ -24,6 +24,8 @@ x-environment: &environment
   REPLICAMQ_REPLICAS: "3"
   REPLICAMQ_ZK_ADDRESS: zookeeper:2181
   REPLICAMQ_ZK_PATH: /replicamq
+  REPLICAMQ_AMQP: tcp://0.0.0.0:5672
+  REPLICAMQ_MQTT: tcp://0.0.0.0:1883
   REPLICAMQ_ADMIN_LOGIN: "true"
   REPLICAMQ_BIND: tcp://0.0.0.0:61619
   REPLICAMQ_SECURITY_TOKEN: ${REPLICAMQ_SECURITY_TOKEN:?set a long random token in .env, the same for all brokers}
@@ -51,6 +53,7 @@ services:
       <<: *environment
       REPLICAMQ_NODE: broker-1
       REPLICAMQ_HOSTNAME: broker-1.cluster
+      REPLICAMQ_ADVERTISE_AMQP: tcp://127.0.0.1:${AMQP_PORT_1:-5672}
     networks:
       cluster:
         aliases:
@@ -59,6 +62,8 @@ services:
     ports:
       - "127.0.0.1:${STOMP_PORT_1:-61613}:61613"
       - "127.0.0.1:${OPENWIRE_PORT_1:-61616}:61616"
+      - "127.0.0.1:${AMQP_PORT_1:-5672}:5672"
+      - "127.0.0.1:${MQTT_PORT_1:-1883}:1883"
       - "127.0.0.1:${ADMIN_PORT_1:-8161}:8161"
     volumes:
       - broker-1:/var/lib/replicamq
@@ -69,6 +74,7 @@ services:
       <<: *environment
       REPLICAMQ_NODE: broker-2
       REPLICAMQ_HOSTNAME: broker-2.cluster
+      REPLICAMQ_ADVERTISE_AMQP: tcp://127.0.0.1:${AMQP_PORT_2:-5673}
     networks:
       cluster:
         aliases:
@@ -77,6 +83,8 @@ services:
     ports:
       - "127.0.0.1:${STOMP_PORT_2:-61623}:61613"
       - "127.0.0.1:${OPENWIRE_PORT_2:-61626}:61616"
+      - "127.0.0.1:${AMQP_PORT_2:-5673}:5672"
+      - "127.0.0.1:${MQTT_PORT_2:-1884}:1883"
       - "127.0.0.1:${ADMIN_PORT_2:-8162}:8161"
     volumes:
       - broker-2:/var/lib/replicamq
@@ -87,6 +95,7 @@ services:
       <<: *environment
       REPLICAMQ_NODE: broker-3
       REPLICAMQ_HOSTNAME: broker-3.cluster
+      REPLICAMQ_ADVERTISE_AMQP: tcp://127.0.0.1:${AMQP_PORT_3:-5674}
     networks:
       cluster:
         aliases:
@@ -95,6 +104,8 @@ services:
     ports:
       - "127.0.0.1:${STOMP_PORT_3:-61633}:61613"
       - "127.0.0.1:${OPENWIRE_PORT_3:-61636}:61616"
+      - "127.0.0.1:${AMQP_PORT_3:-5674}:5672"
+      - "127.0.0.1:${MQTT_PORT_3:-1885}:1883"
       - "127.0.0.1:${ADMIN_PORT_3:-8163}:8161"
     volumes:
       - broker-3:/var/lib/replicamq

@@ -16,7 +16,7 @@ from stomp_failover import Deliveries, Producer, connect, hosts
 COUNT = 2000
 SECONDS_MAX = 120
 PROJECT = f"replicamq-test-{os.getpid()}"
-PORTS = [f"{kind}_PORT_{number}" for kind in ("STOMP", "OPENWIRE", "ADMIN") for number in (1, 2, 3)]
+PORTS = [f"{kind}_PORT_{number}" for kind in ("STOMP", "OPENWIRE", "AMQP", "MQTT", "ADMIN") for number in (1, 2, 3)]
 QUEUE = "/queue/containers"
 
 

@@ -69,7 +69,7 @@ async fn a_start_that_fails_says_why() {
     );
     for builder in [
         Broker::builder(),
-        memory().stomp("mqtt://x"),
+        memory().stomp("udp://x"),
         memory().config_file("/absent"),
     ] {
         assert!(matches!(builder.start().await, Err(Error::Config(_))));

@@ -1,5 +1,6 @@
 """Brokers and clusters with AMQP and MQTT connectors."""
 
+import re
 import signal
 import socket
 import tomllib
@@ -22,7 +23,7 @@ def accepts(address: Address) -> bool:
 class ProtocolNode(Node):
     def connector(self, key: str, scheme: str = "tcp") -> Address:
         """The address of the connector in `key` with the scheme `tcp`, `ssl`, `ws` or `wss`."""
-        uris = (self.key(key) or self.key("stomp")).split(",")
+        uris = self.key(key).split(",")
         uri = next(uri for uri in uris if uri.startswith(f"{scheme}://"))
         return "127.0.0.1", int(uri.split("?")[0].rsplit(":", 1)[1])
 
@@ -64,7 +65,7 @@ class Broker(ProtocolNode, Standalone):
         folder.mkdir(parents=True, exist_ok=True)
         schemes = ("tcp", "ws", "ssl", "wss") if certificates else ("tcp", "ws")
         keys = {}
-        for key in ("stomp",):
+        for key in ("amqp", "mqtt"):
             ports = free_ports(len(schemes))
             keys[key] = ",".join(f"{scheme}://127.0.0.1:{port}" for scheme, port in zip(schemes, ports, strict=True))
         if certificates:
@@ -82,9 +83,17 @@ class Broker(ProtocolNode, Standalone):
         lines = [f'{key} = "{value}"\n' for key, value in keys.items() if key not in given]
         Standalone.__init__(self, folder, "".join(lines) + configuration)
 
-    def start(self, ready: bytes = b"listening for OpenWire") -> Self:
-        """`ready` is the log line of the connectors that open last."""
-        return super().start(ready)
+    def start(self, ready: bytes = b"listening for") -> Self:
+        """Returns when every connector listens."""
+        uris = [self.key(key) for key in ("stomp", "openwire", "amqp", "mqtt")]
+        connectors = sum(len(text.split(",")) for text in uris if text != "none")
+        before = self.listeners_logged() if self.configuration.with_suffix(".log").exists() else 0
+        super().start(ready)
+        until("every connector listens", lambda: self.listeners_logged() >= before + connectors)
+        return self
+
+    def listeners_logged(self) -> int:
+        return len(re.findall(r"listening for \w+ clients", self.log()))
 
     def kill(self) -> None:
         """Sends SIGKILL. `start` restarts the broker with its data and ports."""

@@ -69,7 +69,7 @@ def test_the_best_subprotocol_is_agreed_upon(page):
     assert page(protocols=["v10.stomp"]).getsubprotocol() == "v10.stomp"
     assert page(protocols=[]).getsubprotocol() is None
     with pytest.raises(websocket.WebSocketBadStatusException, match="offer v12.stomp"):
-        page(protocols=["mqtt"])
+        page(protocols=["wamp"])
 
 
 def test_pages_from_elsewhere_connect_only_if_they_may(page):

@@ -4,6 +4,7 @@
 //! An option counts, or is refused with what to do instead: none stands there for nothing.
 
 use std::fmt;
+use std::ops::RangeInclusive;
 use std::str::FromStr;
 
 use serde::de::{self, Visitor};
@@ -18,13 +19,43 @@ const CONNECTIONS: &str = "maximumConnections";
 const FRAME: &str = "wireFormat.maxFrameSize";
 const INACTIVITY: &str = "wireFormat.maxInactivityDuration";
 const DISCOVERY: &str = "discoveryUri";
-const KNOWN: [&str; 4] = [CONNECTIONS, FRAME, INACTIVITY, DISCOVERY];
+const AMQP_FRAME: &str = "wireFormat.maxAmqpFrameSize";
+const AMQP_IDLE: &str = "wireFormat.idleTimeout";
+const MQTT_KEEP_ALIVE: &str = "transport.defaultKeepAlive";
+const KNOWN: [&str; 7] = [
+    CONNECTIONS,
+    FRAME,
+    INACTIVITY,
+    DISCOVERY,
+    AMQP_FRAME,
+    AMQP_IDLE,
+    MQTT_KEEP_ALIVE,
+];
+
+/// AMQP's smallest `max-frame-size`, and the largest frame that a session holds in memory.
+const AMQP_FRAME_BYTES: RangeInclusive<u32> = 512..=1 << 20;
+
+/// Options that are accepted with the one value that describes this broker, and the remedy for other values.
+const FIXED: [(&str, &str, &str); 2] = [
+    (
+        "transport.transformer",
+        "jms",
+        "remove it; AMQP consumers get messages unchanged, and others get them as with jms",
+    ),
+    (
+        "wireFormat.allowNonSaslConnections",
+        "true",
+        "remove it; a client without SASL is anonymous, which users_file and anonymous_access control",
+    ),
+];
 
 /// A smaller frame has no room for a message.
 const FRAME_BYTES_MIN: u64 = 1 << 10;
 
 /// Options that a key stands for; `ActiveMQ` takes them with and without `transport.` before them.
-const KEYS: [(&str, &str); 4] = [
+const KEYS: [(&str, &str); 6] = [
+    ("connectAttemptTimeout", "connect_timeout"),
+    ("wireFormat.connectAttemptTimeout", "connect_timeout"),
     ("connectionTimeout", "connect_timeout"),
     ("hbGracePeriodMultiplier", "heart_beat_grace"),
     ("needClientAuth", "tls_client_auth = \"need\""),
@@ -49,6 +80,19 @@ pub struct ConnectorOptions {
     pub inactivity_ms: Option<u64>,
     /// Where the master announces this connector.
     pub discovery: Option<DiscoveryUri>,
+    #[doc(hidden)]
+    pub protocols: ProtocolOptions,
+}
+
+/// The options of a connector that apply to its AMQP and MQTT clients.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct ProtocolOptions {
+    pub amqp_frame_bytes_max: Option<u32>,
+    /// 0 lets clients stay silent.
+    pub amqp_idle_timeout_ms: Option<u64>,
+    /// For clients that ask for no keep-alive.
+    pub mqtt_keep_alive_ms: Option<u64>,
 }
 
 impl ConnectorOptions {
@@ -60,12 +104,10 @@ impl ConnectorOptions {
             FRAME => self.frame_bytes_max = Some(number(name, value, FRAME_BYTES_MIN)?),
             INACTIVITY => self.inactivity_ms = Some(number(name, value, 0)?),
             DISCOVERY => self.discovery = Some(value.parse()?),
-            _ => {
-                return Err(format!(
-                    "the option `{name}` is not supported: {}",
-                    cure(name)
-                ));
-            }
+            AMQP_FRAME => self.protocols.amqp_frame_bytes_max = Some(amqp_frame_bytes(value)?),
+            AMQP_IDLE => self.protocols.amqp_idle_timeout_ms = Some(number(name, value, 0)?),
+            MQTT_KEEP_ALIVE => self.protocols.mqtt_keep_alive_ms = Some(number(name, value, 0)?),
+            _ => check_fixed(name, value)?,
         }
         Ok(())
     }
@@ -74,6 +116,28 @@ impl ConnectorOptions {
 fn number(name: &str, value: &str, least: u64) -> Result<u64, String> {
     let number = value.parse().ok().filter(|number| *number >= least);
     number.ok_or_else(|| format!("the option {name}={value} must be {least} or more"))
+}
+
+fn amqp_frame_bytes(value: &str) -> Result<u32, String> {
+    let bytes = value
+        .parse()
+        .ok()
+        .filter(|bytes| AMQP_FRAME_BYTES.contains(bytes));
+    let (least, most) = AMQP_FRAME_BYTES.into_inner();
+    bytes.ok_or_else(|| format!("the option {AMQP_FRAME}={value} must be {least} to {most}; larger messages take several frames"))
+}
+
+fn check_fixed(name: &str, value: &str) -> Result<(), String> {
+    match FIXED.iter().find(|(option, ..)| *option == name) {
+        Some((_, accepted, _)) if value.eq_ignore_ascii_case(accepted) => Ok(()),
+        Some((.., remedy)) => Err(format!(
+            "the option {name}={value} is not supported: {remedy}"
+        )),
+        None => Err(format!(
+            "the option `{name}` is not supported: {}",
+            cure(name)
+        )),
+    }
 }
 
 fn cure(name: &str) -> String {
@@ -109,6 +173,12 @@ impl fmt::Display for ConnectorOptions {
             (CONNECTIONS, self.connections_max),
             (FRAME, self.frame_bytes_max),
             (INACTIVITY, self.inactivity_ms),
+            (
+                AMQP_FRAME,
+                self.protocols.amqp_frame_bytes_max.map(u64::from),
+            ),
+            (AMQP_IDLE, self.protocols.amqp_idle_timeout_ms),
+            (MQTT_KEEP_ALIVE, self.protocols.mqtt_keep_alive_ms),
         ] {
             if let Some(value) = value {
                 write!(f, "{before}{name}={value}")?;
@@ -180,6 +250,22 @@ mod tests {
     }
 
     #[test]
+    fn amqp_and_mqtt_options_are_read_and_shown() {
+        let options = "wireFormat.maxAmqpFrameSize=4096&wireFormat.idleTimeout=0&transport.defaultKeepAlive=60000";
+        let text = format!(
+            "amqp+nio://a:1?transport.transformer=jms&{options}&wireFormat.allowNonSaslConnections=true"
+        );
+        let connector: ClientConnector = text.parse().unwrap();
+        let expected = ProtocolOptions {
+            amqp_frame_bytes_max: Some(4_096),
+            amqp_idle_timeout_ms: Some(0),
+            mqtt_keep_alive_ms: Some(60_000),
+        };
+        assert_eq!(connector.options.protocols, expected);
+        assert_eq!(connector.to_string(), format!("tcp://a:1?{options}"));
+    }
+
+    #[test]
     fn an_option_that_would_do_nothing_is_refused_with_its_cure() {
         assert_eq!(
             refused(
@@ -193,6 +279,12 @@ mod tests {
             ("a:1?maximumConnections", "has no value"),
             ("a:1?maximumConnections=0", "must be 1 or more"),
             ("a:1?wireFormat.maxFrameSize=1023", "must be 1024 or more"),
+            ("a:1?wireFormat.maxAmqpFrameSize=511", "must be 512 to"),
+            ("a:1?transport.transformer=raw", "as with jms"),
+            (
+                "a:1?wireFormat.connectAttemptTimeout=1",
+                "set connect_timeout",
+            ),
             ("a:1?maximumConnections=many", "must be 1 or more"),
             ("a?maximumConnections=1", "the port is missing"),
         ] {

@@ -22,7 +22,7 @@ pub enum Transport {
 
 /// Schemes as `ActiveMQ` and others write them; the first of each is ours. What is spoken above it
 /// the first bytes tell at every port, as with `ActiveMQ`'s `auto`.
-const SCHEMES: [(&str, Transport); 15] = [
+const SCHEMES: [(&str, Transport); 25] = [
     ("tcp", Transport::Tcp),
     ("ssl", Transport::Tls),
     ("ws", Transport::WebSocket),
@@ -38,6 +38,16 @@ const SCHEMES: [(&str, Transport); 15] = [
     ("auto+nio", Transport::Tcp),
     ("auto+ssl", Transport::Tls),
     ("auto+nio+ssl", Transport::Tls),
+    ("amqp", Transport::Tcp),
+    ("amqp+nio", Transport::Tcp),
+    ("amqps", Transport::Tls),
+    ("amqp+ssl", Transport::Tls),
+    ("amqp+nio+ssl", Transport::Tls),
+    ("mqtt", Transport::Tcp),
+    ("mqtt+nio", Transport::Tcp),
+    ("mqtts", Transport::Tls),
+    ("mqtt+ssl", Transport::Tls),
+    ("mqtt+nio+ssl", Transport::Tls),
 ];
 
 impl Transport {
@@ -162,13 +172,17 @@ mod tests {
             ("ws://a:1", "ws://a:1"),
             ("wss://a:1", "wss://a:1"),
             ("auto+nio://a:1", "tcp://a:1"),
+            ("amqp+nio://a:1", "tcp://a:1"),
+            ("amqps://a:1", "ssl://a:1"),
+            ("mqtt://a:1", "tcp://a:1"),
+            ("mqtt+nio+ssl://a:1", "ssl://a:1"),
             ("auto+nio+ssl://a:1", "ssl://a:1"),
         ] {
             let endpoint: Endpoint = text.parse().unwrap();
             assert_eq!(endpoint.to_string(), shown);
             assert_eq!(shown.parse(), Ok(endpoint));
         }
-        let refused = "mqtt://a:1883".parse::<Endpoint>().unwrap_err();
+        let refused = "udp://a:1883".parse::<Endpoint>().unwrap_err();
         assert!(refused.contains("use tcp://, ssl://"), "{refused}");
         assert!("ssl://a".parse::<Endpoint>().is_err());
     }

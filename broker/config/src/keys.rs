@@ -89,16 +89,24 @@ keys! {
         openwire: List<ClientConnector>, "REPLICAMQ_OPENWIRE", "URI,…";
         /// Listen addresses for STOMP clients, comma-separated, or none; the schemes are tcp://, ssl:// (TLS), ws:// and wss:// (WebSocket) [default: tcp://127.0.0.1:61613]
         stomp: List<ClientConnector>, "REPLICAMQ_STOMP", "URI,…";
+        /// Listen addresses for AMQP 1.0 clients, comma-separated, or none; the schemes are those of stomp, and the usual port is 5672 [default: none]
+        amqp: List<ClientConnector>, "REPLICAMQ_AMQP", "URI,…";
+        /// Listen addresses for MQTT clients, comma-separated, or none; the schemes are those of stomp, and the usual port is 1883 [default: none]
+        mqtt: List<ClientConnector>, "REPLICAMQ_MQTT", "URI,…";
         /// Listen address of the web console, the HTTP APIs and the gRPC API that the admin commands use, or none; https:// or ssl:// enables TLS [default: tcp://127.0.0.1:8161]
         admin: Connector, "REPLICAMQ_ADMIN", "URI";
         /// Addresses advertised to OpenWire clients, one for each address in openwire and in the same order [default: openwire, with hostname in place of 0.0.0.0]
         advertise_openwire: List<Endpoint>, "REPLICAMQ_ADVERTISE_OPENWIRE", "URI,…";
-        /// Whether OpenWire clients that use a failover: URI are sent the advertised addresses of all nodes: true or false [default: true in a cluster and for brokers that share a directory or database]
+        /// Whether OpenWire clients that use a failover: URI, and AMQP clients, are sent the advertised addresses of all nodes: true or false [default: true in a cluster and for brokers that share a directory or database]
         update_cluster_clients: bool, "REPLICAMQ_UPDATE_CLUSTER_CLIENTS", "BOOL";
         /// Where the master announces its first OpenWire address to other brokers and to clients: multicast://GROUP or zookeeper:/PATH
         discovery_uri: DiscoveryUri, "REPLICAMQ_DISCOVERY_URI", "URI";
         /// Addresses advertised for STOMP clients, one for each address in stomp and in the same order [default: stomp, with hostname in place of 0.0.0.0]
         advertise_stomp: List<Endpoint>, "REPLICAMQ_ADVERTISE_STOMP", "URI,…";
+        /// Addresses advertised to AMQP clients, one for each address in amqp and in the same order [default: amqp, with hostname in place of 0.0.0.0]
+        advertise_amqp: List<Endpoint>, "REPLICAMQ_ADVERTISE_AMQP", "URI,…";
+        /// Addresses advertised for MQTT clients, one for each address in mqtt and in the same order [default: mqtt, with hostname in place of 0.0.0.0]
+        advertise_mqtt: List<Endpoint>, "REPLICAMQ_ADVERTISE_MQTT", "URI,…";
         /// Address at which other nodes reach this node's admin API [default: admin, with hostname in place of 0.0.0.0]
         advertise_admin: Address, "REPLICAMQ_ADVERTISE_ADMIN", "URI";
         /// Origins allowed to open WebSocket connections in addition to the connector's own host, comma-separated, such as `https://shop.example.com`; * allows any origin

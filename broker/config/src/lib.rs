@@ -54,6 +54,8 @@ pub use address::{Address, AdminUrl, ZkAddress};
 pub use admin::{AdminAccess, Roles};
 pub use authentication::{Authentication, CertificateLogin, Ldap};
 pub use clients::ANY_ORIGIN;
+#[doc(hidden)]
+pub use connector::ProtocolOptions;
 pub use dn::Dn;
 pub use embedded::Embedded;
 pub use endpoint::{Endpoint, Transport};
@@ -160,6 +162,8 @@ pub struct Listen {
 pub enum Language {
     Stomp,
     OpenWire,
+    Amqp,
+    Mqtt,
 }
 
 impl Language {
@@ -168,6 +172,8 @@ impl Language {
         match self {
             Self::Stomp => "stomp",
             Self::OpenWire => "openwire",
+            Self::Amqp => "amqp",
+            Self::Mqtt => "mqtt",
         }
     }
 }
@@ -177,6 +183,8 @@ impl fmt::Display for Language {
         f.write_str(match self {
             Self::Stomp => "STOMP",
             Self::OpenWire => "OpenWire",
+            Self::Amqp => "AMQP",
+            Self::Mqtt => "MQTT",
         })
     }
 }
@@ -196,6 +204,9 @@ pub struct ClientPort {
     pub inactivity_ms: Option<u64>,
     /// Where the master announces this port; only for OpenWire.
     pub discovery: Option<DiscoveryUri>,
+    /// The connector's options for AMQP and MQTT clients.
+    #[doc(hidden)]
+    pub protocols: ProtocolOptions,
 }
 
 /// Who may connect.
@@ -331,10 +342,14 @@ impl ClientPort {
     pub fn url(&self) -> String {
         let scheme = match (self.language, self.transport) {
             (Language::OpenWire, transport) => transport.scheme(),
+            (_, Transport::WebSocket) => "ws",
+            (_, Transport::WebSocketTls) => "wss",
             (Language::Stomp, Transport::Tcp) => "stomp",
             (Language::Stomp, Transport::Tls) => "stomp+ssl",
-            (Language::Stomp, Transport::WebSocket) => "ws",
-            (Language::Stomp, Transport::WebSocketTls) => "wss",
+            (Language::Amqp, Transport::Tcp) => "amqp",
+            (Language::Amqp, Transport::Tls) => "amqps",
+            (Language::Mqtt, Transport::Tcp) => "mqtt",
+            (Language::Mqtt, Transport::Tls) => "mqtts",
         };
         format!("{scheme}://{}", self.listen.advertised.authority())
     }

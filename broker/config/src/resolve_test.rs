@@ -520,6 +520,22 @@ fn what_is_advertised_is_what_there_is() {
 }
 
 #[test]
+fn amqp_and_mqtt_connectors_are_opened_only_on_request() {
+    let shown = resolved("").unwrap().to_toml();
+    assert!(shown.contains("\namqp = \"none\"") && shown.contains("\nmqtt = \"none\""));
+    let toml = "tls_certificate = '/c.pem'\ntls_key = '/k.pem'\nhostname = 'one'\nstomp = 'none'\nopenwire = 'none'
+        amqp = 'amqp://0.0.0.0:5672,amqp+ssl://0.0.0.0:5671,ws://0.0.0.0:80'
+        mqtt = ['mqtt+nio://0.0.0.0:1883', 'mqtts://0.0.0.0:8883']
+        advertise_mqtt = 'mqtt://out:1,mqtts://out:2'";
+    assert_eq!(
+        resolved(toml).unwrap().config.client_addresses(),
+        "amqp://one:5672,amqps://one:5671,ws://one:80,mqtt://out:1,mqtts://out:2"
+    );
+    assert!(refused("mqtt = '127.0.0.1:61616'").contains("mqtt and openwire use the same port"));
+    assert!(refused("amqp = 'amqps://a:1'").contains("amqp has a TLS connector"));
+}
+
+#[test]
 fn clients_of_openwire_have_connectors_of_their_own() {
     let addresses = |toml: &str| resolved(toml).unwrap().config.client_addresses();
     assert_eq!(
@@ -533,7 +549,7 @@ fn clients_of_openwire_have_connectors_of_their_own() {
     assert_eq!(addresses(&told), "tcp://out:1,ssl://out:2");
     let text = refused("openwire = \"tcp://a:1,ws://a:2\"");
     assert!(
-        text.contains("ws://a:2 is a WebSocket address, and WebSocket supports only STOMP"),
+        text.contains("ws://a:2 is a WebSocket address, and OpenWire does not run over WebSocket"),
         "{text}"
     );
     let text = refused("openwire = \"ssl://a:1\"");

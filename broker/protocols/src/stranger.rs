@@ -1,11 +1,16 @@
 //! The last word to a client that gets no session, in its own language as far as that has words.
 
+mod rejection;
+
 use std::fmt::Write;
 
 use bytes::{BufMut, BytesMut};
 
 use crate::detect::Protocol;
 use crate::stomp;
+
+#[doc(hidden)]
+pub use rejection::{Cause, Rejection};
 
 /// CONNACK, as MQTT 3 says it: the protocol's version is not spoken here.
 const MQTT_REFUSED: &[u8] = &[0x20, 0x02, 0x00, 0x01];

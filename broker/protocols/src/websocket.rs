@@ -14,6 +14,8 @@ use bytes::BytesMut;
 use tungstenite::protocol::frame::FrameHeader;
 use tungstenite::protocol::frame::coding::{CloseCode, Control, Data, OpCode};
 
+#[doc(hidden)]
+pub use handshake::accept;
 pub use handshake::{Origins, Refusal, greet};
 use text::Text;
 pub use violation::Violation;
@@ -59,6 +61,8 @@ pub struct WebSocket {
     message: Option<Kind>,
     /// The client began with this, so it understands it.
     speaks: Option<Kind>,
+    /// Set for AMQP and MQTT, which forbid text messages.
+    requires_binary: bool,
     text: Text,
     /// The beginning of a header or of a control frame. Invariant: no more than these take.
     rest: BytesMut,
@@ -69,6 +73,15 @@ pub struct WebSocket {
 }
 
 impl WebSocket {
+    /// Makes text messages a violation, including a first message that has already arrived.
+    #[doc(hidden)]
+    pub fn require_binary(&mut self) {
+        self.requires_binary = true;
+        if self.speaks.replace(Kind::Binary) == Some(Kind::Text) {
+            self.violation.get_or_insert(Violation::NotBinary);
+        }
+    }
+
     /// Puts back what was left of the last bytes: to be called before more are read behind them.
     pub fn resume(&mut self, input: &mut BytesMut) {
         input.extend_from_slice(&self.rest);
@@ -155,6 +168,7 @@ impl WebSocket {
 
     fn frame(&mut self, data: Data, is_last: bool, length: u64) -> Result<(), Violation> {
         let kind = match (data, self.message) {
+            (Data::Text, None) if self.requires_binary => return Err(Violation::NotBinary),
             (Data::Text, None) => Kind::Text,
             (Data::Binary, None) => Kind::Binary,
             (Data::Continue, Some(kind)) => kind,

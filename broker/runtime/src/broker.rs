@@ -129,6 +129,16 @@ impl Broker {
         self.address(Language::Stomp)
     }
 
+    /// The address of the first AMQP connector.
+    pub fn amqp_address(&self) -> Option<SocketAddr> {
+        self.address(Language::Amqp)
+    }
+
+    /// The address of the first MQTT connector.
+    pub fn mqtt_address(&self) -> Option<SocketAddr> {
+        self.address(Language::Mqtt)
+    }
+
     /// The address of the admin port.
     pub fn admin_address(&self) -> Option<SocketAddr> {
         self.state.borrow().listeners.admin

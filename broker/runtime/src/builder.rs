@@ -63,6 +63,16 @@ impl Builder {
         self.add_connector("stomp", uri)
     }
 
+    /// Adds a connector for AMQP 1.0 clients, such as `tcp://127.0.0.1:5672`.
+    pub fn amqp(self, uri: &str) -> Self {
+        self.add_connector("amqp", uri)
+    }
+
+    /// Adds a connector for MQTT clients, such as `tcp://127.0.0.1:1883` or `ws://127.0.0.1:1884`.
+    pub fn mqtt(self, uri: &str) -> Self {
+        self.add_connector("mqtt", uri)
+    }
+
     /// Opens the admin port, which `replicamq status` uses. Cluster nodes need it to forward requests to their master.
     pub fn admin(self, uri: &str) -> Self {
         self.set("admin", uri)

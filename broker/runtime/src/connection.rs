@@ -13,6 +13,7 @@ mod entry;
 mod keep_alive;
 mod login;
 mod refusals;
+pub(crate) mod reject;
 mod room;
 mod slow;
 mod socket;
@@ -370,6 +371,15 @@ impl Conversation<'_> {
         }
     }
 
+    /// Applies WebSocket's rules for a protocol that has just been detected, whatever the subprotocol was.
+    fn require_binary(&mut self) {
+        if let Some(websocket) = &mut self.websocket
+            && matches!(self.session.protocol(), "amqp" | "mqtt")
+        {
+            websocket.require_binary();
+        }
+    }
+
     /// A large frame is read on only once there is room for all of it.
     fn make_room(&mut self) {
         if self.flow == Flow::Read {
@@ -384,12 +394,20 @@ impl Conversation<'_> {
     async fn take_input(&mut self) -> Result<(), End> {
         loop {
             let (before, from) = (self.input.len(), self.out.write.len());
+            let was_detected = !self.session.protocol().is_empty();
             self.session.allow_chunks(self.local.may_chunk());
             self.session.set_unix_ms(clock::unix_ms());
             let mut flow =
                 self.session
                     .receive(&mut self.input, clock::monotonic_ms(), &mut self.out);
+            if !was_detected {
+                self.require_binary();
+            }
             self.enclose(from);
+            if !was_detected && self.session.protocol() == "amqp" {
+                // They belong in the `open` frame, which the first effect writes.
+                self.tell_addresses();
+            }
             if self.denies().await? {
                 flow = Flow::Full;
             }
@@ -484,7 +502,14 @@ impl Conversation<'_> {
 
     fn tell_addresses(&mut self) {
         let from = self.out.write.len();
-        let addresses = self.addresses.borrow().by(self.transport).to_owned();
+        let addresses = match self.session.protocol() {
+            "amqp" => self
+                .addresses
+                .borrow_and_update()
+                .for_amqp(self.transport)
+                .to_owned(),
+            _ => self.addresses.borrow().by(self.transport).to_owned(),
+        };
         self.session
             .addresses(&addresses, clock::monotonic_ms(), &mut self.out.write);
         self.enclose(from);

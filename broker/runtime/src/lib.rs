@@ -1,7 +1,7 @@
 //! ReplicaMQ, a message broker for ActiveMQ clients, as a library.
 //!
 //! A [`Broker`] runs inside your program. Your code uses it through an in-process [`Connection`], and other programs
-//! through its OpenWire (JMS) and STOMP connectors.
+//! through its OpenWire (JMS), STOMP, AMQP and MQTT connectors.
 //!
 //! ```
 //! use replicamq::Broker;

@@ -25,6 +25,8 @@ x-environment: &environment
   REPLICAMQ_SQL_URL: postgres://database:5432/activemq
   REPLICAMQ_SQL_USER: activemq
   REPLICAMQ_SQL_PASSWORD: ${DATABASE_PASSWORD:?set a long random password in .env}
+  REPLICAMQ_AMQP: tcp://0.0.0.0:5672
+  REPLICAMQ_MQTT: tcp://0.0.0.0:1883
   REPLICAMQ_ADMIN_LOGIN: "true"
   REPLICAMQ_SECURITY_TOKEN: ${REPLICAMQ_SECURITY_TOKEN:?set a long random token in .env, the same for all brokers}
 
@@ -51,6 +53,7 @@ services:
       <<: *environment
       REPLICAMQ_NODE: broker-1
       REPLICAMQ_HOSTNAME: broker-1.cluster
+      REPLICAMQ_ADVERTISE_AMQP: tcp://127.0.0.1:${AMQP_PORT_1:-5672}
     networks:
       cluster:
         aliases:
@@ -59,6 +62,8 @@ services:
     ports:
       - "127.0.0.1:${STOMP_PORT_1:-61613}:61613"
       - "127.0.0.1:${OPENWIRE_PORT_1:-61616}:61616"
+      - "127.0.0.1:${AMQP_PORT_1:-5672}:5672"
+      - "127.0.0.1:${MQTT_PORT_1:-1883}:1883"
       - "127.0.0.1:${ADMIN_PORT_1:-8161}:8161"
 
   broker-2:
@@ -67,6 +72,7 @@ services:
       <<: *environment
       REPLICAMQ_NODE: broker-2
       REPLICAMQ_HOSTNAME: broker-2.cluster
+      REPLICAMQ_ADVERTISE_AMQP: tcp://127.0.0.1:${AMQP_PORT_2:-5673}
     networks:
       cluster:
         aliases:
@@ -75,6 +81,8 @@ services:
     ports:
       - "127.0.0.1:${STOMP_PORT_2:-61623}:61613"
       - "127.0.0.1:${OPENWIRE_PORT_2:-61626}:61616"
+      - "127.0.0.1:${AMQP_PORT_2:-5673}:5672"
+      - "127.0.0.1:${MQTT_PORT_2:-1884}:1883"
       - "127.0.0.1:${ADMIN_PORT_2:-8162}:8161"
 
 networks:

@@ -80,6 +80,8 @@ fn an_unusable_uri_is_refused_with_its_cause() {
         ("static:(tcp://a:0)", "port 0"),
         ("static:(vm://localhost)", "unsupported scheme vm://"),
         ("static:(stomp://a:1)", "needs an OpenWire port"),
+        ("static:(amqps://a:1)", "needs an OpenWire port"),
+        ("static:(mqtt://a:1)", "needs an OpenWire port"),
         ("static:(ws://a:1)", "needs an OpenWire port"),
         ("static:(a:1?maxReconnectDelay=1)", "after any `)`"),
         ("static:(a:1)?maxReconectDelay=1", "`maxReconnectDelay`?"),

@@ -62,7 +62,10 @@ pub(super) fn openwire_endpoint(text: &str) -> Result<Endpoint, String> {
     }
     let scheme = scheme.trim().to_ascii_lowercase();
     let known = format!("{scheme}://host:1").parse::<Endpoint>();
-    if scheme.starts_with("stomp") || !known.is_ok_and(|known| !known.transport.is_web()) {
+    let is_other_protocol = ["stomp", "amqp", "mqtt"]
+        .iter()
+        .any(|name| scheme.starts_with(name));
+    if is_other_protocol || !known.is_ok_and(|known| !known.transport.is_web()) {
         return Err(format!(
             "`{text}` has the unsupported scheme {scheme}://: a bridge needs an OpenWire port, with tcp:// or ssl://"
         ));

@@ -15,14 +15,17 @@ impl Language {
         match self {
             Self::Stomp => "advertise_stomp",
             Self::OpenWire => "advertise_openwire",
+            Self::Amqp => "advertise_amqp",
+            Self::Mqtt => "advertise_mqtt",
         }
     }
 
-    /// The usual port of `ActiveMQ`.
-    fn port(self) -> u16 {
+    /// The port that is opened on loopback if the key is not set.
+    fn default_port(self) -> Option<u16> {
         match self {
-            Self::Stomp => 61613,
-            Self::OpenWire => 61616,
+            Self::Stomp => Some(61613),
+            Self::OpenWire => Some(61616),
+            Self::Amqp | Self::Mqtt => None,
         }
     }
 }
@@ -34,7 +37,12 @@ impl Resolver {
         limits: &Limits,
     ) -> Result<Vec<ClientPort>, Refusal> {
         let mut ports = Vec::new();
-        for language in [Language::Stomp, Language::OpenWire] {
+        for language in [
+            Language::Stomp,
+            Language::OpenWire,
+            Language::Amqp,
+            Language::Mqtt,
+        ] {
             let bound = self.bound(language)?;
             let told = self.advertised(language, &bound, hostname)?;
             let pairs = bound.into_iter().zip(told);
@@ -50,11 +58,12 @@ impl Resolver {
         let said = match language {
             Language::Stomp => &mut keys.stomp,
             Language::OpenWire => &mut keys.openwire,
+            Language::Amqp => &mut keys.amqp,
+            Language::Mqtt => &mut keys.mqtt,
         };
         let usual = || {
-            List(vec![
-                Endpoint::tcp(Address::new("127.0.0.1", language.port())).into(),
-            ])
+            let on_loopback = |port| Endpoint::tcp(Address::new("127.0.0.1", port)).into();
+            List(Vec::from_iter(language.default_port().map(on_loopback)))
         };
         let bound = said.get_or_insert_with(usual).0.clone();
         let is_web = |one: &&ClientConnector| one.endpoint.transport.is_web();
@@ -62,9 +71,11 @@ impl Resolver {
             Some(web) if language == Language::OpenWire => Err(self
                 .refuse(
                     "openwire",
-                    format!("{web} is a WebSocket address, and WebSocket supports only STOMP"),
+                    format!(
+                        "{web} is a WebSocket address, and OpenWire does not run over WebSocket"
+                    ),
                 )
-                .cure("move it to the stomp key")),
+                .cure("move it to the stomp, amqp or mqtt key")),
             _ => Ok(bound),
         }
     }
@@ -87,6 +98,8 @@ impl Resolver {
         let said = match language {
             Language::Stomp => &mut self.keys.advertise_stomp,
             Language::OpenWire => &mut self.keys.advertise_openwire,
+            Language::Amqp => &mut self.keys.advertise_amqp,
+            Language::Mqtt => &mut self.keys.advertise_mqtt,
         };
         let told = said.get_or_insert_with(usual).0.clone();
         let (key, advertise_key) = (language.key(), language.advertise_key());
@@ -137,6 +150,7 @@ impl Resolver {
             ),
             inactivity_ms: options.inactivity_ms,
             discovery: options.discovery,
+            protocols: options.protocols,
             listen: Listen {
                 bind: endpoint.address,
                 advertised: told.address,
@@ -183,7 +197,7 @@ impl Resolver {
         ];
         if let Some((key, _)) = useless.iter().find(|(_, set)| *set && secure.is_none()) {
             return Err(self
-                .refuse(key, format!("{key} requires a TLS connector, but neither openwire nor stomp has one"))
+                .refuse(key, format!("{key} requires a TLS connector, but none of openwire, stomp, amqp and mqtt has one"))
                 .cure(&format!("add one, such as stomp = \"tcp://127.0.0.1:61613,ssl://0.0.0.0:61614\", or remove {key}")));
         }
         let Some(named) = secure
@@ -246,7 +260,7 @@ impl Resolver {
             return Ok(origins.0.clone());
         }
         Err(self
-            .refuse("web_origins", "web_origins requires a WebSocket connector, but stomp has none".to_owned())
+            .refuse("web_origins", "web_origins requires a WebSocket connector, but none of stomp, amqp and mqtt has one".to_owned())
             .cure("add one to stomp, such as \"tcp://127.0.0.1:61613,ws://0.0.0.0:61615\", or remove web_origins"))
     }
 }

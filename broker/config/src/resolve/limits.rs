@@ -150,7 +150,7 @@ impl Resolver {
         }
         let problem = "connections_max = 0 would refuse every client".to_owned();
         Err(self.refuse("connections_max", problem).cure(
-            "use 1 or more, or openwire = \"none\" and stomp = \"none\" to disable the connectors",
+            "use 1 or more, or set openwire, stomp, amqp and mqtt to \"none\" to disable the connectors",
         ))
     }
 

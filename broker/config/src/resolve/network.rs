@@ -133,7 +133,7 @@ impl Resolver {
             };
             let checked = match port.language {
                 Language::OpenWire => self.check_discovery(discovery),
-                Language::Stomp => problem(
+                Language::Stomp | Language::Amqp | Language::Mqtt => problem(
                     "the option discoveryUri applies only to OpenWire addresses",
                     "move it to an address in openwire",
                 ),

@@ -82,6 +82,8 @@ fn protocol(connection: &wire::ConnectionStatus) -> &str {
     match connection.protocol.as_str() {
         "openwire" => "OpenWire",
         "stomp" => "STOMP",
+        "amqp" => "AMQP",
+        "mqtt" => "MQTT",
         "http" => "HTTP",
         other => other,
     }

@@ -1,4 +1,4 @@
-//! The request that opens a WebSocket, and its answer: STOMP's subprotocols, on any path.
+//! The request that opens a WebSocket, and its answer: the subprotocols of STOMP, AMQP and MQTT, on any path.
 
 use bytes::{BufMut, BytesMut};
 use thiserror::Error;
@@ -9,6 +9,7 @@ use tungstenite::http::header::{HOST, HeaderValue, ORIGIN, SEC_WEBSOCKET_PROTOCO
 use tungstenite::http::uri::Authority;
 use tungstenite::http::{HeaderMap, Uri};
 
+use super::WebSocket;
 use crate::detect::{Detected, Protocol, detect};
 use crate::stranger::write_http;
 
@@ -18,6 +19,9 @@ const REQUEST_BYTES_MAX: usize = 32 << 10;
 /// What STOMP is called in `Sec-WebSocket-Protocol`, the best first. CONNECT has the last word on
 /// the version.
 const SUBPROTOCOLS: [&str; 4] = ["v12.stomp", "v11.stomp", "v10.stomp", "stomp"];
+
+/// The subprotocols of MQTT and AMQP, which allow only binary messages.
+const BINARY_SUBPROTOCOLS: [&str; 4] = ["mqtt", "mqttv3.1", "amqp", "AMQPWSB10"];
 
 /// From which pages browsers may connect, beside those of the connector's own host. Whoever is no
 /// browser names none and may always.
@@ -49,20 +53,22 @@ impl Origins {
 pub enum Refusal {
     /// Not HTTP.
     #[error(
-        "this port speaks STOMP over WebSocket, but the first bytes look like {found}: check the port and the scheme of the URL"
+        "this port speaks WebSocket, but the first bytes look like {found}: check the port and the scheme of the URL"
     )]
     OtherProtocol {
         /// What they look like.
         found: Protocol,
     },
     /// Not HTTP, and nothing else that is known.
-    #[error("this port speaks STOMP over WebSocket, and the request is not HTTP")]
+    #[error("this port speaks WebSocket, and the request is not HTTP")]
     NotHttp,
     /// A request without an end.
     #[error("the request is longer than {REQUEST_BYTES_MAX} bytes")]
     TooLong,
     /// HTTP without WebSocket: a page was asked for.
-    #[error("this port speaks STOMP over WebSocket: connect with new WebSocket(url, 'v12.stomp')")]
+    #[error(
+        "this port speaks WebSocket: connect with new WebSocket(url, 'v12.stomp'), or with an AMQP or MQTT client"
+    )]
     NoWebSocket,
     /// A handshake that is not complete.
     #[error("invalid WebSocket version 13 handshake: {problem}")]
@@ -88,7 +94,9 @@ pub enum Refusal {
         origin: String,
     },
     /// No subprotocol that is spoken here.
-    #[error("none of the subprotocols {offered} is STOMP: offer v12.stomp, v11.stomp or v10.stomp")]
+    #[error(
+        "none of the subprotocols {offered} is supported: offer v12.stomp, v11.stomp, v10.stomp, amqp or mqtt"
+    )]
     Subprotocol {
         /// Those that the client would speak.
         offered: String,
@@ -126,6 +134,18 @@ pub fn greet(
     origins: &Origins,
     write: &mut BytesMut,
 ) -> Result<bool, Refusal> {
+    accept(input, origins, write).map(|opened| opened.is_some())
+}
+
+/// Like [`greet`], and returns the WebSocket, set up for the subprotocol, once the request is complete.
+///
+/// # Errors
+/// As for [`greet`].
+pub fn accept(
+    input: &mut BytesMut,
+    origins: &Origins,
+    write: &mut BytesMut,
+) -> Result<Option<WebSocket>, Refusal> {
     let answered = answer(input, origins, write);
     if let Err(refusal) = &answered {
         refusal.answer(write);
@@ -133,9 +153,13 @@ pub fn greet(
     answered
 }
 
-fn answer(input: &mut BytesMut, origins: &Origins, write: &mut BytesMut) -> Result<bool, Refusal> {
+fn answer(
+    input: &mut BytesMut,
+    origins: &Origins,
+    write: &mut BytesMut,
+) -> Result<Option<WebSocket>, Refusal> {
     match detect(input) {
-        Detected::NeedMore => return Ok(false),
+        Detected::NeedMore => return Ok(None),
         Detected::Protocol(Protocol::Http) => {}
         Detected::Protocol(found) => return Err(Refusal::OtherProtocol { found }),
         Detected::Unknown => return Err(Refusal::NotHttp),
@@ -153,7 +177,7 @@ fn answer(input: &mut BytesMut, origins: &Origins, write: &mut BytesMut) -> Resu
         if input.len() > REQUEST_BYTES_MAX {
             return Err(Refusal::TooLong);
         }
-        return Ok(false);
+        return Ok(None);
     };
     let mut response = create_response(&request).map_err(incomplete)?;
     if length < input.len() {
@@ -161,13 +185,17 @@ fn answer(input: &mut BytesMut, origins: &Origins, write: &mut BytesMut) -> Resu
     }
     let headers = request.headers();
     check_origin(headers, origins)?;
+    let mut websocket = WebSocket::default();
     if let Some(chosen) = subprotocol(headers)? {
+        if BINARY_SUBPROTOCOLS.contains(&chosen) {
+            websocket.require_binary();
+        }
         let value = HeaderValue::from_static(chosen);
         response.headers_mut().insert(SEC_WEBSOCKET_PROTOCOL, value);
     }
     write_response(write.writer(), &response).expect("a buffer grows, and the headers are text");
     input.clear();
-    Ok(true)
+    Ok(Some(websocket))
 }
 
 fn check_origin(headers: &HeaderMap, origins: &Origins) -> Result<(), Refusal> {
@@ -196,7 +224,11 @@ fn subprotocol(headers: &HeaderMap) -> Result<Option<&'static str>, Refusal> {
         return Ok(None);
     }
     let is_offered = |name: &&str| offered.split(',').any(|offer| offer.trim() == *name);
-    match SUBPROTOCOLS.into_iter().find(is_offered) {
+    match SUBPROTOCOLS
+        .into_iter()
+        .chain(BINARY_SUBPROTOCOLS)
+        .find(is_offered)
+    {
         Some(name) => Ok(Some(name)),
         None => Err(Refusal::Subprotocol { offered }),
     }
@@ -227,6 +259,10 @@ mod tests {
             ("v11.stomp", "v11.stomp"),
             ("mqtt, v10.stomp", "v10.stomp"),
             ("stomp", "stomp"),
+            ("mqttv3.1, mqtt", "mqtt"),
+            ("mqttv3.1", "mqttv3.1"),
+            ("binary, AMQPWSB10, amqp", "amqp"),
+            ("AMQPWSB10", "AMQPWSB10"),
         ] {
             let header = format!("Sec-WebSocket-Protocol: {offers}\r\n");
             let (greeted, answer) = greeted(&header, &origins);
@@ -245,8 +281,8 @@ mod tests {
 
     #[test]
     fn another_subprotocol_is_refused() {
-        let (refused, answer) = greeted("Sec-WebSocket-Protocol: mqtt\r\n", &Origins::default());
-        let offered = "mqtt".to_owned();
+        let (refused, answer) = greeted("Sec-WebSocket-Protocol: wamp\r\n", &Origins::default());
+        let offered = "wamp".to_owned();
         assert_eq!(refused, Err(Refusal::Subprotocol { offered }));
         assert!(answer.starts_with("HTTP/1.1 400 "), "{answer}");
         assert!(answer.contains("offer v12.stomp"), "{answer}");

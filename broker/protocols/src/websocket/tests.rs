@@ -39,6 +39,25 @@ fn heard(bytes: &[u8], size: usize) -> (Option<Violation>, Vec<u8>, Vec<u8>) {
 }
 
 #[test]
+fn binary_protocols_send_binary_messages_and_refuse_text() {
+    let mut websocket = WebSocket::default();
+    websocket.require_binary();
+    let mut write = BytesMut::from("valid UTF-8");
+    websocket.send(&mut write, 0);
+    assert_eq!(write.first(), Some(&0x82));
+    let mut input = BytesMut::from(&[frame(0x82, b"one"), frame(0x81, b"two")].concat()[..]);
+    websocket.receive(&mut input, 0, &mut write);
+    assert_eq!(input, "one");
+    assert_eq!(websocket.violation(), Some(Violation::NotBinary));
+
+    let mut detected_later = WebSocket::default();
+    let mut input = BytesMut::from(&frame(0x81, b"AMQP")[..]);
+    detected_later.receive(&mut input, 0, &mut write);
+    detected_later.require_binary();
+    assert_eq!(detected_later.violation(), Some(Violation::NotBinary));
+}
+
+#[test]
 fn messages_are_one_stream_however_they_are_cut() {
     let long = "长".repeat(30_000);
     let (short, _) = long.as_bytes().split_at(300);

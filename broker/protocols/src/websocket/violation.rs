@@ -31,12 +31,16 @@ pub enum Violation {
     /// A goodbye that says nonsense.
     #[error("a WebSocket close frame has an invalid code or reason")]
     InvalidClose,
+    /// A text message on an AMQP or MQTT connection.
+    #[error("AMQP and MQTT need binary WebSocket messages, but a text message arrived")]
+    NotBinary,
 }
 
 impl Violation {
     pub(super) fn code(self) -> CloseCode {
         match self {
             Self::NotText => CloseCode::Invalid,
+            Self::NotBinary => CloseCode::Unsupported,
             Self::UnknownFrame
             | Self::Extension
             | Self::Unmasked

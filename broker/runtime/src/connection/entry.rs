@@ -9,21 +9,24 @@ use std::time::Duration;
 use bytes::BytesMut;
 use replicamq_protocols::detect::{DETECT_BYTES_MAX, Detected, Protocol, detect};
 use replicamq_protocols::openwire;
-use replicamq_protocols::stranger::turn_away;
-use replicamq_protocols::websocket::{Refusal, WebSocket, greet};
+use replicamq_protocols::stranger::{Cause, Rejection};
+use replicamq_protocols::websocket::{Refusal, WebSocket, accept};
 use thiserror::Error;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::TlsStream;
 
-use super::{Accepted, Peer, READ_BYTES, Settings, socket};
+use super::{Accepted, Peer, READ_BYTES, Settings, reject, socket};
 use replicamq_config::Transport;
 use replicamq_transport::stream::Stream;
 use replicamq_transport::tls;
 
 /// For clients that do not speak TLS.
 const TLS_WANTED: &str = "this port speaks TLS: connect with ssl:// in place of tcp://, with wss:// in place of ws://, or to a port without TLS";
+
+/// The same for AMQP and MQTT clients.
+const TLS_WANTED_AMQP_MQTT: &str =
+    "this port speaks TLS: connect with amqps:// or mqtts://, or to a port without TLS";
 
 /// A client that may begin to speak.
 pub(super) struct Entered {
@@ -60,7 +63,9 @@ pub(super) async fn enter(accepted: Accepted, settings: &Settings) -> Result<Ent
         });
     }
     let ms = settings.session.connect_ms_max;
-    timeout(Duration::from_millis(ms), handshakes(accepted, settings))
+    // Boxed, so that an established connection's task does not carry their state.
+    let handshakes = Box::pin(handshakes(accepted, settings));
+    timeout(Duration::from_millis(ms), handshakes)
         .await
         .unwrap_or(Err(Rejected::Late { ms }))
 }
@@ -80,11 +85,13 @@ async fn handshakes(accepted: Accepted, settings: &Settings) -> Result<Entered, 
     };
     let mut websocket = None;
     if accepted.transport.is_web() {
-        if let Err(rejected) = upgrade(&mut stream, settings).await {
-            socket::leave(stream).await;
-            return Err(rejected);
+        match upgrade(&mut stream, settings).await {
+            Ok(opened) => websocket = Some(opened),
+            Err(rejected) => {
+                socket::leave(stream).await;
+                return Err(rejected);
+            }
         }
-        websocket = Some(WebSocket::default());
     }
     Ok(Entered {
         peer,
@@ -105,44 +112,44 @@ async fn expect_tls(mut socket: TcpStream) -> Result<TcpStream, Rejected> {
         }
         Detected::Protocol(found) => found,
     };
-    if found == Protocol::OpenWire {
-        refuse(&mut socket).await?;
-    } else {
-        let mut told = BytesMut::new();
-        turn_away(found, "TLS required", TLS_WANTED, &mut told);
-        socket.write_all(&told).await?;
-    }
+    refuse(&mut socket, found).await?;
     socket::leave(Stream::Plain(socket)).await;
     Err(Rejected::WithoutTls { found })
 }
 
 /// An application behind OpenWire hears of nothing but the answer to its request.
-async fn refuse(socket: &mut TcpStream) -> io::Result<()> {
-    let (mut input, mut output) = (BytesMut::new(), BytesMut::new());
-    let mut refusal = openwire::Refusal::new(TLS_WANTED.to_owned(), &mut output);
-    loop {
-        let is_told = refusal.receive(&mut input, &mut output);
-        socket.write_all_buf(&mut output).await?;
-        if is_told || socket.read_buf(&mut input).await? == 0 {
-            return Ok(());
+async fn refuse(socket: &mut TcpStream, found: Protocol) -> io::Result<()> {
+    let mut output = BytesMut::new();
+    let text = match found {
+        Protocol::OpenWire => {
+            let mut refusal = openwire::Refusal::new(TLS_WANTED.to_owned(), &mut output);
+            return reject::exchange(socket, output, |input, write| refusal.receive(input, write))
+                .await;
         }
-    }
+        Protocol::Amqp | Protocol::Mqtt => TLS_WANTED_AMQP_MQTT,
+        Protocol::Stomp | Protocol::Http | Protocol::Tls => TLS_WANTED,
+    };
+    let mut rejection = Rejection::new(Cause::TlsRequired, text);
+    reject::exchange(socket, output, |input, write| {
+        rejection.receive(input, write)
+    })
+    .await
 }
 
 /// Answers the request for a WebSocket.
-async fn upgrade(stream: &mut Stream, settings: &Settings) -> Result<(), Rejected> {
+async fn upgrade(stream: &mut Stream, settings: &Settings) -> Result<WebSocket, Rejected> {
     let (mut input, mut output) = (BytesMut::new(), BytesMut::new());
     loop {
         stream.readable().await?;
         if stream.read(&mut input, READ_BYTES)? == Some(0) {
             return Err(Rejected::HungUp);
         }
-        let greeted = greet(&mut input, &settings.origins, &mut output);
+        let greeted = accept(&mut input, &settings.origins, &mut output);
         while !stream.write(&mut output)? {
             stream.writable().await?;
         }
-        if greeted? {
-            return Ok(());
+        if let Some(websocket) = greeted? {
+            return Ok(websocket);
         }
     }
 }

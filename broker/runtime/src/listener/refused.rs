@@ -8,13 +8,14 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use replicamq_protocols::detect::Protocol;
-use replicamq_protocols::stranger::turn_away;
+use replicamq_protocols::stranger::{Cause, Rejection, turn_away};
 use replicamq_protocols::websocket::Refusal;
 use rustix::net::SendFlags;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 
+use crate::connection::reject;
 use replicamq_config::{Language, Transport};
 use replicamq_transport::clock;
 
@@ -63,21 +64,31 @@ impl Refused {
             self.untold = 0;
             self.tell_at_ms = now_ms + TELL_EVERY_MS;
         }
+        let speaks = match self.language {
+            Language::Stomp => Protocol::Stomp,
+            Language::OpenWire => Protocol::OpenWire,
+            Language::Amqp => Protocol::Amqp,
+            Language::Mqtt => Protocol::Mqtt,
+        };
+        // These protocols have no error that can be sent before the client has spoken.
+        if matches!(speaks, Protocol::Amqp | Protocol::Mqtt) && self.transport == Transport::Tcp {
+            if self.leaving.len() < LEAVING_MAX {
+                let rejection = Rejection::new(Cause::ConnectionLimit, why);
+                self.leaving.spawn(see_off(stream, Some(rejection)));
+            }
+            return;
+        }
         let flags = SendFlags::DONTWAIT | SendFlags::NOSIGNAL;
-        let told = rustix::net::send(&stream, &self.last_word(why), flags);
+        let told = rustix::net::send(&stream, &self.last_word(speaks, why), flags);
         // One that is gone already needs no farewell.
         if told.is_ok() && self.leaving.len() < LEAVING_MAX {
-            self.leaving.spawn(see_off(stream));
+            self.leaving.spawn(see_off(stream, None));
         }
     }
 
     /// What a refused client gets: nothing where it would take a handshake first.
-    fn last_word(&self, why: &str) -> BytesMut {
+    fn last_word(&self, speaks: Protocol, why: &str) -> BytesMut {
         let mut said = BytesMut::new();
-        let speaks = match self.language {
-            Language::Stomp => Protocol::Stomp,
-            Language::OpenWire => Protocol::OpenWire,
-        };
         match self.transport {
             Transport::Tcp => turn_away(speaks, "limit reached", why, &mut said),
             Transport::WebSocket => {
@@ -97,8 +108,12 @@ impl Refused {
 
 /// Reads what the client still sends until it hangs up: a socket that is closed over
 /// unread bytes is reset, and on some systems the reset takes the last word with it.
-async fn see_off(mut stream: TcpStream) {
+async fn see_off(mut stream: TcpStream, rejection: Option<Rejection>) {
     let hung_up = async {
+        if let Some(mut rejection) = rejection {
+            let receive = |input: &mut _, write: &mut _| rejection.receive(input, write);
+            reject::exchange(&mut stream, BytesMut::new(), receive).await?;
+        }
         let mut unheard = [0; UNHEARD_BYTES];
         stream.shutdown().await?;
         while stream.read(&mut unheard).await? > 0 {}

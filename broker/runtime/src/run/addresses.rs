@@ -15,6 +15,30 @@ use replicamq_config::Transport;
 pub(crate) struct Addresses {
     plain: String,
     tls: String,
+    /// For AMQP clients, in the order of [`AMQP_SCHEMES`].
+    amqp: [String; 4],
+}
+
+/// The URL scheme of AMQP clients on each transport, and the schemes of the connectors that serve them, best first.
+/// Every port accepts AMQP, so a cluster without AMQP connectors lists others.
+const AMQP_SCHEMES: [(Transport, &str, &[&str]); 4] = [
+    (Transport::Tcp, "amqp", &["amqp", "tcp", "stomp", "mqtt"]),
+    (
+        Transport::Tls,
+        "amqps",
+        &["amqps", "ssl", "stomp+ssl", "mqtts"],
+    ),
+    (Transport::WebSocket, "ws", &["ws"]),
+    (Transport::WebSocketTls, "wss", &["wss"]),
+];
+
+/// The URL of the node's first connector of the best kind, with the scheme that AMQP clients use.
+fn amqp_url(node: &MemberInfo, scheme: &str, connectors: &[&str]) -> Option<String> {
+    let authority = connectors.iter().find_map(|connector| {
+        let mut urls = node.client_addresses.split(',');
+        urls.find_map(|url| url.strip_prefix(connector)?.strip_prefix("://"))
+    })?;
+    Some(format!("{scheme}://{authority}"))
 }
 
 impl Addresses {
@@ -29,6 +53,12 @@ impl Addresses {
         Self {
             plain: with(Transport::Tcp),
             tls: with(Transport::Tls),
+            amqp: AMQP_SCHEMES.map(|(_, scheme, connectors)| {
+                let urls = members
+                    .values()
+                    .filter_map(|node| amqp_url(node, scheme, connectors));
+                urls.collect::<Vec<_>>().join(",")
+            }),
         }
     }
 
@@ -39,6 +69,14 @@ impl Addresses {
             *told = self;
             is_news
         });
+    }
+
+    /// One address of each node, for AMQP clients on this transport.
+    pub(crate) fn for_amqp(&self, transport: Transport) -> &str {
+        let mut lists = AMQP_SCHEMES.iter().zip(&self.amqp);
+        lists
+            .find(|((of, ..), _)| *of == transport)
+            .map_or("", |(_, urls)| urls)
     }
 
     /// For clients that came this way.
@@ -76,12 +114,23 @@ mod tests {
         };
         let members = BTreeMap::from([
             member("b", "stomp://b:61613,ws://b:1,tcp://b:61616,ssl://b:61617"),
-            member("a", "stomp+ssl://a:61614,tcp://a:61616"),
+            member(
+                "a",
+                "stomp+ssl://a:61614,tcp://a:61616,amqps://a:5671,amqp://[::1]:5672",
+            ),
             member("c", ""),
         ]);
         let addresses = Addresses::of(&members);
         assert_eq!(addresses.by(Transport::Tcp), "tcp://a:61616,tcp://b:61616");
         assert_eq!(addresses.by(Transport::Tls), "ssl://b:61617");
+        for (transport, expected) in [
+            (Transport::Tcp, "amqp://[::1]:5672,amqp://b:61616"),
+            (Transport::Tls, "amqps://a:5671,amqps://b:61617"),
+            (Transport::WebSocket, "ws://b:1"),
+            (Transport::WebSocketTls, ""),
+        ] {
+            assert_eq!(addresses.for_amqp(transport), expected);
+        }
         let (told, mut hears) = watch::channel(Addresses::default());
         addresses.clone().tell(&told);
         assert!(hears.has_changed().unwrap());

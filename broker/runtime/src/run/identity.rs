@@ -35,6 +35,10 @@ pub(crate) fn identity(config: &Config) -> Identity {
             (Language::OpenWire, Transport::Tls) => "ssl",
             (Language::Stomp, Transport::Tcp) => "stomp",
             (Language::Stomp, Transport::Tls) => "stomp+ssl",
+            (Language::Amqp, Transport::Tcp) => "amqp",
+            (Language::Amqp, Transport::Tls) => "amqp+ssl",
+            (Language::Mqtt, Transport::Tcp) => "mqtt",
+            (Language::Mqtt, Transport::Tls) => "mqtt+ssl",
         };
         let endpoint = Endpoint {
             transport: port.transport,

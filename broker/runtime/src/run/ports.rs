@@ -54,6 +54,14 @@ fn configured(port: &ClientPort, settings: &Settings) -> Port {
     let settings = settings.with_session(|session| {
         session.stomp.limits.body_bytes_max = port.frame_bytes_max;
         session.openwire.frame_bytes_max = port.frame_bytes_max;
+        let (amqp, mqtt, options) = (&mut session.amqp, &mut session.mqtt, port.protocols);
+        amqp.message_bytes_max = port.frame_bytes_max;
+        amqp.frame_bytes_max = options.amqp_frame_bytes_max.unwrap_or(amqp.frame_bytes_max);
+        amqp.idle_timeout_ms = options.amqp_idle_timeout_ms.unwrap_or(amqp.idle_timeout_ms);
+        mqtt.packet_bytes_max = port.frame_bytes_max;
+        mqtt.default_keep_alive_ms = options
+            .mqtt_keep_alive_ms
+            .unwrap_or(mqtt.default_keep_alive_ms);
         if let Some(inactivity_ms) = port.inactivity_ms {
             session.openwire.inactivity_ms = inactivity_ms;
             session.openwire.failover_inactivity_ms = None;

@@ -6,12 +6,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use tokio::net::TcpStream;
-use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::crypto::ring;
 use tokio_rustls::rustls::pki_types::CertificateDer;
-use tokio_rustls::rustls::server::{WantsServerCert, WebPkiClientVerifier};
+use tokio_rustls::rustls::server::{self, WantsServerCert, WebPkiClientVerifier};
 use tokio_rustls::rustls::{ConfigBuilder, Error, ServerConfig};
 use tokio_rustls::server::TlsStream;
+use tokio_rustls::{LazyConfigAcceptor, TlsAcceptor};
 use x509_cert::Certificate;
 use x509_cert::der::Decode;
 use x509_cert::time::Time;
@@ -30,6 +30,9 @@ const SOON_MS: u64 = 14 * 24 * 3_600_000;
 /// How often that is looked at, also where no client comes: the next master must not be the first to say so.
 const LOOK_AT_AGE_EVERY: Duration = Duration::from_hours(1);
 
+/// The ALPN names of client protocols. A client that offers only others gets none selected, and is not refused.
+const ALPN_PROTOCOLS: [&[u8]; 2] = [b"mqtt", b"amqp"];
+
 /// Answers handshakes.
 #[derive(Debug)]
 pub struct Acceptor {
@@ -41,6 +44,8 @@ pub struct Acceptor {
 #[derive(Clone)]
 struct Acceptors {
     programs: TlsAcceptor,
+    /// Like `programs`, for clients that offer one of [`ALPN_PROTOCOLS`].
+    with_alpn: TlsAcceptor,
     /// A browser that is asked for a certificate and has none gives up, so that one is asked only
     /// where it needs one.
     pages: TlsAcceptor,
@@ -159,11 +164,22 @@ impl Acceptor {
         stream: TcpStream,
         transport: Transport,
     ) -> std::io::Result<TlsStream<TcpStream>> {
-        let Acceptors {
-            programs, pages, ..
-        } = self.current().await;
-        let acceptor = if transport.is_web() { pages } else { programs };
-        acceptor.accept(stream).await
+        let acceptors = self.current().await;
+        if transport.is_web() {
+            return acceptors.pages.accept(stream).await;
+        }
+        let start = LazyConfigAcceptor::new(server::Acceptor::default(), stream).await?;
+        let is_known = |name| ALPN_PROTOCOLS.contains(&name);
+        let has_alpn = start
+            .client_hello()
+            .alpn()
+            .is_some_and(|mut names| names.any(is_known));
+        let acceptor = if has_alpn {
+            acceptors.with_alpn
+        } else {
+            acceptors.programs
+        };
+        start.into_stream(Arc::clone(acceptor.config())).await
     }
 
     /// Does the handshake with a client of the admin port.
@@ -193,6 +209,7 @@ fn read(files: &Tls) -> Result<Acceptors, Unusable> {
     let clients = files.clients.as_ref();
     Ok(Acceptors {
         programs: with(clients, &[])?,
+        with_alpn: with(clients, &ALPN_PROTOCOLS)?,
         pages: with(clients.filter(|clients| clients.are_needed), &[])?,
         admin: with(None, &[b"h2", b"http/1.1"])?,
         certificate: Age::of(files, certificates.first()),

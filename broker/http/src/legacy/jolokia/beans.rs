@@ -164,18 +164,22 @@ impl Names {
             })
     }
 
-    /// A port accepts both protocols, so a connection may belong to the other protocol's connector.
+    /// A port accepts every protocol, so a connection may belong to another protocol's connector.
     fn connector_of<'a>(&self, one: &'a wire::ConnectionStatus) -> &'a str {
-        let candidates = match (&*one.transport, &*one.protocol) {
-            ("tcp", "stomp") => ["stomp", "openwire"],
-            ("tcp", _) => ["openwire", "stomp"],
-            ("ssl", "stomp") => ["stomp+ssl", "ssl"],
-            ("ssl", _) => ["ssl", "stomp+ssl"],
-            ("", protocol) => [protocol; 2],
-            (transport, _) => [transport; 2],
+        let names = match &*one.transport {
+            "tcp" => ["openwire", "stomp", "amqp", "mqtt"],
+            "ssl" => ["ssl", "stomp+ssl", "amqp+ssl", "mqtt+ssl"],
+            "" => return &one.protocol,
+            transport => return transport,
         };
+        let is_native = |name: &&str| name.trim_end_matches("+ssl") == one.protocol;
+        let native = names.into_iter().find(is_native).unwrap_or(names[0]);
         let exists = |name: &&str| self.connectors.iter().any(|(own, _)| own == name);
-        candidates.into_iter().find(exists).unwrap_or(candidates[0])
+        [native]
+            .into_iter()
+            .chain(names)
+            .find(exists)
+            .unwrap_or(native)
     }
 }
 
