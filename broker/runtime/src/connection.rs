@@ -8,6 +8,7 @@
 
 mod ahead;
 pub(crate) mod bridge;
+mod buffers;
 mod download;
 mod entry;
 mod keep_alive;
@@ -55,9 +56,6 @@ const READ_BYTES: usize = 16 << 10;
 
 /// Once so much is waiting to be written, it is written before more is encoded.
 const WRITE_BYTES: usize = 64 << 10;
-
-/// A larger buffer is given back once it is empty.
-const WRITE_KEEP_BYTES: usize = 256 << 10;
 
 /// A client that takes nothing is looked at after so long. It may work on what it has, and read on later.
 const WRITE_STALL: Duration = Duration::from_mins(1);
@@ -281,8 +279,8 @@ pub(crate) async fn run(accepted: Accepted, settings: &Settings, inbox: &InboxSe
             return;
         }
     };
-    let stream = conversation.part(farewell).await;
-    socket::leave(stream).await;
+    let stream = Box::pin(conversation.part(farewell)).await;
+    Box::pin(socket::leave(stream)).await;
 }
 
 impl Conversation<'_> {
@@ -355,12 +353,16 @@ impl Conversation<'_> {
         } else {
             READ_BYTES
         };
-        let Some(websocket) = &mut self.websocket else {
-            return heard(self.stream.read(&mut self.input, room)?);
-        };
-        websocket.resume(&mut self.input);
+        if let Some(websocket) = &mut self.websocket {
+            websocket.resume(&mut self.input);
+        }
         let count = self.stream.read(&mut self.input, room)?;
-        websocket.receive(&mut self.input, from, &mut self.out.write);
+        if let Some(websocket) = &mut self.websocket {
+            websocket.receive(&mut self.input, from, &mut self.out.write);
+        }
+        if !self.room.is_given() {
+            buffers::fit_input(&mut self.input);
+        }
         heard(count)
     }
 
@@ -454,18 +456,14 @@ impl Conversation<'_> {
         }
         self.wait_for_lease().await?;
         if !self.write_some()? {
-            self.write_slowly(None).await?;
+            Box::pin(self.write_slowly(None)).await?;
         }
         self.wrote().await
     }
 
     /// All output has gone to the socket.
     async fn wrote(&mut self) -> Result<(), End> {
-        if self.out.write.capacity() > WRITE_KEEP_BYTES {
-            self.out.write = BytesMut::new();
-        } else {
-            self.out.write.clear();
-        }
+        buffers::release_output(&mut self.out.write);
         self.session.written(&mut self.out.commands);
         self.hand_over(0).await
     }
@@ -478,6 +476,10 @@ impl Conversation<'_> {
         if let Some(group) = self.ahead.pop() {
             return self.encode(group).await;
         }
+        if self.input.is_empty() {
+            self.input = BytesMut::new();
+        }
+        buffers::release_output(&mut self.out.write);
         let read = self.hears();
         let (deadline, is_waiting) = (self.session.deadline(), self.session.is_waiting());
         // Every arm only waits: a channel, a place in a queue, readiness, a timer.
@@ -539,6 +541,7 @@ impl Conversation<'_> {
                     }
                     None => None,
                 };
+                buffers::borrow_output(&mut self.out.write);
                 let from = self.out.write.len();
                 self.session.effect(effect, now_ms, &mut self.out.write);
                 match self.session.take_gap() {
