@@ -10,8 +10,9 @@ use crate::resolve::{Surroundings, resolve};
 use crate::show::quoted;
 use crate::{Loaded, Refusal, StoreKind, file};
 
-/// The connectors are off unless the program asks for them.
-const DEFAULTS: &str = "openwire = 'none'\nstomp = 'none'\nadmin = 'none'";
+/// The connectors are off unless the program asks for them. The connection limit is low, because the library does not
+/// fit it into the open file limit.
+const DEFAULTS: &str = "openwire = 'none'\nstomp = 'none'\nadmin = 'none'\nconnections_max = 10000";
 
 /// The sources of an embedded broker's configuration, from the strongest to the weakest.
 #[derive(Clone, Default)]

@@ -263,7 +263,7 @@ keys! {
     "Limits" {
         /// Maximum size of a client frame, and therefore of a message, 1KiB to 512MiB [default: 128MiB]
         frame_bytes_max: Bytes, "REPLICAMQ_FRAME_BYTES_MAX", "BYTES";
-        /// Maximum number of concurrent client connections across all connectors [default: 10000]
+        /// Maximum number of concurrent client connections across all connectors; the open file limit may lower it [default: 100000]
         connections_max: u32, "REPLICAMQ_CONNECTIONS_MAX", "COUNT";
         /// Time allowed between opening a connection and sending the CONNECT frame, 1s to 10m [default: 30s]
         connect_timeout: Interval, "REPLICAMQ_CONNECT_TIMEOUT", "TIME";

@@ -364,6 +364,12 @@ impl Loaded {
         }
     }
 
+    /// Whether no flag, variable or file sets the key.
+    #[doc(hidden)]
+    pub fn is_default(&self, key: &str) -> bool {
+        *self.origins.of(key) == origin::Origin::Default
+    }
+
     /// Refuses the value of a key for what only shows when it is used.
     pub fn refuse(&self, key: &str, problem: String, cure: &str) -> Refusal {
         Refusal::at(self.origins.of(key), problem).cure(cure)

@@ -191,7 +191,7 @@ fn serve(args: ServeArgs, matches: &ArgMatches) -> anyhow::Result<ExitCode> {
     for warning in &loaded.warnings {
         tracing::warn!("{warning}");
     }
-    open_files::leave_files(&mut loaded.config);
+    open_files::leave_files(&mut loaded);
     on_one_thread(async {
         let told_to_stop = signals::until_told_to_stop()?;
         let mut hangups = signals::hangups()?;

@@ -144,7 +144,7 @@ impl Resolver {
     }
 
     fn connections_max(&mut self) -> Result<usize, Refusal> {
-        let connections = *self.keys.connections_max.get_or_insert(10_000);
+        let connections = *self.keys.connections_max.get_or_insert(100_000);
         if connections > 0 {
             return Ok(usize::try_from(connections).expect("a usize has 32 bits"));
         }
