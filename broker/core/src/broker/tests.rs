@@ -25,6 +25,7 @@ mod evict;
 mod expiry;
 mod flow;
 mod forget;
+mod formats;
 mod full;
 mod groups;
 mod harness;

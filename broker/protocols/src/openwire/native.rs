@@ -104,3 +104,74 @@ pub(super) fn unpack(message: &mut Message) -> Result<(), Malformed> {
     };
     is_valid.then_some(()).ok_or(Malformed)
 }
+
+#[cfg(test)]
+mod tests {
+    use replicamq_proto::store::v1::{BodyType, Format};
+
+    use super::*;
+    use crate::mqtt::message::{Publication, store};
+
+    fn unpacked(message: &Message) -> Result<Message, Malformed> {
+        let mut received = Message {
+            destination: message.destination.clone(),
+            priority: message.priority,
+            persistent: message.persistent,
+            format: Format::Openwire.into(),
+            body_type: BodyType::Bytes.into(),
+            properties: pack(message),
+            ..Message::default()
+        };
+        unpack(&mut received).map(|()| received)
+    }
+
+    #[test]
+    fn a_publication_loses_only_its_packet_id_and_user_name() {
+        let publication = Publication {
+            topic: "a/b",
+            qos: 2,
+            retain: true,
+            properties: b"\x01\x01\x03\0\x01t\x26\0\x01k\0\x01v",
+            ..Publication::default()
+        };
+        let expected = store(publication.clone(), 0).unwrap();
+        let mut sent = store(
+            Publication {
+                packet_id: 7,
+                ..publication
+            },
+            0,
+        )
+        .unwrap();
+        let (name, value) = (USER_ID.to_owned(), "root".to_owned());
+        sent.headers.push(Header { name, value });
+        assert_eq!(unpacked(&sent), Ok(expected));
+    }
+
+    #[test]
+    fn a_message_that_would_break_consumers_is_refused() {
+        let message = |format: Format, envelope| Message {
+            format: format.into(),
+            body_type: BodyType::Bytes.into(),
+            envelope: Bytes::from_static(envelope),
+            ..Message::default()
+        };
+        let valid = message(Format::Amqp, b"\0\x53\x75\xa0\0");
+        assert_eq!(unpacked(&valid).as_ref(), Ok(&valid));
+        for invalid in [
+            message(Format::Amqp, b"\0\x53\x75\xa0\x05"),
+            message(Format::Mqtt, b"\x26\0\x05"),
+            message(Format::Stomp, b""),
+            Message {
+                encoded_body: true,
+                ..valid.clone()
+            },
+            Message {
+                properties: Bytes::from_static(b"\0\0\0\x01"),
+                ..valid
+            },
+        ] {
+            assert_eq!(unpacked(&invalid), Err(Malformed));
+        }
+    }
+}

@@ -433,6 +433,28 @@ fn the_user_id_is_the_verified_name_and_a_resend_is_still_a_duplicate() {
 }
 
 #[test]
+fn an_amqp_message_may_claim_only_the_verified_name() {
+    for (populates_user_id, expected) in [(true, &[Some("u")][..]), (false, &[None, None])] {
+        let mut harness = Harness::with(Limits {
+            populates_user_id,
+            ..Limits::default()
+        });
+        harness.log_in(A, "u");
+        harness.subscribe(A, 1, "q");
+        for claim in ["root", "u"] {
+            let mut claiming = with_header(message("q", "x"), USER_ID, claim);
+            claiming.format = replicamq_proto::store::v1::Format::Amqp.into();
+            harness.send_with(A, claiming, |_| {});
+            harness.run();
+        }
+        assert_eq!(harness.refusals.len(), usize::from(populates_user_id));
+        let delivered = harness.delivered();
+        let ids = delivered.iter().map(|one| header(&one.message, USER_ID));
+        assert_eq!(ids.collect::<Vec<_>>(), expected);
+    }
+}
+
+#[test]
 fn deletions_are_audited_without_rules() {
     let mut harness = restricted(&[]);
     harness.log_in_with(A, user("u", &[]), Some("c"), None);
