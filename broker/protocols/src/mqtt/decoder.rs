@@ -32,6 +32,19 @@ pub(super) enum Decoded {
     Chunk(Chunk),
 }
 
+impl Decoded {
+    /// The size, if this is a PUBLISH or a part of one; otherwise 0.
+    pub(super) fn published_bytes(&self) -> usize {
+        match self {
+            Self::Chunk(chunk) => chunk.data.len(),
+            Self::Frame(frame) if kind::of(frame.first) == kind::PUBLISH => {
+                frame.contents.len() + frame.tail.as_ref().map_or(0, |(tail, _)| tail.len())
+            }
+            Self::Frame(_) => 0,
+        }
+    }
+}
+
 /// A PUBLISH whose payload is passing through.
 #[derive(Debug)]
 struct Upload {

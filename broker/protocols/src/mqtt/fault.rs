@@ -42,14 +42,14 @@ pub(super) struct Rejection {
 }
 
 impl Rejection {
-    pub(super) fn new(code: u8, text: &impl ToString) -> Box<Self> {
+    pub(super) fn new(code: u8, text: &impl ToString) -> Self {
         let text = text.to_string();
-        Box::new(Self { code, text })
+        Self { code, text }
     }
 
     /// `invalid` is the packet's code for an unusable destination. The other codes are valid in CONNACK,
     /// PUBACK, PUBREC, SUBACK and DISCONNECT.
-    pub(super) fn of(refusal: &Refusal, invalid: u8) -> Box<Self> {
+    pub(super) fn of(refusal: &Refusal, invalid: u8) -> Self {
         let code = match refusal {
             Refusal::Denied(_) | Refusal::Revoked { .. } => reason::NOT_AUTHORIZED,
             Refusal::InvalidDestination { .. }
@@ -103,7 +103,7 @@ pub(super) enum Fault {
     #[error(transparent)]
     Denied(Box<Denied>),
     #[error(transparent)]
-    Rejected(Box<Rejection>),
+    Rejected(Rejection),
 }
 
 impl Fault {

@@ -33,6 +33,10 @@ use crate::session::{
     SessionConfig, Speaker,
 };
 
+/// A client is read no further once it has published this much behind a blocked publication. The core does not
+/// stop a connection whose sends have receipts, because it expects that client to wait for each one.
+const BLOCKED_BYTES_MAX: usize = 1 << 20;
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Phase {
     /// CONNECT is incomplete.
@@ -54,6 +58,8 @@ pub(crate) struct Session {
     decoder: Decoder,
     writer: Writer,
     intake: Intake,
+    /// The bytes published since the core reported a blocked send.
+    blocked_bytes: usize,
     pulse: Pulse,
     opened_ms: u64,
     unix_ms: u64,
@@ -83,6 +89,7 @@ impl Session {
             phase: Phase::Opening,
             writer: Writer::new(Version::V3_1_1),
             intake: Intake::default(),
+            blocked_bytes: 0,
             pulse: Pulse::new(HeartBeat::default(), opened_ms),
             opened_ms,
             unix_ms: 0,
@@ -100,15 +107,19 @@ impl Session {
 
     /// The reason to take no further packet now, if there is one.
     fn stop(&mut self, out: &Outputs) -> Option<Flow> {
-        if self.phase == Phase::Left && !self.intake.is_waiting() {
-            self.phase = Phase::Closing;
+        if !self.intake.is_waiting() {
+            self.blocked_bytes = 0;
+            if self.phase == Phase::Left {
+                self.phase = Phase::Closing;
+            }
         }
+        let is_blocked = self.intake.is_held() || self.blocked_bytes >= BLOCKED_BYTES_MAX;
         let owed = self.publications.owed() + self.subscriptions.owed();
         match self.phase {
             Phase::Closing => Some(Flow::Close),
             Phase::Connecting | Phase::Leaving | Phase::Left => Some(Flow::Wait),
             _ if out.commands.len() >= self.config.commands_max => Some(Flow::Full),
-            _ if self.intake.is_held() || owed >= self.config.receipts_max => Some(Flow::Wait),
+            _ if is_blocked || owed >= self.config.receipts_max => Some(Flow::Wait),
             Phase::Opening | Phase::Connected => None,
         }
     }
@@ -123,6 +134,7 @@ impl Session {
             return Ok(false);
         };
         self.intake.whole();
+        self.blocked_bytes += decoded.published_bytes();
         match decoded {
             Decoded::Chunk(chunk) => chunk.hand_over(&mut out.commands),
             Decoded::Frame(frame) => self.handle(frame, out)?,

@@ -55,7 +55,7 @@ impl Awaited {
     }
 }
 
-pub(super) type Outcome = Result<(), Box<Rejection>>;
+pub(super) type Outcome = Result<(), Rejection>;
 
 /// Requests that are answered in the order of their arrival, although they complete in any order.
 #[derive(Debug)]

@@ -28,7 +28,7 @@ struct Part {
 pub(super) struct Subscriptions {
     pub(super) is_bridge: bool,
     /// The filters of the last packet that have not gone to the core yet.
-    unsent: VecDeque<(Part, Result<Step, Box<Rejection>>)>,
+    unsent: VecDeque<(Part, Result<Step, Rejection>)>,
     parts: Replies<Part>,
     /// The reason codes of the reply that is being collected, and the text of its first failure.
     codes: Vec<u8>,

@@ -39,7 +39,11 @@ fn block(properties: &[u8]) -> Vec<u8> {
 /// A CONNECT with a keep-alive of 10 s. `properties` are for level 5.
 fn connect(level: u8, flags: u8, properties: &[u8], payload: &[u8]) -> Vec<u8> {
     let name = string(if level == 3 { "MQIsdp" } else { "MQTT" });
-    let properties = (level == 5).then(|| block(properties)).unwrap_or_default();
+    let properties = if level == 5 {
+        block(properties)
+    } else {
+        Vec::new()
+    };
     packet(0x10, &[&name, &[level, flags, 0, 10], &properties, payload])
 }
 

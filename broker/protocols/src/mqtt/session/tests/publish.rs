@@ -1,6 +1,6 @@
 //! Publications of a client.
 
-use replicamq_core::{BodyStep, CHUNK_BYTES};
+use replicamq_core::{BodyStep, CHUNK_BYTES, Peer};
 
 use super::*;
 
@@ -157,6 +157,25 @@ fn a_blocked_publisher_gets_pingresp_and_does_not_time_out() {
         connection: CONNECTION,
     });
     assert_eq!((wire.flow, wire.messages().len()), (Flow::Read, 1));
+}
+
+#[test]
+fn little_is_read_behind_a_blocked_publication() {
+    let large = packet(0x32, &[&string("a"), b"\0\x01", &vec![0; 400 << 10]]);
+    let mut wire = Wire::connected(4, &[]);
+    wire.send(&large.repeat(5));
+    assert_eq!((wire.flow, wire.receipts().len()), (Flow::Read, 5));
+    wire.effect(&Effect::Waits {
+        connection: CONNECTION,
+        peer: Peer::default(),
+        reason: Refusal::QueueInUse,
+    });
+    wire.send(&large.repeat(5));
+    assert_eq!((wire.flow, wire.receipts().len()), (Flow::Wait, 3));
+    wire.effect(&Effect::Resume {
+        connection: CONNECTION,
+    });
+    assert_eq!((wire.flow, wire.receipts().len()), (Flow::Read, 2));
 }
 
 #[test]
