@@ -7,6 +7,7 @@ use bytes::Bytes;
 use crate::api::command::{BodyStep, Command, Disposition, Peer};
 use crate::api::effect::Effect;
 use crate::api::ids::{ConnectionId, Receipt, TransactionId};
+use crate::api::mqtt::Step;
 use crate::api::network::BridgeCommand;
 use crate::api::refusal::Refusal;
 use crate::broker::outbound::gather::Gathering;
@@ -20,6 +21,7 @@ use crate::state::connection::{Clients, Connection, Subscription};
 use crate::state::discard::{DiscardReason, Discards};
 use crate::state::duplicate::Duplicates;
 use crate::state::entry::Memory;
+use crate::state::mqtt::Mqtt;
 use crate::state::network::Network;
 use crate::state::outbox::{Outbox, Safe};
 use crate::state::queue::feed::{Feed, Lane, SharedName};
@@ -48,6 +50,7 @@ mod commit;
 mod destinations;
 mod identity;
 mod inbound;
+mod mqtt;
 mod network;
 mod outbound;
 mod reconfigure;
@@ -97,6 +100,7 @@ pub struct Broker {
     temporaries: Temporaries,
     advisories: Advisories,
     network: Network,
+    mqtt: Mqtt,
     /// Those that are shared and not durable.
     shared_by_name: BTreeMap<SharedName, Key<Feed>>,
     numbers: Numbers,
@@ -205,6 +209,7 @@ impl Broker {
         {
             self.perform(connection, command, effects);
         }
+        self.continue_replays_of(connection, effects);
         self.finish_step(effects);
     }
 
@@ -368,7 +373,7 @@ impl Broker {
             Command::Body(BodyStep::Refuse { refusal, .. }) => return Err(*refusal),
             Command::Body(_) => unreachable!("`transfer` takes it"),
             Command::Bridge(command) => self.bridge_command(connection, *command, effects)?,
-            Command::Mqtt(_) => return Err(Refusal::NotConnected),
+            Command::Mqtt(request) => self.mqtt_step(connection, request.step, effects)?,
             Command::Xa(xa) => self.xa(connection, &xa, effects)?,
             Command::Recover { receipt } => {
                 effects.push(self.recover(connection, receipt));
@@ -442,6 +447,10 @@ impl Broker {
                 self.count_unprocessed(&delayed.command);
             }
         }
+        let session = self.clients.connections[key].mqtt;
+        if session.is_some() {
+            self.settle_unconfirmed_of(key);
+        }
         let connection = &self.clients.connections[key];
         let transactions = connection.transactions.values().chain(&connection.left);
         let transactions: Vec<Key<Transaction>> = transactions.copied().collect();
@@ -464,6 +473,9 @@ impl Broker {
         let temporaries = self.clients.disconnect(key);
         self.resume(&feeds, &others, effects);
         self.forget_temporaries(temporaries);
+        if let Some(session) = session {
+            self.leave_session(session, effects);
+        }
         Safe::Now
     }
 
@@ -507,6 +519,7 @@ fn is_patient(command: &Command) -> bool {
     match command {
         Command::Written { .. } | Command::Credit { .. } => true,
         Command::Bridge(command) => matches!(**command, BridgeCommand::Confirmed(_)),
+        Command::Mqtt(request) => matches!(request.step, Step::Complete(_)),
         Command::Acknowledge(acknowledge) => {
             acknowledge.receipt.is_none()
                 && acknowledge.transaction.is_none()
@@ -528,7 +541,6 @@ fn is_patient(command: &Command) -> bool {
         | Command::Abort { .. }
         | Command::Spoil { .. }
         | Command::Xa(_)
-        | Command::Mqtt(_)
         | Command::Recover { .. }
         | Command::Body(_)
         | Command::SetPrincipal(_)

@@ -30,11 +30,14 @@
 //! | `N` | peer u32, number u64 | one of its durable subscriptions | `network.rs` |
 //! | `o` | peer u32, transfer u64 | a message that is assigned to it | `network.rs` |
 //! | `i` | peer u32, user, NUL, address | u64: the last transfer accepted from it; without an address, the floor | `network.rs` |
+//! | `M` | session u64 | record of an MQTT session | `mqtt.rs` |
+//! | `P` | session u64, kind u32, id u32 | its will, a subscription, or a packet id of QoS 2 | `mqtt.rs` |
+//! | `R` | topic name | retained message | `mqtt.rs` |
 //! | `I` | nothing | the broker id, as text | `identity.rs` |
 //! | `V` | nothing | u32: the format of all this, if it is not the first | `format.rs` |
 //!
 //! Records, marks, failures, slots, pages and branches are read completely when a mastership begins;
-//! so are `B`, `r`, `U` and the records of remote brokers. Messages (`m`, `t`, `s`, `u`) and chunks never are.
+//! so are `B`, `r`, `U`, `M`, `P`, `R` and the records of remote brokers. Messages (`m`, `t`, `s`, `u`) and chunks never are.
 
 use bytes::Bytes;
 use thiserror::Error;
@@ -49,6 +52,7 @@ pub(crate) mod format;
 pub(crate) mod identity;
 pub(crate) mod mark;
 pub(crate) mod message;
+pub(crate) mod mqtt;
 pub(crate) mod network;
 pub(crate) mod queue;
 pub(crate) mod schedule;
@@ -181,6 +185,9 @@ pub(crate) fn boot_ranges() -> Vec<(Bytes, Bytes)> {
         network::DURABLE_KIND,
         network::TRANSFER_KIND,
         network::ACCEPTED_KIND,
+        mqtt::SESSION_KIND,
+        mqtt::PART_KIND,
+        mqtt::RETAINED_KIND,
     ]
     .map(kind_range)
     .to_vec()

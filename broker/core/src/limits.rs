@@ -43,7 +43,7 @@ pub struct Limits {
     pub outstanding_bytes_max: usize,
     /// Queues and topics, known by use.
     pub destinations_max: usize,
-    /// Durable subscriptions, connected or not.
+    /// Durable subscriptions, connected or not, and separately persistent MQTT sessions.
     pub durables_max: usize,
     /// Ranges of messages that one durable subscription has acknowledged ahead of its oldest
     /// unacknowledged message; it gets nothing new until that one is settled.
@@ -116,6 +116,9 @@ pub struct Limits {
     pub topic_recovery_bytes_max: usize,
     /// The same of all topics together.
     pub recovery_bytes_max: usize,
+    /// Bytes of all retained messages, with their bodies.
+    #[doc(hidden)]
+    pub retained_bytes_max: usize,
     /// Messages that all durable subscriptions are done with, before they are deleted together.
     pub topic_trim_messages: u64,
     /// The same in bytes.
@@ -181,12 +184,12 @@ impl Default for Limits {
             connection_subscriptions_max: 10_000,
             connection_producers_max: 10_000,
             connection_temporaries_max: 1_000,
-            joins_max: 500_000,
+            joins_max: 2_000_000,
             connection_transactions_max: 10_000,
             connection_outstanding_bytes_max: 16 << 20,
             outstanding_bytes_max: 256 << 20,
-            destinations_max: 10_000,
-            durables_max: 10_000,
+            destinations_max: 250_000,
+            durables_max: 250_000,
             durable_marks_max: 10_000,
             failed_max: 10_000,
             name_bytes_max: 1_024,
@@ -217,6 +220,7 @@ impl Default for Limits {
             selectors_bytes_max: 16 << 20,
             topic_recovery_bytes_max: 4 << 20,
             recovery_bytes_max: 64 << 20,
+            retained_bytes_max: 256 << 20,
             topic_trim_messages: 256,
             topic_trim_bytes: 1 << 20,
             duplicate_window: 400_000,

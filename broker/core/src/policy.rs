@@ -143,6 +143,19 @@ impl Policy {
         }
     }
 
+    /// The policy of an MQTT queue. Only the limits apply: other settings could reorder or duplicate its messages.
+    pub(crate) fn for_mqtt_queue(&self) -> Arc<Self> {
+        Arc::new(Self {
+            queue_bytes_max: self.queue_bytes_max,
+            queue_messages_max: self.queue_messages_max,
+            send_fail_if_no_space: self.send_fail_if_no_space,
+            send_fail_if_no_space_after_ms: self.send_fail_if_no_space_after_ms,
+            dead_letter_expired: false,
+            redeliveries_max: u32::MAX,
+            ..Self::default()
+        })
+    }
+
     /// Whether it stays when nobody uses it.
     pub(crate) fn is_lasting(&self) -> bool {
         self.forget_after_ms == 0

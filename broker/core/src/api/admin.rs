@@ -57,6 +57,10 @@ pub enum Request {
     DeleteScheduled(Option<String>),
     /// Takes back the unconfirmed messages of a remote broker, which is given by id or name.
     ReleasePeer(String),
+    /// Deletes the offline MQTT session with this client id. The count is that of its messages.
+    DeleteMqttSession(String),
+    /// Deletes the retained message of the topic with this name.
+    DeleteRetained(String),
 }
 
 /// The result of a [`Request`].

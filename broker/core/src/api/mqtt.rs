@@ -10,7 +10,7 @@
 
 use replicamq_proto::store::v1::Message;
 
-use crate::api::ids::{DeliveryId, Receipt, SubscriptionId};
+use crate::api::ids::{ConnectionId, DeliveryId, Receipt, SubscriptionId};
 
 /// The consumer of the session's own queue. Its deliveries above QoS 0 have a packet id, which is the
 /// same in every redelivery, also by another master.
@@ -144,4 +144,70 @@ pub struct Opened {
     pub is_present: bool,
     /// The packet ids whose PUBREL must be sent again, oldest first.
     pub released: Vec<u16>,
+}
+
+/// Counts for operators.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Totals {
+    /// Connected or not.
+    pub sessions: u64,
+    /// The sessions that outlive their connections.
+    pub persistent_sessions: u64,
+    /// Of all sessions.
+    pub subscriptions: u64,
+    /// One for each topic that has one.
+    pub retained_messages: u64,
+    /// Their size, as counted against the limit.
+    pub retained_bytes: u64,
+}
+
+/// A session, for operators.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SessionStatus {
+    /// Its client id.
+    pub client_id: String,
+    /// `None` while it is offline.
+    pub connection: Option<ConnectionId>,
+    /// The verified user of its last connection.
+    pub user: Option<String>,
+    /// Whether it outlives its connection.
+    pub is_persistent: bool,
+    /// When it went offline; 0 while it is connected.
+    pub left_ms: u64,
+    /// When an offline session expires.
+    pub ends_ms: Option<u64>,
+    /// The name of its queue, which it has from its first subscription on.
+    pub queue: Option<String>,
+    /// The messages in that queue, delivered or not.
+    pub messages: u64,
+    /// Their size.
+    pub bytes: u64,
+    /// The address of its will, such as `/topic/a.b`.
+    pub will_topic: Option<String>,
+    /// In the order of their creation.
+    pub subscriptions: Vec<SubscriptionStatus>,
+}
+
+/// A subscription, for operators.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SubscriptionStatus {
+    /// Its pattern and share name.
+    pub filter: Filter,
+    /// The granted QoS.
+    pub qos: u32,
+    /// The name of the queue of a shared subscription.
+    pub queue: Option<String>,
+}
+
+/// A retained message, for operators.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct RetainedStatus<'a> {
+    /// The topic name in the broker's syntax.
+    pub topic: &'a str,
+    /// The highest QoS at which it is delivered.
+    pub qos: u32,
+    /// The size of its body.
+    pub body_bytes: u64,
+    /// The message.
+    pub message: &'a Message,
 }

@@ -66,6 +66,7 @@ impl Broker {
             | Command::SetPrincipal(_)
             // A forwarded message is checked as a send, and a remote consumer when it is routed.
             | Command::Bridge(_)
+            // Sessions and their subscriptions are checked where they are found.
             | Command::Mqtt(_)
             | Command::Flush { .. } => Ok(()),
         }
@@ -92,7 +93,12 @@ impl Broker {
     }
 
     /// Checks each destination of a list. `creates`: those that do not exist would be created.
-    fn authorize_write(&self, rights: &Rights, text: &str, creates: bool) -> Result<(), Refusal> {
+    pub(super) fn authorize_write(
+        &self,
+        rights: &Rights,
+        text: &str,
+        creates: bool,
+    ) -> Result<(), Refusal> {
         if let Some(name) = Written::parse(text) {
             return authorize_temporary(rights, ClientAction::Write, name);
         }
@@ -255,14 +261,14 @@ fn is_request(text: &str) -> bool {
 }
 
 /// An advisory that quotes a message also needs the right to read that message's destination.
-fn may_read(rights: &Rights, address: Address<'_>) -> bool {
+pub(super) fn may_read(rights: &Rights, address: Address<'_>) -> bool {
     rights.has(Right::Read, address)
         && message_source(address).is_none_or(|source| rights.has(Right::Read, source))
 }
 
 /// A durable subscription collects messages while the groups of its user are unknown, so its user
 /// must be able to read everything that its wildcard can ever match.
-fn may_subscribe(rights: &Rights, address: Address<'_>, is_durable: bool) -> bool {
+pub(super) fn may_subscribe(rights: &Rights, address: Address<'_>, is_durable: bool) -> bool {
     if !address.is_wild() {
         return may_read(rights, address);
     }

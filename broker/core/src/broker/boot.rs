@@ -17,6 +17,7 @@ use crate::broker::destinations::evict::Eviction;
 use crate::broker::destinations::temporary::Temporaries;
 use crate::broker::destinations::wildcard_queue::collected_topics;
 use crate::broker::inbound::produce::Producers;
+use crate::broker::mqtt::StoredMqtt;
 use crate::broker::network::StoredNetwork;
 use crate::broker::outbound::slow::Keepers;
 use crate::broker::subscriptions::recount::Recounts;
@@ -27,8 +28,8 @@ use crate::broker::{Broker, Numbers, Places};
 use crate::compatibility::Compatibility;
 use crate::keyspace::message::Log;
 use crate::keyspace::{
-    Damage, body, branch, collection, duplicate, durable, failure, format, identity, mark, network,
-    queue, schedule, staged, topic,
+    Damage, body, branch, collection, duplicate, durable, failure, format, identity, mark, mqtt,
+    network, queue, schedule, staged, topic,
 };
 use crate::limits::Limits;
 use crate::policy::Policy;
@@ -41,6 +42,7 @@ use crate::state::connection::flow::Flow;
 use crate::state::discard::Discards;
 use crate::state::duplicate::Duplicates;
 use crate::state::entry::Memory;
+use crate::state::mqtt::Mqtt;
 use crate::state::network::Network;
 use crate::state::outbox::Outbox;
 use crate::state::queue::feed::{Cursors, Durable, Feed, Owner, Queue};
@@ -152,6 +154,7 @@ struct Records {
     bodies: Bodies,
     staged: BTreeMap<u64, staged::Record>,
     network: StoredNetwork,
+    mqtt: StoredMqtt,
 }
 
 /// By their feeds and sequences.
@@ -200,6 +203,9 @@ impl Records {
                 | network::TRANSFER_KIND
                 | network::ACCEPTED_KIND,
             ) => self.network.add(key, value)?,
+            Some(mqtt::SESSION_KIND | mqtt::PART_KIND | mqtt::RETAINED_KIND) => {
+                self.mqtt.add(key, &value)?;
+            }
             _ => return Err(Damage::Key),
         }
         Ok(())
@@ -246,6 +252,7 @@ impl Broker {
             temporaries: Temporaries::new(),
             advisories: Advisories::default(),
             network: Network::default(),
+            mqtt: Mqtt::default(),
             shared_by_name: BTreeMap::new(),
             numbers: free_numbers(&records),
             listeners: Listeners::default(),
@@ -300,6 +307,8 @@ impl Broker {
             let topic = topics.get(&record.topic).copied();
             self.restore_durable((number, record), (topic, &collections), marks)?;
         }
+        self.restore_mqtt(records.mqtt)
+            .map_err(|key| damaged(&key, &Damage::Value))?;
         self.restore_branches(records.branches, records.staged)?;
         self.restore_failures(records.failures);
         self.restore_network(records.network);
@@ -392,7 +401,11 @@ impl Broker {
     pub(super) fn add_queue(&mut self, number: u32, record: queue::Record) -> Key<Feed> {
         self.flow.stored_bytes += record.bytes;
         let name: Arc<str> = record.name.as_str().into();
-        let policy = self.policy(DestinationKind::Queue, &record.name);
+        let mut policy = self.policy(DestinationKind::Queue, &record.name);
+        if record.is_mqtt {
+            policy = policy.for_mqtt_queue();
+            self.mqtt.queues += 1;
+        }
         let cursors = Cursors {
             from: record.head,
             next: record.next_sequence,

@@ -37,6 +37,7 @@ impl Broker {
         self.apply_policies();
         let connections: Vec<_> = self.clients.by_id.values().copied().collect();
         self.recheck(&connections, effects);
+        self.recheck_offline_sessions();
         // A limit may have been raised.
         for ((place, _), _) in self.flow.waiting().collect::<Vec<_>>() {
             self.flow.free(place);
@@ -83,6 +84,9 @@ impl Broker {
         };
         let mut policy = self.limits.policies.of(self.address(target));
         let feed = &mut self.feeds[key];
+        if feed.is_mqtt() {
+            policy = policy.for_mqtt_queue();
+        }
         if policy.prioritized != feed.policy.prioritized {
             // The consumers' views and the message groups are built for one order.
             policy = Arc::new(Policy {

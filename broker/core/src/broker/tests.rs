@@ -34,6 +34,7 @@ mod inspect;
 mod jms_clients;
 mod kept;
 mod model;
+mod mqtt;
 mod name_syntax;
 mod network;
 mod operate;

@@ -41,6 +41,9 @@ pub(crate) struct Record {
     /// that knows nothing of this leaves it out.
     #[prost(message, repeated, tag = "9")]
     pub(crate) levels: Vec<Level>,
+    /// It belongs to an MQTT session or shared subscription. Format 6.
+    #[prost(bool, tag = "10")]
+    pub(crate) is_mqtt: bool,
 }
 
 /// Where the persistent messages of one priority are, so that nobody has to look for them.
@@ -169,7 +172,7 @@ mod tests {
         fn round_trip(queue: u32, name in ".*", head: u32, live: u32, depth: u32, bytes: u32, is_paused: bool) {
             let next_sequence = u64::from(head) + u64::from(live);
             let (head, depth) = (u64::from(head), u64::from(depth));
-            let record = Record {
+            let record = Record { is_mqtt: is_paused,
                 name,
                 next_sequence,
                 head,

@@ -16,6 +16,7 @@ use crate::state::connection::flow::Waiting;
 use crate::state::connection::origin::Origin;
 use crate::state::connection::pending::Pending;
 use crate::state::entry::{Entry, Memory};
+use crate::state::mqtt::Session;
 use crate::state::network::stream::Stream;
 use crate::state::queue::feed::{Feed, Lane};
 use crate::state::topic::Topic;
@@ -52,6 +53,8 @@ pub(crate) struct Connection {
     /// `None` if no permission rules restrict it.
     pub(crate) rights: Option<Arc<Rights>>,
     pub(crate) origin: Origin,
+    /// Its session, if it is an MQTT connection that has opened one.
+    pub(crate) mqtt: Option<Key<Session>>,
     pub(crate) connected_ms: u64,
     pub(crate) subscriptions: BTreeMap<SubscriptionId, Key<Subscription>>,
     pub(crate) transactions: BTreeMap<TransactionId, Key<Transaction>>,
@@ -354,6 +357,7 @@ impl Clients {
             peer,
             rights: None,
             origin,
+            mqtt: None,
             connected_ms: 0,
             subscriptions: BTreeMap::new(),
             transactions: BTreeMap::new(),

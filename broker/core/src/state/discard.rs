@@ -49,6 +49,7 @@ reasons! {
     QueueDeleted "queue_deleted" true "the queue was deleted";
     DurableDeleted "durable_deleted" true "the durable subscription was deleted or replaced";
     ScheduleRemoved "schedule_removed" true "removed from the schedule by a client";
+    SessionEnded "session_ended" true "its MQTT session or shared subscription ended";
 }
 
 /// The messages that one broker has discarded for one reason.

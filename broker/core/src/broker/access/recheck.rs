@@ -32,6 +32,10 @@ impl Broker {
             connection.rights = self.limits.permissions.rights_of(principal);
             connection.last_target = None;
             let (id, rights) = (connection.id, connection.rights.clone());
+            if connection.mqtt.is_some() {
+                self.recheck_session(key, effects);
+                continue;
+            }
             for (subscription, head) in connection.subscriptions.clone() {
                 let revoked = rights.as_ref().and_then(|own| self.revocation(own, head));
                 let Some(denial) = revoked else {

@@ -88,6 +88,13 @@ impl Broker {
             Request::Create(destination) => self.create_destination(&destination)?,
             Request::Delete(destination) => self.delete_destination(&destination)?,
             Request::Close(connection) => self.close_connection(connection, effects)?,
+            Request::DeleteMqttSession(client_id) => self.delete_session(&client_id, effects)?,
+            Request::DeleteRetained(topic) if self.delete_retained(&topic) => 1,
+            Request::DeleteRetained(topic) => {
+                return Err(Failure::NotFound(format!(
+                    "a retained message of {topic:?}"
+                )));
+            }
             Request::CreateDurable {
                 client_id,
                 name,

@@ -184,7 +184,7 @@ impl Broker {
             bytes: topic.record.bytes,
             waiting: 0,
             is_paused: false,
-            consumers: count(topic.subscribers.len() + listening),
+            consumers: count(topic.subscribers.len() + listening + self.mqtt_subscribers(name)),
             enqueued: topic.enqueued,
             dequeued: topic.dequeued + feeds().map(|feed| feed.dequeued).sum::<u64>(),
             dropped: topic.dropped,

@@ -90,7 +90,12 @@ impl Broker {
         if dry_run {
             return Ok(depth);
         }
-        self.count_discards(DiscardReason::QueueDeleted, depth, Target::Queue(key));
+        let reason = if feed.is_mqtt() {
+            DiscardReason::SessionEnded
+        } else {
+            DiscardReason::QueueDeleted
+        };
+        self.count_discards(reason, depth, Target::Queue(key));
         // What waits for them is in the queue again, and goes with it.
         self.end_forwarding(Target::Queue(key));
         self.dismiss_members(key);

@@ -27,6 +27,12 @@ impl Broker {
 
     pub(in crate::broker) fn queue(&mut self, name: &str) -> Result<Key<Feed>, Refusal> {
         if let Some(key) = self.queues_by_name.get(name) {
+            if self.feeds[key].is_mqtt() {
+                return Err(Refusal::WrongKind {
+                    address: format!("/queue/{name}"),
+                    reason: "it belongs to an MQTT session; use the topics that the session subscribes to",
+                });
+            }
             self.feeds[key].rest.end();
             self.spare(Target::Queue(key))?;
             return Ok(key);

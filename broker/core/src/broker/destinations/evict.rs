@@ -36,7 +36,7 @@ impl Broker {
     }
 
     fn destination_count(&self) -> usize {
-        self.queues_by_name.len() + self.topics_by_name.len()
+        self.queues_by_name.len() - self.mqtt.queues + self.topics_by_name.len()
     }
 
     fn select_victims(&mut self, more: usize) -> Result<(), Refusal> {
@@ -62,6 +62,9 @@ impl Broker {
     }
 
     fn next_queue_victim(&mut self) -> Option<Target> {
+        if self.queues_by_name.len() == self.mqtt.queues {
+            return None;
+        }
         let mut next = self.eviction.next_queue;
         let found = (self.feeds.look_on(&mut next, usize::MAX))
             .map(|(key, _)| Target::Queue(key))
@@ -87,7 +90,7 @@ impl Broker {
 
     /// Whether `forget_after` would delete the destination, and a client can create it again.
     fn is_evictable(&self, target: Target) -> bool {
-        if self.is_temporary(target) || !self.is_unused(target) {
+        if self.is_temporary(target) || self.is_mqtt_queue(target) || !self.is_unused(target) {
             return false;
         }
         let policy = self.policy_of(target);

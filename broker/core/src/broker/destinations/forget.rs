@@ -29,6 +29,7 @@ impl Broker {
         let feeds = self.feeds.look_on(&mut self.unused_next.feeds, LOOKS_MAX);
         for key in feeds.map(|(key, _)| key).collect::<Vec<Key<Feed>>>() {
             match self.feeds[key].owner {
+                Owner::Queue(_) if self.feeds[key].is_mqtt() => self.delete_if_abandoned(key),
                 Owner::Queue(_) => self.forget_unused_queue(key),
                 Owner::Durable(_) => self.forget_unused_durable(key, effects),
                 Owner::Shared(_) => {}
@@ -148,6 +149,7 @@ impl Broker {
             unreachable!("durable subscriptions have a map of their own")
         };
         self.drains.extend(feed.drains);
+        self.mqtt.queues -= usize::from(owner.record.is_mqtt);
         let name = owner.record.name.as_str();
         self.queues_by_name.remove(name);
         if let Some(topics) = collected_topics(name) {

@@ -127,6 +127,7 @@ impl Broker {
         Some(Route {
             target: temporary.target,
             others: Vec::new(),
+            sessions: Vec::new(),
             temporary: Some(temporary.address.clone()),
         })
     }

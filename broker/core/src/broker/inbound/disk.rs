@@ -37,9 +37,9 @@ impl Broker {
         }
         self.full_on(route, &send.message).or_else(|| {
             let place = place?;
-            let mut targets = std::iter::once(&route.target).chain(&route.others);
-            let target = targets.find(|target| self.goes_to_disk(**target, &send.message))?;
-            Some((*target, place))
+            let mut targets = route.awaited();
+            let target = targets.find(|target| self.goes_to_disk(*target, &send.message))?;
+            Some((target, place))
         })
     }
 

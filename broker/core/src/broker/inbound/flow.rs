@@ -173,9 +173,7 @@ impl Broker {
         route: &Route,
         message: &Message,
     ) -> Option<(Target, Place)> {
-        let mut targets = [route.target]
-            .into_iter()
-            .chain(route.others.iter().copied());
+        let mut targets = route.awaited();
         targets.find_map(|target| Some((target, self.full(target, message)?)))
     }
 

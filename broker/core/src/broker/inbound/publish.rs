@@ -84,9 +84,10 @@ impl Broker {
     pub(in crate::broker) fn publish_to(
         &mut self,
         from: Option<Key<Connection>>,
-        copy: Copied,
+        mut copy: Copied,
         effects: &mut Vec<Effect>,
     ) -> Safe {
+        self.number_copy(&mut copy);
         let Copied {
             target,
             message,
@@ -109,7 +110,8 @@ impl Broker {
             }
             Target::Queue(feed) => self.spill(feed, message, encoded_bytes),
             Target::Topic(topic) => {
-                self.publish_to_topic(topic, from, (message, encoded_bytes), effects)
+                let safe = self.retain_message(topic, &message);
+                safe.max(self.publish_to_topic(topic, from, (message, encoded_bytes), effects))
             }
         }
     }

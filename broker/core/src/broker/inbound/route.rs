@@ -8,6 +8,7 @@ use crate::api::address::{Address, DestinationKind};
 use crate::api::refusal::Refusal;
 use crate::broker::Broker;
 use crate::broker::destinations::temporary;
+use crate::broker::mqtt::SessionCopy;
 use crate::broker::outbound::dead_letter::ORIGIN;
 use crate::policy::virtual_topic;
 use crate::state::connection::{Connection, Source};
@@ -22,6 +23,8 @@ pub(in crate::broker) struct Route {
     pub(in crate::broker) target: Target,
     /// Each gets a copy.
     pub(in crate::broker) others: Vec<Target>,
+    /// The MQTT queues that get one too, once `route_to_sessions` has run.
+    pub(in crate::broker) sessions: Vec<SessionCopy>,
     /// The address by which the owner of a temporary destination knows it.
     pub(in crate::broker) temporary: Option<String>,
 }
@@ -31,8 +34,20 @@ impl Route {
         Self {
             target,
             others,
+            sessions: Vec::new(),
             temporary: None,
         }
+    }
+
+    pub(in crate::broker) fn copies(&self) -> usize {
+        1 + self.others.len() + self.sessions.len()
+    }
+
+    /// The destinations whose limits make the producer wait.
+    pub(in crate::broker) fn awaited(&self) -> impl Iterator<Item = Target> {
+        let sessions = self.sessions.iter().filter_map(SessionCopy::awaited);
+        let named = std::iter::once(self.target).chain(self.others.iter().copied());
+        named.chain(sessions)
     }
 }
 
@@ -141,7 +156,10 @@ impl Broker {
             message.expires_ms = self.expiry(target, message.expires_ms);
             Copied::new(target, message)
         };
-        let copies = route.others.into_iter().map(copy).collect();
+        let is_direct = route.others.is_empty() && !is_list(&message.destination);
+        let sessions = route.sessions.into_iter();
+        let sessions = sessions.map(|copy| self.copy_for_session(copy, &message, is_direct));
+        let copies = route.others.into_iter().map(copy).chain(sessions).collect();
         if is_list(&message.destination) {
             self.readdress(&mut message, route.target);
         }

@@ -316,12 +316,13 @@ impl Broker {
         &mut self,
         mut message: Message,
     ) -> Result<Option<Prepared>, Refusal> {
-        let Some(route) = self.find_route(&message.destination)? else {
+        let Some(mut route) = self.find_route(&message.destination)? else {
             return Ok(None);
         };
+        self.route_to_sessions(&mut route, &message, None);
         self.complete(&mut message);
         self.outbox.encoder.bodies.pin(&mut message);
-        self.share_body(&mut message, 1 + route.others.len());
+        self.share_body(&mut message, route.copies());
         let prepared = self.spread(route, message);
         self.check_size(&prepared)?;
         Ok(Some(prepared))

@@ -38,25 +38,38 @@ impl Broker {
         if let Some(answered) = self.answer_statistics(&send.message, effects) {
             return answered;
         }
+        let packet = self.packet_of(connection, &send.message);
+        if packet.is_some_and(|packet| self.has_packet(packet)) {
+            self.count_discard(DiscardReason::Duplicate, &send.message);
+            return Ok(self.outbox.everything());
+        }
+        self.check_retained(&send.message)?;
         let transaction = send.transaction;
         let Some(mut route) = self.route(connection, &send.message.destination)? else {
             let safe = gone(&send.message)?;
             self.count_discard(DiscardReason::TemporaryGone, &send.message);
-            return Ok(safe);
+            return Ok(packet.map_or(safe, |packet| self.record_packet(packet)));
         };
         self.skip_bridged_copies(connection, &mut route);
+        let session = self.clients.connections[connection].mqtt;
+        self.route_to_sessions(&mut route, &send.message, session);
         if transaction.is_none()
             && let Some(full) = self.full_for_send(&route, &send)
             && !self.is_repetition(&send)
         {
             return self.wait(connection, Command::Send(send), full, effects);
         }
-        let prepared = self.prepare(connection, route, send)?;
+        if let Some(fields) = &mut send.message.mqtt {
+            fields.packet_id = 0;
+        }
+        let mut prepared = self.prepare(connection, route, send)?;
         if let Some(transaction) = transaction {
+            self.name_queues(&mut prepared.copies);
             return self.buffer(connection, transaction, prepared);
         }
         self.check_planned(std::slice::from_ref(&prepared))?;
-        Ok(self.publish(prepared, effects))
+        let safe = self.publish(prepared, effects);
+        Ok(packet.map_or(safe, |packet| safe.max(self.record_packet(packet))))
     }
 
     fn prepare(
@@ -78,7 +91,7 @@ impl Broker {
         if let Some(origin) = origin {
             origin.clone_into(&mut message.client_id);
         }
-        self.share_body(&mut message, 1 + route.others.len());
+        self.share_body(&mut message, route.copies());
         let plan = match send.schedule {
             Some(schedule) => self.plan(schedule, message.encoded_len())?,
             None => None,

@@ -14,6 +14,7 @@ use crate::broker::Broker;
 use crate::broker::access::{denied, url};
 use crate::policy::permission::{Right, Rights};
 use crate::state::connection::{Connection, Source, Subscription};
+use crate::state::mqtt::Member;
 use crate::state::network::destination::Destination;
 use crate::state::network::{Announcement, Link};
 use crate::state::outbox::Safe;
@@ -67,15 +68,23 @@ impl Broker {
         let remote = self.network.demands.all_best();
         let remote = remote.filter(|demand| demand.wants_messages());
         let relayed = remote.map(|demand| demand.relayed.clone());
+        let sessions = self.mqtt.sessions.iter().flat_map(|(key, session)| {
+            let numbers = session.subscriptions.keys();
+            numbers.map(move |number| self.mqtt_demand((key, *number)))
+        });
+        let durables = durables.chain(sessions.map(|(id, topic)| local(id, topic)));
         (temporaries.chain(consumers).chain(durables).chain(relayed)).collect()
     }
 
-    /// `None` for a browser, for the consumer of a durable subscription, and for a bridge's own.
+    /// `None` for a browser, for the consumer of a durable subscription or MQTT queue, and for a bridge's own.
     fn consumer_demand(&self, key: Key<Subscription>) -> Option<Demand> {
         let subscription = self.clients.subscriptions.get(key)?;
         let is_durable = |feed| matches!(self.feeds[feed].owner, Owner::Durable(_));
         if subscription.stream.is_some()
             || subscription.collection().is_some()
+            || self.clients.connections[subscription.connection]
+                .mqtt
+                .is_some()
             || matches!(subscription.source, Source::Browse(_))
             || matches!(subscription.source, Source::Feed(feed) if is_durable(feed))
         {
@@ -163,6 +172,20 @@ impl Broker {
                     self.announce(demand);
                 }
             }
+        }
+    }
+
+    pub(in crate::broker) fn announce_mqtt(&mut self, member: Member) {
+        if self.network.is_watched() {
+            let (id, topic) = self.mqtt_demand(member);
+            self.announce(local(id, topic));
+        }
+    }
+
+    /// Called before the subscription is removed.
+    pub(in crate::broker) fn retract_mqtt(&mut self, member: Member) {
+        if self.network.is_watched() {
+            self.retract(self.mqtt_demand(member).0);
         }
     }
 

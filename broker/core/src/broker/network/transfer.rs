@@ -43,12 +43,13 @@ impl Broker {
     pub(in crate::broker) fn pass_delivery(
         &mut self,
         to: Key<Subscription>,
-        delivery: Delivery,
+        mut delivery: Delivery,
         effects: &mut Vec<Effect>,
     ) {
         if self.clients.subscriptions[to].stream.is_some() {
             self.network.arrived.push_back((to, delivery.delivery));
         } else {
+            self.adapt_delivery(to, &mut delivery);
             effects.push(Effect::Deliver(delivery));
         }
     }

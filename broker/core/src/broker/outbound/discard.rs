@@ -4,6 +4,7 @@ use replicamq_proto::store::v1::Message;
 
 use crate::api::command::Command;
 use crate::broker::Broker;
+use crate::broker::mqtt::is_retained;
 use crate::state::connection::{Source, Subscription};
 use crate::state::discard::{DiscardReason, Discarded};
 use crate::state::transaction::{Prepared, Target};
@@ -56,7 +57,9 @@ impl Broker {
                     && (topic.policy.recovery_messages, topic.policy.recovery_ms) == (0, 0)
             }),
         };
-        if prepared.targets().all(|(target, _)| is_unheard(target)) {
+        if prepared.targets().all(|(target, _)| is_unheard(target))
+            && !is_retained(&prepared.message)
+        {
             self.count_discard(DiscardReason::NoSubscriber, &prepared.message);
         }
     }

@@ -90,7 +90,9 @@ impl Broker {
             Next::Expired => {
                 let entry = self.feeds[key].take(lane, &mut self.memory);
                 let entry = entry.expect("an expired message was ready");
-                if entry.is_expired(self.now_ms) {
+                if entry.is_expired(self.now_ms)
+                    || self.feeds[key].expired_unsent(&entry, self.now_ms)
+                {
                     self.expire(key, &entry);
                 } else {
                     self.count_discard(DiscardReason::Failover, &entry.message);
@@ -295,7 +297,8 @@ impl Broker {
         };
         let sequence = entry.sequence;
         let is_stored = entry.held == Held::Stored;
-        if entry.is_expired(self.now_ms) || feed.is_lost(sequence, &entry.message) {
+        let is_over = entry.is_expired(self.now_ms) || feed.expired_unsent(entry, self.now_ms);
+        if is_over || feed.is_lost(sequence, &entry.message) {
             // What is only in memory may leave a dead letter.
             let is_buried = entry.held == Held::Volatile && matches!(feed.owner, Owner::Queue(_));
             let is_for_batch = is_stored || is_buried;

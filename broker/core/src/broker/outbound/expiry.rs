@@ -24,6 +24,7 @@ impl Broker {
         self.note_listened();
         self.release_on(effects);
         self.collect_bodies();
+        self.mqtt_tick(effects);
         self.evict_destinations();
         self.continue_recount(effects);
         self.network_tick(effects);

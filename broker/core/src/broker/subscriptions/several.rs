@@ -175,6 +175,7 @@ impl Broker {
             DestinationKind::Queue => {
                 let queues = matching(&self.queues_by_name, pattern).into_iter();
                 let name = |queue: &Key<Feed>| self.address(Target::Queue(*queue)).name;
+                let queues = queues.filter(|queue| !self.feeds[*queue].is_mqtt());
                 named
                     .queues
                     .extend(queues.filter(|queue| !is_wild(name(queue))));

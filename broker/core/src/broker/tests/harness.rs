@@ -80,6 +80,7 @@ pub(super) struct Harness {
     pub(super) notes: Vec<Note>,
     pub(super) bridged: VecDeque<(ConnectionId, crate::network::BridgeEvent)>,
     pub(super) audits: Vec<crate::AuditEvent>,
+    pub(super) opened: Option<crate::mqtt::Opened>,
     pub(super) batches: u64,
     pub(super) now_ms: u64,
     epoch: u64,
@@ -110,6 +111,7 @@ impl Harness {
             notes: Vec::new(),
             bridged: VecDeque::new(),
             audits: Vec::new(),
+            opened: None,
             batches: 0,
             now_ms: 1_000,
             epoch: 1,
@@ -361,7 +363,7 @@ impl Harness {
                 Effect::Replaced { connection } => self.replaced.push(connection),
                 Effect::Note(Note::Audit(event)) => self.audits.push(*event),
                 Effect::Note(note) => self.notes.push(note),
-                Effect::MqttOpened { .. } => {}
+                Effect::MqttOpened { opened, .. } => self.opened = Some(*opened),
                 Effect::Bridge { connection, event } => {
                     self.bridged.push_back((connection, *event));
                 }

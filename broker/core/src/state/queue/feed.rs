@@ -565,6 +565,19 @@ impl Feed {
         !message.persistent && sequence < self.backlog.recovered_below
     }
 
+    /// Whether a QoS 2 copy has expired and no master can have sent it.
+    pub(crate) fn expired_unsent(&self, entry: &Entry, now_ms: u64) -> bool {
+        let fields = entry.message.mqtt.as_ref();
+        fields.is_some_and(|fields| (1..=now_ms).contains(&fields.expires_ms))
+            && entry.deliveries == 0
+            && entry.sequence >= self.backlog.recovered_below
+    }
+
+    /// Whether it is the queue of an MQTT session or shared subscription.
+    pub(crate) fn is_mqtt(&self) -> bool {
+        matches!(&self.owner, Owner::Queue(queue) if queue.record.is_mqtt)
+    }
+
     /// Whether an operator lets its consumers have nothing.
     pub(crate) fn is_paused(&self) -> bool {
         match &self.owner {

@@ -98,6 +98,7 @@ impl Broker {
                 .keys()
                 .copied()
                 .map(Target::Queue)
+                .filter(|queue| !self.is_mqtt_queue(*queue))
                 .collect(),
             "Topic" => self
                 .topics_by_name

@@ -8,6 +8,10 @@ use crate::state::entry::cost;
 
 /// Behind which of a connection's lines a command waits.
 pub(super) fn line(connection: &Connection, command: &Command) -> Option<usize> {
+    if connection.mqtt.is_some() {
+        // Its publications stay in order across topics.
+        return sends_to(command).and(connection.waiting.first()).map(|_| 0);
+    }
     if connection.name.is_some() {
         // That of a JMS client.
         let destination = sends_to(command)?;

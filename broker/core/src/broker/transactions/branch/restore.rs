@@ -119,6 +119,9 @@ impl Broker {
 
     /// It was there when the branch was prepared, and perhaps empty.
     fn restore_target(&mut self, message: &Message) -> Result<Target, Damage> {
+        if let Some(fields) = message.mqtt.as_ref().filter(|it| !it.queue.is_empty()) {
+            return Ok(Target::Queue(self.mqtt_queue(&fields.queue)));
+        }
         // A scheduled one may name several: all of them are looked up when it is due.
         let addresses = Address::parse_all(&message.destination, usize::MAX);
         let addresses = addresses.map_err(|_| Damage::Value)?;

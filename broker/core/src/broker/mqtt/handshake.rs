@@ -1,0 +1,86 @@
+//! The packet ids of QoS 2. Each is stored in the batch that stores or deletes its message.
+
+use replicamq_proto::store::v1::Message;
+
+use crate::api::command::{Acknowledge, Disposition};
+use crate::api::effect::Effect;
+use crate::api::ids::DeliveryId;
+use crate::api::mqtt::SESSION_QUEUE;
+use crate::api::refusal::Refusal;
+use crate::broker::Broker;
+use crate::keyspace::mqtt::Part;
+use crate::state::connection::Connection;
+use crate::state::mqtt::Session;
+use crate::state::outbox::Safe;
+use crate::util::slab::Key;
+
+/// The session and packet id of a QoS 2 publication.
+pub(in crate::broker) type Packet = (Key<Session>, u16);
+
+impl Broker {
+    pub(in crate::broker) fn packet_of(
+        &self,
+        connection: Key<Connection>,
+        message: &Message,
+    ) -> Option<Packet> {
+        let fields = message.mqtt.as_ref().filter(|fields| fields.qos == 2)?;
+        let session = self.clients.connections[connection].mqtt?;
+        Some((session, fields.packet_id.try_into().ok()?))
+    }
+
+    pub(in crate::broker) fn has_packet(&self, (session, id): Packet) -> bool {
+        self.mqtt.sessions[session].received.contains(&id)
+    }
+
+    pub(in crate::broker) fn record_packet(&mut self, (session, id): Packet) -> Safe {
+        self.mqtt.sessions[session].received.insert(id);
+        self.put_part(session, Part::Received(id), Some(&[]))
+    }
+
+    pub(super) fn release_packet(&mut self, key: Key<Session>, id: u16) -> Result<Safe, Refusal> {
+        let session = &mut self.mqtt.sessions[key];
+        // A deletion by an earlier connection is committed: this one's `Open` waited for it.
+        if !session.received.remove(&id) {
+            return Err(Refusal::DeliveryUnknown);
+        }
+        Ok(self.put_part(key, Part::Received(id), None))
+    }
+
+    pub(super) fn delivery_received(
+        &mut self,
+        connection: Key<Connection>,
+        (delivery, id): (DeliveryId, u16),
+        effects: &mut Vec<Effect>,
+    ) -> Result<Safe, Refusal> {
+        let key = self.clients.connections[connection].mqtt;
+        let key = key.ok_or(Refusal::NotConnected)?;
+        let acknowledge = Acknowledge::plain(SESSION_QUEUE, delivery, Disposition::Accepted);
+        let safe = self.acknowledge(connection, &acknowledge, effects)?;
+        let session = &mut self.mqtt.sessions[key];
+        session.last_released += 1;
+        session.released.insert(id, session.last_released);
+        let position = session.last_released.to_be_bytes();
+        Ok(safe.max(self.put_part(key, Part::Released(id), Some(&position))))
+    }
+
+    pub(super) fn complete_packet(&mut self, key: Key<Session>, id: u16) -> Safe {
+        if self.mqtt.sessions[key].released.remove(&id).is_none() {
+            return self.outbox.everything();
+        }
+        self.put_part(key, Part::Released(id), None)
+    }
+
+    /// Writes or, without a value, deletes a record of a session, if the session is persistent.
+    pub(super) fn put_part(&mut self, key: Key<Session>, part: Part, value: Option<&[u8]>) -> Safe {
+        let session = &self.mqtt.sessions[key];
+        if !session.record.is_persistent {
+            return Safe::Now;
+        }
+        let key = part.key(session.number);
+        match value {
+            Some(value) => self.outbox.encoder.put(&key, value),
+            None => self.outbox.encoder.delete(&key),
+        }
+        self.outbox.this_batch()
+    }
+}

@@ -1,0 +1,113 @@
+//! Shows sessions and retained messages to operators, and deletes sessions for them.
+
+use std::ops::Bound::{Excluded, Unbounded};
+
+use super::route::{hides, qos_of};
+use crate::api::address::ADVISORIES;
+use crate::api::admin::Failure;
+use crate::api::effect::Effect;
+use crate::api::mqtt::{RetainedStatus, SessionStatus, SubscriptionStatus, Totals};
+use crate::broker::Broker;
+use crate::state::body::external_bytes;
+use crate::state::mqtt::Session;
+use crate::state::transaction::Target;
+
+impl Broker {
+    /// The numbers of sessions, subscriptions and retained messages.
+    #[doc(hidden)]
+    pub fn mqtt_totals(&self) -> Totals {
+        let mqtt = &self.mqtt;
+        Totals {
+            sessions: mqtt.sessions.len() as u64,
+            persistent_sessions: mqtt.persistent_sessions as u64,
+            subscriptions: mqtt.subscriptions as u64,
+            retained_messages: mqtt.retained.by_topic.len() as u64,
+            retained_bytes: mqtt.retained.bytes as u64,
+        }
+    }
+
+    /// The sessions in the order of their client ids, after `last`.
+    #[doc(hidden)]
+    pub fn mqtt_sessions(&self, last: Option<&str>) -> impl Iterator<Item = SessionStatus> {
+        let range = (last.map_or(Unbounded, Excluded), Unbounded);
+        let keys = self.mqtt.by_client_id.range::<str, _>(range);
+        keys.map(|(_, key)| self.session_status(&self.mqtt.sessions[*key]))
+    }
+
+    fn session_status(&self, session: &Session) -> SessionStatus {
+        let record = &session.record;
+        let queue = session.queue.map(|queue| &self.feeds[queue]);
+        let subscriptions = session.subscriptions.values().map(|one| {
+            let queue = one.group.map(|group| self.mqtt.groups[group].queue);
+            SubscriptionStatus {
+                filter: one.record.filter(),
+                qos: one.record.qos,
+                queue: queue.map(|queue| self.address(Target::Queue(queue)).name.to_owned()),
+            }
+        });
+        SessionStatus {
+            client_id: record.client_id.clone(),
+            connection: (session.connection).map(|key| self.clients.connections[key].id),
+            user: record.user.as_ref().map(|user| user.name.clone()),
+            is_persistent: record.is_persistent,
+            left_ms: record.left_ms,
+            ends_ms: session.ends_ms(),
+            queue: queue.map(|_| record.queue.clone()),
+            messages: queue.map_or(0, |queue| queue.depth()),
+            bytes: queue.map_or(0, |queue| queue.bytes()),
+            will_topic: (session.will.as_ref()).map(|will| will.message.destination.clone()),
+            subscriptions: subscriptions.collect(),
+        }
+    }
+
+    /// The retained messages in the order of their topic names, after `last`.
+    #[doc(hidden)]
+    pub fn retained_messages(
+        &self,
+        last: Option<&str>,
+    ) -> impl Iterator<Item = RetainedStatus<'_>> {
+        let range = (last.map_or(Unbounded, Excluded), Unbounded);
+        let retained = self.mqtt.retained.by_topic.range::<str, _>(range);
+        retained.map(|(topic, (message, _))| RetainedStatus {
+            topic,
+            qos: qos_of(message),
+            body_bytes: (message.body.len() + external_bytes(message)) as u64,
+            message,
+        })
+    }
+
+    /// The MQTT subscriptions of connected clients that match a topic.
+    pub(in crate::broker) fn mqtt_subscribers(&self, topic: &str) -> usize {
+        let mqtt = &self.mqtt;
+        if topic.starts_with(ADVISORIES) {
+            return 0;
+        }
+        let groups = mqtt.group_index.find(topic).into_iter();
+        let shared = groups.flat_map(|group| mqtt.groups[group].members.iter().copied());
+        let members = mqtt.index.find(topic).into_iter().chain(shared);
+        members
+            .filter(|member| mqtt.sessions[member.0].connection.is_some())
+            .filter(|member| !hides(&mqtt.subscription(*member).record.pattern, topic))
+            .count()
+    }
+
+    /// Deletes an offline session, and returns the number of messages in its queue.
+    pub(in crate::broker) fn delete_session(
+        &mut self,
+        client_id: &str,
+        effects: &mut Vec<Effect>,
+    ) -> Result<u64, Failure> {
+        let name = format!("MQTT session {client_id:?}");
+        let Some(key) = self.mqtt.by_client_id.get(client_id).copied() else {
+            return Err(Failure::NotFound(name));
+        };
+        let session = &self.mqtt.sessions[key];
+        if session.connection.is_some() {
+            let text = format!("{name} is connected: close its connection first");
+            return Err(Failure::Conflict(text));
+        }
+        let messages = session.queue.map_or(0, |queue| self.feeds[queue].depth());
+        self.end_session(key, effects);
+        Ok(messages)
+    }
+}

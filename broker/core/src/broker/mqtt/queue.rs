@@ -1,0 +1,235 @@
+//! The queues of sessions and shared subscriptions, and their consumers.
+//!
+//! They are ordinary queues to operators, but no client can name them, and no wildcard or bridge sees them.
+
+use std::sync::Arc;
+
+use prost::Message as _;
+use replicamq_proto::store::v1::Message;
+
+use super::subscribe::may_share;
+use crate::api::command::{Credit, Disposition, Subscribe};
+use crate::api::effect::{Delivery, Effect};
+use crate::api::ids::{DeliveryId, SubscriptionId};
+use crate::api::mqtt::{PACKET_ID_MAX, SESSION_QUEUE};
+use crate::api::refusal::Refusal;
+use crate::broker::Broker;
+use crate::keyspace::queue;
+use crate::state::connection::{Connection, NewSubscription, Source, Subscription};
+use crate::state::mqtt::{Member, Session};
+use crate::state::outbox::Safe;
+use crate::state::queue::feed::Feed;
+use crate::state::transaction::{Copied, Target};
+use crate::util::slab::Key;
+
+/// The characters of a client id or share name that the name of its queue shows.
+const LABEL_CHARACTERS_MAX: usize = 100;
+
+impl Broker {
+    /// Creates the queue of a session or group, which holds it. The name is never used again, so a prepared
+    /// transaction cannot deliver to a later session of the same client.
+    pub(super) fn new_mqtt_queue(&mut self, kind: &str, owner: &str) -> (Key<Feed>, String) {
+        let is_plain = |character: &char| character.is_alphanumeric() || *character == '-';
+        let label = owner.chars().take(LABEL_CHARACTERS_MAX);
+        let label: String = label
+            .map(|character| Some(character).filter(is_plain).unwrap_or('_'))
+            .collect();
+        let name = loop {
+            self.mqtt.next_queue += 1;
+            let (epoch, number) = (self.epoch, self.mqtt.next_queue);
+            let name = format!("ActiveMQ.MQTT.{kind}.{label}.{epoch}-{number}");
+            if self.queues_by_name.get(&name).is_none() {
+                break name;
+            }
+        };
+        let key = self.mqtt_queue(&name);
+        self.hold_on(Target::Queue(key));
+        (key, name)
+    }
+
+    /// Finds or creates a queue by its stored name. One that never had a stored message has no record.
+    pub(in crate::broker) fn mqtt_queue(&mut self, name: &str) -> Key<Feed> {
+        if let Some(key) = self.queues_by_name.get(name) {
+            return key;
+        }
+        let number = self.numbers.queue;
+        self.numbers.queue += 1;
+        let record = queue::Record {
+            name: name.to_owned(),
+            sized_from: Some(0),
+            is_mqtt: true,
+            ..queue::Record::default()
+        };
+        self.add_queue(number, record)
+    }
+
+    pub(in crate::broker) fn is_mqtt_queue(&self, target: Target) -> bool {
+        matches!(target, Target::Queue(key) if self.feeds.get(key).is_some_and(Feed::is_mqtt))
+    }
+
+    pub(super) fn release_mqtt_queue(&mut self, key: Key<Feed>) {
+        self.let_go(Target::Queue(key));
+        self.delete_if_abandoned(key);
+    }
+
+    /// Deletes an MQTT queue once neither its owner nor a transaction holds it.
+    pub(in crate::broker) fn delete_if_abandoned(&mut self, key: Key<Feed>) {
+        // If it is in use, the search for unused destinations tries again.
+        drop(self.delete_queue(key, false));
+    }
+
+    /// Completes a copy that is about to enter an MQTT queue.
+    pub(in crate::broker) fn number_copy(&self, copy: &mut Copied) {
+        let (Target::Queue(key), Some(fields)) = (copy.target, &mut copy.message.mqtt) else {
+            return;
+        };
+        if fields.packet_id != 0 {
+            let offset = self.feeds[key].next % u64::from(PACKET_ID_MAX);
+            fields.packet_id = u32::try_from(offset).expect("it is below a u16") + 1;
+        }
+        if !std::mem::take(&mut fields.queue).is_empty() {
+            copy.encoded_bytes = copy.message.encoded_len();
+        }
+    }
+
+    /// Stored copies lose their target when a transaction is staged or prepared, so they name it.
+    pub(in crate::broker) fn name_queues(&self, copies: &mut [Copied]) {
+        for copy in copies {
+            if let (Target::Queue(key), Some(fields)) = (copy.target, &mut copy.message.mqtt)
+                && self.feeds[key].is_mqtt()
+            {
+                self.address(copy.target).name.clone_into(&mut fields.queue);
+                copy.encoded_bytes = copy.message.encoded_len();
+            }
+        }
+    }
+
+    pub(super) fn start_deliveries(
+        &mut self,
+        key: Key<Session>,
+        credit: u32,
+        effects: &mut Vec<Effect>,
+    ) -> Result<Safe, Refusal> {
+        let session = &mut self.mqtt.sessions[key];
+        let connection = session.connection.ok_or(Refusal::NotConnected)?;
+        session.credit = credit.max(1);
+        let credit = Credit::Outstanding(session.credit);
+        let consumers = self.clients.connections[connection].subscriptions.keys();
+        for id in consumers.copied().collect::<Vec<_>>() {
+            self.set_credit(connection, (id, credit, None), effects)?;
+        }
+        self.attach_consumers(key, effects);
+        Ok(Safe::Now)
+    }
+
+    /// Gives a started connection a consumer for each queue that it may read, and for no other.
+    pub(super) fn attach_consumers(&mut self, key: Key<Session>, effects: &mut Vec<Effect>) {
+        self.attach_session_queue(key, effects);
+        let all = self.mqtt.sessions[key].subscriptions.iter();
+        let shared = all.filter(|(_, one)| one.group.is_some());
+        for number in shared.map(|(number, _)| *number).collect::<Vec<_>>() {
+            self.attach_group((key, number), effects);
+        }
+    }
+
+    pub(super) fn attach_session_queue(&mut self, key: Key<Session>, effects: &mut Vec<Effect>) {
+        if let Some(queue) = self.mqtt.sessions[key].queue {
+            self.attach_consumer(key, (SESSION_QUEUE, queue), effects);
+        }
+    }
+
+    pub(super) fn attach_group(&mut self, member: Member, effects: &mut Vec<Effect>) {
+        let Some(group) = self.mqtt.subscription(member).group else {
+            return;
+        };
+        if may_share(&self.mqtt, member) {
+            let id = SubscriptionId(member.1.into());
+            self.attach_consumer(member.0, (id, self.mqtt.groups[group].queue), effects);
+        } else {
+            self.detach_group(member, effects);
+        }
+    }
+
+    pub(super) fn detach_group(&mut self, (key, number): Member, effects: &mut Vec<Effect>) {
+        let id = SubscriptionId(number.into());
+        if let Some(connection) = self.mqtt.sessions[key].connection
+            && let Ok(consumer) = self.subscription(connection, id)
+        {
+            self.settle_unconfirmed(consumer);
+            for feed in self.end_subscription(consumer) {
+                self.dispatch(feed, effects);
+            }
+            self.unblock(connection, effects);
+        }
+    }
+
+    fn attach_consumer(
+        &mut self,
+        key: Key<Session>,
+        (id, queue): (SubscriptionId, Key<Feed>),
+        effects: &mut Vec<Effect>,
+    ) {
+        let session = &self.mqtt.sessions[key];
+        let Some(connection) = session.connection.filter(|_| session.credit > 0) else {
+            return;
+        };
+        if self.subscription(connection, id).is_ok() {
+            return;
+        }
+        let new = NewSubscription {
+            source: Source::Feed(queue),
+            credit: session.credit,
+            ..NewSubscription::new(connection, &Subscribe::plain(id, "mqtt"))
+        };
+        let consumer = self.clients.subscribe(new, &mut self.memory);
+        self.hold_named(consumer);
+        self.enter_source(consumer);
+        self.refill(consumer, effects);
+    }
+
+    /// Ends the QoS 0 deliveries of a connection that is closing: they must not be sent twice.
+    pub(in crate::broker) fn settle_unconfirmed_of(&mut self, connection: Key<Connection>) {
+        let consumers = self.clients.connections[connection].subscriptions.values();
+        for consumer in consumers.copied().collect::<Vec<_>>() {
+            self.settle_unconfirmed(consumer);
+        }
+    }
+
+    fn settle_unconfirmed(&mut self, consumer: Key<Subscription>) {
+        let outstanding = self.clients.subscriptions[consumer].outstanding.iter();
+        let is_qos_0 = |message: &Message| message.mqtt.as_ref().is_some_and(|it| it.qos == 0);
+        let unconfirmed = outstanding.filter(|(_, entry)| is_qos_0(&entry.message));
+        let unconfirmed: Vec<DeliveryId> = unconfirmed.map(|(delivery, _)| *delivery).collect();
+        for delivery in unconfirmed {
+            let range = delivery..=delivery;
+            if let Some(taken) = self.clients.take_back(consumer, &range, &mut self.memory) {
+                let acknowledged = self.acknowledged(consumer, taken, Disposition::Accepted);
+                self.settle(acknowledged);
+            }
+        }
+    }
+
+    /// Applies a member's options to a copy from its group's queue, and restores the expiry of a QoS 2 copy.
+    pub(in crate::broker) fn adapt_delivery(&self, to: Key<Subscription>, delivery: &mut Delivery) {
+        let Some(fields) = &delivery.message.mqtt else {
+            return;
+        };
+        let connection = self.clients.subscriptions[to].connection;
+        let Some(session) = self.clients.connections[connection].mqtt else {
+            return;
+        };
+        if fields.expires_ms != 0 {
+            let expires_ms = fields.expires_ms;
+            Arc::make_mut(&mut delivery.message).expires_ms = expires_ms;
+            return;
+        }
+        let number = u32::try_from(delivery.subscription.0).unwrap_or_default();
+        let Some(member) = self.mqtt.sessions[session].subscriptions.get(&number) else {
+            return;
+        };
+        let adapted = member.record.fields(fields.qos, fields.retain);
+        if **fields != adapted {
+            Arc::make_mut(&mut delivery.message).mqtt = Some(Box::new(adapted));
+        }
+    }
+}

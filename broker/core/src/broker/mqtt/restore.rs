@@ -1,0 +1,110 @@
+//! Loads sessions and retained messages at startup.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use prost::Message as _;
+use replicamq_proto::store::v1::Message;
+
+use super::retained::retained_bytes;
+use crate::broker::Broker;
+use crate::keyspace::message::parse_value;
+use crate::keyspace::mqtt::{self, Part, SessionRecord, SubscriptionRecord, WillRecord};
+use crate::keyspace::{Damage, NUMBER_MAX};
+use crate::pattern::Pattern;
+use crate::state::mqtt::Session;
+use crate::state::transaction::Target;
+
+/// The records in the order of their keys.
+#[derive(Debug, Default)]
+pub(in crate::broker) struct StoredMqtt {
+    sessions: BTreeMap<u64, (Session, Vec<(u32, SubscriptionRecord, Pattern)>)>,
+    retained: Vec<(String, Message)>,
+}
+
+impl StoredMqtt {
+    pub(in crate::broker) fn add(&mut self, key: &[u8], value: &[u8]) -> Result<(), Damage> {
+        // The value outlives the page that it was read with.
+        let value = Bytes::copy_from_slice(value);
+        match key.first() {
+            Some(&mqtt::SESSION_KIND) => {
+                let (number, record) = mqtt::parse_session(key, value)?;
+                let session = Session::new(number, record);
+                self.sessions.insert(number, (session, Vec::new()));
+                Ok(())
+            }
+            Some(&mqtt::PART_KIND) => self.add_part(Part::parse(key)?, value),
+            _ => {
+                let topic = mqtt::parse_retained(key)?.to_owned();
+                self.retained.push((topic, parse_value(value)?));
+                Ok(())
+            }
+        }
+    }
+
+    fn add_part(&mut self, (session, part): (u64, Part), value: Bytes) -> Result<(), Damage> {
+        let (session, subscriptions) = self.sessions.get_mut(&session).ok_or(Damage::Key)?;
+        match part {
+            Part::Will => {
+                let will = WillRecord::decode(value).map_err(|_| Damage::Value)?;
+                session.will = Some(Box::new(will));
+            }
+            Part::Subscription(number) => {
+                let record = SubscriptionRecord::decode(value).map_err(|_| Damage::Value)?;
+                let pattern = Pattern::parse(&record.pattern).map_err(|_| Damage::Value)?;
+                subscriptions.push((number, record, pattern));
+            }
+            Part::Received(id) => _ = session.received.insert(id),
+            Part::Released(id) => {
+                let position = value.as_ref().try_into().map(u64::from_be_bytes).ok();
+                let position = position.filter(|position| *position <= NUMBER_MAX);
+                let position = position.ok_or(Damage::Value)?;
+                session.last_released = session.last_released.max(position);
+                session.released.insert(id, position);
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Broker {
+    /// Follows the queues. Returns the key of a record that contradicts an earlier one.
+    pub(in crate::broker) fn restore_mqtt(&mut self, stored: StoredMqtt) -> Result<(), [u8; 9]> {
+        for (topic, mut message) in stored.retained {
+            self.outbox.encoder.bodies.pin(&mut message);
+            let bytes = retained_bytes(&message);
+            self.mqtt.retained.insert(&topic, message, bytes);
+        }
+        for (number, (mut session, subscriptions)) in stored.sessions {
+            let shared = subscriptions.iter().map(|(_, record, _)| &record.queue);
+            let mut queues = shared.chain(std::iter::once(&session.record.queue));
+            let is_foreign = |name: &String| {
+                let queue = self.queues_by_name.get(name);
+                queue.is_some_and(|queue| !self.feeds[queue].is_mqtt())
+            };
+            let client_id = &session.record.client_id;
+            if self.mqtt.by_client_id.contains_key(client_id) || queues.any(is_foreign) {
+                return Err(mqtt::session_key(number));
+            }
+            let SessionRecord {
+                is_persistent,
+                queue,
+                ..
+            } = &session.record;
+            if *is_persistent && !queue.is_empty() {
+                let queue = self.mqtt_queue(queue);
+                self.hold_on(Target::Queue(queue));
+                session.queue = Some(queue);
+            }
+            session.is_stored = true;
+            session.rights = (self.limits.permissions).rights_of(session.principal().as_ref());
+            let key = self.add_session(number, session.record.clone());
+            self.mqtt.sessions[key] = session;
+            self.mqtt.restored.push(key);
+            for (number, record, pattern) in subscriptions {
+                self.add_subscription((key, number), record, pattern);
+            }
+        }
+        Ok(())
+    }
+}

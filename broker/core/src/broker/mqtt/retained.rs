@@ -1,0 +1,218 @@
+//! Retained messages: the last one of each topic, stored and also kept in memory.
+//!
+//! A new subscription gets them a page at a time, as its queue drains. Each page has the current
+//! messages, so an older one never follows a newer one.
+
+use std::ops::Bound::{Included, Unbounded};
+
+use bytes::Bytes;
+use prost::Message as _;
+use replicamq_proto::store::v1::Message;
+
+use super::route::{hides, is_retained, mark_copy, numbered, qos_of};
+use super::subscribe::topic;
+use crate::api::address::DestinationKind;
+use crate::api::effect::Effect;
+use crate::api::refusal::Refusal;
+use crate::broker::Broker;
+use crate::broker::access::may_read;
+use crate::keyspace::format;
+use crate::keyspace::mqtt::retained_key;
+use crate::state::body::external_bytes;
+use crate::state::entry::cost;
+use crate::state::mqtt::{Member, Session};
+use crate::state::outbox::Safe;
+use crate::state::topic::Topic;
+use crate::state::transaction::{Copied, Target};
+use crate::util::slab::Key;
+
+/// A page ends after so many topics were examined, messages were queued, or bytes.
+const PAGE_TOPICS_MAX: usize = 20_000;
+const PAGE_MESSAGES_MAX: usize = 1_000;
+const PAGE_BYTES_MAX: usize = 1 << 20;
+
+/// Pages that one step or tick queues, and expired messages that one tick deletes.
+const PAGES_MAX: usize = 4;
+const EXPIRED_MAX: usize = 2_000;
+
+/// A copy that shares no memory with the buffer that the message was read into.
+pub(super) fn compacted(message: &Message) -> Message {
+    let encoded = Bytes::from(message.encode_to_vec());
+    Message::decode(encoded).expect("it was just encoded")
+}
+
+/// The size of a message as counted against `retained_bytes_max`.
+pub(super) fn retained_bytes(message: &Message) -> usize {
+    cost(message.encoded_len()) + external_bytes(message)
+}
+
+fn is_deletion(message: &Message) -> bool {
+    message.body.is_empty() && message.external_body.is_none()
+}
+
+impl Broker {
+    /// Refuses a message that would grow the retained messages beyond their limit.
+    pub(in crate::broker) fn check_retained(&self, message: &Message) -> Result<(), Refusal> {
+        let (retained, limit) = (&self.mqtt.retained, self.limits.retained_bytes_max);
+        if retained.bytes < limit || !is_retained(message) || is_deletion(message) {
+            return Ok(());
+        }
+        let address = self.parse(&message.destination);
+        if let Ok(address) = address {
+            let replaced = retained.by_topic.get(address.name);
+            if address.kind == DestinationKind::Queue
+                || replaced.is_some_and(|(_, bytes)| retained_bytes(message) <= *bytes)
+            {
+                return Ok(());
+            }
+        }
+        Err(Refusal::LimitReached {
+            what: "the total size of retained messages",
+            limit: limit as u64,
+            cure: "delete some by publishing an empty retained message, or raise mqtt_retained_bytes_max",
+        })
+    }
+
+    /// Replaces or deletes the retained message of a topic, if `message` asks for that.
+    pub(in crate::broker) fn retain_message(&mut self, key: Key<Topic>, message: &Message) -> Safe {
+        if !is_retained(message)
+            || self.is_temporary(Target::Topic(key))
+            || !self.may_write(format::RELEASE_0_2)
+        {
+            return Safe::Now;
+        }
+        let name = self.topics[key].record.name.clone();
+        // The deletion releases the body of the earlier message.
+        self.delete_retained(&name);
+        if !is_deletion(message) {
+            self.note_format(format::RELEASE_0_2);
+            let mut kept = compacted(message);
+            let (key, encoder) = (retained_key(&name), &mut self.outbox.encoder);
+            encoder.bodies.pin(&mut kept);
+            encoder.put_encoded(&key, &kept, kept.encoded_len());
+            encoder.refer(&key, &kept);
+            self.mqtt
+                .retained
+                .insert(&name, kept, retained_bytes(message));
+        }
+        if message.persistent {
+            self.outbox.everything()
+        } else {
+            Safe::Now
+        }
+    }
+
+    /// Returns whether the topic had a retained message.
+    pub(in crate::broker) fn delete_retained(&mut self, topic: &str) -> bool {
+        let existed = self.mqtt.retained.remove(topic);
+        if existed {
+            self.outbox.encoder.delete(&retained_key(topic));
+        }
+        existed
+    }
+
+    pub(super) fn expire_retained(&mut self) {
+        for _ in 0..EXPIRED_MAX {
+            match self.mqtt.retained.expiries.first().cloned() {
+                Some((due_ms, topic)) if due_ms <= self.now_ms => _ = self.delete_retained(&topic),
+                Some(_) | None => return,
+            }
+        }
+    }
+
+    /// Queues further pages for one session, or for any, where the client has taken most of the earlier ones.
+    pub(super) fn continue_replays(
+        &mut self,
+        only: Option<Key<Session>>,
+        effects: &mut Vec<Effect>,
+    ) {
+        let replays = &self.mqtt.replays;
+        let candidates = match only {
+            Some(key) => replays.range((key, 0)..=(key, u32::MAX)),
+            None => replays.range(..),
+        };
+        let ready = candidates.filter(|member| self.wants_page(member.0));
+        for member in ready.take(PAGES_MAX).copied().collect::<Vec<_>>() {
+            if !self.is_batch_full() && self.wants_page(member.0) {
+                self.replay_page(member, effects);
+                self.put_subscription(member);
+                self.outbox.urge();
+            }
+        }
+    }
+
+    fn wants_page(&self, key: Key<Session>) -> bool {
+        let session = &self.mqtt.sessions[key];
+        let queue = session.queue.map(|queue| &self.feeds[queue]);
+        session.connection.is_some()
+            && queue.is_some_and(|queue| {
+                queue.depth() <= PAGE_MESSAGES_MAX as u64 && queue.bytes() <= PAGE_BYTES_MAX as u64
+            })
+    }
+
+    /// Queues the next page, and advances `replay_from`. The caller stores the subscription.
+    pub(super) fn replay_page(&mut self, member: Member, effects: &mut Vec<Effect>) {
+        // One SUBSCRIBE can have thousands of filters, whose first pages must not all be queued at once.
+        let is_deferred = self.is_batch_full() || !self.wants_page(member.0);
+        if is_deferred && !self.mqtt.retained.by_topic.is_empty() {
+            self.mqtt.replays.insert(member);
+            return;
+        }
+        let (copies, next) = self.read_page(member);
+        if next.is_some() {
+            self.mqtt.replays.insert(member);
+        } else {
+            self.mqtt.replays.remove(&member);
+        }
+        self.subscription_mut(member).record.replay_from = next;
+        for copy in copies {
+            self.publish_to(None, copy, effects);
+        }
+        self.hand_out_fresh(effects);
+    }
+
+    /// The copies of a page, and the topic at which the next one starts.
+    fn read_page(&self, member: Member) -> (Vec<Copied>, Option<String>) {
+        let (session, subscription) = (
+            &self.mqtt.sessions[member.0],
+            self.mqtt.subscription(member),
+        );
+        let (record, pattern) = (&subscription.record, &subscription.pattern);
+        let (Some(queue), Some(from)) = (session.queue, record.replay_from.as_deref()) else {
+            return (Vec::new(), None);
+        };
+        let prefix = pattern.prefix();
+        let is_exact = prefix == record.pattern;
+        let topics = &self.mqtt.retained.by_topic;
+        let topics = topics.range::<str, _>((Included(from.max(&prefix)), Unbounded));
+        let topics = topics.take_while(|(name, _)| name.starts_with(&prefix));
+        let topics = topics.take(if is_exact { 1 } else { usize::MAX });
+        let (mut copies, mut bytes) = (Vec::new(), 0);
+        for (examined, (name, (message, _))) in topics.enumerate() {
+            if examined >= PAGE_TOPICS_MAX
+                || copies.len() >= PAGE_MESSAGES_MAX
+                || bytes >= PAGE_BYTES_MAX
+            {
+                return (copies, Some(name.to_string()));
+            }
+            let rights = session.rights.as_deref();
+            if !pattern.matches(name)
+                || hides(&record.pattern, name)
+                || (1..=self.now_ms).contains(&message.expires_ms)
+                || rights.is_some_and(|rights| !may_read(rights, topic(name)))
+            {
+                continue;
+            }
+            let mut fields = numbered(record.fields(qos_of(message), false));
+            fields.retain = true;
+            let is_stored = session.record.is_persistent && fields.qos > 0 && message.persistent;
+            let mut copy = Message::clone(message);
+            copy.destination = topic(name).to_string();
+            mark_copy(&mut copy, fields, is_stored);
+            let copy = Copied::new(Target::Queue(queue), copy);
+            bytes += copy.encoded_bytes;
+            copies.push(copy);
+        }
+        (copies, None)
+    }
+}

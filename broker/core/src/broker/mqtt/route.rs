@@ -1,0 +1,264 @@
+//! Finds the sessions and groups that get a topic message, and makes their copies.
+
+use replicamq_proto::store::v1::{Message, MqttFields};
+
+use super::subscribe::{may_share, topic};
+use crate::api::address::ADVISORIES;
+use crate::broker::Broker;
+use crate::broker::access::may_read;
+use crate::broker::inbound::route::Route;
+use crate::keyspace::mqtt::SubscriptionRecord;
+use crate::message::primitive::Primitive;
+use crate::message::view::{MessageView, Property};
+use crate::state::connection::flow::Place;
+use crate::state::discard::DiscardReason;
+use crate::state::mqtt::{Group, Member, Session};
+use crate::state::queue::feed::Feed;
+use crate::state::topic::Topic;
+use crate::state::transaction::{Copied, Target};
+use crate::util::slab::Key;
+
+/// The properties by which a JMS or STOMP producer chooses a QoS and retains a message, as in ActiveMQ.
+const QOS_PROPERTY: &str = "ActiveMQ.MQTT.QoS";
+const RETAIN_PROPERTY: &str = "ActiveMQ.Retain";
+
+/// Marks a copy that gets its packet id when it enters its queue.
+const PACKET_ID_PENDING: u32 = 1;
+
+/// A copy that a send will make for an MQTT queue.
+#[derive(Debug)]
+pub(in crate::broker) struct SessionCopy {
+    queue: Key<Feed>,
+    topic: Key<Topic>,
+    fields: MqttFields,
+    /// Whether the queue has to survive a failover.
+    is_persistent: bool,
+}
+
+impl SessionCopy {
+    /// Its queue, if the producer has to wait for space there.
+    pub(in crate::broker) fn awaited(&self) -> Option<Target> {
+        (self.fields.qos > 0).then_some(Target::Queue(self.queue))
+    }
+
+    fn is_stored(&self, message: &Message) -> bool {
+        self.is_persistent && self.fields.qos > 0 && message.persistent
+    }
+}
+
+/// The highest QoS at which a message is delivered. QoS 2 needs a stored message.
+pub(super) fn qos_of(message: &Message) -> u32 {
+    let highest = if message.persistent { 2 } else { 1 };
+    if let Some(fields) = &message.mqtt {
+        return fields.qos.min(highest);
+    }
+    let chosen = match MessageView::new(message).property(QOS_PROPERTY) {
+        Some(Property::Header(text)) => text.trim().parse().ok(),
+        Some(Property::Typed(Primitive::Text(text))) => text.read().trim().parse().ok(),
+        Some(Property::Typed(Primitive::Byte(number))) => number.try_into().ok(),
+        Some(Property::Typed(Primitive::Short(number))) => number.try_into().ok(),
+        Some(Property::Typed(Primitive::Int(number))) => number.try_into().ok(),
+        Some(Property::Typed(Primitive::Long(number))) => number.try_into().ok(),
+        Some(Property::Typed(_)) | None => None,
+    };
+    chosen.map_or(highest, |qos: u32| qos.min(highest))
+}
+
+/// Whether the producer asks to retain a message.
+pub(in crate::broker) fn is_retained(message: &Message) -> bool {
+    if let Some(fields) = &message.mqtt {
+        return fields.retain;
+    }
+    match MessageView::new(message).property(RETAIN_PROPERTY) {
+        Some(Property::Header(text)) => text == "true",
+        Some(Property::Typed(Primitive::Text(text))) => text.0 == b"true",
+        Some(Property::Typed(value)) => value == Primitive::Bool(true),
+        None => false,
+    }
+}
+
+/// A filter that starts with a wildcard does not match a topic that starts with `$`.
+pub(super) fn hides(pattern: &str, name: &str) -> bool {
+    name.starts_with('$') && !pattern.starts_with('$')
+}
+
+impl SubscriptionRecord {
+    /// The fields with which this subscription delivers a message, except the packet id.
+    pub(super) fn fields(&self, qos: u32, retain: bool) -> MqttFields {
+        MqttFields {
+            qos: qos.min(self.qos),
+            retain: retain && self.retain_as_published,
+            subscription_ids: Vec::from_iter((self.identifier != 0).then_some(self.identifier)),
+            ..MqttFields::default()
+        }
+    }
+}
+
+/// Makes a message the copy for an MQTT queue.
+pub(super) fn mark_copy(message: &mut Message, mut fields: MqttFields, is_stored: bool) {
+    message.persistent = is_stored;
+    if fields.qos == 2 {
+        // Once it was sent, its handshake must finish. So only the dispatcher may drop it.
+        fields.expires_ms = std::mem::take(&mut message.expires_ms);
+    }
+    message.mqtt = Some(Box::new(fields));
+}
+
+/// Asks for a packet id, if the QoS has one.
+pub(super) fn numbered(mut fields: MqttFields) -> MqttFields {
+    if fields.qos > 0 {
+        fields.packet_id = PACKET_ID_PENDING;
+    }
+    fields
+}
+
+/// A message as far as routing depends on it.
+#[derive(Clone, Copy)]
+struct Published {
+    topic: Key<Topic>,
+    qos: u32,
+    retain: bool,
+    from: Option<Key<Session>>,
+}
+
+impl Broker {
+    /// Adds the MQTT queues that get a message to its route. `from` is the session that publishes it.
+    pub(in crate::broker) fn route_to_sessions(
+        &mut self,
+        route: &mut Route,
+        message: &Message,
+        from: Option<Key<Session>>,
+    ) {
+        if self.mqtt.subscriptions == 0 || route.temporary.is_some() {
+            return;
+        }
+        for target in std::iter::once(&route.target).chain(&route.others) {
+            let Target::Topic(topic) = *target else {
+                continue;
+            };
+            let name = &self.topics[topic].record.name;
+            if name.starts_with(ADVISORIES) {
+                continue;
+            }
+            let published = Published {
+                topic,
+                qos: qos_of(message),
+                retain: is_retained(message),
+                from,
+            };
+            let groups = self.mqtt.group_index.find(name);
+            self.match_sessions(published, &mut route.sessions);
+            for group in groups {
+                route.sessions.extend(self.match_group(group, published));
+            }
+        }
+        route.sessions.retain(|copy| self.admits_copy(copy));
+    }
+
+    /// A session gets one copy, with the highest QoS and all identifiers of its matching subscriptions.
+    fn match_sessions(&self, published: Published, copies: &mut Vec<SessionCopy>) {
+        let name = &*self.topics[published.topic].record.name;
+        let members = self.mqtt.index.find(name);
+        for members in members.chunk_by(|one, other| one.0 == other.0) {
+            let key = members[0].0;
+            let session = &self.mqtt.sessions[key];
+            let records = members
+                .iter()
+                .map(|one| &session.subscriptions[&one.1].record);
+            let fields = records
+                .filter(|record| !hides(&record.pattern, name))
+                .filter(|record| !(record.no_local && published.from == Some(key)))
+                .map(|record| record.fields(published.qos, published.retain))
+                .reduce(|mut all, one| {
+                    all.qos = all.qos.max(one.qos);
+                    all.retain |= one.retain;
+                    all.subscription_ids.extend(one.subscription_ids);
+                    all
+                });
+            let rights = session.rights.as_deref();
+            if let Some(fields) = fields
+                && (fields.qos > 0 || session.connection.is_some())
+                && rights.is_none_or(|rights| may_read(rights, topic(name)))
+            {
+                copies.extend(session_copy(session, published.topic, fields));
+            }
+        }
+    }
+
+    /// The members compete for the group's queue. QoS 2 binds a message to one client, so such a message
+    /// goes to the queue of the session whose turn it is.
+    fn match_group(&mut self, key: Key<Group>, published: Published) -> Option<SessionCopy> {
+        let (mqtt, name) = (&self.mqtt, &self.topics[published.topic].record.name);
+        let group = &mqtt.groups[key];
+        let first = mqtt.subscription(*group.members.front()?);
+        if hides(&first.record.pattern, name) {
+            return None;
+        }
+        let is_online = |member: &Member| mqtt.sessions[member.0].connection.is_some();
+        let members = group.members.iter().enumerate();
+        let mut allowed = members.filter(|(_, member)| may_share(mqtt, **member));
+        let online = allowed.clone().find(|(_, member)| is_online(member));
+        let qos_at = |member: &Member| mqtt.subscription(*member).record.qos.min(published.qos);
+        let offline = || allowed.find(|(_, member)| qos_at(member) > 0);
+        let (index, member) = online.or_else(offline)?;
+        let member = *member;
+        let copy = if qos_at(&member) == 2 {
+            let fields = mqtt.subscription(member).record.fields(2, published.retain);
+            session_copy(&mqtt.sessions[member.0], published.topic, fields)
+        } else {
+            Some(SessionCopy {
+                queue: group.queue,
+                topic: published.topic,
+                fields: MqttFields {
+                    qos: published.qos.min(1),
+                    retain: published.retain,
+                    ..MqttFields::default()
+                },
+                is_persistent: group.persistent_members > 0,
+            })
+        };
+        if published.qos == 2 {
+            self.mqtt.groups[key].members.rotate_left(index + 1);
+        }
+        copy
+    }
+
+    /// A slow subscriber loses QoS 0 messages instead of blocking their publishers.
+    fn admits_copy(&mut self, copy: &SessionCopy) -> bool {
+        let limit = self.limits.volatile_queue_bytes_max as u64;
+        if copy.fields.qos > 0
+            || self.feeds[copy.queue].bytes() < limit && !self.is_full(Place::Queue(copy.queue))
+        {
+            return true;
+        }
+        self.topics[copy.topic].dropped += 1;
+        self.count_discards(DiscardReason::SlowSubscriber, 1, Target::Topic(copy.topic));
+        false
+    }
+
+    /// `is_direct`: the message's destination already names the topic.
+    pub(in crate::broker) fn copy_for_session(
+        &self,
+        copy: SessionCopy,
+        message: &Message,
+        is_direct: bool,
+    ) -> Copied {
+        let (topic, is_stored) = (Target::Topic(copy.topic), copy.is_stored(message));
+        let mut message = message.clone();
+        if !is_direct {
+            message.destination = self.address(topic).to_string();
+        }
+        message.expires_ms = self.expiry(topic, message.expires_ms);
+        mark_copy(&mut message, copy.fields, is_stored);
+        Copied::new(Target::Queue(copy.queue), message)
+    }
+}
+
+fn session_copy(session: &Session, topic: Key<Topic>, fields: MqttFields) -> Option<SessionCopy> {
+    Some(SessionCopy {
+        queue: session.queue?,
+        topic,
+        fields: numbered(fields),
+        is_persistent: session.record.is_persistent,
+    })
+}

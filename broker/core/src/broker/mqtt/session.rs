@@ -1,0 +1,364 @@
+//! The life of a session: its start, its connections, its will and its end.
+
+use prost::Message as _;
+
+use crate::api::audit::ClientAction;
+use crate::api::effect::Effect;
+use crate::api::mqtt::{NEVER_EXPIRES, Open, Opened, Will};
+use crate::api::refusal::Refusal;
+use crate::broker::Broker;
+use crate::broker::access::denied;
+use crate::keyspace::format;
+use crate::keyspace::mqtt::{Part, SessionRecord, User, WillRecord, session_key};
+use crate::state::connection::Connection;
+use crate::state::discard::DiscardReason;
+use crate::state::mqtt::Session;
+use crate::state::outbox::Safe;
+use crate::util::slab::Key;
+
+/// A new master waits one and a half keep-alive intervals for a client of the old one, within these bounds.
+const GRACE_MS_MIN: u64 = 5_000;
+const GRACE_MS_MAX: u64 = 20_000;
+
+/// Timers that one tick handles.
+const TIMERS_MAX: usize = 2_000;
+
+impl Session {
+    fn after(&self, seconds: u32) -> u64 {
+        let due_ms = (self.record.left_ms).saturating_add(u64::from(seconds) * 1_000);
+        due_ms.max(self.grace_until_ms.unwrap_or(0))
+    }
+
+    /// When it ends if it stays offline.
+    pub(super) fn ends_ms(&self) -> Option<u64> {
+        let seconds = self.record.expiry_s;
+        (self.connection.is_none() && seconds != NEVER_EXPIRES).then(|| self.after(seconds))
+    }
+
+    fn will_ms(&self) -> Option<u64> {
+        let will = self.will.as_ref().filter(|_| self.connection.is_none())?;
+        Some(self.after(will.delay_s))
+    }
+}
+
+impl Broker {
+    pub(super) fn open_session(
+        &mut self,
+        connection: Key<Connection>,
+        open: Open,
+        effects: &mut Vec<Effect>,
+    ) -> Result<Safe, Refusal> {
+        self.require_format(format::RELEASE_0_2, "MQTT")?;
+        let client_id = self.clients.connections[connection].client_id.clone();
+        let client_id = client_id.ok_or(Refusal::ClientIdMissing)?;
+        self.arm_restored();
+        if let Some(key) = self.mqtt.by_client_id.get(&client_id).copied() {
+            self.run_timer(key, effects);
+        }
+        let known = self.mqtt.by_client_id.get(&client_id).copied();
+        self.check_open(connection, known, &open)?;
+        let will = open.will.map(|will| self.will_record(connection, will));
+        self.note_format(format::RELEASE_0_2);
+
+        let resumed = known.and_then(|key| self.resume_or_end(key, open.clean_start, effects));
+        let key = resumed.unwrap_or_else(|| {
+            let record = SessionRecord {
+                client_id,
+                is_persistent: open.expiry_s > 0,
+                ..SessionRecord::default()
+            };
+            self.add_session(self.mqtt.next_session, record)
+        });
+        self.clients.connections[connection].mqtt = Some(key);
+        let session = &mut self.mqtt.sessions[key];
+        session.connection = Some(connection);
+        session.grace_until_ms = None;
+        session.record.left_ms = 0;
+        session.record.expiry_s = open.expiry_s;
+        session.record.keep_alive_s = open.keep_alive_s.into();
+        if let Some(will) = &will {
+            let (key, bytes) = (Part::Will.key(session.number), will.encoded_len());
+            self.outbox.encoder.put_encoded(&key, &**will, bytes);
+        }
+        session.will = will;
+        let mut released: Vec<u16> = session.released.keys().copied().collect();
+        released.sort_by_key(|id| session.released[id]);
+        self.adopt_user(key);
+        self.put_session(key);
+        self.set_timer(key);
+        effects.push(Effect::MqttOpened {
+            connection: self.clients.connections[connection].id,
+            opened: Box::new(Opened {
+                is_present: resumed.is_some(),
+                released,
+            }),
+        });
+        if known.is_some() || self.mqtt.sessions[key].is_stored {
+            return Ok(self.outbox.everything());
+        }
+        Ok(Safe::Now)
+    }
+
+    fn check_open(
+        &self,
+        connection: Key<Connection>,
+        known: Option<Key<Session>>,
+        open: &Open,
+    ) -> Result<(), Refusal> {
+        let known = known.map(|key| &self.mqtt.sessions[key].record);
+        let limit = self.limits.durables_max;
+        let is_counted = known.is_some_and(|record| record.is_persistent);
+        if open.expiry_s > 0 && !is_counted && self.mqtt.persistent_sessions >= limit {
+            return Err(Refusal::LimitReached {
+                what: "the number of persistent MQTT sessions",
+                limit: limit as u64,
+                cure: "delete unused ones, or raise durables_max",
+            });
+        }
+        let will_topic = open.will.as_ref().map(|will| &*will.message.destination);
+        if let Some(topic) = will_topic {
+            self.check_address(topic)?;
+        }
+        let Some(rights) = self.clients.connections[connection].rights.as_deref() else {
+            return Ok(());
+        };
+        if let Some(record) = known
+            && let Some(owner) = &record.user
+            && !rights.may_act_for(&owner.name)
+        {
+            let target = format!("MQTT session {}", record.client_id);
+            return Err(denied(rights, ClientAction::UseSubscription, target));
+        }
+        will_topic.map_or(Ok(()), |topic| self.authorize_write(rights, topic, true))
+    }
+
+    #[expect(clippy::unnecessary_box_returns, reason = "sessions hold it in a box")]
+    fn will_record(&self, connection: Key<Connection>, will: Will) -> Box<WillRecord> {
+        let mut message = will.message;
+        self.set_user_id(connection, &mut message);
+        Box::new(WillRecord {
+            message: super::retained::compacted(&message),
+            delay_s: will.delay_s,
+            expiry_s: will.expiry_s,
+        })
+    }
+
+    /// Returns the session if the new connection continues it.
+    fn resume_or_end(
+        &mut self,
+        key: Key<Session>,
+        clean_start: bool,
+        effects: &mut Vec<Effect>,
+    ) -> Option<Key<Session>> {
+        let session = &self.mqtt.sessions[key];
+        let is_resumed = session.record.is_persistent && !clean_start;
+        // After a failover it was the broker that failed, and the client is back in time.
+        if is_resumed || session.grace_until_ms.is_some() {
+            self.take_will(key);
+        }
+        if !is_resumed {
+            self.end_session(key, effects);
+        }
+        is_resumed.then_some(key)
+    }
+
+    pub(super) fn add_session(&mut self, number: u64, record: SessionRecord) -> Key<Session> {
+        let mqtt = &mut self.mqtt;
+        mqtt.next_session = number + 1;
+        mqtt.persistent_sessions += usize::from(record.is_persistent);
+        let client_id = record.client_id.clone();
+        let key = mqtt.sessions.insert(Session::new(number, record));
+        mqtt.by_client_id.insert(client_id, key);
+        key
+    }
+
+    /// Gives a connected session the user and rights of its connection. Returns whether its record changed.
+    fn adopt_user(&mut self, key: Key<Session>) -> bool {
+        let session = &mut self.mqtt.sessions[key];
+        let Some(connection) = session.connection else {
+            return false;
+        };
+        let connection = &self.clients.connections[connection];
+        session.rights.clone_from(&connection.rights);
+        let user = connection.peer.principal.as_deref().map(User::from);
+        std::mem::replace(&mut session.record.user, user) != session.record.user
+    }
+
+    /// Applies the new rights of a connection to its session.
+    pub(in crate::broker) fn recheck_session(
+        &mut self,
+        connection: Key<Connection>,
+        effects: &mut Vec<Effect>,
+    ) {
+        if let Some(key) = self.clients.connections[connection].mqtt {
+            if self.adopt_user(key) {
+                self.put_session(key);
+            }
+            self.attach_consumers(key, effects);
+        }
+    }
+
+    /// Applies new permission rules to the sessions without a connection.
+    pub(in crate::broker) fn recheck_offline_sessions(&mut self) {
+        for key in self.mqtt.by_client_id.values() {
+            let session = &mut self.mqtt.sessions[*key];
+            if session.connection.is_none() {
+                let principal = session.principal();
+                session.rights = self.limits.permissions.rights_of(principal.as_ref());
+            }
+        }
+    }
+
+    /// Stores the record of a session that a new master would need.
+    pub(super) fn put_session(&mut self, key: Key<Session>) {
+        let session = &mut self.mqtt.sessions[key];
+        if session.record.is_persistent || session.will.is_some() {
+            session.is_stored = true;
+            let (key, record) = (session_key(session.number), &session.record);
+            let encoder = &mut self.outbox.encoder;
+            encoder.put_encoded(&key, record, record.encoded_len());
+        }
+    }
+
+    pub(super) fn close_session(
+        &mut self,
+        key: Key<Session>,
+        keeps_will: bool,
+        expiry_s: Option<u32>,
+    ) -> Safe {
+        let mut is_changed = !keeps_will && self.take_will(key).is_some();
+        let record = &mut self.mqtt.sessions[key].record;
+        if let Some(expiry_s) = expiry_s.filter(|_| record.is_persistent) {
+            record.expiry_s = expiry_s;
+            self.put_session(key);
+            is_changed = true;
+        }
+        if is_changed {
+            self.outbox.this_batch()
+        } else {
+            Safe::Now
+        }
+    }
+
+    /// The connection of a session has ended, and so have its consumers.
+    pub(in crate::broker) fn leave_session(
+        &mut self,
+        key: Key<Session>,
+        effects: &mut Vec<Effect>,
+    ) {
+        let session = &mut self.mqtt.sessions[key];
+        session.connection = None;
+        session.credit = 0;
+        session.record.left_ms = self.now_ms;
+        if session.record.expiry_s > 0 {
+            self.put_session(key);
+        }
+        self.run_timer(key, effects);
+    }
+
+    fn set_timer(&mut self, key: Key<Session>) {
+        let session = &mut self.mqtt.sessions[key];
+        let due_ms = session.will_ms().into_iter().chain(session.ends_ms()).min();
+        if let Some(before_ms) = std::mem::replace(&mut session.due_ms, due_ms) {
+            self.mqtt.timers.remove(&(before_ms, key));
+        }
+        self.mqtt.timers.extend(due_ms.map(|due_ms| (due_ms, key)));
+    }
+
+    fn arm_restored(&mut self) {
+        for key in std::mem::take(&mut self.mqtt.restored) {
+            let Some(session) = self.mqtt.sessions.get_mut(key) else {
+                continue;
+            };
+            if session.record.left_ms == 0 {
+                let wait_ms = u64::from(session.record.keep_alive_s) * 1_500;
+                let wait_ms = wait_ms.clamp(GRACE_MS_MIN, GRACE_MS_MAX);
+                session.record.left_ms = self.now_ms;
+                session.grace_until_ms = Some(self.now_ms.saturating_add(wait_ms));
+            }
+            self.set_timer(key);
+        }
+    }
+
+    pub(super) fn run_session_timers(&mut self, effects: &mut Vec<Effect>) {
+        self.arm_restored();
+        for _ in 0..TIMERS_MAX {
+            match self.mqtt.timers.first() {
+                Some(&(due_ms, key)) if due_ms <= self.now_ms && !self.is_batch_full() => {
+                    self.run_timer(key, effects);
+                }
+                Some(_) | None => return,
+            }
+        }
+    }
+
+    /// Does whatever is due for a session, which may end it.
+    fn run_timer(&mut self, key: Key<Session>, effects: &mut Vec<Effect>) {
+        let (session, now_ms) = (&self.mqtt.sessions[key], self.now_ms);
+        if session.ends_ms().is_some_and(|due_ms| due_ms <= now_ms) {
+            self.end_session(key, effects);
+            return;
+        }
+        if session.will_ms().is_some_and(|due_ms| due_ms <= now_ms) {
+            self.publish_will(key, effects);
+        }
+        self.set_timer(key);
+    }
+
+    fn take_will(&mut self, key: Key<Session>) -> Option<Box<WillRecord>> {
+        let session = &mut self.mqtt.sessions[key];
+        let will = session.will.take()?;
+        self.outbox.encoder.delete(&Part::Will.key(session.number));
+        Some(will)
+    }
+
+    /// Publishes the will in the batch that deletes it. Nobody could wait for space, so flow control does not apply.
+    fn publish_will(&mut self, key: Key<Session>, effects: &mut Vec<Effect>) {
+        let Some(will) = self.take_will(key) else {
+            return;
+        };
+        let mut message = will.message;
+        if let Some(seconds) = will.expiry_s {
+            message.expires_ms = self.now_ms.saturating_add(u64::from(seconds) * 1_000);
+        }
+        let allowed = match self.mqtt.sessions[key].rights.as_deref() {
+            Some(rights) => self.authorize_write(rights, &message.destination, true),
+            None => Ok(()),
+        };
+        let allowed = allowed.and_then(|()| self.check_retained(&message));
+        match allowed.and_then(|()| self.direct(message)) {
+            Ok(Some(prepared)) => _ = self.publish(prepared, effects),
+            Ok(None) => self.discards.add(DiscardReason::TemporaryGone, 1, "a will"),
+            Err(refusal) => (self.discards).add(DiscardReason::Refused, 1, &refusal.to_string()),
+        }
+        self.outbox.urge();
+    }
+
+    /// Deletes a session without a connection, and publishes its will.
+    pub(super) fn end_session(&mut self, key: Key<Session>, effects: &mut Vec<Effect>) {
+        let numbers = self.mqtt.sessions[key].subscriptions.keys().copied();
+        for number in numbers.collect::<Vec<_>>() {
+            self.remove_subscription((key, number), effects);
+        }
+        self.publish_will(key, effects);
+        let session = self.mqtt.sessions.remove(key).expect("it was just used");
+        self.mqtt.by_client_id.remove(&session.record.client_id);
+        if let Some(due_ms) = session.due_ms {
+            self.mqtt.timers.remove(&(due_ms, key));
+        }
+        let encoder = &mut self.outbox.encoder;
+        if session.is_stored {
+            encoder.delete(&session_key(session.number));
+        }
+        if session.record.is_persistent {
+            self.mqtt.persistent_sessions -= 1;
+            let received = session.received.into_iter().map(Part::Received);
+            for part in received.chain(session.released.into_keys().map(Part::Released)) {
+                encoder.delete(&part.key(session.number));
+            }
+        }
+        if let Some(queue) = session.queue {
+            self.release_mqtt_queue(queue);
+        }
+    }
+}

@@ -1,0 +1,160 @@
+//! The records of MQTT sessions and retained messages. All belong to keyspace format 6.
+
+use bytes::Bytes;
+use prost::Message as _;
+use replicamq_proto::store::v1::Message;
+
+use super::{Damage, parse_wide, parse_wide_pair, wide_key, wide_pair_key};
+
+pub(crate) const SESSION_KIND: u8 = b'M';
+pub(crate) const PART_KIND: u8 = b'P';
+pub(crate) const RETAINED_KIND: u8 = b'R';
+
+/// A session that outlives its connection, or one that has a will.
+#[derive(Clone, PartialEq, prost::Message)]
+pub(crate) struct SessionRecord {
+    #[prost(string, tag = "1")]
+    pub(crate) client_id: String,
+    /// The name of its queue; empty before its first subscription.
+    #[prost(string, tag = "2")]
+    pub(crate) queue: String,
+    /// Whether its subscriptions and packet ids are stored. Otherwise the record exists only for the will.
+    #[prost(bool, tag = "3")]
+    pub(crate) is_persistent: bool,
+    #[prost(uint32, tag = "4")]
+    pub(crate) expiry_s: u32,
+    #[prost(uint32, tag = "5")]
+    pub(crate) keep_alive_s: u32,
+    /// When its connection ended; 0 while it has one, or if its master died then.
+    #[prost(uint64, tag = "6")]
+    pub(crate) left_ms: u64,
+    /// The verified user of its last connection, whose rights apply while it is offline.
+    #[prost(message, optional, tag = "7")]
+    pub(crate) user: Option<User>,
+}
+
+#[derive(Clone, PartialEq, prost::Message)]
+pub(crate) struct User {
+    #[prost(string, tag = "1")]
+    pub(crate) name: String,
+    #[prost(string, repeated, tag = "2")]
+    pub(crate) groups: Vec<String>,
+    #[prost(bool, tag = "3")]
+    pub(crate) is_system: bool,
+}
+
+#[derive(Clone, PartialEq, prost::Message)]
+pub(crate) struct SubscriptionRecord {
+    #[prost(string, tag = "1")]
+    pub(crate) pattern: String,
+    #[prost(string, optional, tag = "2")]
+    pub(crate) share: Option<String>,
+    /// The name of the queue of a shared subscription.
+    #[prost(string, tag = "3")]
+    pub(crate) queue: String,
+    #[prost(uint32, tag = "4")]
+    pub(crate) qos: u32,
+    #[prost(bool, tag = "5")]
+    pub(crate) no_local: bool,
+    #[prost(bool, tag = "6")]
+    pub(crate) retain_as_published: bool,
+    #[prost(uint32, tag = "7")]
+    pub(crate) identifier: u32,
+    /// Set while retained messages are still to be queued: those of this topic name and later ones.
+    #[prost(string, optional, tag = "8")]
+    pub(crate) replay_from: Option<String>,
+}
+
+#[derive(Clone, PartialEq, prost::Message)]
+pub(crate) struct WillRecord {
+    #[prost(message, required, tag = "1")]
+    pub(crate) message: Message,
+    #[prost(uint32, tag = "2")]
+    pub(crate) delay_s: u32,
+    #[prost(uint32, optional, tag = "3")]
+    pub(crate) expiry_s: Option<u32>,
+}
+
+/// Identifies one of the further records of a session.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Part {
+    /// A [`WillRecord`].
+    Will,
+    /// A [`SubscriptionRecord`], by its number in the session.
+    Subscription(u32),
+    /// The packet id of a QoS 2 message from the client, until its PUBREL. The value is empty.
+    Received(u16),
+    /// The packet id of a QoS 2 delivery, from its PUBREC to its PUBCOMP. The value is a u64 that orders them.
+    Released(u16),
+}
+
+impl Part {
+    pub(crate) fn key(self, session: u64) -> [u8; 17] {
+        let (kind, id) = match self {
+            Self::Will => (0_u64, 0),
+            Self::Subscription(number) => (1, number),
+            Self::Received(id) => (2, id.into()),
+            Self::Released(id) => (3, id.into()),
+        };
+        wide_pair_key(PART_KIND, session, kind << 32 | u64::from(id))
+    }
+
+    pub(crate) fn parse(key: &[u8]) -> Result<(u64, Self), Damage> {
+        let (session, rest) = parse_wide_pair(PART_KIND, key)?;
+        let id = rest & u64::from(u32::MAX);
+        let part = match rest >> 32 {
+            0 => (id == 0).then_some(Self::Will),
+            // 0 is the consumer of the session's queue, and the last number has no successor.
+            1 => (u32::try_from(id).ok())
+                .filter(|id| (1..u32::MAX).contains(id))
+                .map(Self::Subscription),
+            2 => id.try_into().ok().map(Self::Received),
+            3 => id.try_into().ok().map(Self::Released),
+            _ => None,
+        };
+        Ok((session, part.ok_or(Damage::Key)?))
+    }
+}
+
+pub(crate) fn session_key(session: u64) -> [u8; 9] {
+    wide_key(SESSION_KIND, session)
+}
+
+pub(crate) fn parse_session(key: &[u8], value: Bytes) -> Result<(u64, SessionRecord), Damage> {
+    let record = SessionRecord::decode(value).map_err(|_| Damage::Value)?;
+    Ok((parse_wide(SESSION_KIND, key)?, record))
+}
+
+pub(crate) fn retained_key(topic: &str) -> Vec<u8> {
+    [&[RETAINED_KIND], topic.as_bytes()].concat()
+}
+
+/// The topic name in the key of a retained message.
+pub(crate) fn parse_retained(key: &[u8]) -> Result<&str, Damage> {
+    let name = key.strip_prefix(&[RETAINED_KIND]).ok_or(Damage::Key)?;
+    str::from_utf8(name).map_err(|_| Damage::Key)
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn part_keys_round_trip(session: u64, number in 1..u32::MAX, id: u16) {
+            for part in [Part::Will, Part::Subscription(number), Part::Received(id), Part::Released(id)] {
+                prop_assert_eq!(Part::parse(&part.key(session)), Ok((session, part)));
+            }
+        }
+
+        #[test]
+        fn a_part_key_that_parses_is_canonical(session: u64, kind in 0..5_u64, id in prop_oneof![0..3_u32, any::<u32>()]) {
+            let key = wide_pair_key(PART_KIND, session, kind << 32 | u64::from(id));
+            if let Ok((session, part)) = Part::parse(&key) {
+                prop_assert_eq!(part.key(session), key);
+            }
+        }
+    }
+}

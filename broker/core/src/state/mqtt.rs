@@ -1,0 +1,204 @@
+//! MQTT sessions, shared subscriptions and retained messages in memory.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+
+use replicamq_proto::store::v1::Message;
+
+use crate::access::Principal;
+use crate::api::mqtt::Filter;
+use crate::keyspace::mqtt::{SessionRecord, SubscriptionRecord, User, WillRecord};
+use crate::pattern::{Pattern, PatternIndex};
+use crate::policy::permission::Rights;
+use crate::state::connection::Connection;
+use crate::state::queue::feed::Feed;
+use crate::util::slab::{Key, Slab};
+
+/// A subscription: its session, and its number there.
+pub(crate) type Member = (Key<Session>, u32);
+
+#[derive(Debug)]
+pub(crate) struct Mqtt {
+    pub(crate) sessions: Slab<Session>,
+    pub(crate) by_client_id: BTreeMap<String, Key<Session>>,
+    pub(crate) persistent_sessions: usize,
+    pub(crate) subscriptions: usize,
+    /// The queues of sessions and groups, including ended ones that a transaction still refers to.
+    pub(crate) queues: usize,
+    pub(crate) next_session: u64,
+    pub(crate) next_queue: u64,
+    /// The subscriptions that are not shared.
+    pub(crate) index: PatternIndex<Member>,
+    pub(crate) groups: Slab<Group>,
+    pub(crate) groups_by_filter: BTreeMap<Filter, Key<Group>>,
+    pub(crate) group_index: PatternIndex<Key<Group>>,
+    /// When a will or the end of a session is due.
+    pub(crate) timers: BTreeSet<(u64, Key<Session>)>,
+    /// Sessions loaded at startup, whose timers are set once the time is known.
+    pub(crate) restored: Vec<Key<Session>>,
+    /// The subscriptions that have a `replay_from`.
+    pub(crate) replays: BTreeSet<Member>,
+    pub(crate) retained: Retained,
+}
+
+impl Default for Mqtt {
+    fn default() -> Self {
+        Self {
+            sessions: Slab::new(),
+            by_client_id: BTreeMap::new(),
+            persistent_sessions: 0,
+            subscriptions: 0,
+            queues: 0,
+            next_session: 0,
+            next_queue: 0,
+            index: PatternIndex::default(),
+            groups: Slab::new(),
+            groups_by_filter: BTreeMap::new(),
+            group_index: PatternIndex::default(),
+            timers: BTreeSet::new(),
+            restored: Vec::new(),
+            replays: BTreeSet::new(),
+            retained: Retained::default(),
+        }
+    }
+}
+
+impl Mqtt {
+    pub(crate) fn subscription(&self, (session, number): Member) -> &Subscription {
+        &self.sessions[session].subscriptions[&number]
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct Session {
+    /// Its number in the store.
+    pub(crate) number: u64,
+    pub(crate) record: SessionRecord,
+    /// Whether the store has `record`.
+    pub(crate) is_stored: bool,
+    /// `None` if no permission rules restrict it.
+    pub(crate) rights: Option<Arc<Rights>>,
+    pub(crate) connection: Option<Key<Connection>>,
+    /// The credit of its consumers; 0 until the connection starts the deliveries.
+    pub(crate) credit: u32,
+    pub(crate) queue: Option<Key<Feed>>,
+    /// Boxed, because a node of the map has space for eleven and most sessions have one.
+    pub(crate) subscriptions: BTreeMap<u32, Box<Subscription>>,
+    pub(crate) last_subscription: u32,
+    pub(crate) will: Option<Box<WillRecord>>,
+    /// Packet ids of the client's QoS 2 messages that await PUBREL.
+    pub(crate) received: BTreeSet<u16>,
+    /// Packet ids of QoS 2 deliveries that await PUBCOMP, each with its position among them.
+    pub(crate) released: BTreeMap<u16, u64>,
+    pub(crate) last_released: u64,
+    /// Its entry in [`Mqtt::timers`].
+    pub(crate) due_ms: Option<u64>,
+    /// Set if it was connected to an earlier master: nothing is due before, so that the client can reconnect.
+    pub(crate) grace_until_ms: Option<u64>,
+}
+
+impl Session {
+    pub(crate) fn new(number: u64, record: SessionRecord) -> Self {
+        Self {
+            number,
+            record,
+            is_stored: false,
+            rights: None,
+            connection: None,
+            credit: 0,
+            queue: None,
+            subscriptions: BTreeMap::new(),
+            last_subscription: 0,
+            will: None,
+            received: BTreeSet::new(),
+            released: BTreeMap::new(),
+            last_released: 0,
+            due_ms: None,
+            grace_until_ms: None,
+        }
+    }
+
+    pub(crate) fn find(&self, filter: &Filter) -> Option<u32> {
+        let mut all = self.subscriptions.iter();
+        let found = all.find(|(_, one)| {
+            one.record.pattern == filter.pattern && one.record.share == filter.share
+        });
+        found.map(|(number, _)| *number)
+    }
+
+    pub(crate) fn principal(&self) -> Option<Arc<Principal>> {
+        let user = self.record.user.as_ref()?;
+        Some(Arc::new(Principal {
+            is_system: user.is_system,
+            ..Principal::user(&user.name, &user.groups)
+        }))
+    }
+}
+
+impl From<&Principal> for User {
+    fn from(principal: &Principal) -> Self {
+        Self {
+            name: principal.name.clone(),
+            groups: principal.groups.iter().cloned().collect(),
+            is_system: principal.is_system,
+        }
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct Subscription {
+    pub(crate) record: SubscriptionRecord,
+    pub(crate) pattern: Pattern,
+    pub(crate) group: Option<Key<Group>>,
+}
+
+impl SubscriptionRecord {
+    pub(crate) fn filter(&self) -> Filter {
+        Filter {
+            pattern: self.pattern.clone(),
+            share: self.share.clone(),
+        }
+    }
+}
+
+/// The subscriptions with one share name and filter.
+#[derive(Debug)]
+pub(crate) struct Group {
+    pub(crate) queue: Key<Feed>,
+    /// Never empty. A member moves to the end when it is chosen for a QoS 2 message.
+    pub(crate) members: VecDeque<Member>,
+    /// The members whose sessions are persistent. With any, the queue must survive a failover.
+    pub(crate) persistent_members: usize,
+}
+
+/// The last retained message of each topic.
+#[derive(Debug, Default)]
+pub(crate) struct Retained {
+    /// By topic name, each with the bytes that it counts for.
+    pub(crate) by_topic: BTreeMap<Arc<str>, (Box<Message>, usize)>,
+    pub(crate) expiries: BTreeSet<(u64, Arc<str>)>,
+    pub(crate) bytes: usize,
+}
+
+impl Retained {
+    pub(crate) fn insert(&mut self, topic: &str, message: Message, bytes: usize) {
+        self.remove(topic);
+        let topic: Arc<str> = topic.into();
+        if message.expires_ms != 0 {
+            self.expiries
+                .insert((message.expires_ms, Arc::clone(&topic)));
+        }
+        self.bytes += bytes;
+        self.by_topic.insert(topic, (Box::new(message), bytes));
+    }
+
+    /// Returns whether the topic had a message.
+    pub(crate) fn remove(&mut self, topic: &str) -> bool {
+        let Some((topic, (message, bytes))) = self.by_topic.remove_entry(topic) else {
+            return false;
+        };
+        self.bytes -= bytes;
+        self.expiries.remove(&(message.expires_ms, topic));
+        true
+    }
+}
