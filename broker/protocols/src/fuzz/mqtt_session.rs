@@ -197,6 +197,7 @@ impl Driver {
             retain: input.bool(),
             packet_id: u32::from(input.byte() % 5),
             subscription_ids: (1..=u32::from(input.byte() % 3)).collect(),
+            ..MqttFields::default()
         };
         self.deliveries += 1;
         self.effect(&Effect::Deliver(Delivery {

@@ -160,7 +160,7 @@ fn project(publication: Publication<'_>) -> Result<(Message, Intervals), Invalid
         qos: qos.into(),
         retain,
         packet_id: publication.packet_id.into(),
-        subscription_ids: Vec::new(),
+        ..MqttFields::default()
     };
     let message = Message {
         destination: topic::destination(publication.topic)?,

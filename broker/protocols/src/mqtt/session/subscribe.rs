@@ -55,9 +55,7 @@ impl Subscriptions {
         let Some(mut options) = options else {
             return (Step::Unsubscribe(filter), reason::SUCCESS);
         };
-        if filter.share.is_some() {
-            options.qos = options.qos.min(1);
-        } else if self.is_bridge {
+        if self.is_bridge && filter.share.is_none() {
             options.no_local = true;
             options.retain_as_published = true;
         }

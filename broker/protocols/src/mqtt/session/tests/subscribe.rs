@@ -30,8 +30,8 @@ fn options_and_the_identifier_reach_the_core() {
 fn suback_has_a_code_for_each_filter_in_order() {
     let filters = ["a", "b/#/c", "c", "$share/g/d"].map(|it| [string(it), vec![2]].concat());
     for (level, head, codes) in [
-        (4, &b"\0\x09"[..], b"\x02\x80\x80\x01"),
-        (5, b"\0\x09\0", b"\x02\x8f\x87\x01"),
+        (4, &b"\0\x09"[..], b"\x02\x80\x80\x02"),
+        (5, b"\0\x09\0", b"\x02\x8f\x87\x02"),
     ] {
         let mut wire = Wire::connected(level, b"\x17\0");
         wire.send(&packet(0x82, &[head, &filters.concat()]));
