@@ -38,7 +38,7 @@ help: ## list the targets
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{ printf "  %-20s %s\n", $$1, $$2 }'
 
 .PHONY: deps
-deps: ## install missing packages (DEPS=build, demo, shared, postgres, mariadb, mysql, lint, tests, python or all)
+deps: ## install missing packages (DEPS=build, demo, shared, postgres, mariadb, mysql, lint, tests, figures, python or all)
 	@echo "Checking dependencies"
 	deploy/deps $(DEPS)
 
@@ -58,6 +58,7 @@ bench nemesis: BIN = $(RELEASE_BIN)
 demo cluster-up bench: DEPS = $(or $(filter shared postgres mariadb,$(patsubst journal,postgres,$(LOCAL_STORE))),demo)
 demo-network: DEPS = demo
 test test-long test-jms figures-stores: DEPS = tests
+figures-protocols: DEPS = figures
 check: DEPS = lint
 
 .PHONY: dist
@@ -289,6 +290,10 @@ figures-network: deps dist ## the figures of docs/benchmarks.md for networks of 
 .PHONY: figures-stores
 figures-stores: deps dist ## the figures of docs/benchmarks.md for the shared-directory and SQL stores, against ActiveMQ's JDBC store
 	@REPLICAMQ_BIN=$(DIST_BIN) $(PYTHON) tests/benchmarks/stores
+
+.PHONY: figures-protocols
+figures-protocols: deps dist ## the AMQP and MQTT figures of docs/benchmarks.md, against RabbitMQ, Mosquitto and ActiveMQ (five minutes)
+	@REPLICAMQ_BIN=$(DIST_BIN) $(PYTHON) tests/benchmarks/protocols
 
 .PHONY: drill
 drill: cluster-up ## kill the local cluster's master ROUNDS times under load (SIGNAL=terminate: planned stops); fails on any loss
