@@ -41,6 +41,7 @@ PAGES = [
     *("", "queues", "topics", "queue?name=orders.created", "queue?name=invoices.render", "topic?name=prices"),
     *("messages?name=invoices.render", "dead-letters", "dead-letters?name=ActiveMQ.DLQ", "scheduled", "send"),
     *("connections", "consumers", "subscriptions", "transactions", "nodes", "network", "queue?name=missing", "login"),
+    *("mqtt", "retained"),
 ]
 
 

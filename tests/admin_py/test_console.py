@@ -31,6 +31,8 @@ PAGES = {
     "connections": "Connections",
     "consumers": "Consumers",
     "subscriptions": "Durable subscriptions",
+    "mqtt": "MQTT sessions",
+    "retained": "Retained messages",
     "transactions": "Prepared transactions",
     "nodes": "Nodes",
     "network": "Network",

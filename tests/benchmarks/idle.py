@@ -31,7 +31,9 @@ def mqtt(number: int) -> Opening:
 
     connect = text("MQTT") + b"\x04\x02\x02\x58" + text(f"device-{number}")
     subscribe = b"\x00\x01" + text(f"devices/{number}/commands") + b"\x01"
-    return Opening(bytes([0x10, len(connect)]) + connect + bytes([0x82, len(subscribe)]) + subscribe, b"\x90\x03\0\x01\x01")
+    return Opening(
+        bytes([0x10, len(connect)]) + connect + bytes([0x82, len(subscribe)]) + subscribe, b"\x90\x03\0\x01\x01"
+    )
 
 
 def amqp(number: int) -> Opening:

@@ -10,6 +10,7 @@ mod cluster;
 mod destinations;
 mod extract;
 mod messages;
+mod mqtt;
 mod network;
 mod pending;
 
@@ -81,6 +82,7 @@ pub(crate) fn routes() -> Router<App> {
         .merge(destinations::topics::routes())
         .merge(messages::routes())
         .merge(clients::routes())
+        .merge(mqtt::routes())
         .merge(network::routes())
         .merge(pending::routes());
     let api = OpenApiRouter::with_openapi(Document::openapi()).nest(PREFIX, operations);

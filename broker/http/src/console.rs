@@ -14,6 +14,7 @@ mod format;
 mod link;
 mod login;
 mod messages;
+mod mqtt;
 mod network;
 mod old_links;
 mod outcome;
@@ -130,6 +131,8 @@ async fn show(cx: &Context) -> Result<Reply, HttpError> {
         "connections" => clients::connections(cx).await,
         "consumers" => clients::consumers(cx).await,
         "subscriptions" => clients::durables(cx).await,
+        "mqtt" => mqtt::sessions(cx).await,
+        "retained" => mqtt::retained(cx).await,
         "scheduled" => pending::scheduled(cx).await,
         "transactions" => pending::transactions(cx).await,
         "action" => prompt::show(cx).await,

@@ -1,5 +1,6 @@
 //! Converts between stored messages and owned Rust values, for the in-process client.
 
+pub mod mqtt_names;
 mod preview;
 mod value;
 

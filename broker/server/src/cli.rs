@@ -16,7 +16,7 @@ use tokio::runtime::Builder;
 
 use replicamq::host;
 use replicamq_config as config;
-use replicamq_tools::inspect::{clients, network, scheduled, topic};
+use replicamq_tools::inspect::{clients, mqtt, network, scheduled, topic};
 use replicamq_tools::{
     bench, check, client, drill, durable, queue, reload, status, terminal, transactions,
 };
@@ -56,6 +56,7 @@ enum Command {
     Durable(durable::DurableArgs),
     Connection(clients::ConnectionArgs),
     Consumer(clients::ConsumerArgs),
+    Mqtt(mqtt::MqttArgs),
     Scheduled(scheduled::ScheduledArgs),
     Transactions(transactions::TransactionsArgs),
     Cluster(cluster::ClusterArgs),
@@ -128,6 +129,7 @@ pub(crate) fn dispatch() -> anyhow::Result<ExitCode> {
         Command::Topic(args) => on_one_thread(topic::topic(args)),
         Command::Connection(args) => on_one_thread(clients::connection(args)),
         Command::Consumer(args) => on_one_thread(clients::consumer(args)),
+        Command::Mqtt(args) => on_one_thread(mqtt::mqtt(args)),
         Command::Scheduled(args) => on_one_thread(scheduled::scheduled(args)),
         Command::Transactions(args) => on_one_thread(transactions::transactions(args)),
         Command::Cluster(args) => on_one_thread(cluster::cluster(args)),

@@ -4,6 +4,7 @@ pub(crate) mod browse;
 pub mod clients;
 pub(crate) mod dead_letters;
 pub(crate) mod destination;
+pub mod mqtt;
 pub mod network;
 pub mod scheduled;
 pub(crate) mod send;

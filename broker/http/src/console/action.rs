@@ -8,7 +8,7 @@ use super::link::{Link, Params};
 use super::outcome::Outcome;
 use super::page::Reply;
 use super::prompt::{self, Action, Prompt};
-use super::{Context, format, messages, text};
+use super::{Context, format, messages, mqtt, text};
 use crate::error::HttpError;
 
 pub(super) async fn submit(cx: &Context, form: &Params) -> Result<Reply, HttpError> {
@@ -48,6 +48,8 @@ pub(super) async fn submit(cx: &Context, form: &Params) -> Result<Reply, HttpErr
                     on_destination(cx, name, form).await
                 }
                 "create-durable" | "delete-durable" => on_durable(cx, name, form).await,
+                "delete-session" => mqtt::delete_session(cx).await,
+                "delete-retained" => mqtt::delete_retained(cx).await,
                 _ => on_broker(cx, name).await,
             };
             let done = report.map(|report| (Outcome::new(true, report), next));

@@ -29,13 +29,14 @@ pub(super) enum Section {
     Send,
     Connections,
     Subscriptions,
+    Mqtt,
     Transactions,
     Nodes,
     Network,
 }
 
 /// Each section with its page, which also names its icon, and its label.
-const SECTIONS: [(Section, &str, &str); 11] = [
+const SECTIONS: [(Section, &str, &str); 12] = [
     (Section::Overview, "", "Overview"),
     (Section::Queues, "queues", "Queues"),
     (Section::Topics, "topics", "Topics"),
@@ -44,6 +45,7 @@ const SECTIONS: [(Section, &str, &str); 11] = [
     (Section::Send, "send", "Send"),
     (Section::Connections, "connections", "Connections"),
     (Section::Subscriptions, "subscriptions", "Subscriptions"),
+    (Section::Mqtt, "mqtt", "MQTT"),
     (Section::Transactions, "transactions", "Transactions"),
     (Section::Nodes, "nodes", "Nodes"),
     (Section::Network, "network", "Network"),

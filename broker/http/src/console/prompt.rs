@@ -66,7 +66,7 @@ impl Action {
 }
 
 #[rustfmt::skip]
-static ACTIONS: [Action; 20] = [
+static ACTIONS: [Action; 22] = [
     plain("create", "Create", "Clients also create a destination when they first use it.")
         .asking(&[("name", "Name", true)]),
     plain("pause", "Pause queue", "Consumers receive nothing until the queue is resumed. Producers can still send."),
@@ -86,6 +86,10 @@ static ACTIONS: [Action; 20] = [
         .asking(&[("client_id", "Client ID", true), ("name", "Subscription name", true), ("topic", "Topic", true), ("selector", "Selector", false)]),
     plain("delete-durable", "Delete subscription", "The messages that wait for it are discarded. This cannot be undone.")
         .destructive().for_admins(),
+    plain("delete-session", "Delete session", "Its subscriptions and the messages that wait for it are discarded. This cannot be undone.")
+        .destructive().for_admins(),
+    plain("delete-retained", "Delete retained message", "New subscriptions will not receive it. This cannot be undone.")
+        .destructive(),
     plain("delete-job", "Delete scheduled message", "It will not be delivered. This cannot be undone.")
         .destructive(),
     plain("delete-jobs", "Delete all scheduled messages", "None of them will be delivered. This cannot be undone.")
@@ -138,6 +142,8 @@ impl<'a> Prompt<'a> {
             "create" | "create-durable" | "delete-jobs" | "reload" | "transfer" => &[],
             "close" => &[("Connection", "id")],
             "delete-durable" => &[("Client ID", "client_id"), ("Subscription", "name")],
+            "delete-session" => &[("Client ID", "client_id")],
+            "delete-retained" => &[("Topic", "name")],
             "release" => &[("Broker ID", "name")],
             "delete-job" => &[("Job", "id")],
             "commit" | "rollback" | "forget" => &[("Transaction", "xid")],

@@ -23,6 +23,8 @@ macro_rules! master_calls {
             dead_letters, own_dead_letters, DeadLettersRequest, DeadLettersResponse;
             list_scheduled, own_list_scheduled, ListScheduledRequest, ListScheduledResponse;
             network, own_network, NetworkRequest, NetworkStatus;
+            list_mqtt_sessions, own_list_mqtt_sessions, ListMqttSessionsRequest, ListMqttSessionsResponse;
+            list_retained, own_list_retained, ListRetainedRequest, ListRetainedResponse;
             send, own_send, SendRequest, SendResponse,
                 Operator "send" |one| format!("/{}/{}", one.kind, one.name), |_| 1;
             create_destination, own_create_destination, DestinationRequest, Affected,
@@ -35,6 +37,10 @@ macro_rules! master_calls {
                 Operator "create durable subscription" |one| format!("{}:{}", one.client_id, one.name), |done| done.count;
             delete_scheduled, own_delete_scheduled, DeleteScheduledRequest, Affected,
                 Operator "delete scheduled" |one| if one.all { "all".to_owned() } else { one.id.clone() }, |done| done.count;
+            delete_mqtt_session, own_delete_mqtt_session, DeleteMqttSessionRequest, Affected,
+                Admin "delete MQTT session" |one| one.client_id.clone(), |done| done.count;
+            delete_retained, own_delete_retained, DeleteRetainedRequest, Affected,
+                Operator "delete retained" |one| format!("{}{}", one.topic, one.name), |done| done.count;
             release_peer, own_release_peer, ReleasePeerRequest, Affected,
                 Admin "release peer" |one| one.broker.clone(), |done| done.count;
         }

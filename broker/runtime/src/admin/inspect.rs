@@ -8,6 +8,7 @@ mod causes;
 mod clients;
 mod dead_letters;
 mod destinations;
+mod mqtt;
 mod network;
 mod property;
 mod scheduled;

@@ -174,7 +174,7 @@ fn detail(message: &MessageDetail) -> Vec<String> {
 }
 
 /// STOMP clients often send text as bytes, so bytes are shown as text if they are UTF-8.
-fn content(body: &Body) -> Vec<String> {
+pub(super) fn content(body: &Body) -> Vec<String> {
     let Ok(data) = str::from_utf8(&body.data) else {
         return vec![BASE64_STANDARD.encode(&body.data)];
     };

@@ -194,7 +194,7 @@ fn detail(queued: &QueuedMessage, body: wire::Body) -> wire::MessageDetail {
     }
 }
 
-fn body(preview: Preview) -> wire::Body {
+pub(super) fn body(preview: Preview) -> wire::Body {
     let mut body = wire::Body {
         kind: kind_name(preview.kind).to_owned(),
         length: preview.length,

@@ -165,7 +165,7 @@ impl AdminHandle {
         _request: &wire::TotalsRequest,
     ) -> Result<wire::BrokerTotals, AdminError> {
         self.query(|broker| {
-            let totals = broker.totals();
+            let (totals, mqtt) = (broker.totals(), broker.mqtt_totals());
             Ok(wire::BrokerTotals {
                 broker_id: broker.broker_id().unwrap_or_default().to_owned(),
                 epoch: broker.epoch(),
@@ -188,6 +188,10 @@ impl AdminHandle {
                 store_bytes: totals.store_bytes,
                 store_bytes_max: totals.store_bytes_max,
                 temp_bytes_max: totals.temp_bytes_max,
+                mqtt_sessions: mqtt.sessions,
+                mqtt_subscriptions: mqtt.subscriptions,
+                retained_messages: mqtt.retained_messages,
+                retained_bytes: mqtt.retained_bytes,
             })
         })
         .await

@@ -1,0 +1,180 @@
+//! Lists and deletes MQTT sessions and retained messages.
+
+use replicamq_core::admin::Request;
+use replicamq_core::mqtt::SessionStatus;
+use replicamq_proto::admin::v1 as wire;
+use replicamq_proto::store::v1::Message;
+use replicamq_protocols::local::{Preview, mqtt_names};
+
+use super::{LIST_PAGE_MAX, TURN_ENTRIES_MAX, browse, page_size, required, searcher};
+use crate::admin::{AdminError, AdminHandle, Role};
+
+const PREVIEW_BYTES: usize = 256;
+
+/// One page of a list that is read in turns, without holding the rest.
+struct Page<T> {
+    offset: u64,
+    size: usize,
+    entries: Vec<T>,
+    /// The matches so far, on all pages.
+    total: u64,
+}
+
+impl<T> Page<T> {
+    fn new(offset: u64, limit: u32) -> Self {
+        Self {
+            offset,
+            size: page_size(limit, LIST_PAGE_MAX),
+            entries: Vec::new(),
+            total: 0,
+        }
+    }
+
+    fn add(&mut self, entry: impl FnOnce() -> T) {
+        if self.total >= self.offset && !self.is_full() {
+            self.entries.push(entry());
+        }
+        self.total += 1;
+    }
+
+    fn is_full(&self) -> bool {
+        self.entries.len() == self.size
+    }
+}
+
+impl AdminHandle {
+    pub(in crate::admin) async fn own_list_mqtt_sessions(
+        &self,
+        request: &wire::ListMqttSessionsRequest,
+    ) -> Result<wire::ListMqttSessionsResponse, AdminError> {
+        let is_found = searcher(&request.search);
+        let (mut page, mut last) = (Page::new(request.offset, request.limit), None::<String>);
+        loop {
+            let turn = self.query(move |broker| {
+                // A subscription costs as much to copy as a session.
+                let mut budget = TURN_ENTRIES_MAX;
+                let sessions = broker.mqtt_sessions(last.as_deref()).take_while(|one| {
+                    let has_budget = budget > 0;
+                    budget = budget.saturating_sub(1 + one.subscriptions.len());
+                    has_budget
+                });
+                Ok((sessions.collect::<Vec<_>>(), broker.mqtt_totals().sessions))
+            });
+            let (sessions, count) = turn.await?;
+            last = sessions.last().map(|one| one.client_id.clone());
+            for one in sessions.into_iter().map(session) {
+                let mut filters = one.subscriptions.iter().map(|each| &each.filter);
+                if is_found(&[&one.client_id, &one.user]) || filters.any(|text| is_found(&[text])) {
+                    page.add(|| one);
+                }
+            }
+            let knows_total = request.search.is_empty() && page.is_full();
+            if knows_total || last.is_none() {
+                let total = if knows_total { count } else { page.total };
+                return Ok(wire::ListMqttSessionsResponse {
+                    sessions: page.entries,
+                    total,
+                });
+            }
+        }
+    }
+
+    pub(in crate::admin) async fn own_list_retained(
+        &self,
+        request: &wire::ListRetainedRequest,
+    ) -> Result<wire::ListRetainedResponse, AdminError> {
+        let is_found = searcher(&request.search);
+        let shows_bodies = self.caller.has(Role::Operator);
+        let (mut page, mut last) = (Page::new(request.offset, request.limit), None::<String>);
+        loop {
+            let turn = self.query(move |broker| {
+                let messages = broker
+                    .retained_messages(last.as_deref())
+                    .take(TURN_ENTRIES_MAX);
+                let copies =
+                    messages.map(|one| (one.topic.to_owned(), one.qos, one.message.clone()));
+                Ok((
+                    copies.collect::<Vec<_>>(),
+                    broker.mqtt_totals().retained_messages,
+                ))
+            });
+            let (messages, count) = turn.await?;
+            last = messages.last().map(|(name, ..)| name.clone());
+            for (name, qos, message) in messages {
+                let topic = mqtt_names::topic(&format!("/topic/{name}"));
+                if is_found(&[&topic]) {
+                    page.add(|| wire::RetainedMessage {
+                        topic,
+                        name,
+                        qos,
+                        body: Some(preview(&message, shows_bodies)),
+                    });
+                }
+            }
+            let knows_total = request.search.is_empty() && page.is_full();
+            if knows_total || last.is_none() {
+                let total = if knows_total { count } else { page.total };
+                return Ok(wire::ListRetainedResponse {
+                    messages: page.entries,
+                    total,
+                });
+            }
+        }
+    }
+
+    pub(in crate::admin) async fn own_delete_mqtt_session(
+        &self,
+        request: &wire::DeleteMqttSessionRequest,
+    ) -> Result<wire::Affected, AdminError> {
+        let client_id = required("client_id", &request.client_id)?;
+        self.commit(Request::DeleteMqttSession(client_id)).await
+    }
+
+    pub(in crate::admin) async fn own_delete_retained(
+        &self,
+        request: &wire::DeleteRetainedRequest,
+    ) -> Result<wire::Affected, AdminError> {
+        let name = match (&*request.topic, &*request.name) {
+            (topic, "") if !topic.is_empty() => {
+                mqtt_names::broker_name(topic).map_err(AdminError::Invalid)?
+            }
+            ("", name) if !name.is_empty() => name.to_owned(),
+            _ => return Err(AdminError::Invalid("give either topic or name".to_owned())),
+        };
+        self.commit(Request::DeleteRetained(name)).await
+    }
+}
+
+fn preview(message: &Message, shows_content: bool) -> wire::Body {
+    let is_shown = shows_content && message.external_body.is_none();
+    let bytes_max = if is_shown { PREVIEW_BYTES } else { 0 };
+    browse::body(Preview::of(message, &message.body, bytes_max))
+}
+
+fn session(status: SessionStatus) -> wire::MqttSession {
+    let subscriptions = status
+        .subscriptions
+        .into_iter()
+        .map(|one| wire::MqttSubscription {
+            filter: mqtt_names::filter(&one.filter),
+            qos: one.qos,
+            queue: one.queue.unwrap_or_default(),
+        });
+    wire::MqttSession {
+        client_id: status.client_id,
+        connection: status.connection.map_or(0, |id| id.0),
+        user: status.user.unwrap_or_default(),
+        is_persistent: status.is_persistent,
+        left_ms: status.left_ms,
+        expires_ms: status.ends_ms.unwrap_or_default(),
+        queue: status.queue.unwrap_or_default(),
+        depth: status.messages,
+        bytes: status.bytes,
+        will_topic: status
+            .will_topic
+            .as_deref()
+            .map(mqtt_names::topic)
+            .unwrap_or_default(),
+        subscriptions: subscriptions.collect(),
+    }
+}
