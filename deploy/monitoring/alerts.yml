@@ -112,7 +112,7 @@ groups:
 
       - alert: ReplicaMQQueueWithoutConsumer
         expr: >-
-          replicamq_destination_messages{kind="queue"} > 0
+          replicamq_destination_messages{kind="queue", destination!~"ActiveMQ[.]MQTT[.]Session[.].*"} > 0
           and replicamq_destination_consumers == 0
           and replicamq_destination_dead_letter_queue == 0
         for: 15m

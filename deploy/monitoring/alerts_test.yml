@@ -201,6 +201,9 @@ tests:
       - {series: 'replicamq_destination_messages{job="replicamq", instance="a", kind="queue", destination="DLQ"}', values: 5x30}
       - {series: 'replicamq_destination_consumers{job="replicamq", instance="a", kind="queue", destination="DLQ"}', values: 1x4 0x25}
       - {series: 'replicamq_destination_dead_letter_queue{job="replicamq", instance="a", kind="queue", destination="DLQ"}', values: 1x30}
+      - {series: 'replicamq_destination_messages{job="replicamq", instance="a", kind="queue", destination="ActiveMQ.MQTT.Session.a"}', values: 5x30}
+      - {series: 'replicamq_destination_consumers{job="replicamq", instance="a", kind="queue", destination="ActiveMQ.MQTT.Session.a"}', values: 0x30}
+      - {series: 'replicamq_destination_dead_letter_queue{job="replicamq", instance="a", kind="queue", destination="ActiveMQ.MQTT.Session.a"}', values: 0x30}
     alert_rule_test:
       - {alertname: ReplicaMQQueueWithoutConsumer, eval_time: 19m}
       - alertname: ReplicaMQQueueWithoutConsumer

@@ -1,5 +1,6 @@
 """AMQP and MQTT on every kind of connector, and the refusals of a connector."""
 
+import queue
 import socket
 import ssl
 from contextlib import closing
@@ -131,6 +132,15 @@ def test_the_options_of_a_connector_reach_its_sessions(start_broker):
     for address, limit in ((("127.0.0.1", port), 4096), (broker.mqtt, 100 << 20)):
         with mqtt(address, version=paho.MQTTv5) as client:
             assert client.connack()[2].MaximumPacketSize == limit
+
+
+def test_retained_messages_have_a_configurable_limit(start_broker):
+    with mqtt(start_broker('mqtt_retained_bytes_max = "64KiB"').mqtt, version=paho.MQTTv5) as client:
+        codes = queue.Queue()
+        client.client.on_publish = lambda _client, _data, _id, code, _properties: codes.put(code)
+        for topic in ("first", "second"):
+            client.publish(topic, bytes(70_000), retain=True)
+        assert [codes.get(timeout=WAIT_SECONDS).is_failure for _ in range(2)] == [False, True]
 
 
 def test_only_the_master_accepts_clients_and_every_node_is_listed(cluster):

@@ -53,6 +53,8 @@ def test_a_replica_lists_and_deletes_sessions_and_retained_messages(cluster, nam
     assert (session["client_id"], session["is_persistent"], session["depth"]) == (name, True, 1)
     assert [one["filter"] for one in session["subscriptions"]] == [f"{name}/+/v1.0/#", f"$share/workers/{name}/jobs"]
     assert f"{name}/+/v1.0/# (QoS 1)" in replica.command("mqtt", "sessions").stdout
+    (stall,) = replica.get(f"/api/v1/queues/{session['queue']}").json()["stalls"]
+    assert (stall["severity"], "is offline" in stall["summary"]) == ("info", True)
     table = replica.command("mqtt", "retained", "--search", name).stdout
     assert f"{name}/kitchen/v1.0" in table and "<img" in table and "\x1b" not in table
 

@@ -271,10 +271,12 @@ keys! {
         heart_beat_grace: Factor, "REPLICAMQ_HEART_BEAT_GRACE", "FACTOR";
         /// Number of recent persistent sends remembered for duplicate detection, 1024 to 16777216; each uses about 30 bytes of memory [default: 400000]
         duplicate_window: u32, "REPLICAMQ_DUPLICATE_WINDOW", "COUNT";
-        /// Maximum number of queues and topics, 1 to 1000000; by default, empty and unused ones are deleted after ten minutes, or when a new one needs their place [default: 10000]
+        /// Maximum number of queues and topics, 1 to 1000000; by default, empty and unused ones are deleted after ten minutes, or when a new one needs their place [default: 250000]
         destinations_max: u32, "REPLICAMQ_DESTINATIONS_MAX", "COUNT";
-        /// Maximum number of durable subscriptions, active or inactive, 1 to 1000000 [default: 10000]
+        /// Maximum number of durable subscriptions, active or inactive, and separately of persistent MQTT sessions, 1 to 1000000 [default: 250000]
         durables_max: u32, "REPLICAMQ_DURABLES_MAX", "COUNT";
+        /// Maximum total size of retained MQTT messages, which are held in memory and in the store, 64KiB to 64GiB [default: 256MiB]
+        mqtt_retained_bytes_max: Bytes, "REPLICAMQ_MQTT_RETAINED_BYTES_MAX", "BYTES";
         /// Maximum length of a selector, 1KiB to 256KiB [default: 128KiB]
         selector_bytes_max: Bytes, "REPLICAMQ_SELECTOR_BYTES_MAX", "BYTES";
         /// Maximum number of messages sent in one transaction [default: 1000000]

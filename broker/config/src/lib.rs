@@ -276,6 +276,8 @@ pub struct Limits {
     pub duplicate_window: u32,
     pub destinations_max: usize,
     pub durables_max: usize,
+    #[doc(hidden)]
+    pub mqtt_retained_bytes_max: usize,
     pub selector_bytes_max: usize,
     pub transaction_messages_max: u64,
     pub transaction_bytes_max: u64,

@@ -419,7 +419,7 @@ fn how_many_destinations_and_durables_there_may_be_is_bounded() {
     let limits = resolved("").unwrap().config.limits;
     assert_eq!(
         (limits.destinations_max, limits.durables_max),
-        (10_000, 10_000)
+        (250_000, 250_000)
     );
     let set = resolved("destinations_max = 7\ndurables_max = 1000000").unwrap();
     let limits = set.config.limits;

@@ -60,6 +60,7 @@ impl Resolver {
             duplicate_window: self.duplicate_window(usual.duplicate_window)?,
             destinations_max: self.count("destinations_max", usual.destinations_max)?,
             durables_max: self.count("durables_max", usual.durables_max)?,
+            mqtt_retained_bytes_max: self.retained_bytes_max(usual.retained_bytes_max)?,
             selector_bytes_max: length(
                 self.within(
                     ("selector_bytes_max", |keys| &mut keys.selector_bytes_max),
@@ -141,6 +142,17 @@ impl Resolver {
             Bytes(FRAME_BYTES_MAX)
         );
         Err(self.refuse("frame_bytes_max", problem).cure(&cure))
+    }
+
+    fn retained_bytes_max(&mut self, usual: usize) -> Result<usize, Refusal> {
+        let bytes = self.within(
+            ("mqtt_retained_bytes_max", |keys| {
+                &mut keys.mqtt_retained_bytes_max
+            }),
+            Bytes(usual as u64),
+            Bytes(64 << 10)..=Bytes(64 << 30),
+        )?;
+        Ok(length(bytes.0))
     }
 
     fn connections_max(&mut self) -> Result<usize, Refusal> {

@@ -309,6 +309,7 @@ impl Process {
             duplicate_window: config.limits.duplicate_window,
             destinations_max: config.limits.destinations_max,
             durables_max: config.limits.durables_max,
+            retained_bytes_max: config.limits.mqtt_retained_bytes_max,
             policies: config.policies.clone(),
             permissions: config.permissions.clone(),
             populates_user_id: config.populate_jmsx_user_id,

@@ -8,6 +8,8 @@ const UNACKNOWLEDGED_MS: u64 = 60_000;
 
 const SELECTOR_SHOWN_BYTES_MAX: usize = 200;
 
+const MQTT_SESSION_QUEUES: &str = "ActiveMQ.MQTT.Session.";
+
 const UNBLOCK: &str = "Check that the consumer acknowledges or commits its messages. If it is stuck, close its connection, which requeues them.";
 
 pub(super) fn problems(status: &wire::DestinationStatus, stalls: &[Stall]) -> Vec<wire::Problem> {
@@ -42,6 +44,15 @@ fn describe(status: &wire::DestinationStatus, stall: &Stall) -> wire::Problem {
             "warning",
             "The queue is paused, so its consumers receive nothing.".to_owned(),
             "Resume the queue.",
+        ),
+        Stall::NoConsumer { messages } if status.name.starts_with(MQTT_SESSION_QUEUES) => (
+            "no_consumer",
+            "info",
+            format!(
+                "The MQTT client of this session is offline, with {}.",
+                counted(*messages, "waiting message")
+            ),
+            "It receives them when it reconnects. If it will not, delete the session.",
         ),
         Stall::NoConsumer { messages } => (
             "no_consumer",
