@@ -2,6 +2,7 @@
 
 import itertools
 import sys
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
@@ -20,6 +21,7 @@ FOLDERS = (
 )
 sys.path += [str(ROOT / folder) for folder in FOLDERS]
 
+from mqtt_clients import Client, Raw  # noqa: E402
 from servers import Broker, ProtocolCluster, make_certificates  # noqa: E402
 
 NUMBERS = itertools.count(1)
@@ -88,6 +90,20 @@ def cluster(shared_cluster):
 def name(request):
     """A name that no other test uses. It is one level of a topic in every protocol."""
     return f"{request.node.originalname}-{next(NUMBERS)}"
+
+
+@pytest.fixture
+def paho():
+    """Creates `mqtt_clients.Client`s, and closes them after the test."""
+    with ExitStack() as stack:
+        yield lambda *arguments, **options: stack.enter_context(Client(*arguments, **options))
+
+
+@pytest.fixture
+def raw_mqtt():
+    """Creates `mqtt_clients.Raw` connections, and closes them after the test."""
+    with ExitStack() as stack:
+        yield lambda *arguments, **options: stack.enter_context(Raw(*arguments, **options))
 
 
 @pytest.hookimpl(wrapper=True)
