@@ -355,8 +355,9 @@ impl Broker {
             } => self.produce(connection, producer, destination.as_deref())?,
             Command::Finish { producer, .. } => self.finish(connection, &producer),
             Command::DeleteDurable { name, .. } => {
-                self.delete_durable(connection, name, effects)?
+                self.delete_durable(connection, None, name, effects)?
             }
+            Command::Durable(request) => self.durable_request(connection, *request, effects)?,
             Command::Acknowledge(acknowledge) => {
                 self.acknowledge(connection, &acknowledge, effects)?
             }
@@ -531,6 +532,7 @@ fn is_patient(command: &Command) -> bool {
         | Command::Subscribe(_)
         | Command::Unsubscribe { .. }
         | Command::DeleteDurable { .. }
+        | Command::Durable(_)
         | Command::Create { .. }
         | Command::Delete { .. }
         | Command::Withdraw { .. }
@@ -560,6 +562,7 @@ fn transaction_of(command: &Command) -> Option<TransactionId> {
         | Command::Subscribe(_)
         | Command::Unsubscribe { .. }
         | Command::DeleteDurable { .. }
+        | Command::Durable(_)
         | Command::Credit { .. }
         | Command::Create { .. }
         | Command::Delete { .. }
@@ -587,6 +590,7 @@ pub(crate) fn owed(command: &Command) -> Option<Receipt> {
         | Command::Recover { receipt }
         | Command::Flush { receipt } => Some(*receipt),
         Command::Xa(xa) => Some(xa.receipt),
+        Command::Durable(request) => Some(request.receipt),
         Command::Bridge(command) => command.receipt(),
         Command::Mqtt(request) => request.receipt,
         Command::Send(send) => send.receipt,

@@ -49,6 +49,8 @@ pub use api::operation::{Action, Operated, Operation, Progress};
 pub use api::refusal::BranchFault;
 pub use api::refusal::Refusal;
 pub use api::schedule::{Repeat, Schedule};
+#[doc(hidden)]
+pub use api::{command::DurableRequest, effect::DurableTerms};
 pub use broker::{
     Boot, BootError, Broker, DEAD_LETTER_COPY, DEAD_LETTER_HEADERS, DestinationStatus,
     DurableStatus, WaitingStatus,

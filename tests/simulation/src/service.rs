@@ -41,6 +41,7 @@ impl World {
             | ClientEffect::Waits { connection, .. }
             | ClientEffect::Chunk { connection, .. }
             | ClientEffect::Bridge { connection, .. }
+            | ClientEffect::Durable { connection, .. }
             | ClientEffect::MqttOpened { connection, .. }
             | ClientEffect::Hold { connection }
             | ClientEffect::Resume { connection } => *connection,
@@ -69,6 +70,7 @@ impl World {
             | ClientEffect::Waits { .. }
             | ClientEffect::Chunk { .. }
             | ClientEffect::Bridge { .. }
+            | ClientEffect::Durable { .. }
             | ClientEffect::MqttOpened { .. }
             | ClientEffect::Hold { .. }
             | ClientEffect::Resume { .. }

@@ -75,6 +75,9 @@ pub enum Command {
         /// Owed once the deletion is committed.
         receipt: Option<Receipt>,
     },
+    /// Find or delete a durable subscription of any client id.
+    #[doc(hidden)]
+    Durable(Box<DurableRequest>),
     /// A consumer is done with deliveries, or gives them back.
     Acknowledge(Acknowledge),
     /// Deliveries of [`AcknowledgeMode::Auto`] subscriptions, up to and
@@ -177,6 +180,19 @@ pub enum Command {
         /// The answer.
         receipt: Receipt,
     },
+}
+
+/// A request about a durable subscription. It needs the same rights as attaching to the subscription.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DurableRequest {
+    /// Empty for a shared subscription without a client id.
+    pub client_id: String,
+    /// The subscription's name.
+    pub name: String,
+    /// Acts like [`Command::DeleteDurable`]. Otherwise [`Effect::Durable`](crate::Effect::Durable) is the answer.
+    pub deletes: bool,
+    /// Named in the answer.
+    pub receipt: Receipt,
 }
 
 /// So much is kept of a user's name, to be told.
@@ -367,6 +383,9 @@ pub struct Subscribe {
     /// one of them. One that is durable has the same name there and needs no client id; another
     /// ends with its last consumer.
     pub shared: Option<String>,
+    /// The client id of the durable or shared subscription, if it is not the connection's. Empty for none.
+    #[doc(hidden)]
+    pub client_id: Option<String>,
     /// Of a topic: leave out what its own connection publishes; what any connection with its client
     /// id does, if it is durable.
     pub no_local: bool,
@@ -406,6 +425,7 @@ impl Subscribe {
             must_exist: false,
             durable: None,
             shared: None,
+            client_id: None,
             no_local: false,
             retroactive: false,
             pending_max: None,
@@ -428,6 +448,10 @@ pub enum Credit {
     Ahead(DeliveryId, u32),
     /// So many more, whatever is outstanding.
     Deliveries(u32),
+    /// Until the subscription has had this many deliveries since it began. Unlike the others, this is not
+    /// affected by deliveries that are still on their way to the session.
+    #[doc(hidden)]
+    Total(u64),
 }
 
 impl Credit {
@@ -435,7 +459,7 @@ impl Credit {
     pub(crate) fn prefetch(self) -> u32 {
         match self {
             Self::Outstanding(most) | Self::Ahead(_, most) => most,
-            Self::Deliveries(_) => 0,
+            Self::Deliveries(_) | Self::Total(_) => 0,
         }
     }
 }
@@ -462,6 +486,9 @@ pub enum Disposition {
     Poisoned,
     /// Their time was over when they came: as if they had expired here.
     Expired,
+    /// Not seen by the application: available again, and not counted as a delivery.
+    #[doc(hidden)]
+    Released,
 }
 
 /// What an acknowledgement means where its subscription does not have the last delivery (any more).

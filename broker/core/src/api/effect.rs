@@ -126,10 +126,33 @@ pub enum Effect {
         /// Its state.
         opened: Box<Opened>,
     },
+    /// The durable subscription that a [`DurableRequest`](crate::DurableRequest) asked for.
+    #[doc(hidden)]
+    Durable {
+        /// The connection that asked.
+        connection: ConnectionId,
+        /// That of the request.
+        receipt: Receipt,
+        /// What a consumer must ask for to resume it.
+        terms: Box<DurableTerms>,
+    },
     /// Tell the operators.
     Note(Note),
     /// Read a range of keys and answer with `Broker::loaded`.
     Load(LoadRequest),
+}
+
+/// The definition of a durable subscription.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DurableTerms {
+    /// As in [`Subscribe::destination`](crate::Subscribe::destination).
+    pub destination: String,
+    /// Empty for none.
+    pub selector: String,
+    /// It leaves out the messages of its own client id.
+    pub no_local: bool,
+    /// It may have several consumers.
+    pub is_shared: bool,
 }
 
 /// What operators read in the log.

@@ -45,7 +45,12 @@ impl Broker {
             Command::Create { address, .. } => self.authorize_create(rights, self.parse(address)?),
             Command::Delete { address, .. } => self.authorize_delete(rights, address),
             Command::DeleteDurable { name, .. } => {
-                self.authorize_durable(connection, rights, name, ClientAction::DeleteSubscription)
+                self.authorize_durable(connection, rights, (None, name), ClientAction::DeleteSubscription)
+            }
+            Command::Durable(request) => {
+                let action = if request.deletes { ClientAction::DeleteSubscription } else { ClientAction::UseSubscription };
+                let name = (Some(&*request.client_id), &*request.name);
+                self.authorize_durable(connection, rights, name, action)
             }
             Command::Xa(xa) => self.authorize_branch(rights, &xa.xid),
             // These concern only the connection's own objects, or have a filtered answer.

@@ -61,6 +61,7 @@ pub(crate) fn show(command: &Command) -> String {
         Command::Xa(xa) => show_xa(xa),
         Command::SetPrincipal(principal) => format!("{principal:?}"),
         Command::Bridge(command) => format!("{command:?}"),
+        Command::Durable(request) => format!("{request:?}"),
         Command::Mqtt(request) => format!("{request:?}"),
         Command::Withdraw { receipts } => {
             let numbers: Vec<u64> = receipts.iter().map(|receipt| receipt.0).collect();
@@ -175,6 +176,7 @@ fn show_subscribe(subscribe: &Subscribe) -> String {
 fn show_credit(credit: Credit) -> String {
     match credit {
         Credit::Outstanding(most) => most.to_string(),
+        Credit::Total(total) => format!("{total} in all"),
         Credit::Ahead(last, most) => format!("{most} after {}", last.0),
         Credit::Deliveries(left) => format!("+{left}"),
     }
@@ -185,6 +187,7 @@ fn show_acknowledge(acknowledge: &Acknowledge) -> String {
         Disposition::Accepted => "accept",
         Disposition::Rejected => "reject",
         Disposition::Poisoned => "poison",
+        Disposition::Released => "release",
         Disposition::Expired => "expire",
     };
     let covered = match &acknowledge.absent {

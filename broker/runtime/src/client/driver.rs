@@ -207,6 +207,7 @@ impl Driver {
             | Effect::BrowseEnd { .. }
             | Effect::Chunk { .. }
             | Effect::Bridge { .. }
+            | Effect::Durable { .. }
             | Effect::MqttOpened { .. }
             | Effect::Operated { .. }
             | Effect::Answered { .. }

@@ -209,6 +209,7 @@ impl World {
                 | Effect::Waits { .. }
                 | Effect::Chunk { .. }
                 | Effect::Bridge { .. }
+                | Effect::Durable { .. }
                 | Effect::MqttOpened { .. }
                 | Effect::Hold { .. }
                 | Effect::Resume { .. }

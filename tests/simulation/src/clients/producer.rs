@@ -236,6 +236,7 @@ impl World {
                 | Effect::Waits { .. }
                 | Effect::Chunk { .. }
                 | Effect::Bridge { .. }
+                | Effect::Durable { .. }
                 | Effect::MqttOpened { .. }
                 | Effect::Hold { .. }
                 | Effect::Resume { .. }

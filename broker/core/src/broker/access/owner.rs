@@ -19,6 +19,9 @@ use crate::state::queue::feed::Owner;
 use crate::state::topic::collection::DurableKey;
 use crate::util::slab::Key;
 
+/// The client id of a subscription, if it is not the connection's, and its name.
+type Name<'a> = (Option<&'a str>, &'a str);
+
 impl Broker {
     /// The owner to record for something that this connection creates.
     pub(in crate::broker) fn new_owner(&self, connection: Key<Connection>) -> String {
@@ -66,17 +69,18 @@ impl Broker {
         subscribe: &Subscribe,
     ) -> Result<(), Refusal> {
         let action = ClientAction::UseSubscription;
+        let client_id = subscribe.client_id.as_deref();
         if let Some(name) = &subscribe.durable {
-            return self.authorize_durable(connection, rights, name, action);
+            return self.authorize_durable(connection, rights, (client_id, name), action);
         }
         let Some(name) = &subscribe.shared else {
             return Ok(());
         };
-        let key = (connection.client_id.clone(), name.clone());
+        let key = (connection.scope(client_id).map(str::to_owned), name.clone());
         let feed = self.shared_by_name.get(&key).map(|feed| &self.feeds[*feed]);
         match feed.map(|feed| &feed.owner) {
             Some(Owner::Shared(shared)) if !rights.may_act_for(&shared.user) => {
-                Err(denied(rights, action, label(connection, name)))
+                Err(denied(rights, action, label(connection, (client_id, name))))
             }
             _ => Ok(()),
         }
@@ -86,7 +90,7 @@ impl Broker {
         &self,
         connection: &Connection,
         rights: &Rights,
-        name: &str,
+        name: Name<'_>,
         action: ClientAction,
     ) -> Result<(), Refusal> {
         let Some(key) = self.durable_of(connection, name) else {
@@ -115,8 +119,12 @@ impl Broker {
         addresses.into_iter().find(is_unreadable).map(url)
     }
 
-    fn durable_of(&self, connection: &Connection, name: &str) -> Option<DurableKey> {
-        let client_id = connection.client_id.clone().unwrap_or_default();
+    fn durable_of(
+        &self,
+        connection: &Connection,
+        (client_id, name): Name<'_>,
+    ) -> Option<DurableKey> {
+        let client_id = connection.scope(client_id).unwrap_or_default().to_owned();
         let key = (client_id, name.to_owned());
         self.durables_by_name.get(&key).copied()
     }
@@ -139,7 +147,10 @@ impl Broker {
         effects: &mut Vec<Effect>,
     ) -> Result<Safe, Refusal> {
         let find = |broker: &Self| {
-            let name = subscribe.durable.as_deref()?;
+            let name = (
+                subscribe.client_id.as_deref(),
+                subscribe.durable.as_deref()?,
+            );
             let key = broker.durable_of(&broker.clients.connections[connection], name)?;
             Some((key, name))
         };
@@ -189,7 +200,7 @@ impl Broker {
         &self,
         connection: Key<Connection>,
         key: DurableKey,
-        name: &str,
+        name: Name<'_>,
     ) -> Effect {
         let messages = match key {
             DurableKey::ToOne(feed) => self.depth_of(feed),
@@ -205,8 +216,8 @@ impl Broker {
 }
 
 /// `CLIENT_ID:NAME`, or the name alone.
-pub(super) fn label(connection: &Connection, name: &str) -> String {
-    match &connection.client_id {
+pub(super) fn label(connection: &Connection, (client_id, name): Name<'_>) -> String {
+    match connection.scope(client_id) {
         Some(client_id) => format!("{client_id}:{name}"),
         None => name.to_owned(),
     }

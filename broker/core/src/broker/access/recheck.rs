@@ -72,7 +72,10 @@ impl Broker {
         if let Some((owner, name)) = self.ownership(subscription)
             && !rights.may_act_for(owner)
         {
-            let target = label(&self.clients.connections[subscription.connection], name);
+            let target = label(
+                &self.clients.connections[subscription.connection],
+                (None, name),
+            );
             return Some(denial(rights, ClientAction::UseSubscription, target));
         }
         let target = match subscription.collection() {

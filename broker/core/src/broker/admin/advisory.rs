@@ -181,7 +181,7 @@ impl Broker {
             header("consumerId", self.consumer_id(subscription)),
             header("destinationUrl", &about.url),
             header("consumerCount", self.consumers(source).to_string()),
-            header("prefetchSize", subscription.credit.prefetch().to_string()),
+            header("prefetchSize", subscription.prefetch().to_string()),
             header("priority", subscription.priority.to_string()),
             header("exclusive", subscription.is_exclusive.to_string()),
         ];

@@ -285,10 +285,7 @@ impl Broker {
                 "dispatchedQueueSize",
                 Field::Long(subscription.outstanding.len() as u64),
             ),
-            (
-                "prefetchSize",
-                Field::Int(subscription.credit.prefetch().into()),
-            ),
+            ("prefetchSize", Field::Int(subscription.prefetch().into())),
             ("exclusive", Field::Bool(subscription.is_exclusive)),
         ]);
         let client_id = self.clients.connections[connection].client_id.clone();

@@ -328,6 +328,7 @@ impl Broker {
             return Err(Refusal::DurableInUse { name: name.1 });
         }
         let terms = Terms {
+            client_id: None,
             selector: None,
             no_local: false,
             shared: false,

@@ -281,6 +281,12 @@ impl Broker {
                 self.expire(feed, entry)
             }
             (Source::Browse(_) | Source::Several, _) => Safe::Now,
+            (source @ (Source::Feed(_) | Source::Topic(_)), Disposition::Released) => {
+                let mut entry = acknowledged.entry;
+                entry.deliveries -= 1;
+                self.give_back(source, acknowledged.subscription, entry);
+                Safe::Now
+            }
             // Clients of JMS give up a copy that only one application missed. Its message is no dead letter.
             (Source::Topic(_), Disposition::Poisoned) if acknowledged.is_kept => {
                 self.count_discard(DiscardReason::Rejected, &entry.message);

@@ -49,8 +49,10 @@ impl Broker {
         let Some(receipt) = subscription.drained.take() else {
             return;
         };
-        if let Credit::Deliveries(left) = &mut subscription.credit {
-            *left = 0;
+        match &mut subscription.credit {
+            Credit::Deliveries(left) => *left = 0,
+            Credit::Total(total) => *total = 0,
+            Credit::Outstanding(_) | Credit::Ahead(..) => {}
         }
         effects.push(Effect::Receipt {
             connection: subscription.connection_id,

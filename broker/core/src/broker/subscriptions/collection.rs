@@ -34,6 +34,7 @@ impl Broker {
             selector: selector.as_ref(),
             no_local: subscribe.no_local,
             shared: subscribe.shared.is_some(),
+            client_id: subscribe.client_id.as_deref(),
         };
         let (key, safe) = self.collection(connection, addresses, (name, terms))?;
         let new = NewSubscription {

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use crate::api::address::Address;
-use crate::api::effect::{Effect, Note};
+use crate::api::command::DurableRequest;
+use crate::api::effect::{DurableTerms, Effect, Note};
 use crate::api::refusal::Refusal;
 use crate::broker::Broker;
 use crate::broker::boot::Beside;
@@ -24,6 +25,8 @@ pub(in crate::broker) struct Terms<'a> {
     pub(in crate::broker) selector: Option<&'a Arc<Selector>>,
     pub(in crate::broker) no_local: bool,
     pub(in crate::broker) shared: bool,
+    /// See [`Subscribe::client_id`](crate::Subscribe::client_id).
+    pub(in crate::broker) client_id: Option<&'a str>,
 }
 
 impl Terms<'_> {
@@ -74,7 +77,7 @@ impl Broker {
         name: &str,
         terms: Terms<'_>,
     ) -> Result<((String, String), Option<DurableKey>), Refusal> {
-        let key = self.durable_name(connection, name, terms.shared)?;
+        let key = self.durable_name(connection, (terms.client_id, name), terms.shared)?;
         self.check_name("the length of a durable subscription's name", name)?;
         let known = self.durables_by_name.get(&key).copied();
         if let Some(known) = known {
@@ -204,10 +207,15 @@ impl Broker {
     fn durable_name(
         &self,
         connection: Key<Connection>,
-        name: &str,
+        (client_id, name): (Option<&str>, &str),
         is_shared: bool,
     ) -> Result<(String, String), Refusal> {
-        let client_id = self.clients.connections[connection].client_id.clone();
+        let client_id = self.clients.connections[connection].scope(client_id);
+        let client_id = client_id.map(str::to_owned);
+        self.check_name(
+            "the length of a client id",
+            client_id.as_deref().unwrap_or_default(),
+        )?;
         let client_id = client_id.or_else(|| is_shared.then(String::new));
         Ok((client_id.ok_or(Refusal::ClientIdMissing)?, name.to_owned()))
     }
@@ -324,20 +332,78 @@ impl Broker {
         }
     }
 
+    pub(in crate::broker) fn durable_request(
+        &mut self,
+        connection: Key<Connection>,
+        request: DurableRequest,
+        effects: &mut Vec<Effect>,
+    ) -> Result<Safe, Refusal> {
+        if request.deletes {
+            return self.delete_durable(
+                connection,
+                Some(&request.client_id),
+                request.name,
+                effects,
+            );
+        }
+        let key = (request.client_id, request.name);
+        let known = self.durables_by_name.get(&key);
+        let terms = known.and_then(|known| self.durable_terms(*known));
+        effects.push(Effect::Durable {
+            connection: self.clients.connections[connection].id,
+            receipt: request.receipt,
+            terms: Box::new(terms.ok_or(Refusal::DurableUnknown { name: key.1 })?),
+        });
+        Ok(Safe::Later)
+    }
+
+    fn durable_terms(&self, key: DurableKey) -> Option<DurableTerms> {
+        let (destination, selector, no_local, is_shared) = match key {
+            DurableKey::ToSeveral(key) => {
+                let record = &self.collections[key].record;
+                (
+                    record.topics.clone(),
+                    &record.selector,
+                    record.no_local,
+                    record.shared,
+                )
+            }
+            DurableKey::ToOne(key) => {
+                let Owner::Durable(Durable { record, .. }) = &self.feeds[key].owner else {
+                    return None;
+                };
+                let topic = self.address(self.target_of(Source::Feed(key))?);
+                (
+                    topic.to_string(),
+                    &record.selector,
+                    record.no_local,
+                    record.shared,
+                )
+            }
+        };
+        Some(DurableTerms {
+            destination,
+            selector: selector.clone(),
+            no_local,
+            is_shared,
+        })
+    }
+
     pub(in crate::broker) fn delete_durable(
         &mut self,
         connection: Key<Connection>,
+        client_id: Option<&str>,
         name: String,
         effects: &mut Vec<Effect>,
     ) -> Result<Safe, Refusal> {
-        let key = self.durable_name(connection, &name, true)?;
+        let key = self.durable_name(connection, (client_id, &name), true)?;
         let Some(known) = self.durables_by_name.get(&key).copied() else {
             return Err(Refusal::DurableUnknown { name });
         };
         if self.is_in_use(known) {
             return Err(Refusal::DurableInUse { name });
         }
-        effects.push(self.deletion(connection, known, &name));
+        effects.push(self.deletion(connection, known, (client_id, &name)));
         self.remove_named(known);
         Ok(self.outbox.this_batch())
     }

@@ -23,11 +23,13 @@ impl Broker {
         &mut self,
         connection: Key<Connection>,
         address: Address<'_>,
-        (name, selector): (&str, Option<&Arc<Selector>>),
+        (client_id, name): (Option<&str>, &str),
+        selector: Option<&Arc<Selector>>,
     ) -> Result<(Source, Safe), Refusal> {
         self.check_name("the length of a shared subscription's name", name)?;
-        let client_id = self.clients.connections[connection].client_id.clone();
-        let known = (client_id, name.to_owned());
+        let client_id = self.clients.connections[connection].scope(client_id);
+        self.check_name("the length of a client id", client_id.unwrap_or_default())?;
+        let known = (client_id.map(str::to_owned), name.to_owned());
         let topic = self.topic(address.name)?;
         let feed = match self.shared_by_name.get(&known) {
             None => self.make_shared(known, topic, selector),

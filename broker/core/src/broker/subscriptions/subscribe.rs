@@ -287,7 +287,10 @@ impl Broker {
                 Ok((Source::Browse(self.queue(address.name)?), Safe::Now))
             }
             (DestinationKind::Topic, _, None) => match &subscribe.shared {
-                Some(name) => self.shared_source(connection, address, (name, selector)),
+                Some(name) => {
+                    let name = (subscribe.client_id.as_deref(), name.as_str());
+                    self.shared_source(connection, address, name, selector)
+                }
                 None => Ok((Source::Topic(self.topic(address.name)?), Safe::Now)),
             },
             (DestinationKind::Topic, _, Some(name)) => {
@@ -295,6 +298,7 @@ impl Broker {
                     selector,
                     no_local: subscribe.no_local,
                     shared: subscribe.shared.is_some(),
+                    client_id: subscribe.client_id.as_deref(),
                 };
                 self.durable_source(connection, address, (name, terms))
             }

@@ -364,6 +364,7 @@ impl Harness {
                 Effect::Note(Note::Audit(event)) => self.audits.push(*event),
                 Effect::Note(note) => self.notes.push(note),
                 Effect::MqttOpened { opened, .. } => self.opened = Some(*opened),
+                Effect::Durable { .. } => {}
                 Effect::Bridge { connection, event } => {
                     self.bridged.push_back((connection, *event));
                 }

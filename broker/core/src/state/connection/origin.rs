@@ -51,6 +51,15 @@ impl Connection {
         client_id.filter(|_| is_for_topics && is_local).or(tag)
     }
 
+    /// The client id of a subscription name: `chosen` if there is one, else the connection's own.
+    pub(crate) fn scope<'a>(&'a self, chosen: Option<&'a str>) -> Option<&'a str> {
+        match chosen {
+            None => self.client_id.as_deref(),
+            Some("") => None,
+            chosen => chosen,
+        }
+    }
+
     /// Every mark that [`Self::origin_of`] can return.
     pub(crate) fn origins(&self) -> Vec<String> {
         let marks = std::iter::once(&self.origin.tag).chain(&self.client_id);

@@ -63,7 +63,17 @@ impl Subscription {
             Credit::Outstanding(most) => self.outstanding.len() < most as usize,
             Credit::Ahead(_, most) => self.ahead() < most as usize,
             Credit::Deliveries(left) => left > 0,
+            Credit::Total(total) => self.dispatched < total,
         }
+    }
+
+    /// The prefetch to show. With a total as its credit, that is what it may still get.
+    pub(crate) fn prefetch(&self) -> u32 {
+        let Credit::Total(total) = self.credit else {
+            return self.credit.prefetch();
+        };
+        let left = total.saturating_sub(self.dispatched);
+        i32::try_from(left).unwrap_or(i32::MAX).cast_unsigned()
     }
 
     /// Whether it has credit and does not wait for memory. Unlike [`Clients::room`], this changes nothing.
@@ -78,7 +88,8 @@ impl Subscription {
 
     /// What has to be met before it gets more. `is_over`: its connection has had its share.
     fn need(&self, is_over: bool) -> Need {
-        let is_asked_for = matches!(self.credit, Credit::Deliveries(_));
+        let is_asked_for = matches!(self.credit, Credit::Deliveries(_))
+            || (matches!(self.credit, Credit::Total(_)) && self.drained.is_some());
         if self.ahead() == 0 || is_asked_for {
             Need::Twice
         } else if !is_over {

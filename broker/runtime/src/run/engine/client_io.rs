@@ -62,6 +62,7 @@ impl Engine {
             | ClientEffect::Waits { connection, .. }
             | ClientEffect::Chunk { connection, .. }
             | ClientEffect::Bridge { connection, .. }
+            | ClientEffect::Durable { connection, .. }
             | ClientEffect::MqttOpened { connection, .. }
             | ClientEffect::Hold { connection }
             | ClientEffect::Resume { connection } => *connection,

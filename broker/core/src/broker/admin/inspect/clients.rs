@@ -114,7 +114,7 @@ impl Broker {
             destination: self.destination_of(consumer, target),
             selector: selector.unwrap_or_default().to_owned(),
             durable: durable.cloned(),
-            prefetch: consumer.credit.prefetch(),
+            prefetch: consumer.prefetch(),
             in_flight,
             dispatched: consumer.dispatched,
             pending: consumer.pending.len() as u64 + stored,

@@ -81,6 +81,7 @@ impl Broker {
             ..Subscribe::plain(SubscriptionId(0), "")
         })?;
         let terms = Terms {
+            client_id: None,
             selector: selector.as_ref(),
             no_local: false,
             shared: false,

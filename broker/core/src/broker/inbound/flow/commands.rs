@@ -55,6 +55,7 @@ pub(super) fn passes(command: &Command) -> bool {
         | Command::Unsubscribe { .. }
         | Command::Credit { .. }
         | Command::DeleteDurable { .. }
+        | Command::Durable(_)
         | Command::Create { .. }
         | Command::Delete { .. }
         | Command::Produce { .. }
@@ -80,6 +81,7 @@ pub(in crate::broker) fn bytes(command: &Command) -> usize {
         | Command::Unsubscribe { .. }
         | Command::Credit { .. }
         | Command::DeleteDurable { .. }
+        | Command::Durable(_)
         | Command::Create { .. }
         | Command::Delete { .. }
         | Command::Produce { .. }

@@ -116,6 +116,7 @@ impl Queue {
                 held.len() < most as usize
             }
             Credit::Deliveries(left) => left > 0,
+            Credit::Total(_) => unreachable!("the model does not generate it"),
         }
     }
 
