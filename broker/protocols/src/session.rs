@@ -21,6 +21,7 @@
 //! the client's failover tries the next address.
 
 mod config;
+mod framing;
 mod heartbeat;
 mod intake;
 mod large;
@@ -46,6 +47,8 @@ pub use crate::transform::Conversion;
 #[doc(hidden)]
 pub use config::{AmqpSettings, MqttSettings};
 pub use config::{OpenWireSettings, SessionConfig};
+#[doc(hidden)]
+pub use framing::Framing;
 pub use heartbeat::HeartBeat;
 #[doc(hidden)]
 pub use large::Gap;
@@ -214,6 +217,26 @@ impl Session {
     #[doc(hidden)]
     pub fn take_gap(&mut self) -> Option<Gap> {
         self.speaker_mut()?.take_gap()
+    }
+
+    /// How to fill the gap that was just taken, if not with the bare body.
+    #[doc(hidden)]
+    pub fn take_framing(&mut self) -> Option<Framing> {
+        self.speaker_mut()?.take_framing()
+    }
+
+    /// The client's certificate can identify it. Call this before the first [`Session::receive`].
+    #[doc(hidden)]
+    pub fn trust_certificate(&mut self) {
+        if let Speaking::Nothing(opening) = &mut self.0 {
+            opening.has_certificate = true;
+        }
+    }
+
+    /// Whether the memory of [`Session::room`] is still occupied after the commands were handed over.
+    #[doc(hidden)]
+    pub fn keeps_room(&self) -> bool {
+        self.speaker().is_some_and(Speaker::keeps_room)
     }
 
     /// When [`Session::tick`] has something to do. It changes with every other

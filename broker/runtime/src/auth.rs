@@ -171,6 +171,13 @@ impl Authenticator {
         Ok(self.login(credentials).await?.principal)
     }
 
+    /// Whether a verified client certificate identifies a user.
+    pub(crate) async fn knows(&self, certificate: &[u8]) -> bool {
+        let (sources, _) = self.sources();
+        let files = sources.files.get().await;
+        certificates::subject(certificate).is_some_and(|it| files.certificate_holder(&it).is_some())
+    }
+
     /// Like [`Self::authenticate`], for a connection that stays open.
     pub(crate) async fn login(&self, credentials: &Credentials) -> Result<Grant, LoginError> {
         let (sources, generation) = self.sources();

@@ -417,7 +417,7 @@ impl Conversation<'_> {
             let whole = !self.out.commands.is_empty();
             self.hand_over(before.saturating_sub(self.input.len()))
                 .await?;
-            if whole {
+            if whole && !self.session.keeps_room() {
                 // The next large frame takes its turn behind those of others.
                 if std::mem::replace(&mut self.room, Room::Own).is_given() {
                     // What is left would keep the large buffer alive.

@@ -85,13 +85,6 @@ pub(crate) enum Descriptor<'a> {
     Other,
 }
 
-impl Descriptor<'_> {
-    /// Whether this is the descriptor with the given numeric or symbolic form.
-    pub(crate) fn is(self, code: u64, name: &str) -> bool {
-        self == Descriptor::Code(code) || self == Descriptor::Symbol(name)
-    }
-}
-
 /// A decoded value that borrows from its encoding.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) enum Value<'a> {

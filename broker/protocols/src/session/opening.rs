@@ -8,7 +8,7 @@ use thiserror::Error;
 use super::{Flow, SessionConfig, Speaker};
 use crate::detect::{Detected, Protocol, detect};
 use crate::stranger::turn_away;
-use crate::{mqtt, openwire, stomp};
+use crate::{amqp, mqtt, openwire, stomp};
 
 /// Why a connection got no session of any protocol.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
@@ -38,6 +38,7 @@ pub(super) struct Opening {
     config: Arc<SessionConfig>,
     id: String,
     opened_ms: u64,
+    pub(super) has_certificate: bool,
     fault: Option<Fault>,
 }
 
@@ -47,6 +48,7 @@ impl Opening {
             config,
             id,
             opened_ms,
+            has_certificate: false,
             fault: None,
         }
     }
@@ -77,6 +79,11 @@ impl Opening {
             }
             Detected::Protocol(Protocol::OpenWire) => {
                 let session = openwire::Session::new(Arc::clone(&self.config), self.opened_ms);
+                return Ok(Box::new(session));
+            }
+            Detected::Protocol(Protocol::Amqp) => {
+                let (config, id) = (Arc::clone(&self.config), std::mem::take(&mut self.id));
+                let session = amqp::Session::new(config, id, self.opened_ms, self.has_certificate);
                 return Ok(Box::new(session));
             }
             Detected::Protocol(Protocol::Mqtt) => {

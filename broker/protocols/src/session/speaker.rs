@@ -7,7 +7,7 @@ use bytes::BytesMut;
 use replicamq_core::{Command, Effect};
 use replicamq_proto::store::v1::Message;
 
-use super::{Body, BridgeState, Conversion, Denied, Flow, Gap, Login, Outputs, Refusals};
+use super::{Body, BridgeState, Conversion, Denied, Flow, Framing, Gap, Login, Outputs, Refusals};
 
 /// Each method has the contract of the method of [`Session`](super::Session) with the same name.
 /// The defaults suit a protocol that lacks the feature.
@@ -37,6 +37,14 @@ pub(crate) trait Speaker: Debug + Send + Sync {
     }
 
     fn keep_alive(&mut self, _write: &mut BytesMut) {}
+
+    fn take_framing(&mut self) -> Option<Framing> {
+        None
+    }
+
+    fn keeps_room(&self) -> bool {
+        false
+    }
 
     fn take_deferred(&mut self) -> Option<Effect> {
         None

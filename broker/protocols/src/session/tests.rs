@@ -63,7 +63,6 @@ fn what_is_not_spoken_is_told_so_in_its_own_language() {
             "HTTP",
             "HTTP/1.1 400 Bad",
         ),
-        (b"AMQP\0\x01\0\0", "AMQP", error),
         (b"\x16\x03\x01\x02\0", "TLS", error),
     ] {
         for at in 0..bytes.len() {

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::{Buf, Bytes, BytesMut};
 use replicamq_core::{CHUNK_BYTES, MESSAGE_BYTES_MAX, Transcoder};
 use replicamq_proto::store::v1::{ExternalBody, Message};
-use replicamq_protocols::session::{Conversion, Gap};
+use replicamq_protocols::session::{Conversion, Framing, Gap};
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::room::convert;
@@ -18,6 +18,13 @@ use replicamq_transport::clock;
 
 /// A client that needs longer than this for a chunk gives the memory back, and the chunk is read again.
 const CHUNK_MS_MAX: u64 = 250;
+
+/// The state between two chunks of a body.
+#[derive(Clone)]
+struct Progress {
+    transcoder: Transcoder,
+    framing: Option<Framing>,
+}
 
 impl Conversation<'_> {
     /// The bytes that go to the socket next.
@@ -29,6 +36,7 @@ impl Conversation<'_> {
     pub(super) async fn download(&mut self, gap: &Gap, from: usize) -> Result<(), End> {
         let body = gap.message.external_body.as_ref();
         let body = body.expect("a gap is left for an external body");
+        let mut framing = self.session.take_framing();
         if let Some(websocket) = &self.websocket
             && !websocket.send_around(&mut self.out.write, from, (gap.bytes, body.is_utf8))
         {
@@ -39,9 +47,16 @@ impl Conversation<'_> {
         self.wire = Some(head);
         self.keep_alive.restart();
         self.write_wire(None).await?;
-        let mut transcoder = Transcoder::new(gap.conversion);
-        for index in 0..chunks(body) {
-            transcoder = self.write_chunk(body, index, &transcoder).await?;
+        let first = framing.as_mut().map_or(0, |it| it.seek(gap.conversion));
+        let mut progress = Progress {
+            transcoder: Transcoder::new(gap.conversion),
+            framing,
+        };
+        for index in first..chunks(body) {
+            progress = self.write_chunk(body, index, &progress).await?;
+            if progress.framing.as_ref().is_some_and(Framing::is_complete) {
+                break;
+            }
         }
         self.wire = Some(tail);
         self.write_wire(None).await?;
@@ -50,21 +65,25 @@ impl Conversation<'_> {
         self.hand_over(0).await
     }
 
-    /// Writes one chunk, and returns the transcoder's state after it.
+    /// Writes one chunk, and returns the state after it.
     async fn write_chunk(
         &mut self,
         body: &ExternalBody,
         index: u64,
-        before: &Transcoder,
-    ) -> Result<Transcoder, End> {
+        before: &Progress,
+    ) -> Result<Progress, End> {
         let mut sent = 0;
         loop {
             let memory = self.keeping_alive(self.budget.chunk()).await?;
             let chunk = self.read_chunk(body, index).await?;
-            let mut transcoder = before.clone();
+            let mut after = before.clone();
             let mut wire = BytesMut::with_capacity(chunk.len());
             let is_last = index + 1 == chunks(body);
-            transcoder.convert(&chunk, is_last, &mut |piece| wire.extend_from_slice(piece));
+            let mut put = |piece: &[u8]| match &mut after.framing {
+                Some(framing) => framing.put(piece, &mut wire),
+                None => wire.extend_from_slice(piece),
+            };
+            after.transcoder.convert(&chunk, is_last, &mut put);
             drop(chunk);
             let converted = wire.len();
             wire.advance(sent);
@@ -80,7 +99,7 @@ impl Conversation<'_> {
             drop((left, memory));
             self.write_wire(None).await?;
             if sent == converted {
-                return Ok(transcoder);
+                return Ok(after);
             }
         }
     }

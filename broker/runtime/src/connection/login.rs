@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use replicamq_core::{Command, Peer};
+use replicamq_core::{Command, Peer, Principal};
 use replicamq_protocols::session::{Denied, Login};
 use replicamq_transport::stream::Stream;
 use tokio::sync::watch;
@@ -44,6 +44,12 @@ impl Identity {
             LoginError::Throttled(wait) => Denied::Throttled(wait.as_secs() + 1),
             LoginError::Unavailable(reason) => Denied::Unavailable(reason),
         })
+    }
+
+    /// A session must not connect without a login.
+    fn principal(&self) -> Result<Arc<Principal>, End> {
+        let grant = self.grant.borrow();
+        Ok(Arc::clone(&grant.as_ref().ok_or(End::Revoked)?.principal))
     }
 
     /// Passes changed groups to the core after each reload. Returns when the connection has to be closed.
@@ -91,6 +97,15 @@ impl Conversation<'_> {
     /// Runs until the conversation ends or its login is revoked.
     pub(super) async fn run_while_authenticated(&mut self) -> Result<(), End> {
         let (identity, local, from) = (self.identity, self.local, self.address);
+        if let Some(certificate) = certificate(&self.stream) {
+            let is_known = match identity {
+                Some(identity) => Box::pin(identity.authenticator.knows(&certificate)).await,
+                None => true,
+            };
+            if is_known {
+                self.session.trust_certificate();
+            }
+        }
         let mut revoked = identity.map(|identity| Box::pin(identity.watch(local, from)));
         let revoked = async {
             match &mut revoked {
@@ -108,11 +123,9 @@ impl Conversation<'_> {
 
     /// Checks the login that the session has just read, if any. Returns whether the client was refused.
     pub(super) async fn denies(&mut self) -> Result<bool, End> {
-        let Some(Login { user, password }) = self.session.login() else {
-            return Ok(false);
-        };
-        let mut principal = None;
-        if let Some(identity) = self.identity {
+        if let Some(Login { user, password }) = self.session.login()
+            && let Some(identity) = self.identity
+        {
             let login = Box::pin(identity.log_in(Credentials {
                 user,
                 password,
@@ -120,10 +133,7 @@ impl Conversation<'_> {
                 from: Some(self.address.ip()),
             }));
             match self.keeping_alive(login).await? {
-                Ok(grant) => {
-                    principal = Some(Arc::clone(&grant.principal));
-                    identity.grant.send_replace(Some(grant));
-                }
+                Ok(grant) => drop(identity.grant.send_replace(Some(grant))),
                 Err(denied) => {
                     let from = self.out.write.len();
                     self.session.deny(denied, &mut self.out);
@@ -132,8 +142,10 @@ impl Conversation<'_> {
                 }
             }
         }
+        // An AMQP client logs in before it connects.
         for command in &mut self.out.commands {
             if let Command::Connect { peer, .. } = command {
+                let principal = self.identity.map(Identity::principal).transpose()?;
                 if let Some(principal) = &principal {
                     *peer = Peer::of(Some(&principal.name));
                 }

@@ -87,11 +87,6 @@ impl Incoming {
         self.single.len() + self.joined.len() + head_bytes
     }
 
-    /// The bytes that have arrived.
-    pub(crate) fn total_bytes(&self) -> u64 {
-        self.total_bytes
-    }
-
     /// The send of the complete message, without a transaction or receipt. Without a `target`, the message's own
     /// address counts.
     pub(crate) fn finish(self, target: Option<&str>, unix_ms: u64) -> Result<Send, Invalid> {

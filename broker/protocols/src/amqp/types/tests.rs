@@ -21,7 +21,7 @@ fn reads_the_book_example_of_the_specification() {
     let Ok(Value::Described(book)) = Reader::new(bytes).value() else {
         panic!("not described");
     };
-    assert!(book.descriptor.is(0x3_0000_0002, "example:book:list"));
+    assert_eq!(book.descriptor, Descriptor::Symbol("example:book:list"));
     let mut fields = book.fields().unwrap();
     assert_eq!(fields.field(), Ok(Value::String("AMQP for & by Dummies")));
     let Ok(Value::Array(authors)) = fields.field() else {

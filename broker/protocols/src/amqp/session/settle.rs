@@ -1,0 +1,238 @@
+//! The client's dispositions become acknowledgements. Adjacent deliveries of a link share one.
+
+use bytes::BytesMut;
+use replicamq_core::{Absent, Acknowledge, Command, DeliveryId, TransactionId};
+
+use super::answer::Confirmed;
+use super::{Answer, Failure, LinkId, Session};
+use crate::amqp::error::Error;
+use crate::amqp::outcome::{Outcome, State};
+use crate::amqp::performative::Disposition;
+
+/// A delivery that the client has not settled.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Unsettled {
+    pub(super) link: LinkId,
+    delivery: DeliveryId,
+    /// Its position among the deliveries of its link.
+    sequence: u64,
+    /// The transaction that has its outcome.
+    pub(super) transaction: Option<TransactionId>,
+}
+
+impl Unsettled {
+    pub(super) fn new(link: LinkId, delivery: DeliveryId, sequence: u64) -> Self {
+        Self {
+            link,
+            delivery,
+            sequence,
+            transaction: None,
+        }
+    }
+
+    fn span(&self) -> Span {
+        Span {
+            link: self.link,
+            first: self.delivery,
+            last: self.delivery,
+        }
+    }
+}
+
+/// The outstanding deliveries of a link within a range.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Span {
+    pub(super) link: LinkId,
+    pub(super) first: DeliveryId,
+    pub(super) last: DeliveryId,
+}
+
+impl Span {
+    pub(super) fn up_to(link: LinkId, last: DeliveryId) -> Self {
+        let first = DeliveryId(0);
+        Self { link, first, last }
+    }
+
+    pub(super) fn acknowledge(self, disposition: replicamq_core::Disposition) -> Acknowledge {
+        Acknowledge {
+            first: Some(self.first),
+            absent: Absent::Settled,
+            ..Acknowledge::plain(self.link, self.last, disposition)
+        }
+    }
+}
+
+/// The acknowledgement that the next one may extend.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct LastAcknowledged {
+    /// The number of commands when it was the last one.
+    commands: usize,
+    sequence: u64,
+}
+
+#[expect(clippy::cast_possible_truncation, reason = "delivery ids wrap")]
+pub(super) fn wire_id(delivery: u64) -> u32 {
+    delivery as u32
+}
+
+/// The delivery that is nearest to `next` among those with this id in a frame.
+fn widen(id: u32, next: u64) -> i128 {
+    i128::from(next) + i128::from(id.wrapping_sub(wire_id(next)).cast_signed())
+}
+
+impl Session {
+    pub(super) fn disposition(
+        &mut self,
+        number: u16,
+        disposition: &Disposition<'_>,
+        write: &mut BytesMut,
+    ) -> Result<(), Failure> {
+        let state = &disposition.state;
+        // The broker keeps nothing of a delivery that it has received and answered.
+        if !disposition.is_receiver || (!disposition.settled && state.outcome.is_none()) {
+            return Ok(());
+        }
+        let next = self.channel(number)?.next_delivery;
+        let last = widen(disposition.last.unwrap_or(disposition.first), next);
+        let Ok(last) = u64::try_from(last) else {
+            return Ok(());
+        };
+        let mut from = u64::try_from(widen(disposition.first, next)).unwrap_or(0);
+        let unknown = state.transaction.and_then(|id| self.check_open(id).err());
+        let mut unsettled: Option<Confirmed> = None;
+        while from <= last {
+            let channel = self.channel(number)?;
+            let Some((&id, &delivery)) = channel.unsettled.range(from..=last).next() else {
+                break;
+            };
+            from = id + 1;
+            if disposition.settled {
+                channel.unsettled.remove(&id);
+            }
+            match self.settle((number, id), delivery, disposition, unknown.as_ref()) {
+                Ok(None) => {}
+                Ok(Some(next)) => match &mut unsettled {
+                    Some(run) if run.last.checked_add(1) == Some(next.first) => {
+                        run.last = next.last
+                    }
+                    run => self.settle_later(run.replace(next)),
+                },
+                Err(error) => {
+                    self.log(&error);
+                    self.fail_link(delivery.link, &error, write);
+                }
+            }
+        }
+        self.settle_later(unsettled);
+        Ok(())
+    }
+
+    /// Applies a state to one delivery. Returns the disposition with which the broker must settle it, if any.
+    fn settle(
+        &mut self,
+        (number, id): (u16, u64),
+        delivery: Unsettled,
+        Disposition { settled, state, .. }: &Disposition<'_>,
+        unknown: Option<&Error>,
+    ) -> Result<Option<Confirmed>, Error> {
+        if let Some(transaction) = delivery.transaction {
+            // Its outcome is decided with the transaction.
+            if *settled && let Some(transaction) = self.transactions.get_mut(&transaction) {
+                transaction.settled.push(delivery.span());
+            }
+            return Ok(None);
+        }
+        if let Some(error) = unknown {
+            return Err(error.clone());
+        }
+        let default = || Some(self.consumers.get(&delivery.link)?.default_outcome);
+        let outcome = state.outcome.or_else(default).unwrap_or(Outcome::FAILED);
+        let previous = self.acknowledge(&delivery, outcome, state);
+        let unsettled = self.channels.get_mut(&number).map(|it| &mut it.unsettled);
+        let Some(transaction) = state
+            .transaction
+            .and_then(|id| self.transactions.get_mut(&id))
+        else {
+            if *settled {
+                return Ok(None);
+            }
+            unsettled.and_then(|all| all.remove(&id));
+            return Ok(Some(confirmation((number, id), delivery.link, outcome)));
+        };
+        if let Some(entry) = unsettled.and_then(|all| all.get_mut(&id)) {
+            entry.transaction = state.transaction;
+            transaction.unsettled.push((number, id, outcome));
+        } else if let Some(span) = transaction
+            .settled
+            .last_mut()
+            .filter(|it| Some(it.last) == previous)
+        {
+            span.last = delivery.delivery;
+        } else {
+            transaction.settled.push(delivery.span());
+        }
+        Ok(None)
+    }
+
+    /// If the last acknowledgement is extended, returns the delivery with which it ended before.
+    fn acknowledge(
+        &mut self,
+        delivery: &Unsettled,
+        outcome: Outcome,
+        state: &State<'_>,
+    ) -> Option<DeliveryId> {
+        let disposition = outcome.disposition();
+        let adjacent = LastAcknowledged {
+            commands: self.commands.len(),
+            sequence: delivery.sequence - 1,
+        };
+        let mut extended = None;
+        if self.last_acknowledged == Some(adjacent)
+            && let Some(Command::Acknowledge(last)) = self.commands.last_mut()
+            && last.subscription == delivery.link
+            && (last.disposition, last.transaction) == (disposition, state.transaction)
+            && last.cause.as_deref() == cause(state)
+        {
+            extended = Some(std::mem::replace(&mut last.delivery, delivery.delivery));
+        } else {
+            self.commands.push(Command::Acknowledge(Acknowledge {
+                cause: cause(state).map(str::to_owned),
+                transaction: state.transaction,
+                ..delivery.span().acknowledge(disposition)
+            }));
+        }
+        self.last_acknowledged = Some(LastAcknowledged {
+            commands: self.commands.len(),
+            sequence: delivery.sequence,
+        });
+        extended
+    }
+
+    /// Settles deliveries once their acknowledgements are committed.
+    fn settle_later(&mut self, confirmed: Option<Confirmed>) {
+        if let Some(confirmed) = confirmed {
+            self.flush(Answer::Acknowledged(confirmed));
+        }
+    }
+}
+
+/// The broker's settlement of a delivery that it sent.
+pub(super) fn confirmation((channel, id): (u16, u64), link: LinkId, outcome: Outcome) -> Confirmed {
+    Confirmed {
+        channel,
+        link,
+        is_receiver: false,
+        first: wire_id(id),
+        last: wire_id(id),
+        settles: true,
+        outcome,
+        transaction: None,
+    }
+}
+
+/// One disposition can cover many deliveries, so each keeps only what a dead letter shows.
+fn cause<'a>(state: &State<'a>) -> Option<&'a str> {
+    const CAUSE_BYTES_MAX: usize = 1_024;
+    let cause = state.cause?;
+    cause.get(..cause.floor_char_boundary(CAUSE_BYTES_MAX))
+}
