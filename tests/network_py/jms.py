@@ -37,12 +37,12 @@ class Jms:
 
 
 @contextmanager
-def java_shell() -> Iterator[subprocess.Popen[str]]:
+def java_shell(main: str = "replicamq.network.Shell", heap: str = "128m") -> Iterator[subprocess.Popen[str]]:
     if not shutil.which("javac"):
         not_tested("a JDK is missing: run make deps")
     compile_sources()
-    command = ["java", "-Xmx128m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", CLASS_PATH]
-    command += ["replicamq.network.Shell"]
+    command = ["java", f"-Xmx{heap}", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", CLASS_PATH]
+    command += [main]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as shell:
         try:
             yield shell
