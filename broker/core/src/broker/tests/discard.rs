@@ -158,6 +158,7 @@ fn lose_accepted(harness: &mut Harness, reason: DiscardReason) {
             let client_id = "c".to_owned();
             operate(harness, "d", Action::EndDurable { client_id }, u64::MAX);
         }
+        DiscardReason::SessionEnded => super::mqtt::end_a_session_with_two_messages(harness),
         _ => panic!("no scenario loses a message for {reason:?}"),
     }
 }

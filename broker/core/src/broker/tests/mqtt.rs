@@ -2,6 +2,8 @@
 
 mod access;
 mod exactly_once;
+mod network;
+mod random;
 mod retained;
 mod shared;
 
@@ -173,6 +175,15 @@ fn started(limits: Limits) -> Harness {
     let mut harness = Harness::with(limits);
     harness.connect(A, None);
     harness
+}
+
+pub(super) fn end_a_session_with_two_messages(harness: &mut Harness) {
+    harness.open(D, "d", CLEAN);
+    harness.listen(D, "t", at(1));
+    for text in ["1", "2"] {
+        harness.publish(A, publication("t", text, 1));
+    }
+    harness.leave(D);
 }
 
 #[test]

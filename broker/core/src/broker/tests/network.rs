@@ -1,6 +1,6 @@
 //! Networks of brokers: which messages cross a bridge.
 
-mod net;
+pub(super) mod net;
 mod random;
 mod transfer;
 

@@ -7,8 +7,8 @@ use crate::broker::tests::harness::*;
 use crate::network::{Bridge, BridgeCommand, BridgeEvent, BridgeOptions, PeerStatus, RemoteBroker};
 use crate::{Command, ConnectionId, Effect, Identity, Limits, Peer, Receipt};
 
-pub(super) struct Net {
-    pub(super) brokers: Vec<Harness>,
+pub(in crate::broker::tests) struct Net {
+    pub(in crate::broker::tests) brokers: Vec<Harness>,
     pub(super) links: Vec<Link>,
     /// Whether the brokers number their transfers. Without that they treat each other as ActiveMQ.
     pub(super) is_numbered: bool,
@@ -16,7 +16,7 @@ pub(super) struct Net {
     pub(super) peer: Peer,
 }
 
-pub(super) struct Link {
+pub(in crate::broker::tests) struct Link {
     connection: ConnectionId,
     /// The dialing broker first.
     ends: [usize; 2],
@@ -29,7 +29,7 @@ pub(super) struct Link {
 }
 
 impl Net {
-    pub(super) fn new(count: usize) -> Self {
+    pub(in crate::broker::tests) fn new(count: usize) -> Self {
         Self::of(vec![Limits::default(); count])
     }
 
@@ -53,7 +53,7 @@ impl Net {
         }
     }
 
-    pub(super) fn join(&mut self, from: usize, to: usize) -> usize {
+    pub(in crate::broker::tests) fn join(&mut self, from: usize, to: usize) -> usize {
         self.join_with(from, to, |_| {})
     }
 
@@ -106,7 +106,7 @@ impl Net {
     }
 
     /// Messages in flight are lost.
-    pub(super) fn cut(&mut self, link: usize) {
+    pub(in crate::broker::tests) fn cut(&mut self, link: usize) {
         let link = &mut self.links[link];
         link.is_up = false;
         for end in link.ends {
@@ -115,7 +115,7 @@ impl Net {
     }
 
     /// The broker's master dies with all that it has not committed. Its clients connect again.
-    pub(super) fn fail_over(&mut self, broker: usize) {
+    pub(in crate::broker::tests) fn fail_over(&mut self, broker: usize) {
         self.brokers[broker].fail_over(0);
         self.brokers[broker].connect_all();
         for link in 0..self.links.len() {
@@ -126,7 +126,7 @@ impl Net {
     }
 
     /// Commits and forwards until nothing is left to do.
-    pub(super) fn run(&mut self) {
+    pub(in crate::broker::tests) fn run(&mut self) {
         loop {
             self.brokers.iter_mut().for_each(Harness::run);
             if !self.carry() {
@@ -168,12 +168,17 @@ impl Net {
     }
 
     /// Subscribes client B with ample credit.
-    pub(super) fn consume(&mut self, broker: usize, destination: &str) {
+    pub(in crate::broker::tests) fn consume(&mut self, broker: usize, destination: &str) {
         self.brokers[broker].subscribe_with(B, 1, destination, |it| it.credit = 10_000);
         self.run();
     }
 
-    pub(super) fn produce(&mut self, broker: usize, destination: &str, bodies: &[&str]) {
+    pub(in crate::broker::tests) fn produce(
+        &mut self,
+        broker: usize,
+        destination: &str,
+        bodies: &[&str],
+    ) {
         for body in bodies {
             self.brokers[broker].send(A, destination, body);
         }
