@@ -66,16 +66,14 @@ def test_a_forbidden_subscription_fails_alone(guarded, paho, version, code):
     assert [device.subscribe(each) for each in ("secret/a", "$share/g/secret/a", "open/a")] == [code, code, 1]
 
 
-@pytest.mark.parametrize("prefix", ["", "$share/g/"])
-def test_a_wide_filter_gets_no_forbidden_message(guarded, paho, name, prefix):
+@pytest.mark.parametrize(("prefix", "code"), [("", 1), ("$share/g/", 0x87)])
+def test_a_wide_filter_gets_no_forbidden_message(guarded, paho, name, prefix, code):
     root, device = (paho().login(user).connect(guarded.mqtt) for user in ("root", "device"))
     root.publish(f"secret/{name}", "retained", retain=True)
-    root.subscribe(f"{prefix}+/{name}")
-    code = device.subscribe(f"{prefix}+/{name}")
-    root.unsubscribe(f"{prefix}+/{name}")
+    assert [device.subscribe(each) for each in (f"{prefix}+/{name}", f"open/{name}")] == [code, 1]
     root.publish(f"secret/{name}", "live")
-    # The broker may refuse the filter instead of checking each message.
-    assert code == 0x87 or device.drain(f"open/{name}") == []
+    root.publish(f"news/{name}", "allowed")
+    assert device.drain_texts(f"open/{name}") == (["allowed"] if code == 1 else [])
 
 
 def test_a_forbidden_will_refuses_the_connection(guarded, paho):

@@ -33,6 +33,10 @@ pub(crate) enum InvalidTopic {
     MisplacedWildcard,
     #[error("a shared subscription has the form $share/NAME/FILTER, without + or # in the name")]
     Share,
+    #[error(
+        "an MQTT client can publish to a queue or a temporary destination, but not subscribe to it: use $share/NAME/FILTER to divide messages"
+    )]
+    NotATopic,
 }
 
 /// The address of a topic name, such as `/topic/a.b` for `a/b`.
@@ -63,6 +67,9 @@ pub(crate) fn filter(text: &str) -> Result<Filter, InvalidTopic> {
             _ => return Err(InvalidTopic::Share),
         },
     };
+    if OTHER_KINDS.iter().any(|(own, _)| text.starts_with(own)) {
+        return Err(InvalidTopic::NotATopic);
+    }
     let mut levels = text.split('/').peekable();
     while let Some(level) = levels.next() {
         let is_wildcard = level == "+" || level == "#" && levels.peek().is_none();
@@ -209,6 +216,7 @@ mod tests {
         ] {
             assert_eq!(filter(text), Err(InvalidTopic::Share), "{text}");
         }
+        assert_eq!(filter("$queue/a"), Err(InvalidTopic::NotATopic));
         let shared = filter("$share/g/a/+/#").unwrap();
         assert_eq!(
             (shared.share.as_deref(), &*shared.pattern),
