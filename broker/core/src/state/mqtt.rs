@@ -84,6 +84,8 @@ pub(crate) struct Session {
     pub(crate) queue: Option<Key<Feed>>,
     /// Boxed, because a node of the map has space for eleven and most sessions have one.
     pub(crate) subscriptions: BTreeMap<u32, Box<Subscription>>,
+    /// The keys of `subscriptions`.
+    pub(crate) numbers: BTreeMap<Box<Filter>, u32>,
     pub(crate) last_subscription: u32,
     pub(crate) will: Option<Box<WillRecord>>,
     /// Packet ids of the client's QoS 2 messages that await PUBREL.
@@ -91,6 +93,8 @@ pub(crate) struct Session {
     /// Packet ids of QoS 2 deliveries that await PUBCOMP, each with its position among them.
     pub(crate) released: BTreeMap<u16, u64>,
     pub(crate) last_released: u64,
+    /// How long the policies of its topics let it stay offline; 0: forever.
+    pub(crate) forget_after_ms: u64,
     /// Its entry in [`Mqtt::timers`].
     pub(crate) due_ms: Option<u64>,
     /// Set if it was connected to an earlier master: nothing is due before, so that the client can reconnect.
@@ -108,22 +112,16 @@ impl Session {
             credit: 0,
             queue: None,
             subscriptions: BTreeMap::new(),
+            numbers: BTreeMap::new(),
             last_subscription: 0,
             will: None,
             received: BTreeSet::new(),
             released: BTreeMap::new(),
             last_released: 0,
+            forget_after_ms: 0,
             due_ms: None,
             grace_until_ms: None,
         }
-    }
-
-    pub(crate) fn find(&self, filter: &Filter) -> Option<u32> {
-        let mut all = self.subscriptions.iter();
-        let found = all.find(|(_, one)| {
-            one.record.pattern == filter.pattern && one.record.share == filter.share
-        });
-        found.map(|(number, _)| *number)
     }
 
     pub(crate) fn principal(&self) -> Option<Arc<Principal>> {

@@ -11,7 +11,7 @@ use replicamq_proto::store::v1::Message;
 
 use super::route::{hides, is_retained, mark_copy, numbered, qos_of};
 use super::subscribe::topic;
-use crate::api::address::DestinationKind;
+use crate::api::address::{ADVISORIES, DestinationKind};
 use crate::api::effect::Effect;
 use crate::api::refusal::Refusal;
 use crate::broker::Broker;
@@ -77,6 +77,7 @@ impl Broker {
     pub(in crate::broker) fn retain_message(&mut self, key: Key<Topic>, message: &Message) -> Safe {
         if !is_retained(message)
             || self.is_temporary(Target::Topic(key))
+            || self.topics[key].record.name.starts_with(ADVISORIES)
             || !self.may_write(format::RELEASE_0_2)
         {
             return Safe::Now;

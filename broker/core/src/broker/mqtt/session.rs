@@ -2,6 +2,7 @@
 
 use prost::Message as _;
 
+use super::subscribe::topic;
 use crate::api::audit::ClientAction;
 use crate::api::effect::Effect;
 use crate::api::mqtt::{NEVER_EXPIRES, Open, Opened, Will};
@@ -24,20 +25,23 @@ const GRACE_MS_MAX: u64 = 20_000;
 const TIMERS_MAX: usize = 2_000;
 
 impl Session {
-    fn after(&self, seconds: u32) -> u64 {
-        let due_ms = (self.record.left_ms).saturating_add(u64::from(seconds) * 1_000);
+    fn after(&self, ms: u64) -> u64 {
+        let due_ms = self.record.left_ms.saturating_add(ms);
         due_ms.max(self.grace_until_ms.unwrap_or(0))
     }
 
     /// When it ends if it stays offline.
     pub(super) fn ends_ms(&self) -> Option<u64> {
         let seconds = self.record.expiry_s;
-        (self.connection.is_none() && seconds != NEVER_EXPIRES).then(|| self.after(seconds))
+        let chosen_ms = (seconds != NEVER_EXPIRES).then(|| u64::from(seconds) * 1_000);
+        let policy_ms = (self.forget_after_ms != 0).then_some(self.forget_after_ms);
+        let ms = chosen_ms.into_iter().chain(policy_ms).min()?;
+        self.connection.is_none().then(|| self.after(ms))
     }
 
     fn will_ms(&self) -> Option<u64> {
         let will = self.will.as_ref().filter(|_| self.connection.is_none())?;
-        Some(self.after(will.delay_s))
+        Some(self.after(u64::from(will.delay_s) * 1_000))
     }
 }
 
@@ -198,13 +202,15 @@ impl Broker {
         }
     }
 
-    /// Applies new permission rules to the sessions without a connection.
+    /// Applies new permission rules and policies to the sessions without a connection.
     pub(in crate::broker) fn recheck_offline_sessions(&mut self) {
-        for key in self.mqtt.by_client_id.values() {
-            let session = &mut self.mqtt.sessions[*key];
+        self.arm_restored();
+        for key in self.mqtt.by_client_id.values().copied().collect::<Vec<_>>() {
+            let session = &mut self.mqtt.sessions[key];
             if session.connection.is_none() {
                 let principal = session.principal();
                 session.rights = self.limits.permissions.rights_of(principal.as_ref());
+                self.set_timer(key);
             }
         }
     }
@@ -256,8 +262,23 @@ impl Broker {
         self.run_timer(key, effects);
     }
 
+    /// The `forget_durable_after` of an offline session, as for a durable subscription to all its filters.
+    fn forget_session_after(&self, session: &Session) -> u64 {
+        if session.connection.is_some() {
+            return 0;
+        }
+        let patterns = session
+            .subscriptions
+            .values()
+            .map(|one| &*one.record.pattern);
+        let any = session.subscriptions.is_empty().then_some(">");
+        self.forget_collection_after(&patterns.chain(any).map(topic).collect::<Vec<_>>())
+    }
+
     fn set_timer(&mut self, key: Key<Session>) {
+        let forget_after_ms = self.forget_session_after(&self.mqtt.sessions[key]);
         let session = &mut self.mqtt.sessions[key];
+        session.forget_after_ms = forget_after_ms;
         let due_ms = session.will_ms().into_iter().chain(session.ends_ms()).min();
         if let Some(before_ms) = std::mem::replace(&mut session.due_ms, due_ms) {
             self.mqtt.timers.remove(&(before_ms, key));

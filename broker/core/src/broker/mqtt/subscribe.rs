@@ -38,7 +38,7 @@ impl Broker {
         (filter, options): (Filter, Options),
         effects: &mut Vec<Effect>,
     ) -> Result<Safe, Refusal> {
-        let known = self.mqtt.sessions[key].find(&filter);
+        let known = self.mqtt.sessions[key].numbers.get(&filter).copied();
         let pattern = self.check_filter(key, &filter, known.is_none())?;
         if self.mqtt.sessions[key].queue.is_none() {
             let client_id = self.mqtt.sessions[key].record.client_id.clone();
@@ -155,6 +155,7 @@ impl Broker {
         self.mqtt.subscriptions += 1;
         let session = &mut self.mqtt.sessions[member.0];
         session.last_subscription = member.1;
+        session.numbers.insert(Box::new(record.filter()), member.1);
         let subscription = Box::new(Subscription {
             record,
             pattern,
@@ -204,7 +205,7 @@ impl Broker {
         filter: &Filter,
         effects: &mut Vec<Effect>,
     ) -> Result<Safe, Refusal> {
-        let number = self.mqtt.sessions[key].find(filter);
+        let number = self.mqtt.sessions[key].numbers.get(filter).copied();
         let number = number.ok_or(Refusal::SubscriptionUnknown)?;
         Ok(self.remove_subscription((key, number), effects))
     }
@@ -221,6 +222,8 @@ impl Broker {
         let session = &mut mqtt.sessions[member.0];
         let subscription = session.subscriptions.remove(&member.1);
         let subscription = subscription.expect("its number was just found");
+        let filter = subscription.record.filter();
+        session.numbers.remove(&filter);
         mqtt.subscriptions -= 1;
         mqtt.replays.remove(&member);
         let Some(key) = subscription.group else {
@@ -233,7 +236,7 @@ impl Broker {
         if group.members.is_empty() {
             let queue = group.queue;
             mqtt.groups.remove(key);
-            mqtt.groups_by_filter.remove(&subscription.record.filter());
+            mqtt.groups_by_filter.remove(&filter);
             mqtt.group_index.remove(&subscription.pattern, key);
             self.release_mqtt_queue(queue);
         }

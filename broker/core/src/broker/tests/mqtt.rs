@@ -329,6 +329,22 @@ fn a_session_expires_also_after_a_failover() {
 }
 
 #[test]
+fn a_policy_ends_an_abandoned_session() {
+    let mut harness = started(limited(&Settings {
+        forget_durable_after_ms: Some(5_000),
+        ..Settings::default()
+    }));
+    harness.open(B, "b", persistent());
+    harness.listen(B, "t", at(1));
+    harness.elapse(60_000);
+    harness.leave(B);
+    harness.elapse(4_999);
+    assert_eq!(harness.stored(b'M'), 1);
+    harness.elapse(1);
+    harness.assert_no_session();
+}
+
+#[test]
 fn an_expired_qos_2_message_is_dropped_only_if_it_was_never_sent() {
     let mut harness = started(Limits::default());
     harness.open(B, "b", persistent());

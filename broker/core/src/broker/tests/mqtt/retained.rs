@@ -20,6 +20,7 @@ fn the_last_retained_message_of_each_topic_survives_a_failover() {
         ("a.2", ""),
         ("a-3", "y"),
         ("$a.1", "z"),
+        ("ActiveMQ.Advisory.Queue", "not retained"),
     ] {
         harness.publish(A, retained(topic, text));
     }
@@ -27,6 +28,7 @@ fn the_last_retained_message_of_each_topic_survives_a_failover() {
         A,
         with_header(message("/topic/a.4", "jms"), "ActiveMQ.Retain", "true"),
     );
+    assert_eq!(harness.stored(b'R'), 4);
     harness.fail_over(0);
     harness.open(B, "b", CLEAN);
     harness.listen(B, "*.*", at(2));
