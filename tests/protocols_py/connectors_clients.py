@@ -90,6 +90,7 @@ def amqp(address: Address, ca: Path | None = None, **options: Any) -> Iterator[A
 def amqp_round_trip(connection: Any, address: str, body: str | bytes) -> object:
     connection.create_sender(address).send(proton.Message(body, durable=True))
     receiver = connection.create_receiver(address)
-    received = receiver.receive().body
+    message = receiver.receive()
     receiver.accept()
-    return received
+    # A binary body is a view of memory that is freed with the message.
+    return bytes(message.body) if isinstance(message.body, memoryview) else message.body

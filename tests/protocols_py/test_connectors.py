@@ -79,7 +79,7 @@ def test_amqp_over_websocket_uses_binary_messages(broker, name, subprotocols):
 @pytest.mark.parametrize("subprotocols", [["mqtt"], None])
 def test_a_text_message_closes_an_mqtt_websocket(broker, subprotocols):
     with open_websocket(broker, subprotocols) as web:
-        web.send("\x10\x0c\0\x04MQTT\x04\x02\0\0")
+        web.send("\x10\x0c\0\x04MQTT\x04\x02\0\0\0\0")
         while (frame := web.recv_data())[0] != websocket.ABNF.OPCODE_CLOSE:
             pass
     assert int.from_bytes(frame[1][:2]) == 1003
@@ -129,7 +129,7 @@ def test_the_options_of_a_connector_reach_its_sessions(start_broker):
         assert (transport.remote_max_frame_size, transport.remote_idle_timeout) == (2048, 40)
         with pytest.raises(LinkDetached, match="message-size-exceeded"):
             connection.create_sender("orders").send(proton.Message(bytes(5000)))
-    for address, limit in ((("127.0.0.1", port), 4096), (broker.mqtt, 100 << 20)):
+    for address, limit in ((("127.0.0.1", port), 4096), (broker.mqtt, 128 << 20)):
         with mqtt(address, version=paho.MQTTv5) as client:
             assert client.connack()[2].MaximumPacketSize == limit
 
