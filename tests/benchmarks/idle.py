@@ -4,6 +4,7 @@ import re
 import resource
 import socket
 import struct
+import time
 from collections.abc import Callable
 from contextlib import ExitStack
 from dataclasses import dataclass
@@ -13,6 +14,8 @@ from pathlib import Path
 BATCH = 200
 QUEUES = 100
 WAIT_SECONDS = 60
+# On a slow machine, the first clients would reach AMQP's idle timeout before the last ones have connected.
+HEARTBEAT_SECONDS = 10
 
 
 @dataclass
@@ -21,6 +24,7 @@ class Opening:
 
     request: bytes
     confirmation: bytes
+    heartbeat: bytes = b""
 
 
 def mqtt(number: int) -> Opening:
@@ -58,7 +62,7 @@ def amqp(number: int) -> Opening:
         frame(0x12, text("receiver"), zero, true, null, null, composite(0x28, text(queue)), composite(0x29)),
         frame(0x13, null, window, zero, window, zero, zero, window),
     )
-    return Opening(b"AMQP\0\x01\0\0" + b"".join(frames), queue.encode())
+    return Opening(b"AMQP\0\x01\0\0" + b"".join(frames), queue.encode(), b"\0\0\0\x08\x02\0\0\0")
 
 
 def resident_kib(pid: int) -> int:
@@ -71,6 +75,7 @@ def kib_per_connection(pid: int, port: int, opening: Callable[[int], Opening], c
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
     before = resident_kib(pid)
     clients: list[socket.socket] = []
+    heartbeat_due = time.monotonic() + HEARTBEAT_SECONDS
     with ExitStack() as stack:
         for first in range(0, count, BATCH):
             openings = [opening(number) for number in range(first, min(first + BATCH, count))]
@@ -83,6 +88,10 @@ def kib_per_connection(pid: int, port: int, opening: Callable[[int], Opening], c
                     more = client.recv(4096)
                     assert more, f"the broker closed a connection after {received!r}"
                     received += more
+            if time.monotonic() > heartbeat_due:
+                heartbeat_due = time.monotonic() + HEARTBEAT_SECONDS
+                for client in clients:
+                    client.sendall(openings[0].heartbeat)
         after = resident_kib(pid)
         established = 1
         states = (client.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, 1)[0] for client in clients)
