@@ -474,7 +474,7 @@ fn a_connector_with_tls_needs_a_certificate_and_its_key() {
     assert!(text.contains("but tls_key is not set"), "{text}");
     let text = refused("tls_client_ca = \"/ca.pem\"");
     assert!(
-        text.contains("tls_client_ca requires a TLS connector, but neither"),
+        text.contains("tls_client_ca requires a TLS connector, but none of"),
         "{text}"
     );
     let text = refused("web_origins = \"*\"");
@@ -575,7 +575,7 @@ fn a_connector_may_let_in_less_than_all_together_and_never_more() {
     .unwrap();
     let bounds = |port: &ClientPort| (port.connections_max, port.frame_bytes_max);
     let bounds: Vec<_> = loaded.config.clients.iter().map(bounds).collect();
-    assert_eq!(bounds, [(7, 128 << 20), (10_000, 128 << 20)]);
+    assert_eq!(bounds, [(7, 128 << 20), (100_000, 128 << 20)]);
     assert_eq!(
         loaded.warnings,
         [

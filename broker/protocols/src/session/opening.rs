@@ -15,7 +15,7 @@ use crate::{amqp, mqtt, openwire, stomp};
 pub(super) enum Fault {
     /// It speaks what is not spoken here.
     #[error(
-        "this port speaks STOMP and OpenWire, but the first bytes look like {found}: check the port and the scheme of the URL"
+        "this port speaks OpenWire, STOMP, AMQP and MQTT, but the first bytes look like {found}: check the port and the scheme of the URL"
     )]
     NotSpoken { found: Protocol },
     /// It said nothing, or nothing that tells.
