@@ -173,7 +173,7 @@ class Amqp(Peer):
     """Qpid Proton. `encoded` is the last message that arrived, as it was transferred."""
 
     def __init__(self, address: Address, **options: Any) -> None:
-        self.connection = BlockingConnection("amqp://{}:{}".format(*address), timeout=WAIT_SECONDS, **options)
+        self.connection: Any = BlockingConnection("amqp://{}:{}".format(*address), timeout=WAIT_SECONDS, **options)
         self.relay = self.connection.create_sender(None)
         self.arrived: list[tuple[Any, bytes]] = []
         self.reply_to: str | None = None
@@ -194,8 +194,8 @@ class Amqp(Peer):
 
     def send(self, address: str, note: Note, **fields: Any) -> None:
         fields = {"durable": True, "reply_to": self.reply_to, "inferred": isinstance(note.body, bytes), **fields}
-        message = proton.Message(note.body, address=amqp_address(address), correlation_id=note.correlation, **fields)
-        message.properties = note.properties or None
+        fields |= {"address": amqp_address(address), "properties": note.properties or None}
+        message = proton.Message(note.body, correlation_id=note.correlation, **fields)
         self.send_encoded(message.encode())
 
     def send_encoded(self, encoded: bytes) -> None:

@@ -23,7 +23,7 @@ use super::{
     MESSAGE_TYPE, OPTIONAL, PRIORITY_DEFAULT, PRIORITY_MAX, REPLY_TO_GROUP, REPLY_TO_TYPE,
     SCHEDULING, SERIALIZED_OBJECT, content_type,
 };
-use crate::amqp::types::{Reader, Writer, code};
+use crate::amqp::types::{Reader, Value, Writer, code};
 use crate::plain::{self, Body, Unreadable};
 use crate::session::{Gap, Rendition, for_bytes};
 use crate::transform::{self, Conversion};
@@ -132,7 +132,7 @@ fn put_annotations(message: &Message, sections: &Sections<'_>, out: &mut BytesMu
         while entries.remaining() > 0
             && let (Ok(key), Ok(value)) = (entries.raw_field(), entries.raw_field())
         {
-            let name = Reader::new(key).value().ok().and_then(|key| key.text());
+            let name = Reader::new(key).value().ok().and_then(Value::text);
             let is_replaced = |name: &str| {
                 let name = name.strip_prefix(OPTIONAL);
                 added.clone().any(|header| name == Some(&header.name))

@@ -198,7 +198,7 @@ pub(super) fn put_length(format: u8, length: u64, out: &mut impl bytes::BufMut) 
 }
 
 /// The entries of a validated map whose keys are strings or symbols.
-pub(super) fn entries<'a>(mut map: Items<'a>) -> impl Iterator<Item = (&'a str, Value<'a>)> {
+pub(super) fn entries(mut map: Items<'_>) -> impl Iterator<Item = (&str, Value<'_>)> {
     let all = std::iter::from_fn(move || map.entry().ok().flatten());
     all.filter_map(|(key, value)| Some((key.text()?, value)))
 }

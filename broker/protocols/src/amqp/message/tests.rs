@@ -222,7 +222,7 @@ fn the_broker_changes_only_the_header_and_the_annotations() {
     encode(&again, None, NOW_MS + 100, &mut out);
     let header = encoded(|out| {
         out.composite(HEADER, |it| {
-            _ = it.null().ubyte(200).uint(400).null().uint(2)
+            it.null().ubyte(200).uint(400).null().uint(2);
         });
     });
     let annotations = [
@@ -280,11 +280,11 @@ fn invalid_messages_get_their_condition() {
     let deep = encoded(|out| {
         _ = out
             .described(ANNOTATIONS)
-            .map(|it| _ = it.symbol("k").raw(&deep))
+            .map(|it| _ = it.symbol("k").raw(&deep));
     });
     for (bytes, condition) in [
         (b"hello".to_vec(), "amqp:decode-error"),
-        (data(b"cut")[..6].to_vec(), "amqp:decode-error"),
+        (b"\0\x53\x75\xa0\x03c".to_vec(), "amqp:decode-error"),
         ([text.clone(), text.clone()].concat(), "amqp:decode-error"),
         ([data(b""), text.clone()].concat(), "amqp:decode-error"),
         (
