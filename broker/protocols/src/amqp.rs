@@ -7,6 +7,8 @@ mod frame;
 pub(crate) mod message;
 mod outcome;
 mod performative;
+#[cfg(any(test, fuzzing))]
+pub(crate) mod rig;
 mod session;
 mod terminus;
 mod types;

@@ -1,5 +1,6 @@
 //! The functions that fuzzers call with any bytes, for all protocols: see `replicamq-fuzzing`.
 
+mod amqp_session;
 mod bridge;
 mod frames;
 mod message_formats;
@@ -12,6 +13,7 @@ mod websocket;
 
 use replicamq_fuzzing::Input;
 
+pub use amqp_session::amqp_session;
 pub use bridge::bridge;
 pub use frames::stomp_frames;
 pub use message_formats::message_formats;

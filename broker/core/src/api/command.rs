@@ -487,7 +487,6 @@ pub enum Disposition {
     /// Their time was over when they came: as if they had expired here.
     Expired,
     /// Not seen by the application: available again, and not counted as a delivery.
-    #[doc(hidden)]
     Released,
 }
 

@@ -88,7 +88,6 @@ impl From<DecodeError> for Failure {
 }
 
 #[derive(Debug)]
-#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 pub(crate) struct Session {
     config: Arc<SessionConfig>,
     /// Unique in the process; from `open` on, unique in the cluster.
@@ -476,3 +475,6 @@ impl Speaker for Session {
         addresses.clone_into(&mut self.addresses);
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -30,12 +30,7 @@ pub(crate) fn show(command: &Command) -> String {
             seen,
             receipt,
         } => {
-            let seen = match seen {
-                None => String::new(),
-                Some(Seen::Nothing) => " seen=nothing".to_owned(),
-                Some(Seen::UpTo(last)) => format!(" seen={}", last.0),
-                Some(Seen::UpToOfSeveral(last)) => format!(" seen=perhaps {}", last.0),
-            };
+            let seen = show_seen(*seen);
             format!("unsubscribe {}{seen}{}", subscription.0, owed(*receipt))
         }
         Command::Credit {
@@ -80,6 +75,15 @@ pub(crate) fn show(command: &Command) -> String {
         }
         Command::Finish { producer, receipt } => format!("finish {producer}{}", owed(*receipt)),
         Command::Flush { receipt } => format!("flush{}", owed(Some(*receipt))),
+    }
+}
+
+fn show_seen(seen: Option<Seen>) -> String {
+    match seen {
+        None => String::new(),
+        Some(Seen::Nothing) => " seen=nothing".to_owned(),
+        Some(Seen::UpTo(last)) => format!(" seen={}", last.0),
+        Some(Seen::UpToOfSeveral(last)) => format!(" seen=perhaps {}", last.0),
     }
 }
 

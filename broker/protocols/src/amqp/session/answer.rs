@@ -65,7 +65,7 @@ pub(super) struct Confirmed {
 }
 
 impl Confirmed {
-    fn is_followed_by(&self, next: &Self) -> bool {
+    pub(super) fn is_followed_by(&self, next: &Self) -> bool {
         let terms = |it: &Self| {
             (
                 it.channel,
@@ -139,9 +139,12 @@ impl Session {
                 }
             }
             (Answer::Drained(link), _) => self.drained(link, receipt, write),
-            (Answer::Acknowledged(confirmed), None) => self.confirm(confirmed, write),
-            // The subscription has ended, and the client learns that from its link.
-            (Answer::Acknowledged(_), Some(_)) => {}
+            // If the subscription has ended meanwhile, the core may have ignored the outcome.
+            (Answer::Acknowledged(confirmed), _) => {
+                if self.consumers.contains_key(&confirmed.link) {
+                    self.confirm(confirmed, write);
+                }
+            }
         }
     }
 

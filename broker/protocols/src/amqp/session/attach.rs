@@ -215,7 +215,7 @@ impl Session {
                 fields.raw(attach.target).null().null().uint(0);
             } else {
                 fields.raw(attach.source);
-                put_target(target.filter(|_| is_accepted), place, fields);
+                put_target(target.as_ref().filter(|_| is_accepted), place, fields);
                 fields.null().null().null();
                 fields.ulong(self.config.amqp.message_bytes_max as u64);
             }
@@ -228,7 +228,7 @@ impl Session {
     }
 }
 
-fn put_target(target: Option<Target<'_>>, place: &Place, writer: &mut Writer<'_>) {
+fn put_target(target: Option<&Target<'_>>, place: &Place, writer: &mut Writer<'_>) {
     match target {
         None => writer.null(),
         Some(Target::Coordinator) => writer.composite(descriptor::COORDINATOR, |fields| {
@@ -236,7 +236,7 @@ fn put_target(target: Option<Target<'_>>, place: &Place, writer: &mut Writer<'_>
         }),
         Some(Target::Node(node)) => writer.composite(descriptor::TARGET, |fields| {
             put_node(node.address, 0, place, fields);
-            put_capabilities(&node, fields);
+            put_capabilities(node, fields);
         }),
     };
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::BytesMut;
+use replicamq_core::{SubscriptionId, TransactionId};
 
 use super::settle::Unsettled;
 use super::{Answer, Failure, LinkId, Session};
@@ -41,6 +42,8 @@ pub(super) struct Channel {
     /// Does not wrap; frames carry the low 32 bits.
     pub(super) next_delivery: u64,
     pub(super) unsettled: BTreeMap<u64, Unsettled>,
+    /// Unsettled deliveries whose outcome is decided with a transaction.
+    pub(super) retired: BTreeMap<u64, (Unsettled, TransactionId)>,
     /// The link with a delivery of which only a part is sent. Other links wait for it.
     pub(super) busy: Option<LinkId>,
     /// The broker has sent `end`, and discards frames until the client's.
@@ -76,6 +79,16 @@ impl Channel {
     pub(super) fn count_outgoing(&mut self, frames: u32) {
         self.remote_window -= frames;
         self.next_outgoing_id = self.next_outgoing_id.wrapping_add(frames);
+    }
+
+    /// Removes a delivery from `retired` if it belongs to this transaction.
+    pub(super) fn take_retired(
+        &mut self,
+        id: u64,
+        transaction: TransactionId,
+    ) -> Option<Unsettled> {
+        self.retired.get(&id).filter(|(_, of)| *of == transaction)?;
+        self.retired.remove(&id).map(|(delivery, _)| delivery)
     }
 
     fn is_throttled(&self, is_blocked: bool) -> bool {
@@ -146,7 +159,7 @@ impl Session {
         }
         let channel = Channel {
             number,
-            first_link: replicamq_core::SubscriptionId(self.last_id + 1),
+            first_link: SubscriptionId(self.last_id + 1),
             handle_max: begin.handle_max.min(HANDLE_MAX),
             handles: BTreeMap::new(),
             next_incoming_id: begin.next_outgoing_id,
@@ -156,6 +169,7 @@ impl Session {
             remote_window: begin.incoming_window,
             next_delivery: 0,
             unsettled: BTreeMap::new(),
+            retired: BTreeMap::new(),
             busy: None,
             is_ending: false,
         };

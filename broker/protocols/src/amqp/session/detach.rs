@@ -120,6 +120,7 @@ impl Session {
             return;
         };
         channel.unsettled.clear();
+        channel.retired.clear();
         let handles = std::mem::take(&mut channel.handles);
         self.handles -= handles.len();
         for link in handles.into_values() {
@@ -159,6 +160,7 @@ impl Session {
             channel.busy.take_if(|busy| *busy == subscription);
             if consumer.last_sent.is_some() {
                 channel.unsettled.retain(|_, it| it.link != subscription);
+                channel.retired.retain(|_, (it, _)| it.link != subscription);
             }
         }
         if let Some(last) = self.unreported.remove(&subscription) {

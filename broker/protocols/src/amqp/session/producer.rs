@@ -192,11 +192,11 @@ impl Session {
         write: &mut BytesMut,
     ) -> Result<(), Failure> {
         let Some(producer) = self.producers.get_mut(&link) else {
-            // A link that the broker has detached is no consumer either, and the error is then not reported.
             let error = Error::new(condition::NOT_ALLOWED, "the link does not accept transfers");
             if self.consumers.contains_key(&link) {
                 return Err(Failure::Link(link, error));
             }
+            // The broker has detached the link.
             self.spoil(transfer.state.transaction, &error);
             return Ok(());
         };

@@ -1,11 +1,12 @@
 //! The client's dispositions become acknowledgements. Adjacent deliveries of a link share one.
 
+use std::ops::RangeInclusive;
+
 use bytes::BytesMut;
-use replicamq_core::{Absent, Acknowledge, Command, DeliveryId, TransactionId};
+use replicamq_core::{Absent, Acknowledge, Command, DeliveryId};
 
 use super::answer::Confirmed;
 use super::{Answer, Failure, LinkId, Session};
-use crate::amqp::error::Error;
 use crate::amqp::outcome::{Outcome, State};
 use crate::amqp::performative::Disposition;
 
@@ -16,8 +17,6 @@ pub(super) struct Unsettled {
     delivery: DeliveryId,
     /// Its position among the deliveries of its link.
     sequence: u64,
-    /// The transaction that has its outcome.
-    pub(super) transaction: Option<TransactionId>,
 }
 
 impl Unsettled {
@@ -26,7 +25,6 @@ impl Unsettled {
             link,
             delivery,
             sequence,
-            transaction: None,
         }
     }
 
@@ -98,33 +96,47 @@ impl Session {
             return Ok(());
         };
         let mut from = u64::try_from(widen(disposition.first, next)).unwrap_or(0);
+        if disposition.settled && from <= last {
+            self.settle_retired(number, from..=last);
+        }
         let unknown = state.transaction.and_then(|id| self.check_open(id).err());
         let mut unsettled: Option<Confirmed> = None;
         while from <= last {
             let channel = self.channel(number)?;
-            let Some((&id, &delivery)) = channel.unsettled.range(from..=last).next() else {
+            let Some((id, delivery)) = channel
+                .unsettled
+                .extract_if(from..=last, |_, _| true)
+                .next()
+            else {
                 break;
             };
             from = id + 1;
-            if disposition.settled {
-                channel.unsettled.remove(&id);
-            }
-            match self.settle((number, id), delivery, disposition, unknown.as_ref()) {
-                Ok(None) => {}
-                Ok(Some(next)) => match &mut unsettled {
-                    Some(run) if run.last.checked_add(1) == Some(next.first) => {
-                        run.last = next.last
+            if let Some(error) = &unknown {
+                self.log(error);
+                self.fail_link(delivery.link, error, write);
+            } else if let Some(next) = self.settle((number, id), delivery, disposition) {
+                match &mut unsettled {
+                    Some(run) if run.link == next.link && run.is_followed_by(&next) => {
+                        run.last = next.last;
                     }
                     run => self.settle_later(run.replace(next)),
-                },
-                Err(error) => {
-                    self.log(&error);
-                    self.fail_link(delivery.link, &error, write);
                 }
             }
         }
         self.settle_later(unsettled);
         Ok(())
+    }
+
+    /// Deliveries that are in a transaction keep their outcome, but do not return to the client after a rollback.
+    fn settle_retired(&mut self, number: u16, ids: RangeInclusive<u64>) {
+        let Some(channel) = self.channels.get_mut(&number) else {
+            return;
+        };
+        for (_, (delivery, id)) in channel.retired.extract_if(ids, |_, _| true) {
+            if let Some(transaction) = self.transactions.get_mut(&id) {
+                transaction.settled.push(delivery.span());
+            }
+        }
     }
 
     /// Applies a state to one delivery. Returns the disposition with which the broker must settle it, if any.
@@ -133,45 +145,26 @@ impl Session {
         (number, id): (u16, u64),
         delivery: Unsettled,
         Disposition { settled, state, .. }: &Disposition<'_>,
-        unknown: Option<&Error>,
-    ) -> Result<Option<Confirmed>, Error> {
-        if let Some(transaction) = delivery.transaction {
-            // Its outcome is decided with the transaction.
-            if *settled && let Some(transaction) = self.transactions.get_mut(&transaction) {
-                transaction.settled.push(delivery.span());
-            }
-            return Ok(None);
-        }
-        if let Some(error) = unknown {
-            return Err(error.clone());
-        }
+    ) -> Option<Confirmed> {
         let default = || Some(self.consumers.get(&delivery.link)?.default_outcome);
-        let outcome = state.outcome.or_else(default).unwrap_or(Outcome::FAILED);
+        let outcome = state.outcome.or_else(default)?;
         let previous = self.acknowledge(&delivery, outcome, state);
-        let unsettled = self.channels.get_mut(&number).map(|it| &mut it.unsettled);
-        let Some(transaction) = state
-            .transaction
-            .and_then(|id| self.transactions.get_mut(&id))
-        else {
-            if *settled {
-                return Ok(None);
-            }
-            unsettled.and_then(|all| all.remove(&id));
-            return Ok(Some(confirmation((number, id), delivery.link, outcome)));
+        let Some(transaction_id) = state.transaction else {
+            return (!settled).then(|| confirmation((number, id), delivery.link, outcome));
         };
-        if let Some(entry) = unsettled.and_then(|all| all.get_mut(&id)) {
-            entry.transaction = state.transaction;
+        let transaction = self.transactions.get_mut(&transaction_id)?;
+        if !settled {
+            let channel = self.channels.get_mut(&number)?;
+            channel.retired.insert(id, (delivery, transaction_id));
             transaction.unsettled.push((number, id, outcome));
-        } else if let Some(span) = transaction
-            .settled
-            .last_mut()
-            .filter(|it| Some(it.last) == previous)
+        } else if let Some(span) = transaction.settled.last_mut()
+            && Some(span.last) == previous
         {
             span.last = delivery.delivery;
         } else {
             transaction.settled.push(delivery.span());
         }
-        Ok(None)
+        None
     }
 
     /// If the last acknowledgement is extended, returns the delivery with which it ended before.

@@ -138,10 +138,8 @@ impl Session {
         let transaction = self.transactions.remove(&id);
         for (number, delivery, outcome) in transaction.map(|it| it.unsettled).unwrap_or_default() {
             if let Some(channel) = self.channels.get_mut(&number)
-                && let Some(&unsettled) = channel.unsettled.get(&delivery)
-                && unsettled.transaction == Some(id)
+                && let Some(unsettled) = channel.take_retired(delivery, id)
             {
-                channel.unsettled.remove(&delivery);
                 self.confirm(
                     confirmation((number, delivery), unsettled.link, outcome),
                     write,
@@ -172,9 +170,10 @@ impl Session {
                 .push(Command::Acknowledge(span.acknowledge(disposition)));
         }
         for (number, delivery, _) in transaction.unsettled {
-            let channel = self.channels.get_mut(&number);
-            if let Some(unsettled) = channel.and_then(|it| it.unsettled.get_mut(&delivery)) {
-                unsettled.transaction.take_if(|it| *it == id);
+            if let Some(channel) = self.channels.get_mut(&number)
+                && let Some(unsettled) = channel.take_retired(delivery, id)
+            {
+                channel.unsettled.insert(delivery, unsettled);
             }
         }
     }
