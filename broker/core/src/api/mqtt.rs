@@ -45,7 +45,7 @@ pub struct Request {
 pub enum Step {
     /// Starts or resumes the session of the connection's client id. [`Opened`] precedes the receipt.
     /// Deliveries begin with [`Step::Start`].
-    Open(Open),
+    Open(Box<Open>),
     /// Starts the deliveries, with so many outstanding from each queue. A repetition changes the number.
     Start {
         /// At least 1.

@@ -224,22 +224,17 @@ impl Records {
 
 impl Broker {
     fn new(epoch: u64, boot: Boot) -> Result<Self, BootError> {
-        let Boot {
-            mut limits,
-            format,
-            is_empty,
-            mut records,
-            mut duplicates,
-        } = boot;
+        let (mut limits, mut records, mut duplicates) =
+            (boot.limits, boot.records, boot.duplicates);
         duplicates.restore_slots(std::mem::take(&mut records.slots));
         records.lift_topics();
         limits.policies.adapt_to(&limits.permissions);
         let mut broker = Self {
             epoch,
             id: records.id.take(),
-            format,
+            format: boot.format,
             cluster_format: format::FORMAT,
-            was_empty: is_empty,
+            was_empty: boot.is_empty,
             ids_made: 0,
             now_ms: 0,
             feeds: Slab::new(),

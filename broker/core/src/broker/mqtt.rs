@@ -36,7 +36,7 @@ impl Broker {
             let Step::Open(open) = step else {
                 return Err(Refusal::NotConnected);
             };
-            return self.open_session(connection, open, effects);
+            return self.open_session(connection, *open, effects);
         };
         match step {
             Step::Open(_) => Err(Refusal::AlreadyConnected),

@@ -1,5 +1,6 @@
 //! Commands as tests read them: a line each, in which what is as usual is left out.
 
+use std::collections::BTreeSet;
 use std::fmt::{Display, Write};
 
 use replicamq_core::{
@@ -58,10 +59,7 @@ pub(crate) fn show(command: &Command) -> String {
         Command::Bridge(command) => format!("{command:?}"),
         Command::Durable(request) => format!("{request:?}"),
         Command::Mqtt(request) => format!("{request:?}"),
-        Command::Withdraw { receipts } => {
-            let numbers: Vec<u64> = receipts.iter().map(|receipt| receipt.0).collect();
-            format!("withdraw {numbers:?}")
-        }
+        Command::Withdraw { receipts } => show_withdraw(receipts),
         Command::Recover { receipt } => format!("recover{}", owed(Some(*receipt))),
         Command::Create { address, receipt } => format!("create {address}{}", owed(*receipt)),
         Command::Delete { address, receipt } => format!("delete {address}{}", owed(*receipt)),
@@ -76,6 +74,11 @@ pub(crate) fn show(command: &Command) -> String {
         Command::Finish { producer, receipt } => format!("finish {producer}{}", owed(*receipt)),
         Command::Flush { receipt } => format!("flush{}", owed(Some(*receipt))),
     }
+}
+
+fn show_withdraw(receipts: &BTreeSet<Receipt>) -> String {
+    let numbers: Vec<u64> = receipts.iter().map(|receipt| receipt.0).collect();
+    format!("withdraw {numbers:?}")
 }
 
 fn show_seen(seen: Option<Seen>) -> String {

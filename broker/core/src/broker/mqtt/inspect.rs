@@ -10,6 +10,7 @@ use crate::api::mqtt::{RetainedStatus, SessionStatus, SubscriptionStatus, Totals
 use crate::broker::Broker;
 use crate::state::body::external_bytes;
 use crate::state::mqtt::Session;
+use crate::state::queue::feed::Feed;
 use crate::state::transaction::Target;
 
 impl Broker {
@@ -53,8 +54,8 @@ impl Broker {
             left_ms: record.left_ms,
             ends_ms: session.ends_ms(),
             queue: queue.map(|_| record.queue.clone()),
-            messages: queue.map_or(0, |queue| queue.depth()),
-            bytes: queue.map_or(0, |queue| queue.bytes()),
+            messages: queue.map_or(0, Feed::depth),
+            bytes: queue.map_or(0, Feed::bytes),
             will_topic: (session.will.as_ref()).map(|will| will.message.destination.clone()),
             subscriptions: subscriptions.collect(),
         }

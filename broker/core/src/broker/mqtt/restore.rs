@@ -15,10 +15,13 @@ use crate::pattern::Pattern;
 use crate::state::mqtt::Session;
 use crate::state::transaction::Target;
 
+/// A subscription with its number and parsed pattern.
+type Numbered = (u32, SubscriptionRecord, Pattern);
+
 /// The records in the order of their keys.
 #[derive(Debug, Default)]
 pub(in crate::broker) struct StoredMqtt {
-    sessions: BTreeMap<u64, (Session, Vec<(u32, SubscriptionRecord, Pattern)>)>,
+    sessions: BTreeMap<u64, (Session, Vec<Numbered>)>,
     retained: Vec<(String, Message)>,
 }
 

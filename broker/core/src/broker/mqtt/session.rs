@@ -136,7 +136,6 @@ impl Broker {
         will_topic.map_or(Ok(()), |topic| self.authorize_write(rights, topic, true))
     }
 
-    #[expect(clippy::unnecessary_box_returns, reason = "sessions hold it in a box")]
     fn will_record(&self, connection: Key<Connection>, will: Will) -> Box<WillRecord> {
         let mut message = will.message;
         self.set_user_id(connection, &mut message);

@@ -218,7 +218,7 @@ fn copies_may_outlive_their_topic() {
                 assert_eq!((again.len(), names(&harness).len()), (0, 0));
             }
             Disposition::Rejected | Disposition::Released => {
-                assert_eq!(again, ["2"], "for who is still there")
+                assert_eq!(again, ["2"], "for who is still there");
             }
             Disposition::Poisoned => assert_eq!(harness.depth("ActiveMQ.DLQ"), 2),
         }

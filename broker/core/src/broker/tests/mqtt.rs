@@ -46,16 +46,13 @@ fn publication(topic: &str, text: &str, qos: u32) -> Message {
     }
 }
 
-fn with_will(open: Open, delay_s: u32) -> Open {
-    let will = Will {
+fn with_will(mut open: Open, delay_s: u32) -> Open {
+    open.will = Some(Will {
         message: publication("wills", "gone", 1),
         delay_s,
         expiry_s: None,
-    };
-    Open {
-        will: Some(will),
-        ..open
-    }
+    });
+    open
 }
 
 fn fields(delivery: &Delivery) -> &MqttFields {
@@ -104,7 +101,7 @@ impl Harness {
             receipt: self.receipt(),
         };
         self.step(connection, connect);
-        self.mqtt(connection, Step::Open(open));
+        self.mqtt(connection, Step::Open(Box::new(open)));
         self.run();
         let opened = self.opened.take()?;
         self.mqtt(connection, Step::Start { credit: 10 });
@@ -475,7 +472,7 @@ fn a_prepared_transaction_reaches_its_session_and_no_successor() {
         let (xid, id) = (Xid::new(1, b"g", b"b").unwrap(), TransactionId(1));
         harness.xa_step(A, xid.clone(), XaStep::Start(id));
         harness.send_with(A, message("/topic/t", "x"), |send| {
-            send.transaction = Some(id)
+            send.transaction = Some(id);
         });
         harness.xa_step(A, xid.clone(), XaStep::End(id));
         harness.xa_step(A, xid.clone(), XaStep::Prepare);

@@ -75,7 +75,7 @@ impl Session {
             peer: Peer::of(connect.user),
             receipt: Awaited::Connect.receipt(),
         });
-        commands.push(request(Step::Open(open), Some(Awaited::Open)));
+        commands.push(request(Step::Open(Box::new(open)), Some(Awaited::Open)));
         let password = connect.password.map(String::from_utf8_lossy);
         self.handshake = Some(Box::new(Handshake {
             login: Some(Login::new(connect.user, password.as_deref())),

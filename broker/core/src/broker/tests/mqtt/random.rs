@@ -43,7 +43,7 @@ fn play(harness: &mut Harness, (kind, client, choice, qos): Operation) {
             _ = harness.mqtt(
                 connection,
                 Step::Subscribe(filter(FILTERS[choice]), at(qos)),
-            )
+            );
         }
         6 => _ = harness.mqtt(connection, Step::Unsubscribe(filter(FILTERS[choice]))),
         7..=9 => _ = harness.send_with(connection, message, |_| {}),
