@@ -285,16 +285,16 @@ pub(crate) async fn run(accepted: Accepted, settings: &Settings, inbox: &InboxSe
 
 impl Conversation<'_> {
     fn log_end(&self, end: &Result<(), End>, peer: &Peer) {
-        let connection = self.local.id();
+        let (connection, client_id) = (self.local.id(), self.refusals.client_id());
         match (self.session.fault(), end) {
             (Some(fault), _) => {
-                tracing::warn!(connection = connection.0, %peer, "closed a connection: {fault}");
+                tracing::warn!(connection = connection.0, %peer, client_id, "closed a connection: {fault}");
             }
             (None, Err(end @ (End::Broken(_) | End::BodyMissing))) => {
                 tracing::warn!(connection = connection.0, %peer, "closed a connection: {end}");
             }
             (None, Err(end @ (End::Stalled | End::Socket(_)))) => {
-                tracing::info!(connection = connection.0, %peer, "lost a connection: {end}");
+                tracing::info!(connection = connection.0, %peer, client_id, "lost a connection: {end}");
             }
             (None, Ok(()) | Err(End::Closed | End::HungUp | End::Retired | End::Revoked)) => {
                 tracing::debug!(connection = connection.0, %peer, "client disconnected");

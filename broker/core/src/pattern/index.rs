@@ -7,7 +7,8 @@ use super::{PART, Pattern};
 /// Things by their patterns: one level for each part.
 #[derive(Debug)]
 pub(crate) struct PatternIndex<T> {
-    next: BTreeMap<Box<str>, PatternIndex<T>>,
+    /// Boxed, because a node of the map has space for eleven and most levels have one.
+    next: BTreeMap<Box<str>, Box<PatternIndex<T>>>,
     /// Of patterns that end here.
     closed: Vec<T>,
     /// Of those that match whatever follows.
@@ -74,6 +75,7 @@ impl<T: Copy + Ord> PatternIndex<T> {
             reached = reached
                 .into_iter()
                 .flat_map(|at| parts.iter().filter_map(|part| at.next.get(*part)))
+                .map(|next| &**next)
                 .collect();
             found.extend(reached.iter().flat_map(|at| &at.open));
         }

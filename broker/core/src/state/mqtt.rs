@@ -23,6 +23,9 @@ pub(crate) struct Mqtt {
     pub(crate) by_client_id: BTreeMap<String, Key<Session>>,
     pub(crate) persistent_sessions: usize,
     pub(crate) subscriptions: usize,
+    /// The levels of all their filters, each of which can be a node of an index.
+    pub(crate) levels: usize,
+    pub(crate) will_bytes: usize,
     /// The queues of sessions and groups, including ended ones that a transaction still refers to.
     pub(crate) queues: usize,
     pub(crate) next_session: u64,
@@ -48,6 +51,8 @@ impl Default for Mqtt {
             by_client_id: BTreeMap::new(),
             persistent_sessions: 0,
             subscriptions: 0,
+            levels: 0,
+            will_bytes: 0,
             queues: 0,
             next_session: 0,
             next_queue: 0,

@@ -156,7 +156,10 @@ impl Session {
                 let ack = Ack::parse(reader, version)?;
                 self.deliveries.acknowledged(kind, ack, out)
             }
-            kind @ (kind::SUBSCRIBE | kind::UNSUBSCRIBE) => self.read_filters(kind, reader),
+            kind @ (kind::SUBSCRIBE | kind::UNSUBSCRIBE) => {
+                self.deliveries.check_held()?;
+                self.read_filters(kind, reader)
+            }
             kind::PINGREQ => {
                 reader.end()?;
                 self.answer_ping(&mut out.write);

@@ -45,11 +45,11 @@ pub(crate) fn destination(name: &str) -> Result<String, InvalidTopic> {
     if name.contains(['+', '#']) {
         return Err(InvalidTopic::Wildcard);
     }
-    let other = OTHER_KINDS.iter().find_map(|(own, prefixes)| {
-        let rest = name.strip_prefix(own).filter(|rest| !rest.is_empty())?;
-        Some((*prefixes.first()?, rest))
-    });
+    let mut kinds = OTHER_KINDS.iter();
+    let other =
+        kinds.find_map(|(own, prefixes)| Some((*prefixes.first()?, name.strip_prefix(own)?)));
     let (prefix, name) = other.unwrap_or((TOPIC, name));
+    check(name)?;
     Ok(to_broker(prefix, name))
 }
 
@@ -187,7 +187,6 @@ mod tests {
             ("100%/a%20b", "/topic/100%.a%20b"),
             ("%2C%252C", "/topic/%252C%25252C"),
             ("$SYS/x", "/topic/$SYS.x"),
-            ("$queue/", "/topic/$queue."),
             ("$queue/a/b", "/queue/a.b"),
             ("$temp-queue/ID:h/x-1:2", "/remote-temp-queue/ID:h.x-1:2"),
             ("$temp-topic/t", "/remote-temp-topic/t"),
@@ -202,6 +201,7 @@ mod tests {
     #[test]
     fn invalid_names_and_filters_are_refused() {
         assert_eq!(destination(""), Err(InvalidTopic::Empty));
+        assert_eq!(destination("$queue/"), Err(InvalidTopic::Empty));
         assert_eq!(destination("a\0"), Err(InvalidTopic::Nul));
         assert_eq!(destination("a/+"), Err(InvalidTopic::Wildcard));
         for text in ["a+", "#/a", "a/b#", "a/++", "$share/g/#/a"] {

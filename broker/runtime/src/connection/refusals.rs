@@ -15,6 +15,7 @@ pub(super) struct RefusalLog {
     connection: ConnectionId,
     from: SocketAddr,
     user: Option<String>,
+    client_id: Option<String>,
     interval_ends_ms: u64,
     lines: u32,
     unlogged: u64,
@@ -26,18 +27,37 @@ impl RefusalLog {
             connection,
             from,
             user: None,
+            client_id: None,
             interval_ends_ms: 0,
             lines: 0,
             unlogged: 0,
         }
     }
 
-    /// Takes the user name from a `Connect`, which is the last command that a session has produced.
+    /// Takes the user name and client id from a `Connect`. Only the start of an MQTT session can follow it.
     pub(super) fn note_user(&mut self, commands: &[Command]) {
-        if let Some(Command::Connect { peer, .. }) = commands.last() {
+        if let [
+            ..,
+            Command::Connect {
+                peer, client_id, ..
+            },
+        ]
+        | [
+            ..,
+            Command::Connect {
+                peer, client_id, ..
+            },
+            Command::Mqtt(_),
+        ] = commands
+        {
+            self.client_id.clone_from(client_id);
             let verified = peer.principal.as_ref().map(|principal| &principal.name);
             self.user = verified.or(peer.user.as_ref()).cloned();
         }
+    }
+
+    pub(super) fn client_id(&self) -> Option<&str> {
+        self.client_id.as_deref()
     }
 
     pub(super) fn write(&mut self, refusals: Refusals) {
@@ -51,10 +71,11 @@ impl RefusalLog {
         }
         self.unlogged += refusals.more;
         let (connection, user) = (self.connection.0, self.user.as_deref());
+        let client_id = self.client_id.as_deref();
         for error in refusals.texts {
             if self.lines < LINES_MAX {
                 self.lines += 1;
-                tracing::warn!(connection, from = %self.from, user, error, "refused a request");
+                tracing::warn!(connection, from = %self.from, user, error, client_id, "refused a request");
             } else {
                 self.unlogged += 1;
             }

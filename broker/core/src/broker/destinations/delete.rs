@@ -83,6 +83,12 @@ impl Broker {
         dry_run: bool,
     ) -> Result<u64, Refusal> {
         let feed = &self.feeds[key];
+        if feed.is_mqtt() && self.is_held(key) {
+            return Err(Refusal::WrongKind {
+                address: self.address(Target::Queue(key)).to_string(),
+                reason: "it belongs to an MQTT session; purge it, or use `replicamq mqtt delete-session`",
+            });
+        }
         if feed.in_flight > 0 || self.is_held(key) {
             return Err(Refusal::QueueInUse);
         }

@@ -30,7 +30,7 @@ impl Broker {
             if self.feeds[key].is_mqtt() {
                 return Err(Refusal::WrongKind {
                     address: format!("/queue/{name}"),
-                    reason: "it belongs to an MQTT session; use the topics that the session subscribes to",
+                    reason: "it belongs to an MQTT session; `replicamq queue browse` shows its messages",
                 });
             }
             self.feeds[key].rest.end();

@@ -322,7 +322,7 @@ impl Broker {
         (target, place): (Target, Place),
         effects: &mut Vec<Effect>,
     ) -> Result<Safe, Refusal> {
-        if self.network.retries(key) {
+        if self.network.retries(key) || self.is_own_session_queue(key, place) {
             return Err(self.why_full(place));
         }
         if let Command::Send(send) = &mut command

@@ -15,6 +15,7 @@ use crate::api::mqtt::{PACKET_ID_MAX, SESSION_QUEUE};
 use crate::api::refusal::Refusal;
 use crate::broker::Broker;
 use crate::keyspace::queue;
+use crate::state::connection::flow::Place;
 use crate::state::connection::{Connection, NewSubscription, Source, Subscription};
 use crate::state::mqtt::{Member, Session};
 use crate::state::outbox::Safe;
@@ -67,6 +68,17 @@ impl Broker {
         matches!(target, Target::Queue(key) if self.feeds.get(key).is_some_and(Feed::is_mqtt))
     }
 
+    /// A publisher must not wait for its own queue: its acknowledgements would be among its unread packets.
+    pub(in crate::broker) fn is_own_session_queue(
+        &self,
+        connection: Key<Connection>,
+        place: Place,
+    ) -> bool {
+        let session = self.clients.connections[connection].mqtt;
+        let queue = session.and_then(|session| self.mqtt.sessions[session].queue);
+        queue.is_some_and(|queue| place == Place::Queue(queue))
+    }
+
     pub(super) fn release_mqtt_queue(&mut self, key: Key<Feed>) {
         self.let_go(Target::Queue(key));
         self.delete_if_abandoned(key);
@@ -75,7 +87,9 @@ impl Broker {
     /// Deletes an MQTT queue once neither its owner nor a transaction holds it.
     pub(in crate::broker) fn delete_if_abandoned(&mut self, key: Key<Feed>) {
         // If it is in use, the search for unused destinations tries again.
-        drop(self.delete_queue(key, false));
+        if !self.is_held(key) {
+            drop(self.delete_queue(key, false));
+        }
     }
 
     /// Completes a copy that is about to enter an MQTT queue.

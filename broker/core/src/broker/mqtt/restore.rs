@@ -100,6 +100,7 @@ impl Broker {
                 session.queue = Some(queue);
             }
             session.is_stored = true;
+            self.mqtt.will_bytes += session.will.as_deref().map_or(0, WillRecord::encoded_len);
             session.rights = (self.limits.permissions).rights_of(session.principal().as_ref());
             let key = self.add_session(number, session.record.clone());
             self.mqtt.sessions[key] = session;

@@ -83,6 +83,7 @@ impl Broker {
         if let Some(will) = &will {
             let (key, bytes) = (Part::Will.key(session.number), will.encoded_len());
             self.outbox.encoder.put_encoded(&key, &**will, bytes);
+            self.mqtt.will_bytes += bytes;
         }
         session.will = will;
         let mut released: Vec<u16> = session.released.keys().copied().collect();
@@ -122,6 +123,14 @@ impl Broker {
         let will_topic = open.will.as_ref().map(|will| &*will.message.destination);
         if let Some(topic) = will_topic {
             self.check_address(topic)?;
+            let limit = self.limits.retained_bytes_max;
+            if self.mqtt.will_bytes >= limit {
+                return Err(Refusal::LimitReached {
+                    what: "the total size of all wills",
+                    limit: limit as u64,
+                    cure: "use smaller wills, or raise mqtt_retained_bytes_max",
+                });
+            }
         }
         let Some(rights) = self.clients.connections[connection].rights.as_deref() else {
             return Ok(());
@@ -328,11 +337,12 @@ impl Broker {
     fn take_will(&mut self, key: Key<Session>) -> Option<Box<WillRecord>> {
         let session = &mut self.mqtt.sessions[key];
         let will = session.will.take()?;
+        self.mqtt.will_bytes -= will.encoded_len();
         self.outbox.encoder.delete(&Part::Will.key(session.number));
         Some(will)
     }
 
-    /// Publishes the will in the batch that deletes it. Nobody could wait for space, so flow control does not apply.
+    /// Publishes the will in the batch that deletes it. Nobody could wait for space, so it may overdraw the store.
     fn publish_will(&mut self, key: Key<Session>, effects: &mut Vec<Effect>) {
         let Some(will) = self.take_will(key) else {
             return;
@@ -346,6 +356,7 @@ impl Broker {
             None => Ok(()),
         };
         let allowed = allowed.and_then(|()| self.check_retained(&message));
+        let allowed = allowed.and_then(|()| self.check_overdraft());
         match allowed.and_then(|()| self.direct(message)) {
             Ok(Some(prepared)) => _ = self.publish(prepared, effects),
             Ok(None) => self.discards.add(DiscardReason::TemporaryGone, 1, "a will"),

@@ -19,6 +19,14 @@ use crate::state::outbox::Safe;
 use crate::state::transaction::Target;
 use crate::util::slab::Key;
 
+/// The levels of one filter, as in Mosquitto, and of all filters. Each takes up to 400 bytes in the index.
+const FILTER_LEVELS_MAX: usize = 200;
+const LEVELS_MAX: usize = 4_000_000;
+
+fn levels(pattern: &str) -> usize {
+    pattern.split('.').count()
+}
+
 pub(super) fn topic(name: &str) -> Address<'_> {
     let kind = DestinationKind::Topic;
     Address { kind, name }
@@ -95,8 +103,11 @@ impl Broker {
             reason,
         };
         let pattern = pattern.ok_or_else(|| wrong("an MQTT subscription has one topic filter"))?;
+        if levels(&filter.pattern) > FILTER_LEVELS_MAX {
+            return Err(wrong("a topic filter has at most 200 levels"));
+        }
         if filter.pattern.starts_with(ADVISORIES) {
-            return Err(wrong("advisory topics are not available over MQTT"));
+            return Err(wrong("MQTT clients cannot subscribe to advisory topics"));
         }
         if let Some(share) = &filter.share {
             self.check_name("the length of a share name", share)?;
@@ -117,6 +128,11 @@ impl Broker {
         } else if self.mqtt.subscriptions >= self.limits.subscriptions_max {
             let what = "the total number of MQTT subscriptions";
             (what, self.limits.subscriptions_max)
+        } else if self.mqtt.levels >= LEVELS_MAX {
+            (
+                "the total number of levels in MQTT topic filters",
+                LEVELS_MAX,
+            )
         } else {
             return Ok(pattern);
         };
@@ -153,6 +169,7 @@ impl Broker {
             self.mqtt.replays.insert(member);
         }
         self.mqtt.subscriptions += 1;
+        self.mqtt.levels += levels(&record.pattern);
         let session = &mut self.mqtt.sessions[member.0];
         session.last_subscription = member.1;
         session.numbers.insert(Box::new(record.filter()), member.1);
@@ -225,6 +242,7 @@ impl Broker {
         let filter = subscription.record.filter();
         session.numbers.remove(&filter);
         mqtt.subscriptions -= 1;
+        mqtt.levels -= levels(&filter.pattern);
         mqtt.replays.remove(&member);
         let Some(key) = subscription.group else {
             mqtt.index.remove(&subscription.pattern, member);

@@ -2,6 +2,7 @@
 
 mod access;
 mod exactly_once;
+mod limits;
 mod network;
 mod random;
 mod retained;

@@ -18,6 +18,9 @@ pub(crate) struct Incoming {
     total_bytes: u64,
 }
 
+/// A smaller payload is copied, so that it does not keep a much larger frame in memory.
+const SHARED_BYTES_MIN: usize = 4 << 10;
+
 /// A payload of which at least one chunk has gone to the core.
 #[derive(Debug)]
 struct Upload {
@@ -39,7 +42,11 @@ impl Incoming {
         let is_first = self.total_bytes == 0;
         self.total_bytes += payload.len() as u64;
         if is_first && payload.len() <= CHUNK_BYTES {
-            self.single = payload;
+            self.single = if payload.len() < SHARED_BYTES_MIN {
+                Bytes::copy_from_slice(&payload)
+            } else {
+                payload
+            };
             return Ok(());
         }
         self.joined

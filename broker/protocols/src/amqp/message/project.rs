@@ -152,8 +152,16 @@ fn split_body(
         .leading
         .iter()
         .for_each(|it| envelope.extend_from_slice(it));
+    // A slice would keep the other sections in memory, where no limit counts them.
+    let body_of = |part: &[u8]| {
+        if part.len() < bytes.len() / 2 {
+            Bytes::copy_from_slice(part)
+        } else {
+            bytes.slice_ref(part)
+        }
+    };
     let payload = match sections.payload() {
-        Some(payload) => Some((payload, bytes.slice_ref(payload.rest))),
+        Some(payload) => Some((payload, body_of(payload.rest))),
         // The chunks of the first data section are stored already, so further sections must join it.
         None if is_streamed => {
             Payload::find(sections.body).map(|first| (first, joined_data(sections.body).into()))
@@ -170,7 +178,7 @@ fn split_body(
             body_type => body_type,
         }
     } else {
-        (message.body, message.encoded_body) = (bytes.slice_ref(sections.body), true);
+        (message.body, message.encoded_body) = (body_of(sections.body), true);
         encoded_type(sections.body, declared)
     };
     envelope.extend_from_slice(sections.footer);

@@ -481,3 +481,17 @@ proptest! {
         crate::fuzz::message_formats(&bytes);
     }
 }
+
+#[test]
+fn a_small_body_keeps_neither_its_frame_nor_dropped_sections() {
+    let padding = "x".repeat(100_000);
+    let annotations = texts(0x71, &[("padding", &padding)]);
+    let frame = Bytes::from([annotations.as_slice(), &data(b"body")].concat());
+    for payload in [frame.clone(), frame.slice(annotations.len()..)] {
+        let mut incoming = Incoming::default();
+        incoming.push(payload, false, &mut Vec::new()).unwrap();
+        let send = incoming.finish(Some("/queue/q"), NOW_MS).unwrap();
+        assert_eq!(send.message.body, "body");
+        assert!(!frame.as_ptr_range().contains(&send.message.body.as_ptr()));
+    }
+}

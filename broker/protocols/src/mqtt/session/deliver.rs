@@ -32,6 +32,9 @@ const WINDOW_MAX: u32 = 4_096;
 /// keep a credit of their window, so that a slow one takes little from a shared subscription.
 const QOS_0_CREDIT: u32 = 1_024;
 
+/// Above what the core lets one connection have outstanding.
+const HELD_BYTES_MAX: usize = 192 << 20;
+
 /// Held deliveries are written until the output has this size.
 const BATCH_BYTES: usize = 64 << 10;
 
@@ -141,6 +144,20 @@ impl Deliveries {
         if !self.unwritten.is_empty() {
             commands.extend(std::mem::take(&mut self.unwritten));
         }
+    }
+
+    /// The end of a shared subscription returns its credit, although its deliveries may still be held. A client
+    /// that subscribes again and again without acknowledging would collect them without limit.
+    pub(super) fn check_held(&self) -> Result<(), Fault> {
+        let held = self.held.iter().map(|(delivery, _)| &delivery.message);
+        let bytes: usize = held.map(|it| size_of_val(&**it) + it.body.len()).sum();
+        if bytes > HELD_BYTES_MAX {
+            return Err(Fault::Limit {
+                what: "the size of the deliveries that wait for acknowledgements",
+                limit: HELD_BYTES_MAX,
+            });
+        }
+        Ok(())
     }
 
     fn has_capacity_for(&self, delivery: &Delivery) -> bool {

@@ -3,14 +3,20 @@
 use prost::Message as _;
 
 use crate::api::command::Command;
+use crate::api::mqtt::Step;
 use crate::state::connection::Connection;
 use crate::state::entry::cost;
 
 /// Behind which of a connection's lines a command waits.
 pub(super) fn line(connection: &Connection, command: &Command) -> Option<usize> {
     if connection.mqtt.is_some() {
-        // Its publications stay in order across topics.
-        return sends_to(command).and(connection.waiting.first()).map(|_| 0);
+        // Its publications stay in order across topics. A PUBREL must not overtake a repetition of its PUBLISH.
+        let mut waiting = connection.waiting.first()?.commands.iter();
+        let is_behind = match released_id(command) {
+            Some(id) => waiting.any(|one| has_packet_id(&one.command, id)),
+            None => sends_to(command).is_some(),
+        };
+        return is_behind.then_some(0);
     }
     if connection.name.is_some() {
         // That of a JMS client.
@@ -27,6 +33,23 @@ pub(super) fn line(connection: &Connection, command: &Command) -> Option<usize> 
         Command::Credit { subscription, .. } if connection.subscriptions.contains_key(subscription)
     );
     (!connection.waiting.is_empty() && !is_consumer).then_some(0)
+}
+
+fn released_id(command: &Command) -> Option<u16> {
+    if let Command::Mqtt(request) = command
+        && let Step::Release(id) = request.step
+    {
+        return Some(id);
+    }
+    None
+}
+
+fn has_packet_id(command: &Command, id: u16) -> bool {
+    let Command::Send(send) = command else {
+        return false;
+    };
+    let fields = send.message.mqtt.as_ref();
+    fields.is_some_and(|fields| fields.packet_id == u32::from(id))
 }
 
 /// Where a send goes that is in no transaction: those wait as a whole, when they are committed.
@@ -47,8 +70,8 @@ pub(super) fn passes(command: &Command) -> bool {
         | Command::Withdraw { .. }
         | Command::SetPrincipal(_)
         | Command::Bridge(_)
-        | Command::Mqtt(_)
         | Command::Recover { .. } => true,
+        Command::Mqtt(_) => released_id(command).is_none(),
         Command::Acknowledge(acknowledge) => acknowledge.transaction.is_none(),
         Command::Send(_)
         | Command::Subscribe(_)

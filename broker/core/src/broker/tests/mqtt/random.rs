@@ -105,8 +105,8 @@ proptest! {
         harness.elapse(1_000);
         harness.assert_no_session();
         let mqtt = &harness.broker.mqtt;
-        let counts = [mqtt.subscriptions, mqtt.queues, mqtt.persistent_sessions, mqtt.groups.len(), mqtt.timers.len()];
-        prop_assert_eq!(counts, [0; 5]);
+        let counts = [mqtt.subscriptions, mqtt.queues, mqtt.persistent_sessions, mqtt.groups.len(), mqtt.timers.len(), mqtt.levels, mqtt.will_bytes];
+        prop_assert_eq!(counts, [0; 7]);
         prop_assert_eq!(harness.broker.flow.stored_bytes, 0);
         prop_assert_eq!(harness.stored(b'R'), mqtt.retained.by_topic.len());
     }

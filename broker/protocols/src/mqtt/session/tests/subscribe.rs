@@ -105,3 +105,22 @@ fn a_bridge_gets_retain_flags_and_not_its_own_messages() {
         matches!(&steps[..], [Step::Subscribe(_, it)] if it.no_local && it.retain_as_published)
     );
 }
+
+#[test]
+fn deliveries_of_ended_shared_subscriptions_do_not_pile_up() {
+    // A receive maximum of 1.
+    let mut wire = Wire::connected(5, b"\x21\0\x01");
+    let body = bytes::Bytes::from(vec![0; 1 << 20]);
+    wire.deliver(delivery(1, 1, 1));
+    for id in 2..200 {
+        let mut held = delivery(id, 1, 0);
+        Arc::make_mut(&mut held.message).body = body.clone();
+        wire.deliver(held);
+    }
+    assert_eq!(wire.flow, Flow::Read);
+    wire.send(&packet(
+        0x82,
+        &[b"\0\x01\0", &string("$share/g/a"), b"\x01"],
+    ));
+    assert_eq!(wire.flow, Flow::Close);
+}

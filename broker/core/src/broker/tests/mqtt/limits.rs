@@ -1,0 +1,58 @@
+//! Full queues, and the bounds on filters and wills.
+
+use super::*;
+
+/// The queue of B's session holds one message, and is full.
+fn full() -> Harness {
+    let mut harness = started(limited(&Settings {
+        queue_messages_max: Some(1),
+        ..Settings::default()
+    }));
+    harness.open(B, "b", persistent());
+    harness.listen(B, "t", at(2));
+    harness.publish(A, publication("t", "first", 1));
+    harness
+}
+
+#[test]
+fn a_release_does_not_overtake_a_blocked_repetition_of_its_message() {
+    let mut harness = full();
+    harness.open(C, "c", persistent());
+    for id in [7, 8, 7] {
+        let mut message = publication("t", &id.to_string(), 2);
+        message.mqtt.as_mut().unwrap().packet_id = id;
+        harness.publish(C, message);
+    }
+    let first = harness.delivered().remove(0);
+    harness.accept(&first);
+    harness.run();
+    let release = harness.mqtt(C, Step::Release(7));
+    assert_eq!(harness.texts(), ["7", "8"]);
+    assert!(harness.has_receipt(release));
+}
+
+#[test]
+fn a_publisher_is_refused_rather_than_blocked_by_its_own_queue() {
+    let mut harness = full();
+    harness.publish(B, publication("t", "own", 1));
+    assert!(matches!(harness.refusals[..], [Refusal::Full { .. }]));
+    assert!(harness.waiting.is_empty());
+}
+
+#[test]
+fn filters_and_wills_are_bounded() {
+    let mut harness = Harness::with(Limits {
+        retained_bytes_max: 1,
+        ..Limits::default()
+    });
+    harness.open(A, "a", with_will(CLEAN, 0));
+    for levels in [200, 201] {
+        harness.listen(A, &vec!["a"; levels].join("."), at(0));
+    }
+    harness.fail_over(0);
+    assert_eq!(harness.open_as(B, ("b", None), with_will(CLEAN, 0)), None);
+    assert!(matches!(
+        harness.refusals[..],
+        [Refusal::WrongKind { .. }, Refusal::LimitReached { .. }]
+    ));
+}
