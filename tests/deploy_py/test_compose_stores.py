@@ -54,6 +54,7 @@ def containers(request, root, environment):
 @pytest.mark.parametrize("store", STORES)
 def test_the_variables_are_a_valid_configuration(root, replicamq, store):
     text = (root / f"deploy/docker/{store}/docker-compose.yml").read_text()
+    text = re.sub(r"\$\{\w+:-(\d+)\}", r"\1", text)
     variables = dict(re.findall(r'(?m)^ +(REPLICAMQ_\w+): "?(.*?)"?$', re.sub(r"\$\{.*\}", "x" * 32, text)))
     done = replicamq("serve", "--check-config", **variables)
     assert done.returncode == 0, done.stderr
