@@ -91,14 +91,14 @@ check: deps lint ## lint and the fast tests
 	$(CARGO) test --locked --workspace --lib --bins --test tidy
 
 .PHONY: test
-test: deps test-rust test-clients test-memory test-admin test-network test-stores test-protocols test-deploy ## the full test suite
+test: deps test-rust test-clients test-admin test-network test-stores test-protocols test-deploy ## the full test suite
 
 .PHONY: test-rust
 test-rust: build-dev ## unit tests, the simulator and cluster tests with real processes
 	$(CARGO) test --locked --workspace
 
 .PHONY: test-long
-test-long: deps test-upgrade test-network-long test-stores-long test-protocols-long test-install ## slow tests: mixed-version clusters, networks, stores and protocols under many faults, and installation
+test-long: deps test-upgrade test-memory test-network-long test-stores-long test-protocols-long test-install ## slow tests: mixed-version clusters, networks, stores and protocols under many faults, and installation
 
 .PHONY: test-upgrade
 test-upgrade: build-dev ## upgrade a running cluster from the previous release, and downgrade it again
