@@ -1,3 +1,5 @@
+//! Storing AMQP messages, and converting them to and from the other formats.
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

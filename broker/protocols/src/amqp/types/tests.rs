@@ -1,3 +1,5 @@
+//! Encoding and decoding of AMQP values.
+
 use bytes::BytesMut;
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;

@@ -1,3 +1,5 @@
+//! Storing MQTT messages, and converting them to and from the other formats.
+
 use bytes::BytesMut;
 use proptest::prelude::*;
 use proptest::test_runner::{Config, RngSeed};

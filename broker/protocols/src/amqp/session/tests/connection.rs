@@ -1,3 +1,5 @@
+//! Protocol headers, SASL, and the life of connections and sessions.
+
 use bytes::BytesMut;
 
 use super::*;

@@ -1,3 +1,5 @@
+//! Attaching and detaching links.
+
 use replicamq_core::Command;
 
 use super::*;

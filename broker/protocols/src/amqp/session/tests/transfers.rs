@@ -1,3 +1,5 @@
+//! Transfers, credit and settlement.
+
 use std::fmt::Write;
 
 use bytes::{Bytes, BytesMut};
