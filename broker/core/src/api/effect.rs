@@ -133,7 +133,7 @@ pub enum Effect {
         connection: ConnectionId,
         /// That of the request.
         receipt: Receipt,
-        /// What a consumer must ask for to resume it.
+        /// The terms with which a consumer resumes the subscription.
         terms: Box<DurableTerms>,
     },
     /// Tell the operators.

@@ -5,7 +5,7 @@ use std::ops::Range;
 use bytes::{BufMut, Bytes, BytesMut};
 use replicamq_core::{CHUNK_BYTES, Conversion};
 
-/// Goes with a [`Gap`](super::Gap) that is filled with frames instead of the bare body.
+/// Splits the body of a [`Gap`](super::Gap) into frames as it is written.
 #[derive(Debug, Clone)]
 pub struct Framing {
     /// Starts each frame. Its first four bytes are replaced by the frame's size.
