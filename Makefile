@@ -53,7 +53,7 @@ build-dev: ## build the binary for the demo and the tests, which compiles faster
 	@$(CARGO) build --locked --workspace --bins --examples
 	echo "Built $(DEV_BIN)"
 
-demo demo-network cluster-up drill test test-rust test-clients test-memory test-admin test-network test-network-long test-stores test-stores-long test-protocols test-protocols-long test-jms test-deploy test-upgrade: BIN = $(DEV_BIN)
+demo demo-network cluster-up drill test test-rust test-clients test-memory test-admin test-network test-network-long test-stores test-stores-long test-protocols test-protocols-long test-migration test-migration-long test-jms test-deploy test-upgrade: BIN = $(DEV_BIN)
 bench nemesis: BIN = $(RELEASE_BIN)
 demo cluster-up bench: DEPS = $(or $(filter shared postgres mariadb,$(patsubst journal,postgres,$(LOCAL_STORE))),demo)
 demo-network: DEPS = demo
@@ -91,14 +91,14 @@ check: deps lint ## lint and the fast tests
 	$(CARGO) test --locked --workspace --lib --bins --test tidy
 
 .PHONY: test
-test: deps test-rust test-clients test-admin test-network test-stores test-protocols test-deploy ## the full test suite
+test: deps test-rust test-clients test-admin test-network test-stores test-protocols test-migration test-deploy ## the full test suite
 
 .PHONY: test-rust
 test-rust: build-dev ## unit tests, the simulator and cluster tests with real processes
 	$(CARGO) test --locked --workspace
 
 .PHONY: test-long
-test-long: deps test-upgrade test-memory test-network-long test-stores-long test-protocols-long test-install ## slow tests: mixed-version clusters, networks, stores and protocols under many faults, and installation
+test-long: deps test-upgrade test-memory test-network-long test-stores-long test-protocols-long test-migration-long test-install ## slow tests: mixed-version clusters, networks, stores, protocols and migration under many faults, and installation
 
 .PHONY: test-upgrade
 test-upgrade: build-dev ## upgrade a running cluster from the previous release, and downgrade it again
@@ -192,6 +192,14 @@ test-protocols: build-dev ## AMQP and MQTT clients, and messages between all pro
 .PHONY: test-protocols-long
 test-protocols-long: build-dev ## the same with the slow tests and many more master kills
 	$(PYTHON) -m pytest -p no:cacheprovider tests/protocols_py --long
+
+.PHONY: test-migration
+test-migration: build-dev ## activemq.xml, migrate, export, backup, resizing a cluster, and the commands that set one up
+	$(PYTHON) -m pytest -p no:cacheprovider tests/migration_py
+
+.PHONY: test-migration-long
+test-migration-long: build-dev ## the same with the slow tests and many more kills
+	$(PYTHON) -m pytest -p no:cacheprovider tests/migration_py --long
 
 .PHONY: test-jms
 test-jms: deps $(if $(filter-out activemq,$(AGAINST)),build-dev) ## Java programs with ActiveMQ's own client, against ActiveMQ (AGAINST=replicamq, memory, shared, postgres, mariadb, mysql or journal: ours; ONLY=class: its tests; ROUNDS=n: kills)

@@ -21,30 +21,11 @@ FOLDERS = (
 )
 sys.path += [str(ROOT / folder) for folder in FOLDERS]
 
+from long_tests import long, pytest_addoption, pytest_collection_modifyitems, pytest_configure  # noqa: E402, F401
 from mqtt_clients import Client, Raw  # noqa: E402
 from servers import Broker, ProtocolCluster, make_certificates  # noqa: E402
 
 NUMBERS = itertools.count(1)
-
-
-def pytest_addoption(parser):
-    parser.addoption("--long", action="store_true", help="also run the slow tests, and inject more faults")
-
-
-def pytest_configure(config):
-    config.addinivalue_line("markers", "long: runs only with --long")
-
-
-def pytest_collection_modifyitems(config, items):
-    if not config.getoption("long"):
-        config.hook.pytest_deselected(items=[item for item in items if item.get_closest_marker("long")])
-        items[:] = [item for item in items if not item.get_closest_marker("long")]
-
-
-@pytest.fixture(scope="session")
-def long(pytestconfig):
-    """Whether --long was given, for tests that scale their work."""
-    return pytestconfig.getoption("long")
 
 
 @pytest.fixture(scope="session")
