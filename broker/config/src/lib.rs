@@ -4,6 +4,7 @@
 //! comes out is typed and complete. Nothing behind this module reads a variable.
 #![doc(hidden)]
 
+mod activemq;
 mod address;
 mod admin;
 mod authentication;
@@ -50,6 +51,7 @@ use std::time::Duration;
 use clap::ArgMatches;
 use replicamq_core::{Compatibility, Permissions, Policies};
 
+pub use activemq::{Conversion, XmlOptions};
 pub use address::{Address, AdminUrl, ZkAddress};
 pub use admin::{AdminAccess, Roles};
 pub use authentication::{Authentication, CertificateLogin, Ldap};

@@ -72,7 +72,7 @@ pub(super) fn decode_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Option<Str
     characters.map(Result::ok).collect()
 }
 
-fn read_bytes(path: &Path, bytes_max: u64) -> Result<Vec<u8>, TextError> {
+pub(super) fn read_bytes(path: &Path, bytes_max: u64) -> Result<Vec<u8>, TextError> {
     let mut bytes = Vec::new();
     File::open(path)
         .and_then(|file| file.take(bytes_max + 1).read_to_end(&mut bytes))

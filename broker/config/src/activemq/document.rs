@@ -1,0 +1,378 @@
+//! An `activemq.xml` with its imports and properties files loaded and its placeholders replaced.
+//!
+//! Only local files are read; no URL is ever fetched.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use super::output::Output;
+use super::properties::{Properties, parse_properties};
+use super::tree::{Attribute, Element, Node, Source};
+use super::{Context, encoding, parse, security, spring};
+use crate::refusal::Refusal;
+use crate::text::{read_bytes, read_java_text};
+
+/// Of one file.
+pub(super) const FILE_BYTES_MAX: u64 = 4 << 20;
+pub(super) const IMPORTS_MAX: usize = 64;
+/// Of all attribute values after substitution.
+const VALUES_BYTES_MAX: usize = 64 << 20;
+
+/// An `<import>` whose file could not be read. It is already in the report.
+#[derive(Debug)]
+pub(crate) struct MissingImport {
+    pub(crate) path: PathBuf,
+    pub(crate) source: Source,
+}
+
+#[derive(Debug)]
+pub(crate) struct Document {
+    /// The top-level definitions of the main file and of its imports, including the broker.
+    pub(crate) beans: Vec<Element>,
+    pub(crate) missing_imports: Vec<MissingImport>,
+    /// The index in `beans` of the last definition with each id.
+    ids: BTreeMap<String, usize>,
+    properties: Properties,
+    pub(crate) context: Context,
+    imported: Vec<PathBuf>,
+}
+
+impl Document {
+    pub(super) fn load(
+        bytes: &[u8],
+        path: &Path,
+        context: &Context,
+        out: &mut Output,
+    ) -> Result<Self, Refusal> {
+        let absolute = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
+        let mut document = Self {
+            beans: Vec::new(),
+            missing_imports: Vec::new(),
+            ids: BTreeMap::new(),
+            properties: Properties::new(&context.options.property, &absolute, context.variables),
+            context: context.clone(),
+            imported: vec![absolute.canonicalize().unwrap_or(absolute)],
+        };
+        document.add(parse_bytes(bytes, path, out)?, out)?;
+        let ids = document.beans.iter().enumerate();
+        let ids = ids.filter_map(|(index, bean)| Some((bean.id.clone()?, index)));
+        document.ids = ids.collect();
+        document.load_properties(out);
+        let mut budget = VALUES_BYTES_MAX;
+        for bean in &mut document.beans {
+            substitute_all(bean, &document.properties, &mut budget, out)?;
+        }
+        Ok(document)
+    }
+
+    fn add(&mut self, element: Element, out: &mut Output) -> Result<(), Refusal> {
+        match element.name.as_str() {
+            "beans" if element.peek("profile").is_some() => {
+                out.blocking(&element, "Spring profiles are not evaluated");
+            }
+            "beans" => {
+                for child in element.children {
+                    self.add(child, out)?;
+                }
+            }
+            "import" => self.import(&element, out)?,
+            _ => self.beans.push(element),
+        }
+        Ok(())
+    }
+
+    fn import(&mut self, import: &Element, out: &mut Output) -> Result<(), Refusal> {
+        let written = import.peek("resource").map_or("", Attribute::text);
+        let resource = self.properties.substitute(written);
+        if let Some(name) = resource.unresolved.first() {
+            out.undefined(import, name);
+            return Ok(());
+        }
+        if is_remote(&resource.text) || resource.text.contains('*') {
+            out.blocking(
+                import,
+                "only a single local file can be imported, not a URL or a pattern",
+            );
+            return Ok(());
+        }
+        let path = if resource.text.starts_with("file:") || resource.text.starts_with("classpath:")
+        {
+            self.resource(&resource.text)
+        } else {
+            let directory = import.place.file.parent().unwrap_or(Path::new(""));
+            directory.join(&resource.text)
+        };
+        let identity = path.canonicalize().unwrap_or_else(|_| path.clone());
+        if self.imported.contains(&identity) {
+            out.no_effect(import, "the file is already imported");
+            return Ok(());
+        }
+        if self.imported.len() > IMPORTS_MAX {
+            let problem = format!("there are more than {IMPORTS_MAX} imports");
+            return Err(Refusal::new(import.place.to_string(), problem));
+        }
+        self.imported.push(identity);
+        match self.read_with(&path, read_bytes) {
+            Ok(bytes) => return self.add(parse_bytes(&bytes, &path, out)?, out),
+            // The console's configuration is optional: without it the console stays on the loopback interface.
+            Err(cause) if is_jetty(&path) => out.missing_optional(import, &path, &cause),
+            Err(cause) => out.missing(import, &path, &cause),
+        }
+        let source = import.source();
+        self.missing_imports.push(MissingImport { path, source });
+        Ok(())
+    }
+
+    fn load_properties(&mut self, out: &mut Output) {
+        let mut beans = std::mem::take(&mut self.beans);
+        let mut encrypted = Vec::new();
+        for (index, bean) in beans.iter_mut().enumerate() {
+            if !is_configurer(bean) {
+                continue;
+            }
+            let mode = bean.peek("systemPropertiesModeName").map(Attribute::text);
+            self.properties.prefers_system |= bean.name.contains("PropertySources")
+                || bean.name.ends_with("property-placeholder")
+                || mode == Some("SYSTEM_PROPERTIES_MODE_OVERRIDE");
+            // As in Spring, the first configurer that knows a property wins.
+            let mut values = self.read_configurer(bean, out);
+            values.retain(|name, _| !self.properties.files.contains_key(name));
+            if bean.name.to_ascii_lowercase().starts_with("encryptable") {
+                encrypted.push((index, values.clone()));
+            }
+            self.properties.files.append(&mut values);
+            bean.dismiss();
+        }
+        self.beans = beans;
+        for (index, mut values) in encrypted {
+            security::decrypt_properties(self, &self.beans[index], &mut values, out);
+            self.properties.files.append(&mut values);
+        }
+    }
+
+    fn read_configurer(&self, bean: &Element, out: &mut Output) -> BTreeMap<String, String> {
+        let mut values = BTreeMap::new();
+        for inline in bean.all("properties").flat_map(|it| &it.children) {
+            match (inline.peek("key"), inline.peek("value")) {
+                (Some(key), Some(value)) => {
+                    drop(values.insert(key.value.clone(), value.value.clone()))
+                }
+                _ => out.unsupported(
+                    inline,
+                    "properties from Java code are not available; set them with --property",
+                ),
+            }
+        }
+        let nested = bean
+            .children
+            .iter()
+            .filter(|it| it.name.starts_with("location"));
+        let nested = nested
+            .flat_map(|it| &it.children)
+            .map(|it| it.peek("value"));
+        let locations = [bean.peek("location"), bean.peek("locations")].into_iter();
+        for location in locations.chain(nested).flatten() {
+            let source = Source {
+                place: location.place.clone(),
+                ..bean.source()
+            };
+            for resource in self.substitute(location.text()).split(',') {
+                if is_remote(resource) {
+                    out.unsupported(&source, "properties are read from local files only");
+                    continue;
+                }
+                let path = self.resource(resource);
+                let parsed = self.read(&path).map(|text| parse_properties(&text));
+                match parsed {
+                    Ok(Ok(mut read)) => {
+                        out.applied(&source, &format!("properties from {}", path.display()));
+                        values.append(&mut read);
+                    }
+                    Ok(Err(line)) => {
+                        let problem = format!(
+                            "line {line} of {} has an invalid \\u escape",
+                            path.display()
+                        );
+                        out.invalid(&source, &problem);
+                    }
+                    // A property that is needed and undefined is reported where it is used.
+                    Err(cause) => out.missing_optional(&source, &path, &cause),
+                }
+            }
+        }
+        values
+    }
+
+    fn read_with<T>(
+        &self,
+        path: &Path,
+        read: fn(&Path, u64) -> Result<T, crate::TextError>,
+    ) -> Result<T, String> {
+        if !self.context.reads_files {
+            return Err("files are not read".to_owned());
+        }
+        // Opening a FIFO would block.
+        if path.metadata().is_ok_and(|metadata| !metadata.is_file()) {
+            return Err("it is not a regular file".to_owned());
+        }
+        read(path, FILE_BYTES_MAX).map_err(|error| error.to_string())
+    }
+
+    /// Reads a text file that the XML refers to. The error is the cause, for `Output::missing`.
+    pub(crate) fn read(&self, path: &Path) -> Result<String, String> {
+        self.read_with(path, read_java_text)
+    }
+
+    /// Reads an XML file that is not a Spring import, normalized and with placeholders replaced.
+    pub(crate) fn read_xml(&self, path: &Path, out: &mut Output) -> Result<Element, String> {
+        let bytes = self.read_with(path, read_bytes)?;
+        let mut root = parse_bytes(&bytes, path, out).map_err(|error| error.to_string())?;
+        let mut budget = VALUES_BYTES_MAX;
+        let done = substitute_all(&mut root, &self.properties, &mut budget, out);
+        done.map(|()| root).map_err(|error| error.to_string())
+    }
+
+    /// A placeholder's value or a Java system property, such as `activemq.conf` or `javax.net.ssl.keyStore`.
+    pub(crate) fn property(&self, name: &str) -> Option<String> {
+        self.properties
+            .get(name)
+            .map(|value| self.substitute(&value))
+    }
+
+    /// Replaces the placeholders in text from another file. Undefined ones remain.
+    pub(crate) fn substitute(&self, text: &str) -> String {
+        self.properties.substitute(text).text
+    }
+
+    /// The absolute path of a Spring resource: `file:…`, `classpath:…` or a plain path. A relative path is looked up
+    /// in `activemq.base` and then in `activemq.conf`, which stands for the class path.
+    pub(crate) fn resource(&self, text: &str) -> PathBuf {
+        let text = text.trim().trim_end_matches('/');
+        let conf = PathBuf::from(self.property("activemq.conf").unwrap_or_default());
+        if let Some(name) = text.strip_prefix("classpath:") {
+            return conf.join(name.trim_start_matches('/'));
+        }
+        let in_base = self.directory(text);
+        if text.starts_with("file:") || self.context.reads_files && in_base.exists() {
+            in_base
+        } else {
+            conf.join(text).components().collect()
+        }
+    }
+
+    /// The absolute path of a directory. A relative path starts at `activemq.base`.
+    pub(crate) fn directory(&self, text: &str) -> PathBuf {
+        let base = PathBuf::from(self.property("activemq.base").unwrap_or_default());
+        let text = text.trim();
+        let path = base.join(text.strip_prefix("file:").unwrap_or(text));
+        path.components().collect()
+    }
+
+    /// The top-level bean with this id, which may start with `#`. Marks nothing.
+    pub(crate) fn bean(&self, id: &str) -> Option<&Element> {
+        let index = self.ids.get(id.trim().trim_start_matches('#'))?;
+        self.beans.get(*index)
+    }
+
+    /// The objects of a property of `parent`: those nested in `<property>`, and those that `<ref bean="id"/>` or
+    /// `property="#id"` refer to. The wrappers are marked as read, but the objects are not. A reference to an
+    /// unknown bean stays unread and is therefore reported.
+    pub(crate) fn objects<'d>(&'d self, parent: &'d Element, property: &str) -> Vec<&'d Element> {
+        let mut objects = Vec::new();
+        if let Some(ids) = parent.peek(property) {
+            let beans: Option<Vec<_>> = ids.text().split(',').map(|id| self.bean(id)).collect();
+            if let Some(beans) = beans {
+                ids.dismiss();
+                objects = beans;
+            }
+        }
+        for object in parent.all(property).flat_map(|it| &it.children) {
+            let id = object.peek("bean").or(object.peek("local"));
+            let target = id
+                .filter(|_| object.name == "ref")
+                .and_then(|id| self.bean(id.text()));
+            if target.is_some() {
+                object.dismiss();
+            }
+            objects.push(target.unwrap_or(object));
+        }
+        let items = objects
+            .into_iter()
+            .flat_map(|object| match object.name.as_str() {
+                "list" | "set" => object.accept().children.iter().collect(),
+                _ => vec![object],
+            });
+        items.collect()
+    }
+
+    /// The `objects` with this element name, marked as read. For example, `named(broker, "plugins", "redeliveryPlugin")`.
+    pub(crate) fn named<'d>(
+        &'d self,
+        parent: &'d Element,
+        property: &str,
+        name: &str,
+    ) -> Vec<&'d Element> {
+        let objects = self.objects(parent, property).into_iter();
+        objects
+            .filter(|it| it.name == name)
+            .map(Element::accept)
+            .collect()
+    }
+
+    /// The first of `named`. Others with that name stay unread.
+    pub(crate) fn first<'d>(
+        &'d self,
+        parent: &'d Element,
+        property: &str,
+        name: &str,
+    ) -> Option<&'d Element> {
+        let mut objects = self.objects(parent, property).into_iter();
+        objects.find(|it| it.name == name).map(Element::accept)
+    }
+}
+
+fn parse_bytes(bytes: &[u8], path: &Path, out: &mut Output) -> Result<Element, Refusal> {
+    let decoded = encoding::decode(bytes).map_err(|problem| {
+        Refusal::new(path.display().to_string(), problem)
+            .cure("save it as UTF-8, or name its encoding in the <?xml …?> declaration")
+    })?;
+    let mut root = parse::parse(&decoded.text, path)?;
+    spring::normalize(&mut root);
+    if let Some(warning) = decoded.warning {
+        out.warning(&root.source(), &warning);
+    }
+    Ok(root)
+}
+
+fn substitute_all(
+    element: &mut Element,
+    properties: &Properties,
+    budget: &mut usize,
+    out: &mut Output,
+) -> Result<(), Refusal> {
+    for attribute in &mut element.attributes {
+        let result = properties.substitute(&attribute.value);
+        *budget = budget.checked_sub(result.text.len()).ok_or_else(|| {
+            let problem = format!("the placeholders expand to more than {VALUES_BYTES_MAX} bytes");
+            Refusal::new(attribute.place.to_string(), problem)
+        })?;
+        out.unresolved.extend(result.unresolved.iter().cloned());
+        (attribute.value, attribute.unresolved) = (result.text, result.unresolved);
+    }
+    let mut children = element.children.iter_mut();
+    children.try_for_each(|child| substitute_all(child, properties, budget, out))
+}
+
+fn is_configurer(bean: &Element) -> bool {
+    bean.name.ends_with("PlaceholderConfigurer") || bean.name.ends_with("property-placeholder")
+}
+
+fn is_remote(resource: &str) -> bool {
+    let resource = resource.trim();
+    resource.contains("://") && !resource.starts_with("file:") || resource.starts_with("jar:")
+}
+
+pub(crate) fn is_jetty(path: &Path) -> bool {
+    path.file_name()
+        .is_some_and(|name| name.to_string_lossy().contains("jetty"))
+}

@@ -1,0 +1,193 @@
+//! The values of `${…}` placeholders, and their substitution. `#{…}` expressions are never evaluated.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use java_properties::{LineContent, PropertiesIter};
+
+use crate::paths::Variables;
+use crate::text::{BOM, text_lines};
+
+/// Placeholders within the values of placeholders.
+const NESTING_MAX: usize = 16;
+/// Together with `VALUE_BYTES_MAX`, this stops properties that refer to each other many times.
+const LOOKUPS_MAX: usize = 256;
+const VALUE_BYTES_MAX: usize = 64 << 10;
+
+/// The variables from which ActiveMQ's start script takes `-Dname=value` options.
+const JAVA_OPTIONS: [&str; 2] = ["ACTIVEMQ_OPTS", "ACTIVEMQ_SSL_OPTS"];
+
+#[derive(Debug)]
+pub(super) struct Properties {
+    /// From `--property`. They override everything else.
+    given: BTreeMap<String, String>,
+    /// From the placeholder configurers.
+    pub(super) files: BTreeMap<String, String>,
+    /// Java's system properties.
+    system: BTreeMap<String, String>,
+    /// Whether system properties and the environment override `files`.
+    pub(super) prefers_system: bool,
+    variables: Variables,
+}
+
+/// A text after substitution.
+#[derive(Debug, Default)]
+pub(super) struct Substituted {
+    pub(super) text: String,
+    /// The placeholders and expressions that remain in it.
+    pub(super) unresolved: Vec<String>,
+    lookups: usize,
+}
+
+impl Properties {
+    /// `file` is the absolute path of the main XML file.
+    pub(super) fn new(given: &[(String, String)], file: &Path, variables: Variables) -> Self {
+        let options = JAVA_OPTIONS.map(|name| variables(name).unwrap_or_default());
+        let words = options.iter().flat_map(|it| it.split_whitespace());
+        let system = words.filter_map(|word| {
+            let (name, value) = word.strip_prefix("-D")?.split_once('=')?;
+            Some((name.to_owned(), value.trim_matches(['"', '\'']).to_owned()))
+        });
+        let mut properties = Self {
+            given: given.iter().cloned().collect(),
+            files: BTreeMap::new(),
+            system: system.collect(),
+            prefers_system: false,
+            variables,
+        };
+        properties.locate_installation(file.parent().unwrap_or(file));
+        properties
+    }
+
+    /// Defines the four directories that ActiveMQ's start script defines.
+    fn locate_installation(&mut self, directory: &Path) {
+        let [home, base, conf, data] = ["home", "base", "conf", "data"].map(|name| {
+            let variable = || (self.variables)(&format!("ACTIVEMQ_{}", name.to_uppercase()));
+            let path = self.get(&format!("activemq.{name}")).or_else(variable)?;
+            Some(std::path::absolute(&path).unwrap_or_else(|_| PathBuf::from(path)))
+        });
+        let conf = conf.unwrap_or_else(|| directory.to_owned());
+        let above = conf.parent().filter(|_| conf.ends_with("conf"));
+        let base = base.or(home.clone());
+        let base = base.unwrap_or_else(|| above.unwrap_or(&conf).to_owned());
+        for (name, path) in [
+            ("activemq.home", home.unwrap_or_else(|| base.clone())),
+            ("activemq.data", data.unwrap_or_else(|| base.join("data"))),
+            ("activemq.base", base),
+            ("activemq.conf", conf),
+        ] {
+            self.given.remove(name);
+            self.system
+                .insert(name.to_owned(), path.display().to_string());
+        }
+        if let Some(home) = (self.variables)("HOME") {
+            self.system.entry("user.home".to_owned()).or_insert(home);
+        }
+    }
+
+    pub(super) fn get(&self, name: &str) -> Option<String> {
+        let file = || self.files.get(name).cloned();
+        let system = || {
+            let value = self.system.get(name).cloned();
+            value.or_else(|| (self.variables)(name.strip_prefix("env.").unwrap_or(name)))
+        };
+        let given = self.given.get(name).cloned();
+        if self.prefers_system {
+            given.or_else(system).or_else(file)
+        } else {
+            given.or_else(file).or_else(system)
+        }
+    }
+
+    pub(super) fn substitute(&self, text: &str) -> Substituted {
+        let mut result = Substituted::default();
+        result.text = self.expand(text, 0, &mut result);
+        result
+    }
+
+    fn expand(&self, mut rest: &str, depth: usize, result: &mut Substituted) -> String {
+        let mut expanded = String::new();
+        while let Some((before, whole)) = next_placeholder(rest) {
+            expanded.push_str(before);
+            rest = &rest[before.len() + whole.len()..];
+            result.lookups += 1;
+            let is_allowed = depth < NESTING_MAX && result.lookups <= LOOKUPS_MAX;
+            let value = is_allowed.then(|| self.value_of(whole, depth, result));
+            match value.flatten() {
+                Some(value) if expanded.len() + value.len() <= VALUE_BYTES_MAX => {
+                    expanded.push_str(&value);
+                }
+                _ => {
+                    result.unresolved.push(whole.to_owned());
+                    expanded.push_str(whole);
+                }
+            }
+        }
+        expanded + rest
+    }
+
+    fn value_of(&self, whole: &str, depth: usize, result: &mut Substituted) -> Option<String> {
+        let inner = &whole[2..whole.len() - 1];
+        if whole.starts_with('#') {
+            // The operator can supply the result of an expression under its text.
+            return self.given.get(inner.trim()).cloned();
+        }
+        let (name, default) = match split_default(inner) {
+            Some((name, default)) => (name, Some(default)),
+            None => (inner, None),
+        };
+        let name = self.expand(name, depth + 1, result);
+        let value = self.get(&name).or(default.map(str::to_owned))?;
+        Some(self.expand(&value, depth + 1, result))
+    }
+}
+
+/// The text before the first `${…}` or `#{…}`, and that placeholder.
+fn next_placeholder(text: &str) -> Option<(&str, &str)> {
+    let mut pairs = text.as_bytes().windows(2);
+    let start = pairs.position(|pair| matches!(pair, [b'$' | b'#', b'{']))?;
+    let (before, rest) = text.split_at(start);
+    let end = find_outside_braces(&rest[2..], '}')?;
+    Some((before, &rest[..end + 3]))
+}
+
+fn split_default(inner: &str) -> Option<(&str, &str)> {
+    let at = find_outside_braces(inner, ':')?;
+    Some((&inner[..at], &inner[at + 1..]))
+}
+
+fn find_outside_braces(text: &str, wanted: char) -> Option<usize> {
+    let mut depth = 0_usize;
+    text.find(|c| {
+        let is_found = c == wanted && depth == 0;
+        match c {
+            '{' => depth += 1,
+            '}' => depth = depth.saturating_sub(1),
+            _ => {}
+        }
+        is_found
+    })
+}
+
+/// Parses a Java properties file. The error is the number of a line with an invalid escape.
+pub(crate) fn parse_properties(text: &str) -> Result<BTreeMap<String, String>, usize> {
+    let lines: Vec<&str> = text_lines(text).collect();
+    // The byte order mark makes the library decode UTF-8.
+    let marked = format!("{BOM}{text}");
+    let mut properties = BTreeMap::new();
+    for line in PropertiesIter::new(marked.as_bytes()) {
+        match line.map(java_properties::Line::consume_content) {
+            Ok(LineContent::KVPair(name, value)) => drop(properties.insert(name, value)),
+            Ok(LineContent::Comment(_)) => {}
+            Err(error) => {
+                // Unlike Java, the library decodes escapes in comments.
+                let number = error.line_number().unwrap_or(0);
+                let line = lines.get(number.wrapping_sub(1));
+                if !line.is_some_and(|line| line.trim_start().starts_with(['#', '!'])) {
+                    return Err(number);
+                }
+            }
+        }
+    }
+    Ok(properties)
+}

@@ -1,0 +1,122 @@
+//! Writes the output of the translators as commented TOML, and records the source of each line.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use toml::Value;
+
+use super::output::{Output, Setting};
+use super::report::{Entry, Outcome, printable};
+use super::tree::Source;
+
+/// The key that lists the entries that stop `serve`. A file that has it is refused.
+pub(crate) const UNCONVERTED: &str = "unconverted";
+
+#[derive(Debug, Default)]
+pub(super) struct Rendered {
+    lines: Vec<String>,
+    /// By line number.
+    pub(super) sources: BTreeMap<usize, Source>,
+}
+
+impl Rendered {
+    pub(super) fn text(&self) -> String {
+        self.lines.join("\n") + "\n"
+    }
+
+    fn line(&mut self, text: &str, source: &Source) {
+        let file = source.place.file.file_name().unwrap_or_default().display();
+        let comment = printable(&format!("{file}:{} {source}", source.place.line));
+        self.lines.push(format!("{text}  # {comment}"));
+        self.sources.insert(self.lines.len(), source.clone());
+    }
+
+    fn setting(&mut self, setting: &Setting, out: &Output) {
+        let text = format!("{} = {}", setting.key, inline(&setting.value));
+        if out.is_resolved(&setting.value) {
+            self.line(&text, &setting.source);
+        } else {
+            self.line(&format!("# {text}"), &setting.source);
+        }
+    }
+}
+
+impl Output {
+    pub(super) fn is_resolved(&self, value: &Value) -> bool {
+        match value {
+            Value::String(text) => {
+                !text.contains('{') || !self.unresolved.iter().any(|it| text.contains(it))
+            }
+            Value::Array(items) => items.iter().all(|item| self.is_resolved(item)),
+            Value::Table(table) => table.values().all(|item| self.is_resolved(item)),
+            _ => true,
+        }
+    }
+}
+
+/// A value on one line.
+fn inline(value: &Value) -> String {
+    let joined = |items: Vec<String>| items.join(", ");
+    match value {
+        Value::String(text) => quoted(text),
+        Value::Array(items) => format!("[{}]", joined(items.iter().map(inline).collect())),
+        Value::Table(table) => {
+            let pairs = table
+                .iter()
+                .map(|(key, value)| format!("{key} = {}", inline(value)));
+            format!("{{ {} }}", joined(pairs.collect()))
+        }
+        other => other.to_string(),
+    }
+}
+
+fn quoted(text: &str) -> String {
+    let escaped = text.chars().map(|c| match c {
+        '"' | '\\' => format!("\\{c}"),
+        c if c.is_control() => format!("\\u{:04X}", u32::from(c)),
+        c => c.to_string(),
+    });
+    format!("\"{}\"", escaped.collect::<String>())
+}
+
+/// The keys and tables.
+pub(super) fn settings(out: &Output) -> Rendered {
+    let mut rendered = Rendered::default();
+    for setting in &out.settings {
+        rendered.setting(setting, out);
+    }
+    for table in &out.tables {
+        rendered.lines.push(String::new());
+        rendered.line(&format!("[[{}]]", table.kind), &table.source);
+        for setting in &table.settings {
+            rendered.setting(setting, out);
+        }
+    }
+    rendered
+}
+
+/// The start of a converted file, with everything that the settings do not express.
+pub(super) fn preamble(path: &Path, entries: &[Entry]) -> String {
+    let title = format!(
+        "# ReplicaMQ configuration, converted from {}",
+        path.display()
+    );
+    let mut lines = vec![printable(&title)];
+    let notes = entries
+        .iter()
+        .filter(|it| it.outcome >= Outcome::Warning && !it.stops());
+    lines.extend(notes.map(|entry| format!("# {entry}")));
+    let mut stoppers = entries.iter().filter(|entry| entry.stops()).peekable();
+    if stoppers.peek().is_some() {
+        lines.push("\n# The broker refuses this file until you have dealt with these items and deleted the key.".to_owned());
+        lines.push(format!("{UNCONVERTED} = ["));
+        lines.extend(stoppers.map(|Entry { source, text, .. }| {
+            format!(
+                "  {},",
+                quoted(&format!("{}: {source}: {text}", source.place))
+            )
+        }));
+        lines.push("]".to_owned());
+    }
+    lines.join("\n") + "\n\n"
+}
