@@ -2,17 +2,19 @@
 //! for and some settings. What a setting does, the core knows.
 
 pub mod reference;
+pub(crate) mod routing;
 
 use std::fmt;
 use std::str::FromStr;
 
-use replicamq_core::{DeadLetterQueue, DestinationKind, Pattern, Rule, Settings};
+use replicamq_core::{Compatibility, DeadLetterQueue, DestinationKind, Pattern, Rule, Settings};
 use serde::de::{self, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::origin::Origin;
 use super::refusal::Refusal;
 use super::value::{Bytes, Factor, Interval, Percent, reads_like_a_flag};
+use routing::{Affix, Forwards, Persistence, Postfix, Prefixes};
 
 /// The name of the tables.
 pub(super) const POLICY: &str = "policy";
@@ -129,10 +131,46 @@ settings! {
     forget_durable_after: Interval => forget_durable_after_ms, r#""0ms""#, "offlineDurableSubscriberTimeout";
     /// In a network of brokers, forward messages back to a broker that they came from once the queue has no local consumer
     replay_when_no_consumers: bool => replay_when_no_consumers, "false", "replayWhenNoConsumers";
+    /// Forward messages to these destinations, each an address or a table with `to` and `selector`
+    forward_to: Forwards => forward_to, "[]", "compositeQueue compositeTopic forwardTo filteredDestination";
+    /// A destination with `forward_to` keeps no copy itself
+    forward_only: bool => forward_only, "true", "forwardOnly";
+    /// Keep the messages that match no entry of `forward_to`, instead of discarding them
+    keep_unmatched: bool => keep_unmatched, "false", "sendWhenNotMatched";
+    /// The text before a virtual topic's name in the names of its consumer queues, or a list of alternatives; `*` is
+    /// any segment
+    virtual_topic_prefix: Prefixes => virtual_topic_prefixes, r#""Consumer.*.""#, "";
+    /// The text after a virtual topic's name in the names of its consumer queues
+    virtual_topic_postfix: Postfix => virtual_topic_postfix, r#""""#, "";
+    /// Copy a message to a consumer queue only if one of the queue's connected consumers selects it
+    virtual_topic_selector_aware: bool => virtual_topic_selector_aware, "false", "selectorAware";
+    /// Do not copy messages from other brokers to the consumer queues
+    virtual_topic_local: bool => virtual_topic_local, "false", "";
+    /// The text before a mirrored queue's name in the name of its mirror topic
+    mirror_prefix: Affix => mirror_prefix, r#""VirtualTopic.Mirror.""#, "";
+    /// The text after a mirrored queue's name in the name of its mirror topic
+    mirror_postfix: Affix => mirror_postfix, r#""""#, "";
+    /// Apply the redelivery settings also to messages that a consumer rejects permanently, as a JMS client does after its
+    /// own redeliveries
+    redeliver_rejected: bool => redeliver_rejected, "false", "redeliveryPlugin";
+    /// The delay before the second redelivery, from which the backoff continues; 0 means the first delay times the backoff
+    redelivery_delay_second: Interval => redelivery_delay_second_ms, r#""0ms""#, "";
+    /// Dead-letter messages that were rejected or failed too often, instead of discarding them
+    dead_letter_rejected: bool => dead_letter_rejected, "true", "sendToDlqIfMaxRetriesExceeded fallbackToDeadLetter";
+    /// Replace the producer's timestamp with the broker's time, and move the expiration by the same amount
+    broker_timestamp: bool => broker_timestamp, "false", "timeStampingBrokerPlugin";
+    /// Leave a message unchanged if `broker_timestamp` would not make it expire later
+    broker_timestamp_future_only: bool => broker_timestamp_future_only, "false", "futureOnly";
+    /// Apply `broker_timestamp` also to messages from other brokers
+    broker_timestamp_bridged: bool => broker_timestamp_bridged, "false", "processNetworkMessages";
+    /// `"persistent"` or `"non_persistent"` overrides the producer's choice
+    delivery_mode: Persistence => delivery_mode, r#""producer""#, "forcePersistencyModeBrokerPlugin persistenceFlag";
+    /// Create the destination when the broker starts, and keep it when it is unused; the name must have no wildcards
+    create_at_startup: bool => create_at_startup, "false", "destinations";
 }
 
 /// Settings that mean nothing for destinations of the other kind.
-const OF_ONE_KIND: [(&str, DestinationKind); 13] = [
+const OF_ONE_KIND: [(&str, DestinationKind); 19] = [
     ("queue_bytes_max", DestinationKind::Queue),
     ("queue_messages_max", DestinationKind::Queue),
     ("mirrored", DestinationKind::Queue),
@@ -146,12 +184,24 @@ const OF_ONE_KIND: [(&str, DestinationKind); 13] = [
     ("recovery_messages", DestinationKind::Topic),
     ("recovery_time", DestinationKind::Topic),
     ("forget_durable_after", DestinationKind::Topic),
+    ("virtual_topic_prefix", DestinationKind::Topic),
+    ("virtual_topic_postfix", DestinationKind::Topic),
+    ("virtual_topic_selector_aware", DestinationKind::Topic),
+    ("virtual_topic_local", DestinationKind::Topic),
+    ("mirror_prefix", DestinationKind::Queue),
+    ("mirror_postfix", DestinationKind::Queue),
 ];
 
 impl Table {
     /// What the core is to do. `origin`: where the table stands.
-    pub(super) fn rules(&self, origin: &Origin) -> Result<Vec<Rule>, Refusal> {
-        let settings = self.settings();
+    pub(super) fn rules(
+        &self,
+        origin: &Origin,
+        dialect: Compatibility,
+    ) -> Result<Vec<Rule>, Refusal> {
+        let mut settings = self.settings();
+        self.resolve_routing(&mut settings, dialect)
+            .map_err(|problem| Refusal::at(origin, problem))?;
         let refuse = |problem: &str| Refusal::at(origin, problem.to_owned());
         if settings == Settings::default() {
             return Err(refuse("this [[policy]] sets nothing")

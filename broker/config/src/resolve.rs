@@ -179,7 +179,8 @@ impl Resolver {
     fn policies(&self) -> Result<Policies, Refusal> {
         let mut rules = Vec::new();
         for (index, table) in self.keys.policy.iter().enumerate() {
-            rules.extend(table.rules(self.origins.of_policy(index))?);
+            let dialect = self.keys.compatibility.unwrap_or_default().0;
+            rules.extend(table.rules(self.origins.of_policy(index), dialect)?);
         }
         Ok(Policies::new(rules))
     }

@@ -58,8 +58,24 @@ fn table(text: &mut String, name: &str, settings: &[&str], values: &Value, origi
 fn assignment(name: &str, value: &Value) -> Option<String> {
     match value {
         Value::Null => None,
-        Value::String(text) => Some(format!("{name} = {}", quoted(text))),
-        other => Some(format!("{name} = {other}")),
+        other => Some(format!("{name} = {}", inline(other))),
+    }
+}
+
+/// A TOML value on one line.
+fn inline(value: &Value) -> String {
+    match value {
+        Value::String(text) => quoted(text),
+        Value::Array(items) => {
+            let items: Vec<String> = items.iter().map(inline).collect();
+            format!("[{}]", items.join(","))
+        }
+        Value::Object(fields) => {
+            let fields = fields.iter();
+            let fields = fields.filter_map(|(name, value)| assignment(name, value));
+            format!("{{ {} }}", fields.collect::<Vec<_>>().join(", "))
+        }
+        other => other.to_string(),
     }
 }
 

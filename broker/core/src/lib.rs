@@ -79,6 +79,8 @@ pub use message::text::{Conversion, Transcoder};
 pub use message::view::{BodyKind, Content, MessageView, StoredFormat};
 pub use message::xid::{InvalidXid, Xid};
 pub use pattern::{Pattern, RestInside};
+#[doc(hidden)]
+pub use policy::forward::{DeliveryMode, Forward};
 pub use policy::letters::DeadLetterQueue;
 #[doc(hidden)]
 pub use policy::permission::{Permission, Permissions, Scope};

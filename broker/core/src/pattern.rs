@@ -68,17 +68,6 @@ impl Pattern {
         all && (self.is_open || names.next().is_none())
     }
 
-    /// Its first parts, if they are no wildcards, and the pattern of what follows.
-    pub(crate) fn split(&self, count: usize) -> Option<(String, Self)> {
-        let (first, rest) = self.parts.split_at_checked(count)?;
-        let is_wild = first.iter().any(|part| **part == *PART);
-        let rest = Self {
-            parts: rest.into(),
-            is_open: self.is_open,
-        };
-        (!is_wild).then(|| (first.join("."), rest))
-    }
-
     /// What the names that match have in common: they begin with it.
     pub(crate) fn prefix(&self) -> String {
         let literal = self.parts.iter().take_while(|part| ***part != *PART);

@@ -1,14 +1,17 @@
 //! What operators set for some destinations and not for others.
 
+pub(crate) mod forward;
 pub(crate) mod letters;
 pub(crate) mod pending_max;
 pub(crate) mod permission;
 pub(crate) mod virtual_topic;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::api::address::{ADVISORIES, Address, DestinationKind};
 use crate::pattern::{Pattern, is_wild};
+use crate::policy::forward::{DeliveryMode, Forward};
 use crate::policy::letters::DeadLetterQueue;
 use crate::policy::pending_max::PendingMax;
 use crate::policy::permission::Permissions;
@@ -118,6 +121,41 @@ settings! {
     recovery_ms: u64 = 0;
     /// Of a queue: while it has no local consumer, its messages may return to a broker that they came through.
     replay_when_no_consumers: bool = false;
+    /// The destinations to which sent messages are forwarded.
+    forward_to: Arc<[Forward]> = Arc::default();
+    /// Whether a destination with `forward_to` keeps no copy itself.
+    forward_only: bool = true;
+    /// Whether it keeps the messages that match no entry of `forward_to`, despite `forward_only`.
+    keep_unmatched: bool = false;
+    /// Of a virtual topic: what may precede its name in the names of its consumer queues. `*` is any segment.
+    virtual_topic_prefixes: Arc<[Arc<str>]> = [virtual_topic::CONSUMER_PREFIX.into()].into();
+    /// Of a virtual topic: what follows its name in the names of its consumer queues.
+    virtual_topic_postfix: Arc<str> = Arc::default();
+    /// Of a virtual topic: a consumer queue gets only the messages that one of its current consumers selects.
+    virtual_topic_selector_aware: bool = false;
+    /// Of a virtual topic: messages from other brokers are not copied to its consumer queues.
+    virtual_topic_local: bool = false;
+    /// Of a mirrored queue: what precedes its name in the name of its mirror topic.
+    mirror_prefix: Arc<str> = virtual_topic::MIRROR_PREFIX.into();
+    /// Of a mirrored queue: what follows its name in the name of its mirror topic.
+    mirror_postfix: Arc<str> = Arc::default();
+    /// Whether a message that a consumer rejects permanently is redelivered like one that failed.
+    redeliver_rejected: bool = false;
+    /// The delay before the second redelivery, to which the backoff applies from then on; 0: the first delay
+    /// with the backoff applied.
+    redelivery_delay_second_ms: u64 = 0;
+    /// Whether messages that were rejected or failed too often are dead-lettered.
+    dead_letter_rejected: bool = true;
+    /// Whether the broker's clock replaces the timestamp of a message, and moves its expiration with it.
+    broker_timestamp: bool = false;
+    /// Whether that is skipped where it would not make the expiration later.
+    broker_timestamp_future_only: bool = false;
+    /// Whether that also applies to messages from other brokers.
+    broker_timestamp_bridged: bool = false;
+    /// Overrides the producer's choice of persistence.
+    delivery_mode: DeliveryMode = DeliveryMode::Producer;
+    /// Whether the broker creates the destination itself, and keeps it when it is unused.
+    create_at_startup: bool = false;
 }
 
 impl Policy {
@@ -158,7 +196,7 @@ impl Policy {
 
     /// Whether it stays when nobody uses it.
     pub(crate) fn is_lasting(&self) -> bool {
-        self.forget_after_ms == 0
+        self.forget_after_ms == 0 || self.create_at_startup
     }
 }
 
@@ -228,6 +266,17 @@ impl Policies {
         })
     }
 
+    /// The destinations that a rule without wildcards names, if `create_at_startup` applies to them.
+    pub(crate) fn startup_destinations(&self) -> BTreeSet<(DestinationKind, String)> {
+        (self.rules.iter())
+            .filter(|rule| rule.settings.create_at_startup == Some(true))
+            .map(|rule| (rule.kind, rule.pattern.to_string()))
+            .filter(|&(kind, ref name)| {
+                !is_wild(name) && self.of(Address { kind, name }).create_at_startup
+            })
+            .collect()
+    }
+
     /// What is so where no rule says anything.
     pub(crate) fn usual(&self) -> Arc<Policy> {
         Arc::clone(&self.usual)
@@ -255,11 +304,8 @@ impl Policies {
         let mut settings = Settings::default();
         match address.kind {
             DestinationKind::Queue => {
-                let kind = DestinationKind::Topic;
-                let topic = virtual_topic::topic_of(address.name);
-                let is_fed = topic.is_some_and(|name| {
-                    is_wild(name) || self.of(Address { kind, name }).virtual_topic
-                });
+                let is_fed = !self.feeding_topics(address.name).is_empty()
+                    || self.is_wildcard_queue(address.name);
                 // Its consumers may be away, and want what comes.
                 settings.forget_after_ms = is_fed.then_some(0);
             }

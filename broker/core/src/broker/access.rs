@@ -15,7 +15,6 @@ use crate::broker::Broker;
 use crate::broker::admin::advisory::{may_match_message_advisories, message_source};
 use crate::broker::admin::statistics::is_statistics;
 use crate::broker::destinations::temporary::Written;
-use crate::broker::destinations::wildcard_queue::collected_topics;
 use crate::broker::inbound::schedule::is_errand_address;
 use crate::message::header::{REPLY_TO, USER_ID, header};
 use crate::message::view::{MessageView, StoredFormat};
@@ -131,7 +130,7 @@ impl Broker {
             }
             let creates = match address.kind {
                 DestinationKind::Queue if address.is_wild() => {
-                    !subscribe.browse && collected_topics(address.name).is_some()
+                    !subscribe.browse && self.limits.policies.is_wildcard_queue(address.name)
                 }
                 DestinationKind::Queue => !must_exist,
                 // Advisory topics are the broker's own.

@@ -15,7 +15,6 @@ use crate::broker::admin::request::Requests;
 use crate::broker::body::Transfers;
 use crate::broker::destinations::evict::Eviction;
 use crate::broker::destinations::temporary::Temporaries;
-use crate::broker::destinations::wildcard_queue::collected_topics;
 use crate::broker::inbound::produce::Producers;
 use crate::broker::mqtt::StoredMqtt;
 use crate::broker::network::StoredNetwork;
@@ -33,7 +32,6 @@ use crate::keyspace::{
 };
 use crate::limits::Limits;
 use crate::policy::Policy;
-use crate::policy::virtual_topic::topic_of;
 use crate::selector::{Selector, StringNumbers};
 use crate::state::agenda::Agenda;
 use crate::state::body::Bodies;
@@ -309,6 +307,10 @@ impl Broker {
         self.restore_network(records.network);
         self.note_listened();
         self.assign_id();
+        // The cluster's format is not known yet. Names that need a newer one wait for the first tick.
+        let assumed = std::mem::replace(&mut self.cluster_format, format::FIRST);
+        self.create_startup_destinations();
+        self.cluster_format = assumed;
         Ok(())
     }
 
@@ -412,12 +414,7 @@ impl Broker {
         });
         let feed = Feed::new(Log::Queue(number), (number, owner), policy, cursors);
         let key = self.feeds.insert(feed);
-        if let Some(topics) = collected_topics(&name) {
-            self.listeners.wildcard_queues.insert(&topics, key);
-        } else if let Some(topic) = topic_of(&name) {
-            let queues = self.consumer_queues.entry(topic.into());
-            queues.or_default().insert(key);
-        }
+        self.index_consumer_queue(key, &name);
         self.queues_by_name.insert(name, key);
         key
     }

@@ -35,9 +35,11 @@ impl Broker {
         self.limits.policies = policies;
         self.limits.permissions = permissions;
         self.apply_policies();
+        self.reindex_consumer_queues();
         let connections: Vec<_> = self.clients.by_id.values().copied().collect();
         self.recheck(&connections, effects);
         self.recheck_offline_sessions();
+        self.create_startup_destinations();
         // A limit may have been raised.
         for ((place, _), _) in self.flow.waiting().collect::<Vec<_>>() {
             self.flow.free(place);

@@ -50,6 +50,7 @@ reasons! {
     DurableDeleted "durable_deleted" true "the durable subscription was deleted or replaced";
     ScheduleRemoved "schedule_removed" true "removed from the schedule by a client";
     SessionEnded "session_ended" true "its MQTT session or shared subscription ended";
+    Unmatched "unmatched" true "matched no selector of a forwarding destination";
 }
 
 /// The messages that one broker has discarded for one reason.

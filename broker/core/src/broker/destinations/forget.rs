@@ -12,10 +12,8 @@
 use crate::api::effect::Effect;
 use crate::broker::Broker;
 use crate::broker::admin::advisory::Change;
-use crate::broker::destinations::wildcard_queue::collected_topics;
 use crate::broker::outbound::expiry::LOOKS_MAX;
 use crate::keyspace::{failure, queue, topic};
-use crate::policy::virtual_topic::topic_of;
 use crate::state::connection::Subscription;
 use crate::state::queue::feed::{Feed, Owner};
 use crate::state::topic::Topic;
@@ -152,16 +150,7 @@ impl Broker {
         self.mqtt.queues -= usize::from(owner.record.is_mqtt);
         let name = owner.record.name.as_str();
         self.queues_by_name.remove(name);
-        if let Some(topics) = collected_topics(name) {
-            self.listeners.wildcard_queues.remove(&topics, key);
-        } else if let Some(topic) = topic_of(name)
-            && let Some(queues) = self.consumer_queues.get_mut(topic)
-        {
-            queues.remove(&key);
-            if queues.is_empty() {
-                self.consumer_queues.remove(topic);
-            }
-        }
+        self.unindex_consumer_queue(key, name);
         self.idle.remove(&key);
         self.outbox.encoder.delete(&queue::key(feed.number));
         self.drop_failures(failure::Of::Queue(feed.number), &feed.failed);

@@ -15,10 +15,7 @@ impl Broker {
         let (text, stores_pattern) = if let Command::Send(send) = command {
             (&send.message.destination, false)
         } else if let Command::Subscribe(subscribe) = command {
-            // The pattern of a virtual topic's consumer queue is stored too.
-            let is_for_queue = subscribe.destination.contains("Consumer.");
-            let is_stored = subscribe.durable.is_some() || is_for_queue;
-            (&subscribe.destination, is_stored)
+            (&subscribe.destination, subscribe.durable.is_some())
         } else if let Command::Create { address, .. }
         | Command::Produce {
             destination: Some(address),
@@ -33,6 +30,10 @@ impl Broker {
             return Ok(());
         }
         let is_new = |address: &Address<'_>| {
+            // The pattern of a virtual topic's consumer queue is stored too.
+            let stores_pattern = stores_pattern
+                || matches!(command, Command::Subscribe(_))
+                    && self.limits.policies.is_wildcard_queue(address.name);
             address.name.split('.').any(is_foreign_wildcard)
                 || stores_pattern && address.name.ends_with(">.>")
         };

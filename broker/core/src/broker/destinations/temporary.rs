@@ -125,10 +125,8 @@ impl Broker {
         }
         let temporary = self.temporaries.by_address.get(&address)?;
         Some(Route {
-            target: temporary.target,
-            others: Vec::new(),
-            sessions: Vec::new(),
             temporary: Some(temporary.address.clone()),
+            ..Route::to(temporary.target, Vec::new())
         })
     }
 

@@ -7,19 +7,16 @@
 use crate::api::address::{Address, DestinationKind};
 use crate::api::refusal::Refusal;
 use crate::broker::Broker;
-use crate::pattern::{Pattern, is_wild};
-use crate::policy::virtual_topic::{consumer_queue, topics_of};
 use crate::state::queue::feed::Feed;
 use crate::state::transaction::Target;
 use crate::util::slab::Key;
 
-/// The topics that a queue collects from, if it is a wildcard consumer queue.
-pub(in crate::broker) fn collected_topics(queue: &str) -> Option<Pattern> {
-    let pattern = is_wild(queue).then(|| Pattern::parse(queue).ok())??;
-    topics_of(&pattern).map(|(_, topics)| topics)
-}
-
 impl Broker {
+    fn is_wildcard_queue(&self, address: Address<'_>) -> bool {
+        address.kind == DestinationKind::Queue
+            && self.limits.policies.is_wildcard_queue(address.name)
+    }
+
     /// Finds or creates the wildcard consumer queues among a subscription's addresses.
     pub(in crate::broker) fn wildcard_queues(
         &mut self,
@@ -27,7 +24,7 @@ impl Broker {
     ) -> Result<Vec<Key<Feed>>, Refusal> {
         let mut queues = Vec::new();
         for address in addresses {
-            if address.kind == DestinationKind::Queue && collected_topics(address.name).is_some() {
+            if self.is_wildcard_queue(*address) {
                 queues.extend(self.queue_if_permitted(address.name)?);
             }
         }
@@ -40,11 +37,11 @@ impl Broker {
         &mut self,
         topic: Target,
     ) -> Result<(), Refusal> {
-        let topic = self.address(topic).name;
+        let (policy, topic) = (self.policy_of(topic), self.address(topic).name);
         let wildcards = self.listeners.wildcard_queues.find(topic).into_iter();
         let wildcards = wildcards.map(|key| self.address(Target::Queue(key)).name);
         let names: Vec<String> = wildcards
-            .filter_map(|wildcard| consumer_queue(wildcard, topic))
+            .flat_map(|wildcard| policy.collecting_queues(wildcard, topic))
             .collect();
         for name in names {
             self.queue_if_permitted(&name)?;
@@ -67,7 +64,8 @@ impl Broker {
     ) -> Result<Address<'a>, Refusal> {
         match Address::parse_all(text, self.limits.name_bytes_max).as_deref() {
             Ok(&[one])
-                if one.kind == DestinationKind::Queue && collected_topics(one.name).is_some() =>
+                if self.is_wildcard_queue(one)
+                    || self.named_target(one.kind, one.name).is_some() =>
             {
                 Ok(one)
             }

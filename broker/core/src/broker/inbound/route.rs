@@ -10,10 +10,8 @@ use crate::broker::Broker;
 use crate::broker::destinations::temporary;
 use crate::broker::mqtt::SessionCopy;
 use crate::broker::outbound::dead_letter::ORIGIN;
-use crate::policy::virtual_topic;
 use crate::state::connection::{Connection, Source};
 use crate::state::queue::feed::Owner;
-use crate::state::topic::Topic;
 use crate::state::transaction::{Copied, Prepared, Target};
 use crate::util::slab::Key;
 
@@ -27,16 +25,23 @@ pub(in crate::broker) struct Route {
     pub(in crate::broker) sessions: Vec<SessionCopy>,
     /// The address by which the owner of a temporary destination knows it.
     pub(in crate::broker) temporary: Option<String>,
+    /// `target` is not the destination that the message names.
+    pub(in crate::broker) is_redirected: bool,
 }
 
 impl Route {
-    fn to(target: Target, others: Vec<Target>) -> Self {
+    pub(in crate::broker) fn to(target: Target, others: Vec<Target>) -> Self {
         Self {
             target,
             others,
             sessions: Vec::new(),
             temporary: None,
+            is_redirected: false,
         }
+    }
+
+    pub(in crate::broker) fn destinations(&self) -> impl Iterator<Item = Target> {
+        std::iter::once(self.target).chain(self.others.iter().copied())
     }
 
     pub(in crate::broker) fn copies(&self) -> usize {
@@ -46,8 +51,7 @@ impl Route {
     /// The destinations whose limits make the producer wait.
     pub(in crate::broker) fn awaited(&self) -> impl Iterator<Item = Target> {
         let sessions = self.sessions.iter().filter_map(SessionCopy::awaited);
-        let named = std::iter::once(self.target).chain(self.others.iter().copied());
-        named.chain(sessions)
+        self.destinations().chain(sessions)
     }
 }
 
@@ -77,7 +81,7 @@ impl Broker {
         Ok(route)
     }
 
-    /// The same of a message that no client sends now.
+    /// The destinations that an address names, before `expand`.
     pub(in crate::broker) fn find_route(&mut self, text: &str) -> Result<Option<Route>, Refusal> {
         if temporary::is_temporary(text) {
             return Ok(self.route_to_temporary(text));
@@ -86,8 +90,7 @@ impl Broker {
             return self.route_to_each(text).map(Some);
         }
         let target = self.target(self.parse(text)?)?;
-        let others = self.followers(target)?;
-        Ok(Some(Route::to(target, others)))
+        Ok(Some(Route::to(target, Vec::new())))
     }
 
     fn route_to_each(&mut self, text: &str) -> Result<Route, Refusal> {
@@ -100,52 +103,10 @@ impl Broker {
         }
         let mut targets = Vec::with_capacity(addresses.len());
         for address in addresses {
-            let target = self.target(address)?;
-            targets.push(target);
-            targets.extend(self.followers(target)?);
+            targets.push(self.target(address)?);
         }
         let others = targets.split_off(1);
         Ok(Route::to(targets[0], others))
-    }
-
-    /// Whether others may get what is sent there.
-    fn is_copied(&self, target: Target) -> bool {
-        match target {
-            Target::Queue(key) => self.feeds[key].policy.mirrored,
-            Target::Topic(key) => self.topics[key].policy.virtual_topic,
-        }
-    }
-
-    /// Who else gets what is sent there: the topic that mirrors a queue, and the queues that a
-    /// virtual topic feeds.
-    fn followers(&mut self, target: Target) -> Result<Vec<Target>, Refusal> {
-        if !self.is_copied(target) {
-            return Ok(Vec::new());
-        }
-        match target {
-            Target::Queue(_) => {
-                let name = self.address(target).name;
-                let mirror = self.mirror(&virtual_topic::mirror_of(name))?;
-                let mut followers = self.followers(Target::Topic(mirror))?;
-                followers.push(Target::Topic(mirror));
-                Ok(followers)
-            }
-            Target::Topic(_) => {
-                self.expand_wildcard_queues(target)?;
-                let name = self.address(target).name;
-                let queues = self.consumer_queues.get(name).into_iter().flatten();
-                Ok(queues.copied().map(Target::Queue).collect())
-            }
-        }
-    }
-
-    /// Made for a queue that clients may use.
-    fn mirror(&mut self, name: &str) -> Result<Key<Topic>, Refusal> {
-        if let Some(key) = self.topics_by_name.get(name) {
-            return Ok(key);
-        }
-        self.check_destinations()?;
-        Ok(self.make_topic(name))
     }
 
     /// The message for each destination.
@@ -153,20 +114,21 @@ impl Broker {
         let copy = |target| {
             let mut message = message.clone();
             self.readdress(&mut message, target);
-            message.expires_ms = self.expiry(target, message.expires_ms);
+            self.set_times(target, &mut message);
             Copied::new(target, message)
         };
-        let is_direct = route.others.is_empty() && !is_list(&message.destination);
+        let is_renamed = route.is_redirected || is_list(&message.destination);
+        let is_direct = route.others.is_empty() && !is_renamed;
         let sessions = route.sessions.into_iter();
         let sessions = sessions.map(|copy| self.copy_for_session(copy, &message, is_direct));
         let copies = route.others.into_iter().map(copy).chain(sessions).collect();
-        if is_list(&message.destination) {
+        if is_renamed {
             self.readdress(&mut message, route.target);
         }
         if let Some(address) = route.temporary {
             message.destination = address;
         }
-        message.expires_ms = self.expiry(route.target, message.expires_ms);
+        self.set_times(route.target, &mut message);
         Prepared {
             copies,
             ..Prepared::new(route.target, message)

@@ -285,8 +285,7 @@ impl Broker {
         let prepared = match self.direct(message) {
             Ok(Some(prepared)) => prepared,
             Ok(None) => {
-                self.discards
-                    .add(DiscardReason::TemporaryGone, 1, &destination);
+                self.count_unrouted(&destination);
                 return true;
             }
             Err(_) => return false,
@@ -316,11 +315,17 @@ impl Broker {
         &mut self,
         mut message: Message,
     ) -> Result<Option<Prepared>, Refusal> {
-        let Some(mut route) = self.find_route(&message.destination)? else {
+        let Some(named) = self.find_route(&message.destination)? else {
+            return Ok(None);
+        };
+        self.policy_of(named.target)
+            .delivery_mode
+            .apply(&mut message);
+        self.complete(&mut message);
+        let Some(mut route) = self.expand(named, Some(&message), None)? else {
             return Ok(None);
         };
         self.route_to_sessions(&mut route, &message, None);
-        self.complete(&mut message);
         self.outbox.encoder.bodies.pin(&mut message);
         self.share_body(&mut message, route.copies());
         let prepared = self.spread(route, message);

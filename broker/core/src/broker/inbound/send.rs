@@ -45,12 +45,17 @@ impl Broker {
         }
         self.check_retained(&send.message)?;
         let transaction = send.transaction;
-        let Some(mut route) = self.route(connection, &send.message.destination)? else {
+        let Some(named) = self.route(connection, &send.message.destination)? else {
             let safe = gone(&send.message)?;
             self.count_discard(DiscardReason::TemporaryGone, &send.message);
             return Ok(packet.map_or(safe, |packet| self.record_packet(packet)));
         };
-        self.skip_bridged_copies(connection, &mut route);
+        let delivery_mode = self.policy_of(named.target).delivery_mode;
+        delivery_mode.apply(&mut send.message);
+        let Some(mut route) = self.expand_send(connection, named, &send)? else {
+            self.count_discard(DiscardReason::Unmatched, &send.message);
+            return Ok(packet.map_or(Safe::Now, |packet| self.record_packet(packet)));
+        };
         let session = self.clients.connections[connection].mqtt;
         self.route_to_sessions(&mut route, &send.message, session);
         if transaction.is_none()
@@ -70,6 +75,27 @@ impl Broker {
         self.check_planned(std::slice::from_ref(&prepared))?;
         let safe = self.publish(prepared, effects);
         Ok(packet.map_or(safe, |packet| safe.max(self.record_packet(packet))))
+    }
+
+    fn expand_send(
+        &mut self,
+        connection: Key<Connection>,
+        named: Route,
+        send: &Send,
+    ) -> Result<Option<Route>, Refusal> {
+        if !self.needs_expansion(&named) {
+            return Ok(Some(named));
+        }
+        if (send.schedule.as_ref()).is_some_and(|schedule| self.is_for_later(schedule)) {
+            return self.expand(named, None, Some(connection));
+        }
+        // Selectors must see the JMSXUserID that consumers will see. The send itself stays as it is, because
+        // flow control may run it again.
+        let mut message = send.message.clone();
+        self.check_claimed_user(connection, &mut message)?;
+        self.set_user_id(connection, &mut message);
+        self.set_arrival(&mut message);
+        self.expand(named, Some(&message), Some(connection))
     }
 
     fn prepare(
@@ -126,6 +152,10 @@ impl Broker {
         if message.id.is_empty() {
             message.id = self.next_message_id();
         }
+        self.set_arrival(message);
+    }
+
+    fn set_arrival(&self, message: &mut Message) {
         // Programs for JMS may do without.
         if message.timestamp_ms == 0 && !MessageView::new(message).is_from_jms() {
             message.timestamp_ms = self.now_ms;

@@ -248,7 +248,7 @@ impl Broker {
         if !is_direct {
             message.destination = self.address(topic).to_string();
         }
-        message.expires_ms = self.expiry(topic, message.expires_ms);
+        self.set_times(topic, &mut message);
         mark_copy(&mut message, copy.fields, is_stored);
         Copied::new(Target::Queue(copy.queue), message)
     }

@@ -357,9 +357,10 @@ impl Broker {
         };
         let allowed = allowed.and_then(|()| self.check_retained(&message));
         let allowed = allowed.and_then(|()| self.check_overdraft());
+        let destination = message.destination.clone();
         match allowed.and_then(|()| self.direct(message)) {
             Ok(Some(prepared)) => _ = self.publish(prepared, effects),
-            Ok(None) => self.discards.add(DiscardReason::TemporaryGone, 1, "a will"),
+            Ok(None) => self.count_unrouted(&destination),
             Err(refusal) => (self.discards).add(DiscardReason::Refused, 1, &refusal.to_string()),
         }
         self.outbox.urge();

@@ -9,7 +9,6 @@ use crate::api::ids::Receipt;
 use crate::api::network::TransferNumbers;
 use crate::api::refusal::Refusal;
 use crate::broker::Broker;
-use crate::broker::inbound::route::Route;
 use crate::limits::identity::ID_PREFIX;
 use crate::message::header::{ORIGINAL_DESTINATION, REPLY_TO, header};
 use crate::state::connection::Connection;
@@ -124,15 +123,9 @@ impl Broker {
 
     /// A consumer queue that the bridge carries gets its copy on the broker where the message was
     /// published. The forwarded topic message must not give it a second one.
-    pub(in crate::broker) fn skip_bridged_copies(&self, key: Key<Connection>, route: &mut Route) {
-        if !route.others.is_empty()
-            && let Some(link) = self.network.links.get(&key)
-        {
-            route.others.retain(|target| {
-                matches!(target, Target::Topic(_))
-                    || !link.filter.permits(&self.bridged_destination(*target))
-            });
-        }
+    pub(in crate::broker) fn is_bridged(&self, key: Key<Connection>, queue: Target) -> bool {
+        let link = self.network.links.get(&key);
+        link.is_some_and(|link| link.filter.permits(&self.bridged_destination(queue)))
     }
 
     /// Adds the numbers of the accepted transfers to the batch that has their messages.

@@ -73,14 +73,17 @@ impl Broker {
             ..
         } = failed;
         entry.failures = entry.failures.saturating_add(1);
-        let redeliveries_max = self.source_policy(source, &entry.message).redeliveries_max;
+        let policy = self.source_policy(source, &entry.message);
+        let redeliveries_max = policy.redeliveries_max;
         let is_poisoned = disposition == Disposition::Poisoned;
         let cause = if is_poisoned {
             Cause::Poisoned(cause)
         } else {
             Cause::Failed { redeliveries_max }
         };
-        let may_come_again = !is_poisoned && entry.failures <= redeliveries_max;
+        // Only feeds can delay a message.
+        let retries = policy.redeliver_rejected && matches!(source, Source::Feed(_));
+        let may_come_again = (retries || !is_poisoned) && entry.failures <= redeliveries_max;
         let is_at_rest = self.is_at_rest(source, &entry.message);
         let rests = is_at_rest && is_poisoned;
         if rests {
@@ -115,7 +118,10 @@ impl Broker {
             matches!(source, Source::Topic(_)) && is_temporary(&message.destination);
         let is_lasting = message.persistent && !is_temporary_topic;
         let is_wanted = (is_lasting || policy.dead_letter_non_persistent)
-            && (*cause != Cause::Expired || policy.dead_letter_expired);
+            && match cause {
+                Cause::Expired => policy.dead_letter_expired,
+                Cause::Failed { .. } | Cause::Poisoned(_) => policy.dead_letter_rejected,
+            };
         let letters = policy
             .dead_letter_queue
             .of(self.origin(source, message).name);

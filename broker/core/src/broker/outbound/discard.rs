@@ -4,6 +4,7 @@ use replicamq_proto::store::v1::Message;
 
 use crate::api::command::Command;
 use crate::broker::Broker;
+use crate::broker::destinations::temporary::is_temporary;
 use crate::broker::mqtt::is_retained;
 use crate::state::connection::{Source, Subscription};
 use crate::state::discard::{DiscardReason, Discarded};
@@ -18,6 +19,16 @@ impl Broker {
 
     pub(in crate::broker) fn count_discard(&mut self, reason: DiscardReason, message: &Message) {
         self.discards.add(reason, 1, &message.destination);
+    }
+
+    /// Counts a message of the broker's own that reached no destination.
+    pub(in crate::broker) fn count_unrouted(&mut self, address: &str) {
+        let reason = if is_temporary(address) {
+            DiscardReason::TemporaryGone
+        } else {
+            DiscardReason::Unmatched
+        };
+        self.discards.add(reason, 1, address);
     }
 
     /// Counts messages of a destination that still exists.

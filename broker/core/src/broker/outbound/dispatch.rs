@@ -2,6 +2,7 @@
 
 use crate::api::effect::{Delivery, Effect, LoadRequest};
 use crate::broker::commit::BATCH_BYTES_ENOUGH;
+use crate::broker::outbound::redeliver::mark_retry;
 use crate::broker::{Broker, LoadFor};
 use crate::state::connection::{Connection, Room, Source, Subscription};
 use crate::state::discard::DiscardReason;
@@ -207,13 +208,17 @@ impl Broker {
         }
         feed.in_flight += 1;
         let is_recovered = held == Held::Stored && sequence < feed.backlog.recovered_below;
+        let failures = entry.failures;
         let delivery = self
             .clients
             .deliver(to, entry, is_recovered, &mut self.memory);
-        let delivery = Delivery {
+        let mut delivery = Delivery {
             begins_group,
             ..delivery
         };
+        if failures > 0 && self.clients.subscriptions[to].stream.is_none() {
+            mark_retry(&self.feeds[key].policy, (sequence, failures), &mut delivery);
+        }
         self.pass_delivery(to, delivery, effects);
         if held == Held::Stored {
             self.lift_watermark(key, sequence);

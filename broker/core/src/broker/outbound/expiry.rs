@@ -32,6 +32,9 @@ impl Broker {
         if !is_due(self.expiry_next_ms, every_ms, now_ms) {
             return;
         }
+        if self.expiry_next_ms == 0 {
+            self.create_startup_destinations();
+        }
         self.expiry_next_ms = now_ms.saturating_add(every_ms);
         let some = self.feeds.look_on(&mut self.expired_next, LOOKS_MAX);
         let mortal = some.filter(|(_, feed)| feed.may_expire(now_ms));

@@ -1,16 +1,19 @@
 //! A message that a consumer gave back on purpose comes again: at once, or when its time has come.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use prost::Message as _;
+use replicamq_proto::store::v1::Header;
 
-use crate::api::effect::{Effect, LoadRequest};
+use crate::api::effect::{Delivery, Effect, LoadRequest};
 use crate::broker::boot::Failures;
 use crate::broker::commit::read;
 use crate::broker::outbound::expiry::is_due;
 use crate::broker::{Broker, LoadFor};
 use crate::keyspace::{NUMBER_MAX, failure};
+use crate::policy::Policy;
 use crate::state::connection::{Source, Subscription};
 use crate::state::entry::{Entry, Held};
 use crate::state::outbox::Safe;
@@ -20,6 +23,26 @@ use crate::util::slab::Key;
 
 /// Waits that end in one tick.
 const ENDED_MAX: usize = 10_000;
+
+/// The property by which ActiveMQ's redelivery plugin marks its redeliveries.
+const REDELIVERY_DELAY: &str = "redeliveryDelay";
+
+/// Marks a redelivery under `redeliver_rejected`. Without the mark, a transacted JMS consumer would reject a
+/// message that exceeds its own redelivery limit again, unseen by the application.
+pub(super) fn mark_retry(
+    policy: &Policy,
+    (sequence, failures): (u64, u32),
+    delivery: &mut Delivery,
+) {
+    if policy.redeliver_rejected {
+        let headers = &mut Arc::make_mut(&mut delivery.message).headers;
+        headers.retain(|header| header.name != REDELIVERY_DELAY);
+        headers.push(Header {
+            name: REDELIVERY_DELAY.to_owned(),
+            value: policy.redelivery_delay(sequence, failures).to_string(),
+        });
+    }
+}
 
 impl Broker {
     /// A failed message is to be delivered again. What fails beside too many others comes back at

@@ -6,6 +6,7 @@
 
 use replicamq_proto::store::v1::Message;
 
+use super::forward::{forward, with_rules};
 use super::harness::{A, B, Harness, dropping_expired, limited, message, volatile, with_header};
 use crate::{
     Action, Command, DiscardReason, Disposition, Limits, Operation, Schedule, Settings,
@@ -21,6 +22,7 @@ fn limits(reason: DiscardReason) -> Limits {
         DiscardReason::Expired => return dropping_expired(),
         DiscardReason::SlowSubscriber => settings.pending_messages_max = Some(0),
         DiscardReason::ProducerGone => settings.queue_messages_max = Some(1),
+        DiscardReason::Unmatched => return with_rules([forward("q", &["other?x = 1"])]),
         DiscardReason::Failover => {
             return Limits {
                 volatile_bytes_max: 0,
@@ -69,6 +71,7 @@ fn lose_sends(harness: &mut Harness, reason: DiscardReason) {
                 });
             }
         }
+        DiscardReason::Unmatched => send_twice(harness, &message("q", "x")),
         DiscardReason::NoSubscriber => send_twice(harness, &message(TOPIC, "x")),
         DiscardReason::RolledBack => {
             for number in [1, 2] {

@@ -322,6 +322,22 @@ fn a_consumer_queue_gets_one_copy_beside_a_subscriber_of_its_virtual_topic() {
 }
 
 #[test]
+fn a_bridged_message_is_forwarded_by_the_rules_of_the_receiving_broker() {
+    use super::forward::{forward, with_rules};
+
+    let rules = [forward("in", &["out", "/topic/VirtualTopic.t"])];
+    let mut net = Net::of(vec![Limits::default(), with_rules(rules)]);
+    net.join_with(0, 1, |options| {
+        options.static_destinations = vec!["queue://in".to_owned()];
+    });
+    net.brokers[1].subscribe(C, 1, "Consumer.a.VirtualTopic.t");
+    net.consume(1, "out");
+    net.produce(0, "in", &["a"]);
+    let received = [B, C].map(|client| net.brokers[1].bodies_of(client));
+    assert_eq!(received, [["a"], ["a"]]);
+}
+
+#[test]
 fn a_reply_crosses_two_bridges_until_its_requester_leaves() {
     let mut net = Net::new(3);
     net.join_with(0, 1, far);

@@ -38,8 +38,11 @@ impl Policy {
     }
 
     fn redelivery_delay_mean(&self, failures: u32) -> u64 {
-        let mut delay_ms = self.redelivery_delay_ms;
-        for _ in 1..failures {
+        let (mut delay_ms, counted) = match self.redelivery_delay_second_ms {
+            second_ms @ 1.. if failures > 1 => (second_ms, 2),
+            _ => (self.redelivery_delay_ms, 1),
+        };
+        for _ in counted..failures {
             let longer = delay_ms.saturating_mul(self.redelivery_backoff_percent.into()) / 100;
             let longer = longer.min(self.redelivery_delay_mean_longest());
             if longer <= delay_ms {
@@ -57,7 +60,10 @@ impl Policy {
     }
 
     fn redelivery_delay_mean_longest(&self) -> u64 {
-        self.redelivery_delay_max_ms.max(self.redelivery_delay_ms)
+        let fixed_ms = self
+            .redelivery_delay_ms
+            .max(self.redelivery_delay_second_ms);
+        self.redelivery_delay_max_ms.max(fixed_ms)
     }
 }
 

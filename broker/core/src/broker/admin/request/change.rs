@@ -24,7 +24,10 @@ impl Broker {
     }
 
     /// Finds or creates a destination. `create_destinations` restricts only clients.
-    fn ensure(&mut self, destination: &Destination) -> Result<Target, Refusal> {
+    pub(in crate::broker) fn ensure(
+        &mut self,
+        destination: &Destination,
+    ) -> Result<Target, Refusal> {
         let text = destination.to_string();
         let address = self.parse(&text)?;
         if self.existing(destination).is_err() {
