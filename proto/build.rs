@@ -41,6 +41,10 @@ fn with_json(builder: Builder) -> Builder {
         .message_attribute(ADMIN, derive)
         .message_attribute(ADMIN, "#[serde(default, deny_unknown_fields)]")
         .field_attribute(
+            format!("{ADMIN}.BackupResponse.data"),
+            "#[serde(skip)]",
+        )
+        .field_attribute(
             format!("{ADMIN}.Body.data"),
             r#"#[serde(with = "crate::base64_text")] #[schema(value_type = String, format = Byte, default = "")]"#,
         )

@@ -55,6 +55,7 @@ pub(crate) mod message;
 pub(crate) mod mqtt;
 pub(crate) mod network;
 pub(crate) mod queue;
+pub(crate) mod restore;
 pub(crate) mod schedule;
 pub(crate) mod staged;
 pub mod summary;

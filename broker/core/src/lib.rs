@@ -63,6 +63,8 @@ pub use keyspace::format::FORMAT as KEYSPACE_FORMAT;
 #[doc(hidden)]
 pub use keyspace::format::RELEASE_0_2 as CHUNKS_FORMAT;
 #[doc(hidden)]
+pub use keyspace::restore::DISCARDED_ON_RESTORE;
+#[doc(hidden)]
 pub use keyspace::summary;
 pub use limits::identity::Identity;
 pub use limits::{Limits, MESSAGE_BYTES_MAX, TRANSACTION_BYTES_MAX};

@@ -5,6 +5,7 @@
 
 mod addresses;
 mod audit;
+mod backup;
 mod board;
 mod caller;
 mod calls;

@@ -66,6 +66,16 @@ pub fn launch(
     Broker::launch(config, Some(observer), Some(http), source)
 }
 
+/// Starts a standalone broker whose clock stands still, and waits until it serves. Its admin port has only gRPC.
+pub async fn start_frozen(sources: Embedded) -> Result<Broker, Error> {
+    let loaded = sources.load();
+    let loaded = loaded.map_err(|refusal| Error::Config(refusal.to_string()))?;
+    let freeze = Arc::new(crate::run::frozen::Freeze);
+    let broker = Broker::launch(loaded.config, Some(freeze), None, Arc::new(sources))?;
+    broker.wait_until_master().await?;
+    Ok(broker)
+}
+
 /// Reloads this node's configuration, and logs the outcome. `user` names the cause in the audit log.
 pub async fn reload(broker: &Broker, user: &str) {
     let admin = broker.admin().handle.acting_for(Caller::system(user, None));

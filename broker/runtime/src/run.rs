@@ -14,6 +14,7 @@ mod disk;
 pub(crate) mod engine;
 pub(crate) mod formats;
 mod free_ports;
+pub(crate) mod frozen;
 pub(crate) mod group;
 mod group_commit;
 pub(crate) mod identity;

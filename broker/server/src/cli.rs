@@ -23,7 +23,7 @@ use replicamq_tools::{
 
 use crate::source::{Arguments, Source};
 use crate::systemd::Systemd;
-use crate::{cluster, hash_password, logging, open_files, signals, sql, user};
+use crate::{backup, cluster, hash_password, logging, open_files, signals, sql, user};
 
 /// A replicated message broker that keeps its messages when a node fails.
 #[derive(Debug, Parser)]
@@ -60,6 +60,8 @@ enum Command {
     Scheduled(scheduled::ScheduledArgs),
     Transactions(transactions::TransactionsArgs),
     Cluster(cluster::ClusterArgs),
+    Backup(backup::BackupArgs),
+    Restore(backup::RestoreArgs),
     Sql(sql::SqlArgs),
     Network(network::NetworkArgs),
     Bench(bench::BenchArgs),
@@ -137,6 +139,8 @@ pub(crate) fn dispatch() -> anyhow::Result<ExitCode> {
         Command::Bench(args) => on_one_thread(bench::bench(args)),
         Command::Drill(args) => on_one_thread(drill::drill(args)),
         Command::Reload(args) => on_one_thread(reload::reload(args)),
+        Command::Backup(args) => on_one_thread(backup::backup(args)),
+        Command::Restore(args) => backup::restore(&args).map(|()| ExitCode::SUCCESS),
         Command::Sql(args) => sql::sql(args).map(|()| ExitCode::SUCCESS),
         Command::User(args) => user::user(args).map(|()| ExitCode::SUCCESS),
         Command::Completions(args) => {

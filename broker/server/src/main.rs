@@ -3,6 +3,7 @@
 //! Reads the command line and hands over. Exit codes: 0 done, 1 failed, 2 the
 //! command line or the configuration is wrong.
 
+mod backup;
 mod cli;
 mod cluster;
 mod hash_password;

@@ -4,6 +4,8 @@
 //! never depends on what keys or values mean. `tests/contract` tests every backend against the rules on [`Storage`].
 #![doc(hidden)]
 
+#[cfg(feature = "rocksdb")]
+mod checkpoints;
 mod fault;
 mod group;
 mod memory;
@@ -22,6 +24,8 @@ use bytes::Bytes;
 use replicamq_core::LoadRequest;
 use replicamq_quorum::{Entry, Epoch, NodeId, Position, Sequence};
 
+#[cfg(feature = "rocksdb")]
+pub use checkpoints::Checkpoints;
 pub use fault::Fault;
 pub use group::Roster;
 pub use memory::Memory;
@@ -109,6 +113,10 @@ pub trait Replica {
 
     /// The last periodic measurement of [`Storage::usage`], which never waits for the disk.
     fn measured_usage(&self) -> Usage;
+
+    /// The source of checkpoints for backups.
+    #[cfg(feature = "rocksdb")]
+    fn checkpoints(&self) -> Checkpoints;
 }
 
 /// The completion of a request, or a report that a backend makes on its own.

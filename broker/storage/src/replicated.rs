@@ -8,6 +8,7 @@ use replicamq_quorum::{Entry, Epoch, Event as LogEvent, NodeId, Position, Sequen
 use replicamq_store::{FatalError, Load, LogError, Notify, Pressure, ReadLog, Store, StoreEvent};
 use tokio::sync::mpsc;
 
+use crate::checkpoints::{Checkpoints, Lender};
 use crate::{Event, Fault, Replica, Space, Storage, Usage};
 
 /// Events that wait for the owner. The quorum bounds the outstanding requests, so this is never reached.
@@ -18,6 +19,7 @@ const EVENTS_MAX: usize = 65_536;
 pub struct Replicated {
     /// Dropped before the store, whose threads must not wait for a full queue while it closes.
     events: mpsc::Receiver<StoreEvent>,
+    lender: Lender,
     store: Arc<Store>,
 }
 
@@ -26,7 +28,12 @@ impl Replicated {
     pub fn prepare() -> (Notify, impl FnOnce(Arc<Store>) -> Self + Send) {
         let (sender, events) = mpsc::channel(EVENTS_MAX);
         let notify = move |event| drop(sender.blocking_send(event));
-        (Arc::new(notify), move |store| Self { events, store })
+        let wrap = move |store: Arc<Store>| Self {
+            events,
+            lender: Lender::new(Arc::clone(&store)),
+            store,
+        };
+        (Arc::new(notify), wrap)
     }
 }
 
@@ -121,6 +128,10 @@ impl Replica for Replicated {
 
     fn want_space(&self, is_wanted: bool) {
         self.store.want_space(is_wanted);
+    }
+
+    fn checkpoints(&self) -> Checkpoints {
+        self.lender.handle()
     }
 
     fn measured_usage(&self) -> Usage {

@@ -8,10 +8,11 @@
 //! PROMISE    the highest epoch promised; outlives generations
 //! RESERVE    space that is released when the volume is full
 //! CREATING   there while the directory is being made
+//! RESTORING  there while a backup is being restored into it
 //! generation-N/log, generation-N/store
 //! damaged/   the last generation that did not open, for a human, until the node is filled
 //! staging/   where a checkpoint is gathered before it is installed
-//! outgoing/  checkpoints for replicas
+//! outgoing/  checkpoints for replicas and backups
 //! ```
 //!
 //! A generation is replaced by making the next one beside it and then rewriting
@@ -100,6 +101,14 @@ impl Locked {
             path: path.to_owned(),
             lock,
         })
+    }
+
+    /// Like [`Self::take`], but refuses an unfinished restore and clears away unfinished backups.
+    pub(crate) fn take_to_serve(path: &Path) -> Result<Self, OpenError> {
+        let locked = Self::take(path)?;
+        crate::restore::check_finished(path)?;
+        crate::backup::remove_abandoned(path);
+        Ok(locked)
     }
 
     /// Reads what the directory is, or makes it one. True if it was made.

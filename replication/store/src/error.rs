@@ -196,6 +196,12 @@ pub enum OpenError {
         /// What RocksDB said.
         reason: String,
     },
+    /// A restore into the directory failed or was interrupted.
+    #[error("{} holds an unfinished restore; run `replicamq restore` again, or delete the directory to start without messages", .directory.display())]
+    UnfinishedRestore {
+        /// Which directory.
+        directory: PathBuf,
+    },
     /// A name that cannot be written down.
     #[error("node name {name:?} cannot be used; give it 1 to 255 printable characters")]
     NameInvalid {

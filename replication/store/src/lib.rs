@@ -12,6 +12,7 @@
 
 mod applier;
 mod aside;
+mod backup;
 mod budget;
 mod damage;
 mod directory;
@@ -30,6 +31,7 @@ mod pending;
 mod readable;
 mod reader;
 mod reclaim;
+mod restore;
 mod salvage;
 mod scrub;
 mod space;
@@ -38,6 +40,8 @@ mod table;
 mod writer;
 
 pub use aside::Aside;
+#[doc(hidden)]
+pub use backup::{BackupCheckpoint, UnreadableCheckpoint, VerifiedCheckpoint};
 #[doc(hidden)]
 pub use budget::DiskBudget;
 pub use damage::Damage;
@@ -51,6 +55,8 @@ pub use look::{Seen, look};
 pub use options::{COMMANDS_MAX, Options, Scrub, SyncMode, SyncObserver};
 pub use readable::copy_readable;
 pub use replicamq_log::{BATCH_BYTES_MAX, DiskError, Fill, LogError};
+#[doc(hidden)]
+pub use restore::{Restore, RestoreError};
 pub use salvage::{check_tables, salvage};
 #[doc(hidden)]
 pub use space::{Pressure, SpaceReport};

@@ -119,7 +119,7 @@ impl Store {
             directory,
             created,
             mut damage,
-        } = Locked::take(&options.directory)?.open(&options)?;
+        } = Locked::take_to_serve(&options.directory)?.open(&options)?;
         space::free_if_full(&directory, &options);
         if directory.begin_run(options.sync)? {
             damage.get_or_insert(Damage::UnsyncedLost);
@@ -273,6 +273,10 @@ impl Store {
         self.queues
             .as_ref()
             .expect("they are there until it is dropped")
+    }
+
+    pub(crate) fn path(&self) -> &Path {
+        &self.options.directory
     }
 
     /// Whose directory it is.

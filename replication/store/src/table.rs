@@ -3,6 +3,8 @@
 //! column families are flushed together, so that what is on the disk is always
 //! the state after exactly that position.
 
+pub(crate) mod offline;
+
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;

@@ -17,6 +17,12 @@ impl Node {
         }
     }
 
+    /// Hands every committed entry to the store, which otherwise gets them in groups.
+    #[doc(hidden)]
+    pub fn apply_committed(&mut self, effects: &mut Vec<Effect>) {
+        self.flush(effects);
+    }
+
     /// Begins an administrative request. Returns false, and no answer follows, unless commands are accepted.
     #[doc(hidden)]
     pub fn request(

@@ -49,6 +49,13 @@ macro_rules! service {
                 Ok(Response::new(admin.$name(request).await?))
             })+
 
+            type BackupStream = super::backup::BackupStream;
+
+            async fn backup(&self, request: Request<wire::BackupRequest>) -> Answer<Self::BackupStream> {
+                let (admin, request) = open(request);
+                Ok(Response::new(admin.backup(request).await?))
+            }
+
             async fn destinations(&self, request: Request<wire::DestinationsRequest>) -> Answer<wire::DestinationsResponse> {
                 let (admin, request) = open(request);
                 let destinations = admin.destinations(request).await?;

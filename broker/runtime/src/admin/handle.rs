@@ -9,7 +9,7 @@ use replicamq_core::{Peer, Principal};
 use replicamq_proto::admin::v1 as wire;
 use replicamq_proto::admin::v1::admin_client::AdminClient;
 use replicamq_quorum::NodeId;
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use tonic::metadata::MetadataValue;
 use tonic::transport::Channel;
 use tonic::{Code, Request, Response, Status};
@@ -108,6 +108,8 @@ pub(super) struct Shared {
     pub(super) guard: Guard,
     pub(super) steps: Steps,
     pub(super) reloader: Reloader,
+    /// A permit for each backup that may be in progress.
+    pub(super) backups: Arc<Semaphore>,
     trust: PeerTrust,
     monitor: Arc<Monitor>,
     #[cfg(feature = "rocksdb")]
@@ -131,6 +133,7 @@ impl AdminHandle {
             guard: Guard::new(config, authenticator),
             steps: Steps::default(),
             reloader: Reloader::new(config, source),
+            backups: Arc::new(Semaphore::new(super::backup::BACKUPS_MAX)),
             trust: PeerTrust::new(config.admin_tls_ca.clone()),
             monitor: Arc::new(Monitor::new()),
             #[cfg(feature = "rocksdb")]

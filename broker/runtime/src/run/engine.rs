@@ -585,6 +585,6 @@ fn abandons_fetch(effect: &QuorumEffect) -> bool {
 pub(crate) fn now() -> Now {
     Now {
         monotonic_ms: clock::monotonic_ms(),
-        unix_ms: clock::unix_ms(),
+        unix_ms: super::frozen::unix_ms(),
     }
 }

@@ -1,0 +1,95 @@
+//! `replicamq restore`: turns a backup into the data directory of a standalone broker.
+
+use std::fs::File;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, bail};
+use clap::Args;
+use replicamq::host::ALONE;
+use replicamq_config::{self as config, Config, StoreKind};
+use replicamq_core::DISCARDED_ON_RESTORE;
+use replicamq_store::Restore;
+use replicamq_tools::terminal;
+
+use super::create::check_space;
+use super::stored::Backup;
+
+/// Restore a backup into a new data directory.
+///
+/// The directory must be missing or empty, and no broker is needed. The result is a store with a new broker id that belongs
+/// to no cluster. A standalone broker or the brokers of a shared directory can run on it, or one node can found a new
+/// cluster with it. The backup is verified on the way and is not changed.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  replicamq restore /backup/monday --directory /var/lib/replicamq
+  replicamq restore /backup/monday --config /etc/replicamq/node.toml")]
+pub(crate) struct RestoreArgs {
+    /// The directory of the backup
+    #[arg(value_name = "BACKUP")]
+    backup: PathBuf,
+
+    /// Take the data directory and the node id from a broker's configuration file
+    #[arg(long, value_name = "FILE", required_unless_present = "directory")]
+    config: Option<PathBuf>,
+
+    /// The data directory to create; overrides that of --config
+    #[arg(long, value_name = "DIR")]
+    directory: Option<PathBuf>,
+
+    /// The id of the node that will use the directory [default: that of --config, or of the node that made the backup]
+    #[arg(long, value_name = "ID")]
+    node: Option<String>,
+}
+
+pub(crate) fn restore(args: &RestoreArgs) -> anyhow::Result<()> {
+    let config = args.config.as_deref().map(load).transpose()?;
+    let backup = Backup::open(&config::expanded(&args.backup)?)?;
+    let directory = match (&args.directory, &config) {
+        (Some(directory), _) => config::expanded(directory)?,
+        (None, config) => config
+            .as_ref()
+            .expect("clap requires one")
+            .directory
+            .clone(),
+    };
+    let node = args.node.as_ref().or(config.as_ref().map(|it| &it.node));
+    let node = node.unwrap_or(&backup.manifest.node);
+
+    let restore = Restore::begin(&directory, node)?;
+    check_space(&directory, backup.manifest.bytes())?;
+    let staging = restore.staging();
+    for file in &backup.manifest.files {
+        let path = staging.join(&file.name);
+        let to = File::create_new(&path).with_context(|| format!("create {}", path.display()))?;
+        backup.copy(file, to)?;
+    }
+    let contents = backup.contents(&staging)?;
+    restore.finish(ALONE, &DISCARDED_ON_RESTORE)?;
+
+    let heading = format!("Restored {} for node {node}.", directory.display());
+    let mut lines = super::report(heading, &backup.manifest, &contents);
+    lines.push(next_step(config.as_ref()).to_owned());
+    terminal::print(&lines)
+}
+
+fn load(path: &Path) -> anyhow::Result<Config> {
+    let config = config::load_file(path)?;
+    if matches!(config.store, StoreKind::Sql | StoreKind::Memory) {
+        bail!(
+            "a backup cannot be restored into store = \"{}\": use `replicamq export --from-backup` and `replicamq import`",
+            config.store
+        );
+    }
+    Ok(config)
+}
+
+fn next_step(config: Option<&Config>) -> &'static str {
+    match config {
+        Some(config) if config.cluster.is_some() => {
+            "Start this node with a zk_path that no cluster has used, and add the other nodes with `replicamq cluster add`."
+        }
+        Some(_) => "Start the broker with this configuration.",
+        None => "Serve the directory as a standalone broker, or found a new cluster with it.",
+    }
+}
