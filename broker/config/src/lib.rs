@@ -53,6 +53,7 @@ use replicamq_core::{Compatibility, Permissions, Policies};
 
 pub use activemq::{Conversion, XmlOptions};
 pub use address::{Address, AdminUrl, ZkAddress};
+pub use address::{HostName, NodeName, ZkPath};
 pub use admin::{AdminAccess, Roles};
 pub use authentication::{Authentication, CertificateLogin, Ldap};
 pub use clients::ANY_ORIGIN;
@@ -73,6 +74,7 @@ pub use network::{
 };
 pub use policy::reference as policy_reference;
 pub use refusal::Refusal;
+pub use resolve::REPLICAS_MAX;
 pub use settings::{Reloaded, Settings};
 pub use sql::{Database, DatabaseTls, DatabaseTlsMode, Dialect, Sql, SqlUrl, TablePrefix};
 pub use store::StoreKind;
@@ -80,6 +82,7 @@ pub use text::{
     BOM, decode_text, has_utf16_bom, is_utf16, read_text, split_option, text_lines, trim_text,
 };
 pub use text::{TextError, read_java_text, utf8_or_latin1};
+pub use value::Bytes;
 pub use value::{Durability, Interval, LogFormat, Secret, Share, SyncMode, closest};
 pub use variables::OTHERS as OTHER_VARIABLES;
 pub use zookeeper::ZooKeeperKeys;
@@ -363,7 +366,7 @@ impl Loaded {
     /// Takes the node name that the data directory records, unless a name is configured or this is a cluster node.
     pub fn adopt_node(&mut self, recorded: String) {
         if self.config.adopts_node {
-            self.effective.node = Some(address::NodeName(recorded.clone()));
+            self.effective.node = Some(NodeName(recorded.clone()));
             self.config.node = recorded;
         }
     }

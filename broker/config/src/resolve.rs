@@ -28,7 +28,7 @@ use super::secrets::{read_password, read_token};
 use super::value::{Durability, Interval, LogFormat, Secret, SyncMode};
 use super::{ClientPort, Cluster, Config, Intervals, Listen, Loaded, StoreKind, ZK_PATH_DEFAULT};
 
-const REPLICAS_MAX: u32 = 9;
+pub const REPLICAS_MAX: u32 = 9;
 /// The ZooKeeper client tells of every attempt to connect, at several levels; what an
 /// operator should know of the connection, `membership` says once.
 const LOG: &str = "info,zookeeper_client=error";

@@ -21,6 +21,7 @@ use replicamq_tools::{
     bench, check, client, drill, durable, queue, reload, status, terminal, transactions,
 };
 
+use crate::daemon::{self, Readiness};
 use crate::source::{Arguments, Source};
 use crate::systemd::Systemd;
 use crate::{backup, cluster, hash_password, logging, open_files, signals, sql, user};
@@ -46,6 +47,9 @@ For help on a command, add --help: replicamq send --help";
 #[derive(Debug, Subcommand)]
 enum Command {
     Serve(Box<ServeArgs>),
+    Start(Box<daemon::StartArgs>),
+    Stop(daemon::StopArgs),
+    Restart(Box<daemon::RestartArgs>),
     Send(client::SendArgs),
     Receive(client::ReceiveArgs),
     Browse(client::BrowseArgs),
@@ -100,14 +104,14 @@ Configuration file for one node of a three-node cluster:
   security_token_file = \"/etc/replicamq/token\"
 
 Clients list all nodes and find the master: failover:(tcp://broker-1:61616,tcp://broker-2:61616,tcp://broker-3:61616)")]
-struct ServeArgs {
+pub(crate) struct ServeArgs {
     /// TOML configuration file; its keys are the options below, with _ in place of -
     #[arg(long, env = "REPLICAMQ_CONFIG", value_name = "FILE")]
-    config: Option<PathBuf>,
+    pub(crate) config: Option<PathBuf>,
 
     /// Print the effective configuration, with secrets hidden, and exit
     #[arg(long)]
-    check_config: bool,
+    pub(crate) check_config: bool,
 
     #[command(flatten)]
     keys: config::Keys,
@@ -120,7 +124,10 @@ pub(crate) fn dispatch() -> anyhow::Result<ExitCode> {
     let cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     let (_, matches) = matches.subcommand().expect("clap requires one");
     match cli.command {
-        Command::Serve(args) => serve(*args, matches),
+        Command::Serve(args) => serve(*args, matches, None),
+        Command::Start(args) => daemon::start(*args, matches),
+        Command::Stop(args) => on_one_thread(daemon::stop(args)),
+        Command::Restart(args) => daemon::restart(*args, matches),
         Command::Send(args) => on_one_thread(client::send(args)),
         Command::Receive(args) => on_one_thread(client::receive(args)),
         Command::Browse(args) => on_one_thread(client::browse(args)),
@@ -163,7 +170,9 @@ fn without_secrets(mut error: clap::Error) -> clap::Error {
     error
 }
 
-fn on_one_thread(command: impl Future<Output = anyhow::Result<()>>) -> anyhow::Result<ExitCode> {
+pub(crate) fn on_one_thread(
+    command: impl Future<Output = anyhow::Result<()>>,
+) -> anyhow::Result<ExitCode> {
     let runtime = Builder::new_current_thread().enable_all().build();
     let runtime = runtime.context("start the runtime")?;
     let done = runtime.block_on(command);
@@ -172,7 +181,12 @@ fn on_one_thread(command: impl Future<Output = anyhow::Result<()>>) -> anyhow::R
     done.map(|()| ExitCode::SUCCESS)
 }
 
-fn serve(args: ServeArgs, matches: &ArgMatches) -> anyhow::Result<ExitCode> {
+/// A broker in the background reports its progress through `readiness`, and any other to systemd.
+pub(crate) fn serve(
+    args: ServeArgs,
+    matches: &ArgMatches,
+    readiness: Option<fn(&config::Config) -> Readiness>,
+) -> anyhow::Result<ExitCode> {
     let arguments = Arguments {
         keys: args.keys,
         matches: matches.clone(),
@@ -198,24 +212,31 @@ fn serve(args: ServeArgs, matches: &ArgMatches) -> anyhow::Result<ExitCode> {
         tracing::warn!("{warning}");
     }
     open_files::leave_files(&mut loaded);
+    let readiness = readiness.map(|new| Arc::new(new(&loaded.config)));
+    let observer: Arc<dyn host::Observer> = match readiness.clone() {
+        Some(readiness) => readiness,
+        None => Arc::new(Systemd),
+    };
     on_one_thread(async {
         let told_to_stop = signals::until_told_to_stop()?;
         let mut hangups = signals::hangups()?;
-        let broker = host::launch(
-            loaded.config,
-            Arc::new(Systemd),
-            replicamq_http::routes,
-            source,
-        )?;
+        let broker = host::launch(loaded.config, observer, replicamq_http::routes, source)?;
         let reloads = async {
             while hangups.recv().await.is_some() {
                 host::reload(&broker, "SIGHUP").await;
             }
             std::future::pending().await
         };
+        let reports = async {
+            if let Some(readiness) = &readiness {
+                readiness.watch(&broker).await;
+            }
+            std::future::pending().await
+        };
         // A reload that is cancelled has been applied completely or not at all.
         tokio::select! {
             never = reloads => never,
+            never = reports => never,
             failed = broker.stopped() => Ok(failed?),
             () = told_to_stop => Ok(broker.shutdown().await?),
         }

@@ -1,6 +1,7 @@
 //! `replicamq cluster`: what an operator decides about a cluster's nodes.
 #![expect(clippy::doc_markdown, reason = "these comments are what --help prints")]
 
+mod init;
 mod journal;
 mod loss;
 mod transfer;
@@ -30,6 +31,7 @@ const ZK_ADDRESS_DEFAULT: &str = "127.0.0.1:2181";
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
+  replicamq cluster init mq1 mq2 mq3 --zk-address zk1,zk2,zk3
   replicamq cluster nodes --config /etc/replicamq/node.toml
   replicamq cluster nodes --zk-address zk1:2181,zk2:2181 --zk-path /replicamq
   replicamq cluster replace broker-3 broker-4 --config /etc/replicamq/node.toml --dry-run
@@ -42,6 +44,7 @@ pub(crate) struct ClusterArgs {
 
 #[derive(Debug, Subcommand)]
 enum Command {
+    Init(init::InitArgs),
     Nodes(NodesArgs),
     Replace(ReplaceArgs),
     Transfer(transfer::TransferArgs),
@@ -135,6 +138,7 @@ struct ReplaceArgs {
 
 pub(crate) async fn cluster(args: ClusterArgs) -> anyhow::Result<()> {
     match args.command {
+        Command::Init(args) => init::init(&args),
         Command::Nodes(args) => nodes(&args).await,
         Command::Replace(args) => replace(&args).await,
         Command::Transfer(args) => transfer::transfer(&args).await,

@@ -6,6 +6,7 @@
 mod backup;
 mod cli;
 mod cluster;
+mod daemon;
 mod hash_password;
 mod logging;
 mod open_files;
