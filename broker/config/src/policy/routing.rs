@@ -36,7 +36,7 @@ impl Table {
 }
 
 /// Parses the address of exactly one queue or topic.
-pub(crate) fn single_address(text: &str) -> Result<Address<'_>, String> {
+fn single_address(text: &str) -> Result<Address<'_>, String> {
     Address::parse(text, Limits::default().name_bytes_max).map_err(|refusal| refusal.to_string())
 }
 
