@@ -8,6 +8,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     let messages = [
         "replicamq/store/v1/batch.proto",
         "replicamq/store/v1/message.proto",
+        "replicamq/archive/v1/archive.proto",
     ];
     let services = [
         "replicamq/replication/v1/replication.proto",
@@ -20,11 +21,15 @@ fn main() -> Result<(), Box<dyn Error>> {
         .bytes(".")
         .boxed(".replicamq.store.v1.Message.external_body")
         .boxed(".replicamq.store.v1.Message.mqtt")
+        .boxed(".replicamq.archive.v1.Record.kind.entry")
         .build_client(false)
         .build_server(false)
         .compile_fds(protox::compile(messages, ["."])?)?;
     if std::env::var_os("CARGO_FEATURE_GRPC").is_some() {
-        let mut builder = tonic_prost_build::configure().bytes(".");
+        let mut builder = tonic_prost_build::configure()
+            .bytes(".")
+            .extern_path(".replicamq.archive.v1", "crate::archive::v1")
+            .extern_path(".replicamq.store.v1", "crate::store::v1");
         if std::env::var_os("CARGO_FEATURE_JSON").is_some() {
             builder = with_json(builder);
         }

@@ -11,6 +11,13 @@ pub mod store {
     }
 }
 
+/// The records of export files, and the messages of the import and export calls.
+pub mod archive {
+    pub mod v1 {
+        include!(concat!(env!("OUT_DIR"), "/replicamq.archive.v1.rs"));
+    }
+}
+
 /// What nodes say to each other.
 #[cfg(feature = "grpc")]
 pub mod replication {

@@ -55,7 +55,7 @@ const MAY_DEPEND: &[(&str, &[&str], &[&str])] = &[
     (
         "tools",
         &["config", "core", "proto", "protocols", "transport"],
-        &["rand", "rustix", "tokio", "tonic"],
+        &["prost", "rand", "rustix", "tokio", "tonic"],
     ),
     (
         "http",

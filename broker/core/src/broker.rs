@@ -21,6 +21,7 @@ use crate::state::connection::{Clients, Connection, Subscription};
 use crate::state::discard::{DiscardReason, Discards};
 use crate::state::duplicate::Duplicates;
 use crate::state::entry::Memory;
+use crate::state::import::Imports;
 use crate::state::mqtt::Mqtt;
 use crate::state::network::Network;
 use crate::state::outbox::{Outbox, Safe};
@@ -148,6 +149,7 @@ pub struct Broker {
     /// What operators wait for.
     operations: Vec<Operating>,
     requests: Requests,
+    imports: Imports,
     traffic: Traffic,
     sweep: Option<Sweep>,
     /// Others that were begun, and whose turn was last.

@@ -33,11 +33,12 @@
 //! | `M` | session u64 | record of an MQTT session | `mqtt.rs` |
 //! | `P` | session u64, kind u32, id u32 | its will, a subscription, or a packet id of QoS 2 | `mqtt.rs` |
 //! | `R` | topic name | retained message | `mqtt.rs` |
+//! | `p` | import u64 | progress of an import from one source into one target | `import.rs` |
 //! | `I` | nothing | the broker id, as text | `identity.rs` |
 //! | `V` | nothing | u32: the format of all this, if it is not the first | `format.rs` |
 //!
 //! Records, marks, failures, slots, pages and branches are read completely when a mastership begins;
-//! so are `B`, `r`, `U`, `M`, `P`, `R` and the records of remote brokers. Messages (`m`, `t`, `s`, `u`) and chunks never are.
+//! so are `B`, `r`, `U`, `M`, `P`, `R`, `p` and the records of remote brokers. Messages (`m`, `t`, `s`, `u`) and chunks never are.
 
 use bytes::Bytes;
 use thiserror::Error;
@@ -50,6 +51,7 @@ pub(crate) mod durable;
 pub(crate) mod failure;
 pub(crate) mod format;
 pub(crate) mod identity;
+pub(crate) mod import;
 pub(crate) mod mark;
 pub(crate) mod message;
 pub(crate) mod mqtt;
@@ -189,6 +191,7 @@ pub(crate) fn boot_ranges() -> Vec<(Bytes, Bytes)> {
         mqtt::SESSION_KIND,
         mqtt::PART_KIND,
         mqtt::RETAINED_KIND,
+        import::KIND,
     ]
     .map(kind_range)
     .to_vec()

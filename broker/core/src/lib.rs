@@ -95,7 +95,7 @@ pub use selector::{
     Value, message_value,
 };
 #[doc(hidden)]
-pub use state::body::id as body_id;
+pub use state::body::{fingerprint as body_fingerprint, id as body_id};
 #[doc(hidden)]
 pub use state::connection::flow::DiskShortage;
 #[doc(hidden)]

@@ -8,6 +8,7 @@ pub(crate) mod connection;
 pub(crate) mod discard;
 pub(crate) mod duplicate;
 pub(crate) mod entry;
+pub(crate) mod import;
 pub(crate) mod mqtt;
 pub(crate) mod network;
 pub(crate) mod outbox;

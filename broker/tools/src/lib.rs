@@ -3,6 +3,7 @@
 //! This crate links neither the broker nor a store.
 #![doc(hidden)]
 
+pub mod archive;
 pub mod backup;
 pub mod bench;
 pub mod check;

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use replicamq_proto::store::v1::Message;
+use replicamq_proto::archive::v1 as archive;
+use replicamq_proto::store::v1::{BodyType, Message};
 
 use crate::api::address::DestinationKind;
 use crate::api::command::Peer;
@@ -24,7 +25,7 @@ impl std::fmt::Display for Destination {
 }
 
 /// A request to [`Broker::request`](crate::Broker::request). A change is answered after its commit.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq)]
 pub enum Request {
     /// Reads a page of a queue, which is given by name or address. The answer is [`Response::Messages`].
     Browse {
@@ -61,6 +62,20 @@ pub enum Request {
     DeleteMqttSession(String),
     /// Deletes the retained message of the topic with this name.
     DeleteRetained(String),
+    /// The answer is [`Response::Imported`].
+    Import(Box<archive::ImportRequest>),
+    /// The count is 1, or 0 if the preceding parts of the upload are missing.
+    ImportBody(archive::ImportBodyRequest),
+    /// The answer is [`Response::Exported`].
+    Export(Box<archive::ExportRequest>),
+}
+
+/// The largest body that can be imported, which is twice the largest that a client can send.
+pub const IMPORT_BODY_BYTES_MAX: u64 = 1 << 30;
+
+/// Whether a message's body may be stored in chunks.
+pub fn is_chunkable(message: &Message) -> bool {
+    message.body_type() != BodyType::Unspecified && !message.encoded_body
 }
 
 /// The result of a [`Request`].
@@ -72,6 +87,8 @@ pub enum Response {
     /// Milliseconds since the Unix epoch; 0 if there is no message.
     Oldest(u64),
     Scheduled(JobPage),
+    Imported(archive::ImportResponse),
+    Exported(archive::ExportResponse),
     /// The number of objects that a change affected.
     Count(u64),
 }

@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use replicamq_proto::store::v1::{BodyType, Message};
+use replicamq_proto::store::v1::Message;
 
+use crate::api::admin::is_chunkable;
 use crate::api::command::{BodyStep, Command};
 use crate::api::effect::{Effect, LoadRequest};
 use crate::api::ids::ConnectionId;
@@ -128,7 +129,7 @@ impl Broker {
         Ok(())
     }
 
-    fn begin_body(&mut self, encoding: Encoding) -> Survey {
+    pub(super) fn begin_body(&mut self, encoding: Encoding) -> Survey {
         self.note_format(format::RELEASE_0_2);
         self.transfers.last_id += 1;
         let id = self.transfers.last_id;
@@ -136,7 +137,7 @@ impl Broker {
         Survey::new(self.outbox.encoder.bodies.create(id), encoding)
     }
 
-    fn put_chunk(&mut self, survey: &mut Survey, chunk: &[u8], is_last: bool) {
+    pub(super) fn put_chunk(&mut self, survey: &mut Survey, chunk: &[u8], is_last: bool) {
         let (id, batch) = (body::id(&survey.body), self.outbox.number());
         let index = survey.body.length / CHUNK_BYTES as u64;
         survey.add(chunk, is_last);
@@ -148,7 +149,7 @@ impl Broker {
         self.outbox.urge();
     }
 
-    fn finish_body(&mut self, mut survey: Survey, message: &mut Message) {
+    pub(super) fn finish_body(&mut self, mut survey: Survey, message: &mut Message) {
         let mut rest = std::mem::take(&mut message.body);
         while rest.len() > CHUNK_BYTES {
             self.put_chunk(&mut survey, &rest.split_to(CHUNK_BYTES), false);
@@ -167,8 +168,7 @@ impl Broker {
     /// Moves a body from memory to the store, if that is possible and worthwhile.
     pub(super) fn detach_body(&mut self, message: &mut Message) {
         if message.body.len() >= DETACHED_BYTES_MIN
-            && message.body_type() != BodyType::Unspecified
-            && !message.encoded_body
+            && is_chunkable(message)
             && self.may_write(format::RELEASE_0_2)
         {
             let survey = self.begin_body(MessageView::new(message).chunk_encoding());

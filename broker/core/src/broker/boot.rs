@@ -27,8 +27,8 @@ use crate::broker::{Broker, Numbers, Places};
 use crate::compatibility::Compatibility;
 use crate::keyspace::message::Log;
 use crate::keyspace::{
-    Damage, body, branch, collection, duplicate, durable, failure, format, identity, mark, mqtt,
-    network, queue, schedule, staged, topic,
+    Damage, body, branch, collection, duplicate, durable, failure, format, identity, import, mark,
+    mqtt, network, queue, schedule, staged, topic,
 };
 use crate::limits::Limits;
 use crate::policy::Policy;
@@ -40,6 +40,7 @@ use crate::state::connection::flow::Flow;
 use crate::state::discard::Discards;
 use crate::state::duplicate::Duplicates;
 use crate::state::entry::Memory;
+use crate::state::import::Imports;
 use crate::state::mqtt::Mqtt;
 use crate::state::network::Network;
 use crate::state::outbox::Outbox;
@@ -153,6 +154,7 @@ struct Records {
     staged: BTreeMap<u64, staged::Record>,
     network: StoredNetwork,
     mqtt: StoredMqtt,
+    imports: Imports,
 }
 
 /// By their feeds and sequences.
@@ -204,6 +206,7 @@ impl Records {
             Some(mqtt::SESSION_KIND | mqtt::PART_KIND | mqtt::RETAINED_KIND) => {
                 self.mqtt.add(key, &value)?;
             }
+            Some(import::KIND) => self.imports.restore(import::parse(key, value)?),
             _ => return Err(Damage::Key),
         }
         Ok(())
@@ -279,6 +282,7 @@ impl Broker {
             listened: Vec::new(),
             operations: Vec::new(),
             requests: Requests::default(),
+            imports: std::mem::take(&mut records.imports),
             traffic: Traffic::default(),
             sweep: None,
             sweeps: BTreeMap::new(),

@@ -184,7 +184,7 @@ pub fn id(body: &ExternalBody) -> u64 {
 }
 
 /// The length and checksum of a message's body, which are the same whether or not it is external.
-pub(crate) fn fingerprint(message: &Message) -> (u64, u64) {
+pub fn fingerprint(message: &Message) -> (u64, u64) {
     if let Some(external) = &message.external_body {
         return (external.length, external.checksum);
     }

@@ -39,6 +39,8 @@ pub(crate) struct Publication {
     pub(crate) batch: u64,
     /// All but durable subscriptions had it before its commit.
     pub(crate) is_heard: bool,
+    /// It is for one durable subscription. The others have it marked as finished.
+    pub(crate) is_imported: bool,
 }
 
 /// See the head of this file.

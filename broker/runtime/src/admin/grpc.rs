@@ -5,6 +5,7 @@ mod login;
 use axum::{Router, middleware};
 use replicamq_proto::admin::v1 as wire;
 use replicamq_proto::admin::v1::admin_server::{Admin, AdminServer};
+use replicamq_proto::archive::v1 as archive;
 use tonic::service::Routes;
 use tonic::{Request, Response, Status};
 
@@ -12,8 +13,8 @@ pub(super) use self::login::{CALLER, TOKEN};
 use super::calls::master_calls;
 use super::{AdminError, AdminHandle};
 
-/// The largest request, which is a message to send.
-const REQUEST_BYTES_MAX: usize = 32 << 20;
+/// The largest request, which is a message to send or import.
+const REQUEST_BYTES_MAX: usize = 33 << 20;
 
 type Answer<T> = Result<Response<T>, Status>;
 
@@ -42,9 +43,19 @@ macro_rules! service {
         }
     };
     (@plain $($name:ident $request:ident $response:ident)+) => {
+        service! {
+            @typed $($name wire::$request, wire::$response;)+
+            import archive::ImportRequest, archive::ImportResponse;
+            import_body archive::ImportBodyRequest, archive::ImportBodyResponse;
+            list_targets archive::ListTargetsRequest, archive::ListTargetsResponse;
+            export archive::ExportRequest, archive::ExportResponse;
+            export_body archive::ExportBodyRequest, archive::ExportBodyResponse;
+        }
+    };
+    (@typed $($name:ident $request:ty, $response:ty;)+) => {
         #[tonic::async_trait]
         impl Admin for Service {
-            $(async fn $name(&self, request: Request<wire::$request>) -> Answer<wire::$response> {
+            $(async fn $name(&self, request: Request<$request>) -> Answer<$response> {
                 let (admin, request) = open(request);
                 Ok(Response::new(admin.$name(request).await?))
             })+

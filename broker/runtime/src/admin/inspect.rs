@@ -3,6 +3,7 @@
 //! The node's thread only copies bounded pages. Filtering, sorting, decoding and formatting happen here, on the
 //! caller's thread.
 
+mod archive;
 mod browse;
 mod causes;
 mod clients;

@@ -1,6 +1,8 @@
 //! Tracks administrative requests while they wait for a commit or for the store.
 
 mod change;
+mod export;
+mod import;
 mod read;
 
 use std::collections::BTreeMap;
@@ -85,6 +87,11 @@ impl Broker {
                 self.release_peer(token, &broker, effects)?;
                 return Ok(Step::Errand);
             }
+            Request::Export(request) => return self.export(*request),
+            Request::Import(request) => {
+                return Ok(Step::Answer(Response::Imported(self.import(*request)?)));
+            }
+            Request::ImportBody(part) => self.import_body(&part)?.into(),
             Request::Create(destination) => self.create_destination(&destination)?,
             Request::Delete(destination) => self.delete_destination(&destination)?,
             Request::Close(connection) => self.close_connection(connection, effects)?,

@@ -377,7 +377,7 @@ impl Broker {
         }
     }
 
-    fn why_full(&self, place: Place) -> Refusal {
+    pub(in crate::broker) fn why_full(&self, place: Place) -> Refusal {
         let mut bounds = self.bounds(place).into_iter();
         let reached = bounds.rfind(Bound::is_reached);
         let Bound(_, limit, unit, key) = reached.unwrap_or(NONE);

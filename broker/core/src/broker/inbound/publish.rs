@@ -162,7 +162,9 @@ impl Broker {
         }
         let feed = &mut self.feeds[key];
         let expires_ms = message.expires_ms;
-        let entry = Entry::new(sequence, message, encoded_bytes, Held::Stored);
+        let mut entry = Entry::new(sequence, message, encoded_bytes, Held::Stored);
+        // An imported message may have been delivered at its source.
+        (entry.deliveries, entry.failures) = feed.failed.counts(sequence);
         if !feed.views.is_empty() && feed.views.offer(&entry, &self.limits, &mut self.memory) {
             feed.reached = sequence;
         }
@@ -249,6 +251,7 @@ impl Broker {
             is_stored,
             batch: if is_awaited { self.outbox.number() } else { 0 },
             is_heard: false,
+            is_imported: false,
         };
         // Nothing overtakes a message that waits for its commit.
         let last = topic.uncommitted.back();
@@ -306,7 +309,7 @@ impl Broker {
         })
     }
 
-    fn store(&mut self, publication: &Publication) {
+    pub(in crate::broker) fn store(&mut self, publication: &Publication) {
         let Publication {
             topic: key,
             sequence,

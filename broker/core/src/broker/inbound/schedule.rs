@@ -52,6 +52,19 @@ impl Broker {
         if schedule.format() == format::RELEASE_0_2 {
             self.require_format(format::RELEASE_0_2, "this cron expression")?;
         }
+        let due = self.check_plan(&schedule, schedule.begin(self.now_ms), encoded_bytes)?;
+        let waits = due.at_ms > self.now_ms || schedule.is_repeated();
+        Ok(waits.then(|| Box::new(Plan { schedule, due })))
+    }
+
+    /// Checks a schedule and its next delivery against the limits on one job.
+    pub(in crate::broker) fn check_plan(
+        &self,
+        schedule: &Schedule,
+        due: Option<Due>,
+        encoded_bytes: usize,
+    ) -> Result<Due, Refusal> {
+        let limits = &self.limits;
         if schedule.is_repeated() && encoded_bytes > limits.scheduled_repeated_bytes_max {
             return Err(Refusal::LimitReached {
                 what: "the size of a message that is delivered repeatedly",
@@ -60,17 +73,12 @@ impl Broker {
             });
         }
         let end_ms = self.now_ms.saturating_add(limits.scheduled_ahead_ms_max);
-        let due = schedule.begin(self.now_ms);
         let due = due.filter(|due| due.at_ms <= end_ms && schedule.period_ms <= end_ms);
-        let Some(due) = due else {
-            return Err(Refusal::LimitReached {
-                what: "the time until a scheduled delivery, in milliseconds,",
-                limit: limits.scheduled_ahead_ms_max,
-                cure: "send it later",
-            });
-        };
-        let waits = due.at_ms > self.now_ms || schedule.is_repeated();
-        Ok(waits.then(|| Box::new(Plan { schedule, due })))
+        due.ok_or(Refusal::LimitReached {
+            what: "the time until a scheduled delivery, in milliseconds,",
+            limit: limits.scheduled_ahead_ms_max,
+            cure: "send it later",
+        })
     }
 
     /// Whether it is put aside, and needs no room at its destination yet.
@@ -88,6 +96,15 @@ impl Broker {
                 bytes + (prepared.encoded_bytes + external_bytes(&prepared.message)) as u64,
             )
         });
+        self.check_schedule_capacity(messages, bytes)
+    }
+
+    /// Checks more jobs against the limits on all scheduled messages.
+    pub(in crate::broker) fn check_schedule_capacity(
+        &self,
+        messages: u64,
+        bytes: u64,
+    ) -> Result<(), Refusal> {
         let (totals, limits) = (&self.agenda.totals, &self.limits);
         let (what, limit) = if messages == 0 {
             return Ok(());
@@ -374,7 +391,9 @@ pub(in crate::broker) fn schedule_of(record: &Record) -> Result<Schedule, CronEr
 
 /// Waiting messages, with the length of their records. What does not parse is damage that the
 /// store's checksums did not catch: to go on would be to lose it in silence.
-fn read(pairs: Vec<(Bytes, Bytes)>) -> impl Iterator<Item = (Place, u64, Record)> {
+pub(in crate::broker) fn read(
+    pairs: Vec<(Bytes, Bytes)>,
+) -> impl Iterator<Item = (Place, u64, Record)> {
     pairs.into_iter().map(|(key, value)| {
         let bytes = value.len();
         match (Place::parse(&key), schedule::parse_value(value)) {

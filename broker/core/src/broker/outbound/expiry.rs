@@ -23,6 +23,7 @@ impl Broker {
         self.end_gathering(effects);
         self.note_listened();
         self.release_on(effects);
+        self.imports.expire_uploads(now_ms);
         self.collect_bodies();
         self.mqtt_tick(effects);
         self.evict_destinations();

@@ -48,6 +48,9 @@ impl Broker {
         publication: &Publication,
         effects: &mut Vec<Effect>,
     ) {
+        if publication.is_imported {
+            return;
+        }
         self.keep_for_late(key, publication);
         for index in 0..self.topics[key].subscribers.len() {
             let subscription = self.topics[key].subscribers[index];
@@ -127,7 +130,8 @@ impl Broker {
         feed.next = sequence + 1;
         feed.backlog.visible = feed.next;
         if let Owner::Durable(durable) = &feed.owner
-            && !durable.wants(&publication.message)
+            && (publication.is_imported && durable.marks.contains(sequence)
+                || !durable.wants(&publication.message))
         {
             // It is done with this one.
             if publication.is_stored {

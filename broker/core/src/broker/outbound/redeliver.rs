@@ -116,7 +116,13 @@ impl Broker {
         }
     }
 
-    fn put_counts(&mut self, key: Key<Feed>, sequence: u64, counts: Counts, due_ms: u64) {
+    pub(in crate::broker) fn put_counts(
+        &mut self,
+        key: Key<Feed>,
+        sequence: u64,
+        counts: Counts,
+        due_ms: u64,
+    ) {
         let (deliveries, failures) = counts;
         let record = failure::Record {
             deliveries,

@@ -76,6 +76,17 @@ impl Broker {
             // A new one may still be waiting for its commit.
             return Ok((key, self.outbox.everything()));
         }
+        let key = self.make_collection(addresses, (name, known), terms)?;
+        Ok((key, self.outbox.this_batch()))
+    }
+
+    /// Creates a subscription under a client id and name, in place of the one that is `known` there.
+    pub(in crate::broker) fn make_collection(
+        &mut self,
+        addresses: &[Address<'_>],
+        (name, known): ((String, String), Option<DurableKey>),
+        terms: Terms<'_>,
+    ) -> Result<Key<Collection>, Refusal> {
         let named = self.named(addresses)?;
         // One for each part, and one for its consumer.
         self.check_joins(2 * named.topics.len())?;
@@ -83,7 +94,7 @@ impl Broker {
         let record = Record {
             client_id: name.0,
             name: name.1,
-            topics,
+            topics: written(addresses),
             selector: terms.selector_text(),
             activemq_selector: terms.has_activemq_selector(),
             no_local: terms.no_local,
@@ -103,7 +114,7 @@ impl Broker {
             self.collect(key, topic);
         }
         self.put_collection(key);
-        Ok((key, self.outbox.this_batch()))
+        Ok(key)
     }
 
     /// It has no parts yet.

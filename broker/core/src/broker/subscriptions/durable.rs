@@ -357,7 +357,7 @@ impl Broker {
         Ok(Safe::Later)
     }
 
-    fn durable_terms(&self, key: DurableKey) -> Option<DurableTerms> {
+    pub(in crate::broker) fn durable_terms(&self, key: DurableKey) -> Option<DurableTerms> {
         let (destination, selector, no_local, is_shared) = match key {
             DurableKey::ToSeveral(key) => {
                 let record = &self.collections[key].record;

@@ -12,6 +12,7 @@ use crate::broker::Broker;
 use crate::broker::admin::advisory::Change;
 use crate::broker::destinations::temporary;
 use crate::broker::subscriptions::durable::Terms;
+use crate::compatibility::Compatibility;
 use crate::keyspace::format;
 use crate::message::priority::LEVELS;
 use crate::policy::pending_max::PendingMax;
@@ -115,6 +116,16 @@ impl Broker {
         subscribe: &Subscribe,
     ) -> Result<Option<Arc<Selector>>, Refusal> {
         let text = subscribe.selector.as_deref().unwrap_or_default();
+        self.selector_in(text, subscribe.durable.is_some(), self.limits.compatibility)
+    }
+
+    /// Parses a selector in a dialect, and checks it against the limits.
+    pub(in crate::broker) fn selector_in(
+        &mut self,
+        text: &str,
+        is_durable: bool,
+        dialect: Compatibility,
+    ) -> Result<Option<Arc<Selector>>, Refusal> {
         if text.len() > self.limits.selector_bytes_max {
             return Err(Refusal::LimitReached {
                 what: "the length of a selector, in bytes,",
@@ -122,14 +133,14 @@ impl Broker {
                 cure: "shorten it, or raise selector_bytes_max",
             });
         }
-        if subscribe.durable.is_some() && text.len() > SELECTOR_BYTES_FORMAT_5 {
+        if is_durable && text.len() > SELECTOR_BYTES_FORMAT_5 {
             self.require_format(
                 format::RELEASE_0_2,
                 "a durable subscription with a selector of this length",
             )?;
             self.note_format(format::RELEASE_0_2);
         }
-        let parsed = Selector::parse_in(text, StringNumbers::Keep, self.limits.compatibility);
+        let parsed = Selector::parse_in(text, StringNumbers::Keep, dialect);
         let parsed = parsed.map_err(Refusal::InvalidSelector)?;
         let selector = parsed.map(Arc::new);
         let bytes = Selector::bytes(selector.as_ref());

@@ -103,7 +103,16 @@ async fn caller(admin: &AdminHandle, parts: &Parts, peer: &PeerInfo) -> Result<C
     // Release 0.1.0 let anybody administer a broker without a token, but not read or send messages.
     let is_messaging = matches!(
         parts.uri.path().rsplit('/').next(),
-        Some("Backup" | "Browse" | "Send")
+        Some(
+            "Browse"
+                | "Send"
+                | "Backup"
+                | "Import"
+                | "ImportBody"
+                | "ListTargets"
+                | "Export"
+                | "ExportBody"
+        )
     );
     let has_default_login = source.is_local && !guard.authenticator.has_users();
     if guard.is_open() && (!is_messaging || has_default_login) {

@@ -72,6 +72,7 @@ impl Broker {
                 is_stored: false,
                 batch: 0,
                 is_heard: false,
+                is_imported: false,
             };
             record.next_sequence += 1;
             self.offer_copy(key, &publication);

@@ -3,8 +3,10 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use replicamq_proto::archive::v1::Cursor;
 
 use super::Step;
+use super::export::exported_jobs;
 use crate::api::admin::{Destination, Failure, MessagePage, QueuedMessage, Response, arrival_ms};
 use crate::api::effect::LoadRequest;
 use crate::api::refusal::Refusal;
@@ -31,6 +33,8 @@ pub(super) enum Read {
     /// With the stamp under which the result may be cached.
     Oldest(Target, Log, Option<u64>),
     Jobs,
+    Export(Key<Feed>, Cursor),
+    ExportJobs,
 }
 
 /// The part of a queue that a page covers at most.
@@ -43,7 +47,12 @@ pub(super) struct Window {
 }
 
 impl Broker {
-    fn load(&mut self, (from, to): (Bytes, Bytes), pairs_max: usize, read: Read) -> Step {
+    pub(super) fn load(
+        &mut self,
+        (from, to): (Bytes, Bytes),
+        pairs_max: usize,
+        read: Read,
+    ) -> Step {
         self.last_load += 1;
         let load = LoadRequest {
             token: self.last_load,
@@ -144,6 +153,10 @@ impl Broker {
                 let stored = stored.map(|(sequence, _, one)| (*sequence, arrival_ms(one)));
                 Response::Oldest(self.note_oldest(target, stored, stamp))
             }
+            Read::Export(key, from) => {
+                Response::Exported(self.exported_messages(load, (key, from), page))
+            }
+            Read::ExportJobs => Response::Exported(exported_jobs(page)),
             Read::Jobs => Response::Scheduled(job_page(page, self.agenda.totals.messages)),
         }
     }

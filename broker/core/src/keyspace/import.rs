@@ -1,0 +1,52 @@
+//! The progress of an import from one source into one target. Format 6.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use prost::Message as _;
+
+use super::{Damage, NUMBER_MAX, parse_wide, wide_key};
+
+pub(crate) const KIND: u8 = b'p';
+
+/// Written with every batch that imports messages or releases keys.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub(crate) struct Record {
+    #[prost(string, tag = "1")]
+    pub(crate) source: String,
+    /// A `TargetKind`.
+    #[prost(int32, tag = "2")]
+    pub(crate) kind: i32,
+    #[prost(string, tag = "3")]
+    pub(crate) client_id: String,
+    #[prost(string, tag = "4")]
+    pub(crate) name: String,
+    /// The source's entries below this position have been imported.
+    #[prost(uint64, tag = "5")]
+    pub(crate) position: u64,
+    #[prost(uint64, tag = "6")]
+    pub(crate) total: u64,
+    /// Imported messages that the source may still have.
+    #[prost(string, repeated, tag = "7")]
+    pub(crate) keys: Vec<String>,
+    #[prost(uint64, tag = "8")]
+    pub(crate) changed_ms: u64,
+}
+
+impl Record {
+    pub(crate) fn key_set(&self) -> BTreeSet<String> {
+        self.keys.iter().cloned().collect()
+    }
+}
+
+pub(crate) fn key(number: u64) -> [u8; 9] {
+    wide_key(KIND, number)
+}
+
+pub(crate) fn parse(key: &[u8], value: Bytes) -> Result<(u64, Record), Damage> {
+    let record = Record::decode(value).map_err(|_| Damage::Value)?;
+    if record.position.max(record.total) > NUMBER_MAX {
+        return Err(Damage::Value);
+    }
+    Ok((parse_wide(KIND, key)?, record))
+}

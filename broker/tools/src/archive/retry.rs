@@ -1,0 +1,50 @@
+//! Repeats idempotent admin calls while a cluster changes its master.
+
+use std::time::Duration;
+
+use replicamq_transport::clock;
+use tonic::{Request, Response, Status};
+
+use crate::inspect::Client;
+use crate::status::{Access, AskError, call};
+
+/// How long one call is repeated.
+const PATIENCE: Duration = Duration::from_secs(60);
+const PAUSE: Duration = Duration::from_millis(200);
+
+#[derive(Debug)]
+pub(super) struct RetryingClient {
+    access: Access,
+    /// Until the node has answered, an unreachable address is more likely a mistake than a restart.
+    has_answered: bool,
+}
+
+impl RetryingClient {
+    pub(super) fn new(access: Access) -> Self {
+        Self {
+            access,
+            has_answered: false,
+        }
+    }
+
+    pub(super) async fn call<Q: Clone, A>(
+        &mut self,
+        request: &Q,
+        method: impl AsyncFn(&mut Client, Request<Q>) -> Result<Response<A>, Status>,
+    ) -> Result<A, AskError> {
+        let started = clock::now();
+        loop {
+            let answer = call(&self.access, request.clone(), &method).await;
+            let is_transient = match &answer {
+                Err(AskError::Unreachable { .. }) => self.has_answered,
+                Err(AskError::Failed { .. }) => true,
+                _ => false,
+            };
+            if !is_transient || started.elapsed() >= PATIENCE {
+                self.has_answered |= answer.is_ok();
+                return answer;
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+}
