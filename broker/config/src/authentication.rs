@@ -3,7 +3,10 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::Secret;
+use crate::{Jasypt, ListedUser, Secret};
+
+/// The default name and group of clients without credentials.
+pub(crate) const ANONYMOUS: &str = "anonymous";
 
 /// The default of `login_failures_max`.
 pub(crate) const LOGIN_FAILURES_MAX: u32 = 10;
@@ -11,18 +14,46 @@ pub(crate) const LOGIN_FAILURES_MAX: u32 = 10;
 /// How clients and operators are authenticated.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Authentication {
+    /// Clients must log in even if there is no source of users.
+    pub is_forced: bool,
+    /// The `[[user]]` tables, with distinct names.
+    pub users: Vec<ListedUser>,
     /// `NAME:HASH:GROUPS` lines.
     pub users_file: Option<PathBuf>,
     /// ActiveMQ's `user=password` lines.
     pub users_properties: Option<PathBuf>,
     /// ActiveMQ's `group=user,user` lines. They apply to the users of every source.
     pub groups_properties: Option<PathBuf>,
+    /// Decrypts the `ENC(…)` passwords of properties files.
+    pub jasypt: Option<Jasypt>,
     pub certificates: Option<CertificateLogin>,
+    /// `group=user,user` lines that replace all other groups in a certificate login.
+    pub certificate_groups: Option<PathBuf>,
+    /// A client whose certificate identifies no user may log in by other means.
+    pub certificate_fallback: bool,
     pub ldap: Option<Ldap>,
     /// Admits clients that send neither a name nor a password.
     pub anonymous: bool,
+    pub anonymous_user: String,
+    pub anonymous_group: String,
+    pub console: ConsoleUsers,
     /// Failed logins per minute for one user from one address; 0 means no limit.
     pub failures_max: u32,
+}
+
+/// The files of users who may log in only on the admin port. They do not turn client authentication on.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ConsoleUsers {
+    /// Jetty's `user: password, role, role` lines.
+    pub realm: Option<PathBuf>,
+    pub users_properties: Option<PathBuf>,
+    pub groups_properties: Option<PathBuf>,
+}
+
+impl ConsoleUsers {
+    pub fn is_empty(&self) -> bool {
+        self.realm.is_none() && self.users_properties.is_none()
+    }
 }
 
 /// How a client certificate's subject becomes a user name.
@@ -45,12 +76,15 @@ pub struct Ldap {
     /// The DN and password for searches; `None` searches anonymously.
     pub bind: Option<(String, Secret)>,
     pub user_base: String,
+    /// `false` searches one level only.
+    pub user_subtree: bool,
     /// Contains `{0}`, the user name.
     pub user_filter: String,
     /// An attribute of the user's entry that lists groups.
     pub user_group_attribute: Option<String>,
     /// `None`: groups are not searched.
     pub group_base: Option<String>,
+    pub group_subtree: bool,
     /// Contains `{0}`, the user's DN, or `{1}`, the user name.
     pub group_filter: String,
     /// Contains `{0}`, a group's DN.
@@ -63,7 +97,9 @@ pub struct Ldap {
 impl Authentication {
     /// Whether any source of users is configured. Without one, every client may connect.
     pub fn is_required(&self) -> bool {
-        self.users_file.is_some()
+        self.is_forced
+            || !self.users.is_empty()
+            || self.users_file.is_some()
             || self.users_properties.is_some()
             || self.certificates.is_some()
             || self.ldap.is_some()
@@ -73,12 +109,20 @@ impl Authentication {
 impl Default for Authentication {
     fn default() -> Self {
         Self {
+            is_forced: false,
+            users: Vec::new(),
             users_file: None,
             users_properties: None,
             groups_properties: None,
+            jasypt: None,
             certificates: None,
+            certificate_groups: None,
+            certificate_fallback: true,
             ldap: None,
             anonymous: false,
+            anonymous_user: ANONYMOUS.to_owned(),
+            anonymous_group: ANONYMOUS.to_owned(),
+            console: ConsoleUsers::default(),
             failures_max: LOGIN_FAILURES_MAX,
         }
     }

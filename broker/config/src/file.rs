@@ -14,6 +14,7 @@ use super::permission::{self, PERMISSION};
 use super::policy::{ACTIVEMQ_NAMES, POLICY, SETTINGS};
 use super::refusal::Refusal;
 use super::text::{BOM, read_text};
+use super::user_table::{self, USER};
 use super::value::{SECRET_EMPTY, closest};
 
 /// No configuration is longer; a wrong path may be a huge file.
@@ -65,6 +66,12 @@ pub(super) fn parse(text: &str, path: &Path, origins: &mut Origins) -> Result<Ke
         if name == PERMISSION {
             let note = |at| origins.note_permission(at);
             check_tables(PERMISSION, permission::SETTINGS, value, place, note)?;
+            continue;
+        }
+        // Text in its place is more likely the misplaced setting of a [[network]].
+        if name == USER && !value.get_ref().is_str() {
+            let note = |at| origins.note_user(at);
+            check_tables(USER, user_table::SETTINGS, value, place, note)?;
             continue;
         }
         if name == NETWORK {

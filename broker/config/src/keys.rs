@@ -40,6 +40,10 @@ macro_rules! keys {
             #[arg(skip)]
             #[serde(default, skip_serializing)]
             pub permission: Vec<super::permission::Table>,
+            /// Users. Only a file has them.
+            #[arg(skip)]
+            #[serde(default, skip_serializing)]
+            pub user: Vec<super::user_table::Table>,
             /// Network connectors. Only a file has them.
             #[arg(skip)]
             #[serde(default, skip_serializing)]
@@ -56,6 +60,7 @@ macro_rules! keys {
                     $( $( $name: self.$name.or(other.$name), )+ )+
                     policy: [self.policy, other.policy].concat(),
                     permission: [self.permission, other.permission].concat(),
+                    user: [self.user, other.user].concat(),
                     network: [self.network, other.network].concat(),
                 }
             }
@@ -119,20 +124,52 @@ keys! {
         tls_client_ca: PathBuf, "REPLICAMQ_TLS_CLIENT_CA", "FILE";
         /// Whether TLS clients must present a certificate: none (not requested), want (optional) or need (required) [default: need with tls_client_ca, otherwise none]
         tls_client_auth: ClientAuth, "REPLICAMQ_TLS_CLIENT_AUTH", "HOW";
+        /// JKS or PKCS #12 key store, as an alternative to tls_certificate and tls_key; network connectors also present its certificate
+        tls_keystore: PathBuf, "REPLICAMQ_TLS_KEYSTORE", "FILE";
+        /// Password of tls_keystore
+        tls_keystore_password: Secret, "REPLICAMQ_TLS_KEYSTORE_PASSWORD", "SECRET";
+        /// File containing the password of tls_keystore, as an alternative to tls_keystore_password
+        tls_keystore_password_file: PathBuf, "REPLICAMQ_TLS_KEYSTORE_PASSWORD_FILE", "FILE";
+        /// Entry of tls_keystore to use [default: the first private key in alphabetical order]
+        tls_key_alias: String, "REPLICAMQ_TLS_KEY_ALIAS", "NAME";
+        /// Password of the private key in a JKS key store [default: the password of the store]
+        tls_key_password: Secret, "REPLICAMQ_TLS_KEY_PASSWORD", "SECRET";
+        /// File containing the password of the private key, as an alternative to tls_key_password
+        tls_key_password_file: PathBuf, "REPLICAMQ_TLS_KEY_PASSWORD_FILE", "FILE";
+        /// JKS or PKCS #12 trust store that verifies the brokers that network connectors dial, and client certificates if tls_client_auth is want or need
+        tls_truststore: PathBuf, "REPLICAMQ_TLS_TRUSTSTORE", "FILE";
+        /// Password of tls_truststore; a JKS store can be read without it
+        tls_truststore_password: Secret, "REPLICAMQ_TLS_TRUSTSTORE_PASSWORD", "SECRET";
+        /// File containing the password of tls_truststore, as an alternative to tls_truststore_password
+        tls_truststore_password_file: PathBuf, "REPLICAMQ_TLS_TRUSTSTORE_PASSWORD_FILE", "FILE";
     }
     "Authentication" {
         /// File of users allowed to connect, one line each as printed by `replicamq hash-password`; changes take effect without a restart; without any source of users, clients are not authenticated
         users_file: PathBuf, "REPLICAMQ_USERS_FILE", "FILE";
         /// Whether clients without a user name and password may connect when authentication is on: true or false [default: false]
         anonymous_access: bool, "REPLICAMQ_ANONYMOUS_ACCESS", "BOOL";
+        /// User name of the clients that anonymous_access admits [default: anonymous]
+        anonymous_user: String, "REPLICAMQ_ANONYMOUS_USER", "NAME";
+        /// Group of the clients that anonymous_access admits [default: anonymous]
+        anonymous_group: String, "REPLICAMQ_ANONYMOUS_GROUP", "GROUP";
+        /// Whether clients must log in; true without a source of users admits nobody, except through anonymous_access: true or false [default: true with a source of users]
+        client_login: bool, "REPLICAMQ_CLIENT_LOGIN", "BOOL";
         /// ActiveMQ's users.properties, with user=password lines
         users_properties: PathBuf, "REPLICAMQ_USERS_PROPERTIES", "FILE";
         /// ActiveMQ's groups.properties, with group=user,user lines; it adds groups to the users of every source
         groups_properties: PathBuf, "REPLICAMQ_GROUPS_PROPERTIES", "FILE";
+        /// Algorithm that decrypts ENC(…) passwords in users_properties and admin_users_properties, such as PBEWithMD5AndDES; if unset, they are rejected
+        jasypt_algorithm: String, "REPLICAMQ_JASYPT_ALGORITHM", "NAME";
+        /// File containing the password for jasypt_algorithm [default: the environment variable ACTIVEMQ_ENCRYPTION_PASSWORD]
+        jasypt_password_file: PathBuf, "REPLICAMQ_JASYPT_PASSWORD_FILE", "FILE";
         /// Whether a client certificate logs its holder in, under the subject's CN unless certificate_users is set: true or false [default: true with certificate_users, otherwise false]
         certificate_login: bool, "REPLICAMQ_CERTIFICATE_LOGIN", "BOOL";
         /// File of user=DN lines that maps the subjects of client certificates to users, as for ActiveMQ's TextFileCertificateLoginModule
         certificate_users: PathBuf, "REPLICAMQ_CERTIFICATE_USERS", "FILE";
+        /// File of group=user,user lines for users who log in with a certificate; they then get no groups from other sources
+        certificate_groups: PathBuf, "REPLICAMQ_CERTIFICATE_GROUPS", "FILE";
+        /// Whether a client whose certificate identifies no user may log in with a password or anonymously: true or false [default: true]
+        certificate_fallback: bool, "REPLICAMQ_CERTIFICATE_FALLBACK", "BOOL";
         /// Number of different wrong passwords per minute for one user from one address, after which further logins are refused; 0 means no limit [default: 10]
         login_failures_max: u32, "REPLICAMQ_LOGIN_FAILURES_MAX", "COUNT";
         /// LDAP servers that verify passwords, comma-separated, as ldaps://HOST:PORT or ldap://HOST:PORT
@@ -143,16 +180,22 @@ keys! {
         ldap_ca: PathBuf, "REPLICAMQ_LDAP_CA", "FILE";
         /// Account that searches for users and groups; if unset, searches are anonymous
         ldap_bind_dn: String, "REPLICAMQ_LDAP_BIND_DN", "DN";
-        /// File containing the password of ldap_bind_dn
+        /// Password of ldap_bind_dn
+        ldap_bind_password: Secret, "REPLICAMQ_LDAP_BIND_PASSWORD", "SECRET";
+        /// File containing the password of ldap_bind_dn, as an alternative to ldap_bind_password
         ldap_bind_password_file: PathBuf, "REPLICAMQ_LDAP_BIND_PASSWORD_FILE", "FILE";
         /// Entry below which users are searched
         ldap_user_base: String, "REPLICAMQ_LDAP_USER_BASE", "DN";
+        /// Whether users are searched at any depth below ldap_user_base, instead of one level: true or false [default: true]
+        ldap_user_subtree: bool, "REPLICAMQ_LDAP_USER_SUBTREE", "BOOL";
         /// Filter that finds a user's entry; {0} stands for the user name [default: (uid={0})]
         ldap_user_filter: String, "REPLICAMQ_LDAP_USER_FILTER", "FILTER";
         /// Attribute of a user's entry that lists groups, such as memberOf
         ldap_user_group_attribute: String, "REPLICAMQ_LDAP_USER_GROUP_ATTRIBUTE", "NAME";
         /// Entry below which groups are searched; if unset, there is no group search
         ldap_group_base: String, "REPLICAMQ_LDAP_GROUP_BASE", "DN";
+        /// Whether groups are searched at any depth below ldap_group_base, instead of one level: true or false [default: true]
+        ldap_group_subtree: bool, "REPLICAMQ_LDAP_GROUP_SUBTREE", "BOOL";
         /// Filter that finds a user's groups; {0} stands for the user's DN and {1} for the user name [default: (member={0})]
         ldap_group_filter: String, "REPLICAMQ_LDAP_GROUP_FILTER", "FILTER";
         /// Filter that finds the groups that contain a group; {0} stands for that group's DN; if unset, groups are not nested
@@ -169,6 +212,12 @@ keys! {
         operator_groups: Names, "REPLICAMQ_OPERATOR_GROUPS", "GROUP,…";
         /// Groups whose members may view the broker on the admin port, without message bodies, comma-separated
         monitor_groups: Names, "REPLICAMQ_MONITOR_GROUPS", "GROUP,…";
+        /// Jetty's jetty-realm.properties, with users who may log in only on the admin port; other users then have no role
+        admin_realm: PathBuf, "REPLICAMQ_ADMIN_REALM", "FILE";
+        /// File of user=password lines, with users who may log in only on the admin port; other users then have no role
+        admin_users_properties: PathBuf, "REPLICAMQ_ADMIN_USERS_PROPERTIES", "FILE";
+        /// File of group=user,user lines for the users of admin_users_properties
+        admin_groups_properties: PathBuf, "REPLICAMQ_ADMIN_GROUPS_PROPERTIES", "FILE";
         /// Whether gRPC admin calls need a login even if there is no security token: true or false [default: true with roles or permission rules]
         admin_login: bool, "REPLICAMQ_ADMIN_LOGIN", "BOOL";
         /// Host names under which HTTP clients may reach the admin port besides hostname and IP addresses, comma-separated; * allows any name [default: *, or none if admin is a loopback address]

@@ -21,7 +21,10 @@ mod filter;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
 mod hints;
+mod jasypt;
+mod jetty_password;
 mod keys;
+mod keystore;
 mod links;
 mod network;
 mod origin;
@@ -39,6 +42,7 @@ mod store;
 mod text;
 #[cfg(test)]
 mod typed_test;
+mod user_table;
 pub mod users;
 mod value;
 mod variables;
@@ -55,15 +59,18 @@ pub use activemq::{Conversion, XmlOptions};
 pub use address::{Address, AdminUrl, ZkAddress};
 pub use address::{HostName, NodeName, ZkPath};
 pub use admin::{AdminAccess, Roles};
-pub use authentication::{Authentication, CertificateLogin, Ldap};
+pub use authentication::{Authentication, CertificateLogin, ConsoleUsers, Ldap};
 pub use clients::ANY_ORIGIN;
 #[doc(hidden)]
 pub use connector::ProtocolOptions;
 pub use dn::Dn;
 pub use embedded::Embedded;
 pub use endpoint::{Endpoint, Transport};
+pub use jasypt::Jasypt;
+pub use jetty_password::JettyPassword;
 pub use keys::KEYS;
 pub use keys::Keys;
+pub use keystore::{KeyStores, StoreAccess};
 pub use links::{ReplicationTls, TlsMode, ZkSecurity};
 pub use network::table::{
     REFERENCE_HEADINGS as NETWORK_REFERENCE_HEADINGS, reference_rows as network_reference_rows,
@@ -82,6 +89,7 @@ pub use text::{
     BOM, decode_text, has_utf16_bom, is_utf16, read_text, split_option, text_lines, trim_text,
 };
 pub use text::{TextError, read_java_text, utf8_or_latin1};
+pub use user_table::{ListedPassword, ListedUser};
 pub use value::Bytes;
 pub use value::{Durability, Interval, LogFormat, Secret, Share, SyncMode, closest};
 pub use variables::OTHERS as OTHER_VARIABLES;
@@ -223,13 +231,14 @@ pub struct Logins {
     pub anonymous: bool,
 }
 
-/// What the ports with TLS prove, and what they ask for. The files are PEM.
+/// What the ports with TLS prove, and what they ask for. The files are PEM, unless `stores` says otherwise.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Tls {
     pub certificate: PathBuf,
     pub key: PathBuf,
     /// `None`: clients are not asked for certificates.
     pub clients: Option<TlsClients>,
+    pub stores: KeyStores,
 }
 
 /// Whose certificates count.

@@ -19,6 +19,7 @@ pub use discovery::{DiscoveryUri, Interface, Multicast};
 pub use options::Reconnect;
 pub use uri::{NetworkUri, Peers, Target};
 
+use crate::keystore::KeyStores;
 use crate::value::Secret;
 
 /// One checked `[[network]]` table.
@@ -35,4 +36,6 @@ pub struct NetworkConnector {
     pub tls_ca: Option<PathBuf>,
     /// A client certificate and its key.
     pub tls_identity: Option<(PathBuf, PathBuf)>,
+    /// Which of these files are the broker's key store and trust store.
+    pub tls_stores: KeyStores,
 }

@@ -74,7 +74,7 @@ fn without_secret(line: &str) -> String {
     }
     let key = line.split('=').next().unwrap_or_default();
     let lower = key.to_ascii_lowercase();
-    let Some(at) = ["token", "password"]
+    let Some(at) = ["token", "passw", "pasw"]
         .iter()
         .filter_map(|word| lower.find(word))
         .min()
@@ -143,6 +143,8 @@ pub(crate) struct Origins {
     policies: Vec<Origin>,
     /// The same for `[[permission]]`.
     permissions: Vec<Origin>,
+    /// The same for `[[user]]`.
+    users: Vec<Origin>,
     /// The same for `[[network]]`.
     networks: Vec<Origin>,
 }
@@ -180,6 +182,14 @@ impl Origins {
 
     pub(super) fn note_permission(&mut self, origin: Origin) {
         self.permissions.push(origin);
+    }
+
+    pub(super) fn note_user(&mut self, origin: Origin) {
+        self.users.push(origin);
+    }
+
+    pub(crate) fn of_user(&self, index: usize) -> &Origin {
+        self.users.get(index).unwrap_or(&Origin::Default)
     }
 
     pub(super) fn note_network(&mut self, origin: Origin) {

@@ -85,7 +85,7 @@ impl Table {
 
 /// Group names, as an array or as comma-separated text. A name in an array may contain commas.
 #[derive(Debug, Clone, Default, PartialEq)]
-struct Groups(BTreeSet<String>);
+pub(super) struct Groups(pub(super) BTreeSet<String>);
 
 impl Groups {
     fn of<'a>(names: impl Iterator<Item = &'a str>) -> Result<Self, String> {

@@ -1,8 +1,9 @@
 //! Defaults, and what cannot go together.
 
 mod admin;
-mod authentication;
+pub(crate) mod authentication;
 mod clients;
+mod keystore;
 mod limits;
 mod links;
 mod locked;
@@ -100,7 +101,7 @@ impl Resolver {
         let admin_tls = matches!(admin, Connector::Tls(_));
         let tls = self.tls(&clients, admin_tls)?;
         let web_origins = self.web_origins(&clients)?;
-        let authentication = self.authentication()?;
+        let authentication = self.authentication(surroundings.variables)?;
         let admin = self.listen("advertise_admin", &admin, &hostname)?;
         let admin_access = self.admin_access(admin.as_ref(), &hostname)?;
         let sync = *self.keys.sync.get_or_insert(SyncMode::QUORUM_DISK);
@@ -361,6 +362,7 @@ impl Resolver {
 
     /// A secret said directly or kept in a file, but not both.
     fn secret(&mut self, key: &str, file_key: &str) -> Result<Option<Secret>, Refusal> {
+        let keys = &self.keys;
         let (said, file) = match key {
             "zk_password" => (&self.keys.zk_password, &self.keys.zk_password_file),
             "zk_sasl_password" => (
@@ -368,6 +370,16 @@ impl Resolver {
                 &self.keys.zk_sasl_password_file,
             ),
             "sql_password" => (&self.keys.sql_password, &self.keys.sql_password_file),
+            "ldap_bind_password" => (&keys.ldap_bind_password, &keys.ldap_bind_password_file),
+            "tls_key_password" => (&keys.tls_key_password, &keys.tls_key_password_file),
+            "tls_keystore_password" => (
+                &keys.tls_keystore_password,
+                &keys.tls_keystore_password_file,
+            ),
+            "tls_truststore_password" => (
+                &keys.tls_truststore_password,
+                &keys.tls_truststore_password_file,
+            ),
             "secondary_token" => (&self.keys.secondary_token, &self.keys.secondary_token_file),
             _ => (&self.keys.security_token, &self.keys.security_token_file),
         };

@@ -8,19 +8,30 @@ use crate::Config;
 use crate::keys::{KEYS, Keys};
 
 /// Besides these, a reload applies the keys that start with `ldap_`.
-const RELOADABLE: [&str; 14] = [
+const RELOADABLE: &[&str] = &[
     "admin_groups",
+    "admin_groups_properties",
     "admin_login",
+    "admin_realm",
+    "admin_users_properties",
     "anonymous_access",
+    "anonymous_group",
+    "anonymous_user",
+    "certificate_fallback",
+    "certificate_groups",
     "certificate_login",
     "certificate_users",
+    "client_login",
     "groups_properties",
+    "jasypt_algorithm",
+    "jasypt_password_file",
     "log",
     "login_failures_max",
     "monitor_groups",
     "operator_groups",
     "permission",
     "policy",
+    "user",
     "users_file",
     "users_properties",
 ];
@@ -34,6 +45,7 @@ impl Settings {
         let mut values = serde_json::to_value(keys).expect("keys are text and numbers");
         values["policy"] = tables(&keys.policy);
         values["permission"] = tables(&keys.permission);
+        values["user"] = tables(&keys.user);
         values["network"] = tables(&keys.network);
         let set = names().filter(|name| !values[name].is_null());
         Self(set.map(|name| (name, values[name].to_string())).collect())
@@ -47,7 +59,7 @@ impl Settings {
 
 fn names() -> impl Iterator<Item = &'static str> {
     let keys = KEYS.iter().map(|(name, _)| *name);
-    keys.chain(["policy", "permission", "network"])
+    keys.chain(["policy", "permission", "user", "network"])
 }
 
 /// Leaves unset fields out, so that a release with more of them gives the same text.
@@ -82,6 +94,9 @@ impl Config {
     pub fn reloaded(&self, new: Self) -> Result<Reloaded, &'static str> {
         if self.authentication.is_required() != new.authentication.is_required() {
             return Err("turning authentication on or off needs a restart");
+        }
+        if self.authentication.console.is_empty() != new.authentication.console.is_empty() {
+            return Err("adding or removing the console's own users needs a restart");
         }
         let is_changed = |key: &&str| {
             self.settings.get(key) != new.settings.get(key) || self.secret_differs(&new, key)
@@ -119,6 +134,7 @@ impl Config {
         let ldap_password = |config: &Self| Some(config.authentication.ldap.clone()?.bind?.1);
         let zk_login = |config: &Self| Some(config.cluster.as_ref()?.zk_security.sasl.clone()?.1);
         let sql_password = |config: &Self| config.sql.as_ref()?.database.password.clone();
+        let stores = |config: &Self| config.tls.clone().map(|it| it.stores).unwrap_or_default();
         match key {
             "sql_password" => sql_password(self) != sql_password(new),
             "network" => self.network != new.network,
@@ -126,7 +142,12 @@ impl Config {
             "zk_sasl_password" => zk_login(self) != zk_login(new),
             "security_token" => self.security_token != new.security_token,
             "zk_password" => zk_password(self) != zk_password(new),
-            "ldap_bind_password_file" => ldap_password(self) != ldap_password(new),
+            "ldap_bind_password" | "ldap_bind_password_file" => {
+                !new.settings.get(key).is_empty() && ldap_password(self) != ldap_password(new)
+            }
+            "user" => self.authentication.users != new.authentication.users,
+            "tls_keystore_password" => stores(self).identity != stores(new).identity,
+            "tls_truststore_password" => stores(self).trust != stores(new).trust,
             _ => false,
         }
     }
@@ -161,7 +182,7 @@ mod tests {
 
     #[test]
     fn every_reloadable_key_exists() {
-        for key in RELOADABLE {
+        for &key in RELOADABLE {
             assert!(names().any(|name| name == key), "{key}");
         }
     }

@@ -9,6 +9,7 @@ use super::network::table::{self as network, NETWORK};
 use super::origin::{Origin, Origins};
 use super::permission::{self, PERMISSION};
 use super::policy::{POLICY, SETTINGS};
+use super::user_table::{self, USER};
 
 /// Where the remarks begin, if the value before is not longer.
 const REMARK_COLUMN: usize = 44;
@@ -35,6 +36,11 @@ pub(super) fn to_toml(keys: &Keys, origins: &Origins) -> String {
         let values = serde_json::to_value(rule).expect("settings are text and lists");
         let origin = origins.of_permission(index);
         table(&mut text, PERMISSION, permission::SETTINGS, &values, origin);
+    }
+    for (index, user) in keys.user.iter().enumerate() {
+        let values = serde_json::to_value(user).expect("settings are text and lists");
+        let origin = origins.of_user(index);
+        table(&mut text, USER, user_table::SETTINGS, &values, origin);
     }
     for (index, connector) in keys.network.iter().enumerate() {
         let values = serde_json::to_value(connector).expect("settings are text and lists");

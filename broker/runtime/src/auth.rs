@@ -1,9 +1,10 @@
 //! Verifies credentials for the client ports and the admin port. It never logs or keeps a password that a client sent.
 //!
-//! The sources are tried in this order: the client certificate, the users file, `users.properties`, LDAP. The first
+//! The sources are tried in this order: the client certificate, `[[user]]` tables, the users file, `users.properties`, LDAP. The first
 //! source that has the name decides.
 
 mod certificates;
+mod console;
 mod expiring;
 mod files;
 mod ldap;
@@ -19,12 +20,13 @@ use std::sync::Arc;
 use std::thread::available_parallelism;
 use std::time::Duration;
 
-use replicamq_config::{Config, Dn};
+use replicamq_config::{Authentication, Config, Dn};
 use replicamq_core::Principal;
 use replicamq_transport::clock::monotonic_ms;
 use sha2::{Digest, Sha256};
 use tokio::sync::{Semaphore, watch};
 
+pub(crate) use console::Operator;
 use expiring::Expiring;
 pub(crate) use files::UsersSummary;
 use files::{Account, Files};
@@ -32,9 +34,6 @@ use ldap::Directory;
 pub(crate) use sources::{Sources, check};
 pub use throttle::LoginFailures;
 use throttle::{Attempt, Throttle};
-
-/// The name and the group of clients without credentials.
-const ANONYMOUS: &str = "anonymous";
 
 /// The most verified passwords that are remembered.
 const VERIFIED_MAX: usize = 100_000;
@@ -184,22 +183,46 @@ impl Authenticator {
         let certificate = credentials.certificate.as_deref();
         let subject = certificate.and_then(certificates::subject);
         let verified = self.verify(&sources, credentials, subject.as_ref()).await;
-        let (principal, evidence) = verified.inspect_err(|error| {
-            self.throttle.count(error);
-            let user = &credentials.user;
-            tracing::warn!(
-                target: "audit",
-                user = &user[..user.floor_char_boundary(LOGGED_NAME_BYTES_MAX)],
-                from = credentials.from.map(tracing::field::display),
-                certificate = subject.map(|subject| subject.to_string()),
-                action = "login",
-                "denied a login: {error}"
-            );
-        })?;
+        let audit = |error: &LoginError| self.audit(error, credentials, subject.as_ref());
+        let (principal, evidence) = verified.inspect_err(audit)?;
         Ok(Grant {
             principal: Arc::new(principal),
             generation,
             evidence,
+        })
+    }
+
+    fn audit(&self, error: &LoginError, credentials: &Credentials, subject: Option<&Dn>) {
+        self.throttle.count(error);
+        let user = &credentials.user;
+        tracing::warn!(
+            target: "audit",
+            user = &user[..user.floor_char_boundary(LOGGED_NAME_BYTES_MAX)],
+            from = credentials.from.map(tracing::field::display),
+            certificate = subject.map(ToString::to_string),
+            action = "login",
+            "denied a login: {error}"
+        );
+    }
+
+    /// Refuses empty credentials and throttled clients.
+    fn attempt<'c>(
+        &self,
+        credentials: &'c Credentials,
+        account: Option<&Account>,
+    ) -> Result<Attempt<'c>, LoginError> {
+        let Credentials { user, password, .. } = credentials;
+        // An LDAP server takes a bind without a password for an anonymous one, and reports success.
+        if user.is_empty() || password.is_empty() {
+            return Err(LoginError::Denied);
+        }
+        let allowed = self.throttle.check(credentials.from, user);
+        allowed.map_err(LoginError::Throttled)?;
+        let stored = account.map(Account::fingerprint).unwrap_or_default();
+        Ok(Attempt {
+            from: credentials.from,
+            user,
+            digest: digest(&[&self.salt, user.as_bytes(), &stored, password.as_bytes()]),
         })
     }
 
@@ -216,22 +239,14 @@ impl Authenticator {
         {
             return Ok((principal, Evidence::Certificate(subject.clone())));
         }
-        if user.is_empty() && password.is_empty() && sources.config.anonymous {
-            return Ok((anonymous(), Evidence::Anonymous));
-        }
-        // An LDAP server takes a bind without a password for an anonymous one, and reports success.
-        if user.is_empty() || password.is_empty() {
+        if credentials.certificate.is_some() && !sources.config.certificate_fallback {
             return Err(LoginError::Denied);
         }
-        let allowed = self.throttle.check(credentials.from, user);
-        allowed.map_err(LoginError::Throttled)?;
+        if user.is_empty() && password.is_empty() && sources.config.anonymous {
+            return Ok((anonymous(&sources.config), Evidence::Anonymous));
+        }
         let account = files.account(user);
-        let stored = account.map(Account::fingerprint).unwrap_or_default();
-        let attempt = Attempt {
-            from: credentials.from,
-            user,
-            digest: digest(&[&self.salt, user.as_bytes(), &stored, password.as_bytes()]),
-        };
+        let attempt = self.attempt(credentials, account)?;
         let identity = match &sources.directory {
             Some(directory) if account.is_none() => {
                 self.ask_directory(directory, &files, &attempt, password)
@@ -308,7 +323,7 @@ impl Authenticator {
     pub(crate) async fn recheck(&self, grant: &Grant) -> Result<Grant, &'static str> {
         let (sources, generation) = self.sources();
         let principal = match &grant.evidence {
-            Evidence::Anonymous if sources.config.anonymous => anonymous(),
+            Evidence::Anonymous if sources.config.anonymous => anonymous(&sources.config),
             Evidence::Anonymous => return Err("anonymous access was turned off"),
             Evidence::Certificate(subject) => {
                 let holder = sources.files.get().await.certificate_holder(subject);
@@ -352,8 +367,8 @@ fn with_same_password(
     }
 }
 
-fn anonymous() -> Principal {
-    Principal::user(ANONYMOUS, [ANONYMOUS])
+fn anonymous(config: &Authentication) -> Principal {
+    Principal::user(&config.anonymous_user, [&config.anonymous_group])
 }
 
 /// Hashes a sequence, so that moving bytes from one part to the next changes the result.

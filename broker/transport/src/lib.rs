@@ -5,3 +5,6 @@ pub mod clock;
 pub mod renewed;
 pub mod stream;
 pub mod tls;
+
+#[cfg(any(test, fuzzing))]
+pub use tls::keystore::fuzz;

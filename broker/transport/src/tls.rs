@@ -7,9 +7,11 @@
 pub mod authority;
 mod connector;
 mod files;
+pub(crate) mod keystore;
 mod listener;
 mod network;
 mod nodes;
+mod trust_store;
 
 use std::io;
 

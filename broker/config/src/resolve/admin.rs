@@ -20,7 +20,12 @@ impl Resolver {
             operator: groups(&self.keys.operator_groups),
             monitor: groups(&self.keys.monitor_groups),
         };
-        let is_restricted = !roles.is_empty() || !self.keys.permission.is_empty();
+        let has_own_users =
+            self.keys.admin_realm.is_some() || self.keys.admin_users_properties.is_some();
+        if has_own_users && roles.is_empty() {
+            self.warnings.push("the console has its own users, but no group has a role: set admin_groups, operator_groups or monitor_groups".to_owned());
+        }
+        let is_restricted = has_own_users || !roles.is_empty() || !self.keys.permission.is_empty();
         let requires_login = *self.keys.admin_login.get_or_insert(is_restricted);
         if is_restricted && !requires_login {
             let problem =

@@ -1,20 +1,32 @@
 //! Resolves the keys for users, certificate logins and LDAP.
 
+use std::collections::BTreeSet;
+
 use super::Resolver;
 use crate::address::Address;
-use crate::authentication::{Authentication, CertificateLogin, LOGIN_FAILURES_MAX, Ldap};
+use crate::authentication::{
+    ANONYMOUS, Authentication, CertificateLogin, ConsoleUsers, LOGIN_FAILURES_MAX, Ldap,
+};
+use crate::clients::ClientAuth;
 use crate::dn::Dn;
+use crate::jasypt::{self, Jasypt};
+use crate::paths::Variables;
 use crate::refusal::Refusal;
 use crate::secrets::read_token;
+use crate::user_table::ListedUser;
 use crate::value::{Interval, Secret};
 
 const LDAP_TIMEOUT: Interval = Interval::from_ms(5_000);
 const LDAP_TIMEOUT_MS: std::ops::RangeInclusive<u64> = 100..=60_000;
 const LOGIN_FAILURES_LIMIT: u32 = 10_000;
-const SOURCES: &str = "users_file, users_properties, certificate_login or ldap_url";
+const SOURCES: &str =
+    "users_file, users_properties, certificate_login, ldap_url or a [[user]] table";
 
 impl Resolver {
-    pub(super) fn authentication(&mut self) -> Result<Authentication, Refusal> {
+    pub(super) fn authentication(
+        &mut self,
+        variables: Variables,
+    ) -> Result<Authentication, Refusal> {
         let failures = &mut self.keys.login_failures_max;
         let failures_max = *failures.get_or_insert(LOGIN_FAILURES_MAX);
         if failures_max > LOGIN_FAILURES_LIMIT {
@@ -22,25 +34,91 @@ impl Resolver {
             let hint = format!("use at most {LOGIN_FAILURES_LIMIT}, or 0 for no limit");
             return Err(self.refuse("login_failures_max", problem).cure(&hint));
         }
+        let name = |key: &Option<String>| key.clone().unwrap_or_else(|| ANONYMOUS.to_owned());
         let mut authentication = Authentication {
+            is_forced: self.keys.client_login == Some(true),
+            users: self.listed_users()?,
             users_file: self.keys.users_file.clone(),
             users_properties: self.keys.users_properties.clone(),
             groups_properties: self.keys.groups_properties.clone(),
+            jasypt: self.jasypt(variables)?,
             certificates: self.certificate_login()?,
+            certificate_groups: self.keys.certificate_groups.clone(),
+            certificate_fallback: self.keys.certificate_fallback != Some(false),
             ldap: self.ldap()?,
             anonymous: false,
+            anonymous_user: name(&self.keys.anonymous_user),
+            anonymous_group: name(&self.keys.anonymous_group),
+            console: self.console_users()?,
             failures_max,
         };
-        if authentication.is_required() {
-            authentication.anonymous = *self.keys.anonymous_access.get_or_insert(false);
+        if !authentication.is_required() {
+            self.reject_prefixed("anonymous_", SOURCES)?;
+            self.reject_prefixed("groups_properties", SOURCES)?;
+        } else if self.keys.client_login == Some(false) {
+            let problem = "client_login = false contradicts the configured users".to_owned();
+            let refusal = self.refuse("client_login", problem);
+            return Err(refusal.cure("remove client_login, or set anonymous_access = true"));
         } else {
-            let dependent = [
-                ("anonymous_access", self.keys.anonymous_access.is_some()),
-                ("groups_properties", self.keys.groups_properties.is_some()),
-            ];
-            self.reject_without(SOURCES, &dependent)?;
+            authentication.anonymous = *self.keys.anonymous_access.get_or_insert(false);
         }
         Ok(authentication)
+    }
+
+    fn listed_users(&self) -> Result<Vec<ListedUser>, Refusal> {
+        let (mut users, mut names) = (Vec::new(), BTreeSet::new());
+        for (index, table) in self.keys.user.iter().enumerate() {
+            let origin = self.origins.of_user(index);
+            let user = table.user(origin)?;
+            if !names.insert(user.name.clone()) {
+                let problem = format!("this [[user]] repeats the user {:?}", user.name);
+                return Err(Refusal::at(origin, problem).cure("remove one of the tables"));
+            }
+            users.push(user);
+        }
+        Ok(users)
+    }
+
+    fn console_users(&self) -> Result<ConsoleUsers, Refusal> {
+        if self.keys.admin_users_properties.is_none() {
+            self.reject_prefixed("admin_groups_properties", "admin_users_properties")?;
+        }
+        Ok(ConsoleUsers {
+            realm: self.keys.admin_realm.clone(),
+            users_properties: self.keys.admin_users_properties.clone(),
+            groups_properties: self.keys.admin_groups_properties.clone(),
+        })
+    }
+
+    fn jasypt(&self, variables: Variables) -> Result<Option<Jasypt>, Refusal> {
+        let key = "jasypt_algorithm";
+        let Some(algorithm) = &self.keys.jasypt_algorithm else {
+            return self.reject_prefixed("jasypt_", key).map(|()| None);
+        };
+        let algorithm = algorithm.parse().map_err(|it| self.refuse(key, it))?;
+        let variable = jasypt::PASSWORD_VARIABLE;
+        let password = match &self.keys.jasypt_password_file {
+            Some(path) => read_token(path).map_err(|(problem, hint)| {
+                let problem = format!("jasypt_password_file = {}: {problem}", path.display());
+                self.refuse("jasypt_password_file", problem).cure(hint)
+            })?,
+            None => variables(variable)
+                .and_then(|it| it.parse().ok())
+                .ok_or_else(|| {
+                    self.refuse(
+                        key,
+                        "there is no password to decrypt ENC(…) values".to_owned(),
+                    )
+                    .cure(&format!(
+                        "set the variable {variable}, or jasypt_password_file"
+                    ))
+                })?,
+        };
+        Ok(Some(Jasypt {
+            algorithm,
+            password,
+            iterations: jasypt::ITERATIONS,
+        }))
     }
 
     /// Rejects the first of the `dependent` keys that is set, because `missing` is not.
@@ -55,7 +133,12 @@ impl Resolver {
 
     fn certificate_login(&self) -> Result<Option<CertificateLogin>, Refusal> {
         let (key, login) = match (self.keys.certificate_login, &self.keys.certificate_users) {
-            (None | Some(false), None) => return Ok(None),
+            (None | Some(false), None) => {
+                for key in ["certificate_groups", "certificate_fallback"] {
+                    self.reject_prefixed(key, "certificate_login or certificate_users")?;
+                }
+                return Ok(None);
+            }
             (Some(true), None) => ("certificate_login", CertificateLogin::CommonName),
             (None | Some(true), Some(path)) => {
                 ("certificate_users", CertificateLogin::Listed(path.clone()))
@@ -66,13 +149,18 @@ impl Resolver {
                 return Err(refusal.cure("remove one of the two keys"));
             }
         };
-        self.reject_without("tls_client_ca", &[(key, self.keys.tls_client_ca.is_none())])?;
+        let is_requested = matches!(
+            self.keys.tls_client_auth,
+            Some(ClientAuth::Want | ClientAuth::Need)
+        );
+        let missing = "tls_client_ca, or tls_truststore with tls_client_auth";
+        self.reject_without(missing, &[(key, !is_requested)])?;
         Ok(Some(login))
     }
 
     fn ldap(&mut self) -> Result<Option<Ldap>, Refusal> {
         let Some(urls) = self.keys.ldap_url.clone() else {
-            return self.reject_ldap_keys().map(|()| None);
+            return self.reject_prefixed("ldap_", "ldap_url").map(|()| None);
         };
         let urls = ldap_urls(&urls).map_err(|problem| {
             let hint = "write ldaps://HOST:PORT or ldap://HOST:PORT, with commas between servers";
@@ -102,9 +190,11 @@ impl Resolver {
             ca: self.keys.ldap_ca.clone(),
             bind: self.ldap_bind()?,
             user_base,
+            user_subtree: self.keys.ldap_user_subtree != Some(false),
             user_filter: self.ldap_filter("ldap_user_filter", &user_filter, &["{0}"])?,
             user_group_attribute: self.keys.ldap_user_group_attribute.clone(),
             group_base: self.keys.ldap_group_base.clone(),
+            group_subtree: self.keys.ldap_group_subtree != Some(false),
             group_filter,
             nested_group_filter: nested.transpose()?,
             group_attribute,
@@ -112,12 +202,13 @@ impl Resolver {
         }))
     }
 
-    fn reject_ldap_keys(&self) -> Result<(), Refusal> {
+    /// Rejects the first key with this prefix that is set, because `missing` is not.
+    pub(super) fn reject_prefixed(&self, prefix: &str, missing: &str) -> Result<(), Refusal> {
         let values = serde_json::to_value(&self.keys).expect("keys are text and numbers");
         let keys = crate::KEYS.iter().map(|(key, _)| *key);
-        let keys = keys.filter(|key| key.starts_with("ldap_"));
+        let keys = keys.filter(|key| key.starts_with(prefix));
         let dependent: Vec<_> = keys.map(|key| (key, !values[key].is_null())).collect();
-        self.reject_without("ldap_url", &dependent)
+        self.reject_without(missing, &dependent)
     }
 
     fn check_ldap_tls(
@@ -144,20 +235,18 @@ impl Resolver {
         Ok(())
     }
 
-    fn ldap_bind(&self) -> Result<Option<(String, Secret)>, Refusal> {
-        let (dn, file) = (&self.keys.ldap_bind_dn, &self.keys.ldap_bind_password_file);
-        let (Some(dn), Some(path)) = (dn, file) else {
-            self.reject_without("ldap_bind_password_file", &[("ldap_bind_dn", dn.is_some())])?;
-            let password = [("ldap_bind_password_file", file.is_some())];
+    fn ldap_bind(&mut self) -> Result<Option<(String, Secret)>, Refusal> {
+        let Some(dn) = self.keys.ldap_bind_dn.clone() else {
             return self
-                .reject_without("ldap_bind_dn", &password)
+                .reject_prefixed("ldap_bind_", "ldap_bind_dn")
                 .map(|()| None);
         };
-        let password = read_token(path).map_err(|(problem, hint)| {
-            let problem = format!("ldap_bind_password_file = {}: {problem}", path.display());
-            self.refuse("ldap_bind_password_file", problem).cure(hint)
-        })?;
-        Ok(Some((dn.clone(), password)))
+        let password = self.secret("ldap_bind_password", "ldap_bind_password_file")?;
+        self.reject_without(
+            "ldap_bind_password_file",
+            &[("ldap_bind_dn", password.is_none())],
+        )?;
+        Ok(password.map(|password| (dn, password)))
     }
 
     /// The filter and the name attribute for groups.
@@ -168,6 +257,7 @@ impl Resolver {
             let dependent = [
                 ("ldap_group_filter", keys.ldap_group_filter.is_some()),
                 ("ldap_group_attribute", keys.ldap_group_attribute.is_some()),
+                ("ldap_group_subtree", keys.ldap_group_subtree.is_some()),
                 ("ldap_nested_group_filter", nested),
             ];
             self.reject_without("ldap_group_base", &dependent)?;
@@ -240,12 +330,12 @@ fn ldap_urls(text: &str) -> Result<Vec<(String, Address)>, String> {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use crate::{Embedded, Loaded};
 
     const LDAP: &str = "ldap_url = 'ldap://localhost'\nldap_user_base = 'dc=example'\n";
 
-    fn load(toml: &str) -> Result<Loaded, String> {
+    pub(crate) fn load(toml: &str) -> Result<Loaded, String> {
         let embedded = Embedded {
             texts: vec![format!("store = 'memory'\n{toml}")],
             ..Embedded::default()
@@ -272,6 +362,15 @@ mod tests {
         for (base, toml, problem) in [
             ("", "groups_properties = 'g'", "requires users_file"),
             ("", "certificate_login = true", "requires tls_client_ca"),
+            ("", "anonymous_group = 'g'", "requires users_file"),
+            ("", "certificate_groups = 'g'", "requires certificate_login"),
+            (
+                "",
+                "admin_groups_properties = 'g'",
+                "admin_users_properties",
+            ),
+            ("", "jasypt_algorithm = 'ROT13'", "PBEWithMD5AndDES"),
+            (LDAP, "client_login = false", "contradicts"),
             ("", "ldap_timeout = '1s'", "requires ldap_url"),
             ("", "ldap_url = 'ldap://a'", "requires ldap_user_base"),
             ("", "ldap_url = 'a:389'", "does not start with ldap://"),

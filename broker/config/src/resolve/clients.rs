@@ -206,7 +206,9 @@ impl Resolver {
         else {
             return Ok(None);
         };
-        let (Some(certificate), Some(key)) = (&keys.tls_certificate, &keys.tls_key) else {
+        let or_store = |pem: &Option<_>| pem.clone().or(keys.tls_keystore.clone());
+        let files = (or_store(&keys.tls_certificate), or_store(&keys.tls_key));
+        let (Some(certificate), Some(key)) = files else {
             let missing = if keys.tls_certificate.is_none() {
                 "tls_certificate"
             } else {
@@ -214,13 +216,13 @@ impl Resolver {
             };
             return Err(self
                 .refuse(named, format!("{named} has a TLS connector, but {missing} is not set"))
-                .cure("set tls_certificate and tls_key to the PEM files of this node's certificate and private key"));
+                .cure("set tls_certificate and tls_key to the PEM files of this node's certificate and private key, or set tls_keystore"));
         };
-        let (certificate, key) = (certificate.clone(), key.clone());
         Ok(Some(Tls {
             certificate,
             key,
             clients: self.tls_clients()?,
+            stores: self.key_stores()?,
         }))
     }
 
@@ -230,14 +232,17 @@ impl Resolver {
             None => ClientAuth::None,
         };
         let auth = *self.keys.tls_client_auth.get_or_insert(usual);
-        match (auth, self.keys.tls_client_ca.clone()) {
+        // A trust store may be there for the network connectors alone.
+        let store = self.keys.tls_truststore.clone();
+        let store = store.filter(|_| auth != ClientAuth::None);
+        match (auth, self.keys.tls_client_ca.clone().or(store)) {
             (ClientAuth::None, None) => Ok(None),
             (ClientAuth::None, Some(_)) => Err(self
                 .refuse("tls_client_auth", "tls_client_auth = none disables client certificates, but tls_client_ca is set".to_owned())
                 .cure("use want or need, or remove tls_client_ca")),
             (ClientAuth::Want | ClientAuth::Need, None) => Err(self
                 .refuse("tls_client_auth", format!("tls_client_auth = {auth} requests client certificates, but tls_client_ca is not set"))
-                .cure("set tls_client_ca to the PEM file of the CA that signs them")),
+                .cure("set tls_client_ca to the PEM file of the CA that signs them, or set tls_truststore")),
             (ClientAuth::Want | ClientAuth::Need, Some(ca)) => Ok(Some(TlsClients {
                 ca,
                 are_needed: auth == ClientAuth::Need,

@@ -9,7 +9,7 @@ use crate::paths::{Expansion, Variables, expand};
 use crate::refusal::Refusal;
 use crate::secrets::read_token;
 use crate::value::Secret;
-use crate::{ClientPort, Language, ZK_PATH_DEFAULT};
+use crate::{ClientPort, KeyStores, Language, ZK_PATH_DEFAULT};
 
 const NAME_BYTES_MAX: usize = 128;
 
@@ -25,12 +25,14 @@ impl Resolver {
         &mut self,
         variables: Variables,
     ) -> Result<Vec<NetworkConnector>, Refusal> {
+        let stores = self.key_stores()?;
         let mut connectors = Vec::new();
         for index in 0..self.keys.network.len() {
             let origin = self.origins.of_network(index).clone();
-            let connector = expand_paths(&mut self.keys.network[index], variables)
+            let mut connector = expand_paths(&mut self.keys.network[index], variables)
                 .and_then(|()| self.network_connector(&self.keys.network[index], &connectors))
                 .map_err(|(problem, remedy)| Refusal::at(&origin, problem).cure(remedy))?;
+            self.apply_stores(&stores, &mut connector);
             let warnings = warnings(&connector).map(|warning| format!("{origin}: {warning}"));
             self.warnings.extend(warnings);
             connectors.push(connector);
@@ -78,6 +80,7 @@ impl Resolver {
             allowed_addresses: table.allowed_addresses.clone().map_or(vec![], |it| it.0),
             tls_ca: table.tls_ca.clone(),
             tls_identity: tls_identity(table, &uri.peers)?,
+            tls_stores: KeyStores::default(),
             uri,
         })
     }

@@ -29,14 +29,26 @@ const LOGINS: [&str; 8] = [
     "ldap_group_attribute",
 ];
 
+/// These count only if they are set, so that the digest equals that of a release without them.
+const OPTIONAL_LOGINS: [&str; 5] = [
+    "anonymous_user",
+    "anonymous_group",
+    "certificate_fallback",
+    "ldap_user_subtree",
+    "ldap_group_subtree",
+];
+
 pub(super) fn digest(config: &Config, users: UsersSummary) -> AccessDigest {
     let of = |keys: &[&str], more: &[u8]| {
         let values = keys.iter().map(|key| config.settings.get(key).as_bytes());
         let hash = hash(&values.chain([more]).collect::<Vec<_>>());
         format!("{:016x}", u64::from_be_bytes(hash.as_chunks().0[0]))
     };
+    let is_set = |key: &&str| !config.settings.get(key).is_empty();
+    let optional = OPTIONAL_LOGINS.into_iter().filter(is_set);
+    let logins: Vec<&str> = LOGINS.into_iter().chain(optional).collect();
     AccessDigest {
-        users: of(&LOGINS, &users.digest),
+        users: of(&logins, &users.digest),
         user_count: users.count,
         rules: of(&RULES, &[]),
         policies: of(&["policy"], &[]),

@@ -10,7 +10,7 @@ use subtle::ConstantTimeEq;
 
 use super::password::{self, Hashed};
 use super::{Caller, Role, Source};
-use crate::auth::{Authenticator, Credentials, LoginError};
+use crate::auth::{Authenticator, Credentials, LoginError, Operator};
 use crate::run::repeats::Repeats;
 
 /// The built-in user, whose password is the token, the generated password or `admin`.
@@ -93,7 +93,7 @@ impl Guard {
 
     /// Whether neither a token nor users are configured.
     fn is_unconfigured(&self) -> bool {
-        self.token().is_none() && !self.authenticator.has_users()
+        self.token().is_none() && !self.authenticator.has_accounts()
     }
 
     /// Gives `admin` a password if the port would otherwise have no login beyond loopback. It blocks.
@@ -117,7 +117,7 @@ impl Guard {
     }
 
     pub(super) fn login_hint(&self) -> &'static str {
-        match (self.token().is_some(), self.authenticator.has_users()) {
+        match (self.token().is_some(), self.authenticator.has_accounts()) {
             (true, true) => {
                 "Use your own account, or the user admin with the security token as the password."
             }
@@ -155,8 +155,11 @@ impl Guard {
             certificate: None,
             from: Some(source.address.ip()),
         };
-        let principal = self.authenticator.authenticate(&credentials).await?;
-        Ok(self.caller(principal, source))
+        let operator = self.authenticator.log_in_operator(&credentials).await?;
+        self.caller(operator, source).ok_or_else(|| {
+            self.log_refusal(source, "denied a login: the console user has no role");
+            LoginError::Denied
+        })
     }
 
     /// Verifies a token, under the same rate limit as the password of the built-in user.
@@ -212,12 +215,25 @@ impl Guard {
             let caller = Caller::system(ADMIN, Some(source.address));
             return may_log_in.then(|| (caller, generated.copied().unwrap_or_default()));
         }
-        let (principal, fingerprint) = self.authenticator.look_up(&principal.name).await?;
-        Some((self.caller(principal, source), fingerprint))
+        let (operator, fingerprint) = self.authenticator.look_up_operator(&principal.name).await?;
+        Some((self.caller(operator, source)?, fingerprint))
     }
 
-    fn caller(&self, principal: Arc<Principal>, source: Source) -> Caller {
-        let role = Role::of(&principal, &self.settings().roles);
-        Caller::new(principal, role, Some(source.address))
+    /// `None` for a console user without a role, who could otherwise send and receive through REST.
+    fn caller(&self, operator: Operator, source: Source) -> Option<Caller> {
+        let roles = &self.settings().roles;
+        let (principal, role) = match operator {
+            Operator::Console(user) => {
+                let role = Role::of(&user, roles)?;
+                // Permission rules name the groups of messaging users, which are unrelated to these.
+                (Arc::new(Principal::user(&user.name, [""; 0])), Some(role))
+            }
+            Operator::Client(principal) => (principal, None),
+            Operator::Shared(principal) => {
+                let role = Role::of(&principal, roles);
+                (principal, role)
+            }
+        };
+        Some(Caller::new(principal, role, Some(source.address)))
     }
 }

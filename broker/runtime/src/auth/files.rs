@@ -2,10 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
+use std::sync::Arc;
 
 use password_auth::{is_hash_obsolete, verify_password};
 use replicamq_config::users::{self, FILE_BYTES_MAX};
-use replicamq_config::{Authentication, CertificateLogin, Dn, read_text, trim_text};
+use replicamq_config::{
+    Authentication, CertificateLogin, Dn, Jasypt, JettyPassword, ListedPassword, ListedUser,
+    read_text, trim_text,
+};
 use replicamq_core::Principal;
 use subtle::ConstantTimeEq;
 
@@ -17,8 +21,10 @@ use super::{Fingerprint, Identity, digest, properties};
 /// A user's stored password.
 pub(super) enum Account {
     Hashed(String),
-    /// The SHA-256 digest of a password from `users.properties`.
+    /// The SHA-256 digest of a password that is configured as plain text.
     Plain(Fingerprint),
+    /// From Jetty's realm file.
+    Md5([u8; 16]),
 }
 
 impl Account {
@@ -26,6 +32,7 @@ impl Account {
         match self {
             Self::Hashed(hash) => digest(&[hash.as_bytes()]),
             Self::Plain(digest) => *digest,
+            Self::Md5(md5) => digest(&[b"MD5", md5]),
         }
     }
 }
@@ -37,13 +44,19 @@ pub(crate) struct UsersSummary {
     pub(crate) count: u64,
 }
 
+/// By user name.
+type Memberships = BTreeMap<String, BTreeSet<String>>;
+
 #[derive(Default)]
 pub(super) struct Files {
     pub(super) summary: UsersSummary,
     accounts: BTreeMap<String, Account>,
-    /// By user name.
-    groups: BTreeMap<String, BTreeSet<String>>,
+    groups: Memberships,
     subjects: Option<Subjects>,
+    /// Replaces `groups` in certificate logins.
+    certificate_groups: Option<Memberships>,
+    /// The users of the admin port alone.
+    pub(super) console: Option<Arc<Self>>,
 }
 
 impl Files {
@@ -55,11 +68,22 @@ impl Files {
         if let Some(path) = &config.users_file {
             files.read_users(path)?;
         }
-        if let Some(path) = &config.users_properties {
-            files.read_passwords(path, warnings)?;
+        files.add_listed(&config.users, warnings)?;
+        if let Some(file) = named("users_properties", config.users_properties.as_deref()) {
+            files.read_passwords(file, config.jasypt.as_ref(), warnings)?;
         }
-        if let Some(path) = &config.groups_properties {
-            files.read_groups(path, warnings)?;
+        if let Some(file) = named("groups_properties", config.groups_properties.as_deref()) {
+            read_groups(file, &mut files.groups, warnings)?;
+        }
+        if let Some(file) = named("certificate_groups", config.certificate_groups.as_deref()) {
+            read_groups(
+                file,
+                files.certificate_groups.insert(Memberships::new()),
+                warnings,
+            )?;
+        }
+        if !config.console.is_empty() {
+            files.console = Some(Arc::new(Self::read_console(config, warnings)?));
         }
         files.subjects = match &config.certificates {
             None => None,
@@ -81,6 +105,24 @@ impl Files {
         Ok(files)
     }
 
+    fn read_console(config: &Authentication, warnings: &mut Vec<String>) -> Result<Self, Invalid> {
+        let (paths, mut files) = (&config.console, Self::default());
+        if let Some(file) = named("admin_realm", paths.realm.as_deref()) {
+            files.read_realm(file, warnings)?;
+        }
+        if let Some(file) = named("admin_users_properties", paths.users_properties.as_deref()) {
+            files.read_passwords(file, config.jasypt.as_ref(), warnings)?;
+        }
+        if let Some(file) = named(
+            "admin_groups_properties",
+            paths.groups_properties.as_deref(),
+        ) {
+            read_groups(file, &mut files.groups, warnings)?;
+        }
+        files.summary = files.summarize();
+        Ok(files)
+    }
+
     /// A hash includes a random salt, so its digest does not help to guess the password. The digest of a plain password
     /// would, and is left out.
     fn summarize(&self) -> UsersSummary {
@@ -88,7 +130,7 @@ impl Files {
         for (name, account) in &self.accounts {
             facts.push(match account {
                 Account::Hashed(hash) => ["hash", name, hash],
-                Account::Plain(_) => ["plain", name, ""],
+                Account::Plain(_) | Account::Md5(_) => ["plain", name, ""],
             });
         }
         let subjects = self
@@ -105,7 +147,15 @@ impl Files {
         for (name, groups) in &self.groups {
             facts.extend(groups.iter().map(|group| ["group", name, group]));
         }
-        let parts: Vec<&[u8]> = facts.iter().flatten().map(|it| it.as_bytes()).collect();
+        for (name, groups) in self.certificate_groups.iter().flatten() {
+            facts.extend(
+                groups
+                    .iter()
+                    .map(|group| ["certificate group", name, group]),
+            );
+        }
+        let mut parts: Vec<&[u8]> = facts.iter().flatten().map(|it| it.as_bytes()).collect();
+        parts.extend(self.console.iter().map(|it| &it.summary.digest[..]));
         UsersSummary {
             digest: digest(&parts),
             count,
@@ -124,20 +174,88 @@ impl Files {
         Ok(())
     }
 
-    fn read_passwords(&mut self, path: &Path, warnings: &mut Vec<String>) -> Result<(), Invalid> {
-        let key = "users_properties";
-        let file = NamedFile { key, path };
-        for (name, (password, line)) in properties::read(file, warnings)? {
-            let trimmed = trim_text(&password);
-            if trimmed.starts_with("ENC(") && trimmed.ends_with(')') {
-                let problem = format!("line {line} has a password that Jasypt encrypted");
-                let hint = "move the user to users_file with `replicamq user add`";
-                return Err(file.invalid(&problem, hint));
+    fn add_listed(
+        &mut self,
+        users: &[ListedUser],
+        warnings: &mut Vec<String>,
+    ) -> Result<(), Invalid> {
+        for ListedUser {
+            name,
+            password,
+            groups,
+        } in users
+        {
+            let account = match password {
+                ListedPassword::Plain(text) => Account::Plain(digest(&[text.reveal().as_bytes()])),
+                ListedPassword::Hashed(hash) if is_hash_obsolete(hash.reveal()).is_ok() => {
+                    Account::Hashed(hash.reveal().to_owned())
+                }
+                ListedPassword::Hashed(_) => {
+                    return Err(Invalid {
+                        key: "user",
+                        problem: format!("the [[user]] {name:?} has no valid password_hash"),
+                        hint: "use the part after NAME: in the output of `replicamq hash-password NAME`",
+                    });
+                }
+            };
+            self.groups.insert(name.clone(), groups.clone());
+            if self.accounts.insert(name.clone(), account).is_some() {
+                warnings.push(format!("the user {name:?} in users_file is ignored, because a [[user]] table has the same name"));
             }
+        }
+        Ok(())
+    }
+
+    /// Reads Jetty's `user: password, role, role` lines.
+    fn read_realm(
+        &mut self,
+        file: NamedFile<'_>,
+        warnings: &mut Vec<String>,
+    ) -> Result<(), Invalid> {
+        for (name, (value, line)) in properties::read(file, warnings)? {
+            let mut fields = value.split(',').map(trim_text);
+            let account = match JettyPassword::parse(fields.next().unwrap_or_default()) {
+                Ok(JettyPassword::Plain(text)) => Account::Plain(digest(&[text.as_bytes()])),
+                Ok(JettyPassword::Md5(md5)) => Account::Md5(md5),
+                Err(problem) => {
+                    let problem =
+                        format!("the user on line {line} cannot log in: the password {problem}");
+                    warnings.push(file.describe(&problem));
+                    continue;
+                }
+            };
+            self.groups
+                .insert(name.clone(), fields.map(str::to_owned).collect());
+            self.accounts.insert(name, account);
+        }
+        Ok(())
+    }
+
+    fn read_passwords(
+        &mut self,
+        file: NamedFile<'_>,
+        jasypt: Option<&Jasypt>,
+        warnings: &mut Vec<String>,
+    ) -> Result<(), Invalid> {
+        for (name, (mut password, line)) in properties::read(file, warnings)? {
+            if let Some(ciphertext) = Jasypt::ciphertext(&password) {
+                password = jasypt.and_then(|it| it.decrypt(ciphertext)).ok_or_else(|| {
+                    let problem = format!("line {line} has a password that Jasypt encrypted");
+                    let hint = match jasypt {
+                        Some(_) => "it cannot be decrypted, so check jasypt_algorithm and its password",
+                        None => "set jasypt_algorithm, or move the user to users_file with `replicamq user add`",
+                    };
+                    file.invalid(&problem, hint)
+                })?;
+            }
+            let trimmed = trim_text(&password);
             let mut warn =
                 |problem| warnings.push(file.describe(&format!("line {line} {problem}")));
             if self.accounts.contains_key(&name) {
-                warn("is ignored, because users_file has the same user");
+                warn(match self.accounts[&name] {
+                    Account::Hashed(_) => "is ignored, because users_file has the same user",
+                    _ => "is ignored, because another source has the same user",
+                });
                 continue;
             }
             if password.is_empty() {
@@ -153,19 +271,6 @@ impl Files {
         Ok(())
     }
 
-    fn read_groups(&mut self, path: &Path, warnings: &mut Vec<String>) -> Result<(), Invalid> {
-        let key = "groups_properties";
-        for (group, (members, _)) in properties::read(NamedFile { key, path }, warnings)? {
-            for member in members.split(',').map(trim_text) {
-                if !member.is_empty() {
-                    let groups = self.groups.entry(member.to_owned()).or_default();
-                    groups.insert(group.clone());
-                }
-            }
-        }
-        Ok(())
-    }
-
     pub(super) fn account(&self, name: &str) -> Option<&Account> {
         self.accounts.get(name)
     }
@@ -177,11 +282,14 @@ impl Files {
             Some(Account::Plain(own)) if own.ct_eq(&digest(&[password.as_bytes()])).into() => {
                 return true;
             }
-            Some(Account::Plain(_)) | None => {}
+            Some(Account::Md5(own)) if own.ct_eq(&JettyPassword::md5(password)).into() => {
+                return true;
+            }
+            Some(Account::Plain(_) | Account::Md5(_)) | None => {}
         }
         let decoy = self.accounts.values().find_map(|account| match account {
             Account::Hashed(hash) => Some(hash),
-            Account::Plain(_) => None,
+            Account::Plain(_) | Account::Md5(_) => None,
         });
         std::hint::black_box(decoy.map(|hash| verify_password(password, hash)));
         false
@@ -209,6 +317,34 @@ impl Files {
     }
 
     pub(super) fn certificate_holder(&self, subject: &Dn) -> Option<Principal> {
-        Some(self.principal(self.subjects.as_ref()?.user(subject)?))
+        let name = self.subjects.as_ref()?.user(subject)?;
+        let groups = self.certificate_groups.as_ref().unwrap_or(&self.groups);
+        Some(Principal::user(
+            name,
+            groups.get(name).into_iter().flatten(),
+        ))
     }
+}
+
+fn named<'a>(key: &'static str, path: Option<&'a Path>) -> Option<NamedFile<'a>> {
+    Some(NamedFile { key, path: path? })
+}
+
+/// Adds the memberships of `group=user,user` lines.
+fn read_groups(
+    file: NamedFile<'_>,
+    groups: &mut Memberships,
+    warnings: &mut Vec<String>,
+) -> Result<(), Invalid> {
+    for (group, (members, _)) in properties::read(file, warnings)? {
+        for member in members.split(',').map(trim_text) {
+            if !member.is_empty() {
+                groups
+                    .entry(member.to_owned())
+                    .or_default()
+                    .insert(group.clone());
+            }
+        }
+    }
+    Ok(())
 }

@@ -62,6 +62,10 @@ impl Sources {
             &config.users_file,
             &config.users_properties,
             &config.groups_properties,
+            &config.certificate_groups,
+            &config.console.realm,
+            &config.console.users_properties,
+            &config.console.groups_properties,
         ];
         let paths = paths.into_iter().flatten().chain(subjects).cloned();
         let owned = config.clone();

@@ -116,7 +116,8 @@ async fn secure(connector: &NetworkConnector, host: &str, tcp: TcpStream) -> io:
         ca: connector.tls_ca.clone(),
         identity: connector.tls_identity.clone(),
     };
-    let config = tokio::task::spawn_blocking(move || trust.config()).await?;
+    let stores = connector.tls_stores.clone();
+    let config = tokio::task::spawn_blocking(move || trust.config_with(&stores)).await?;
     let config = config.map_err(|error| io::Error::other(format!("{error:#}")))?;
     let name = tls::server_name(host)?;
     let stream = TlsConnector::from(config).connect(name, tcp).await?;

@@ -8,7 +8,7 @@ use rcgen::{
 };
 use tempfile::TempDir;
 
-use replicamq_config::Tls;
+use replicamq_config::{KeyStores, Tls};
 
 #[derive(Debug)]
 pub struct Authority {
@@ -60,6 +60,7 @@ impl Authority {
             certificate,
             key,
             clients: None,
+            stores: KeyStores::default(),
         }
     }
 }

@@ -4,11 +4,14 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use anyhow::{Context, bail};
+use replicamq_config::KeyStores;
 use tokio_rustls::rustls::crypto::ring;
 use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 
 use super::files::{Pem, Role};
+use super::keystore;
+use super::trust_store::ServerVerifier;
 
 /// What a client was told about TLS; the files are PEM.
 #[derive(Debug, Clone, Default)]
@@ -53,16 +56,29 @@ impl Trust {
     }
 
     pub fn config(&self) -> anyhow::Result<Arc<ClientConfig>> {
-        let roots = self.roots()?;
+        self.config_with(&KeyStores::default())
+    }
+
+    /// Like [`Self::config`], where some of the files are Java key stores.
+    #[doc(hidden)]
+    pub fn config_with(&self, stores: &KeyStores) -> anyhow::Result<Arc<ClientConfig>> {
         let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
             .with_safe_default_protocol_versions()
-            .expect("ring knows them")
-            .with_root_certificates(roots);
+            .expect("ring knows them");
+        let builder = match self.ca.as_ref().zip(stores.trust.as_ref()) {
+            Some((path, access)) => {
+                let verifier = Arc::new(ServerVerifier::new(&keystore::trusted(path, access)?));
+                builder
+                    .dangerous()
+                    .with_custom_certificate_verifier(verifier)
+            }
+            None => builder.with_root_certificates(self.roots()?),
+        };
         let config = match &self.identity {
             None => builder.with_no_client_auth(),
             Some((certificate, key)) => {
-                let chain = Pem::read(Role::Certificate, certificate)?.certificates()?;
-                let secret = Pem::read(Role::Key, key)?.key()?;
+                let (chain, secret) =
+                    keystore::identity(certificate, key, stores.identity.as_ref())?;
                 builder
                     .with_client_auth_cert(chain, secret)
                     .with_context(|| {

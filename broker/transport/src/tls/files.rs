@@ -57,19 +57,7 @@ impl<'p> Pem<'p> {
             problem,
             cure: cure.to_owned(),
         };
-        let mut bytes = Vec::new();
-        File::open(path)
-            .and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes))
-            .map_err(|error| {
-                unusable(
-                    error.to_string(),
-                    "specify a PEM file that this user can read",
-                )
-            })?;
-        if bytes.len() as u64 > FILE_BYTES_MAX {
-            let problem = format!("the file is larger than {FILE_BYTES_MAX} bytes");
-            return Err(unusable(problem, "specify a PEM file"));
-        }
+        let bytes = read_bytes(role, path, "a PEM file")?;
         if let Some((found, cure)) = foreign(&bytes) {
             return Err(unusable(format!("the file contains {found}"), cure));
         }
@@ -144,6 +132,30 @@ impl<'p> Pem<'p> {
     }
 }
 
+/// `kind` names the expected file in the remedy.
+pub(super) fn read_bytes(role: Role, path: &Path, kind: &str) -> Result<Vec<u8>, Unusable> {
+    let unusable = |problem, cure| Unusable {
+        role,
+        path: path.to_owned(),
+        problem,
+        cure,
+    };
+    let mut bytes = Vec::new();
+    File::open(path)
+        .and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes))
+        .map_err(|error| {
+            unusable(
+                error.to_string(),
+                format!("specify {kind} that this user can read"),
+            )
+        })?;
+    if bytes.len() as u64 > FILE_BYTES_MAX {
+        let problem = format!("the file is larger than {FILE_BYTES_MAX} bytes");
+        return Err(unusable(problem, format!("specify {kind}")));
+    }
+    Ok(bytes)
+}
+
 /// Puts each boundary line alone at the start of a line. The PEM parser silently skips a section that follows a byte order
 /// mark, indentation, or the end of another file that had no final newline.
 fn normalized(bytes: &[u8]) -> String {
@@ -161,7 +173,7 @@ fn foreign(bytes: &[u8]) -> Option<(&'static str, &'static str)> {
     if bytes.starts_with(&JAVA_KEY_STORE) {
         Some((
             "a Java key store",
-            "convert it to PEM: `keytool -importkeystore -srckeystore FILE -destkeystore FILE.p12`, then `openssl pkcs12 -in FILE.p12 -nodes`",
+            "convert it to PEM: `keytool -importkeystore -srckeystore FILE -destkeystore FILE.p12`, then `openssl pkcs12 -in FILE.p12 -nodes`; tls_keystore and tls_truststore take it as it is",
         ))
     } else if is_utf16(bytes) {
         Some(("UTF-16 text", "save it as UTF-8"))

@@ -17,6 +17,8 @@ use x509_cert::der::Decode;
 use x509_cert::time::Time;
 
 use super::files::{Pem, Role, Unusable};
+use super::keystore;
+use super::trust_store::ClientVerifier;
 use crate::clock;
 use crate::renewed::Renewed;
 use replicamq_config::{Loaded, Refusal, Tls, TlsClients, Transport};
@@ -103,7 +105,15 @@ pub fn check(loaded: &Loaded) -> Result<Option<String>, Refusal> {
     let Some(tls) = &loaded.config.tls else {
         return Ok(None);
     };
-    check_files(loaded, tls, ["tls_certificate", "tls_key", "tls_client_ca"])
+    let (certificate, key) = match tls.stores.identity {
+        Some(_) => ("tls_keystore", "tls_keystore"),
+        None => ("tls_certificate", "tls_key"),
+    };
+    let authorities = match tls.stores.trust {
+        Some(_) => "tls_truststore",
+        None => "tls_client_ca",
+    };
+    check_files(loaded, tls, [certificate, key, authorities])
 }
 
 /// Like [`check`], for files that these keys name: the certificate, its private key and the CAs.
@@ -195,10 +205,13 @@ impl Acceptor {
 }
 
 fn read(files: &Tls) -> Result<Acceptors, Unusable> {
-    let certificates = Pem::read(Role::Certificate, &files.certificate)?.certificates()?;
-    let key = Pem::read(Role::Key, &files.key)?.key()?;
+    let store = files.stores.identity.as_ref();
+    let (certificates, key) = keystore::identity(&files.certificate, &files.key, store)?;
+    let trusted = files.clients.as_ref().zip(files.stores.trust.as_ref());
+    let trusted = trusted.map(|(clients, access)| keystore::trusted(&clients.ca, access));
+    let trusted = trusted.transpose()?;
     let with = |clients: Option<&TlsClients>, protocols: &[&[u8]]| {
-        let builder = asking(clients)?;
+        let builder = asking(clients, trusted.as_deref())?;
         let config = builder.with_single_cert(certificates.clone(), key.clone_key());
         let mut config = config.map_err(|error| mismatched(files, &error))?;
         config.alpn_protocols = protocols.iter().map(|name| name.to_vec()).collect();
@@ -216,9 +229,10 @@ fn read(files: &Tls) -> Result<Acceptors, Unusable> {
     })
 }
 
-/// Asks clients for certificates, if they are to be asked.
+/// Asks clients for certificates, if they are to be asked. `trusted` is the content of a trust store.
 fn asking(
     clients: Option<&TlsClients>,
+    trusted: Option<&[CertificateDer<'static>]>,
 ) -> Result<ConfigBuilder<ServerConfig, WantsServerCert>, Unusable> {
     let provider = Arc::new(ring::default_provider());
     let builder = ServerConfig::builder_with_provider(Arc::clone(&provider))
@@ -227,6 +241,10 @@ fn asking(
     let Some(clients) = clients else {
         return Ok(builder.with_no_client_auth());
     };
+    if let Some(trusted) = trusted {
+        let verifier = ClientVerifier::new(trusted, clients.are_needed);
+        return Ok(builder.with_client_cert_verifier(Arc::new(verifier)));
+    }
     let roots = Pem::read(Role::Authorities, &clients.ca)?.authorities()?;
     let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider);
     let verifier = if clients.are_needed {
@@ -253,7 +271,8 @@ fn mismatched(files: &Tls, error: &Error) -> Unusable {
             role: Role::Certificate,
             path: files.certificate.clone(),
             problem: format!("the certificate cannot be used: {error}"),
-            cure: "reissue it with an RSA, ECDSA or Ed25519 key".to_owned(),
+            cure: "reissue it with an RSA, ECDSA or Ed25519 key; RSA needs at least 2048 bits"
+                .to_owned(),
         },
     }
 }

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use replicamq_config::{Loaded, Refusal, ReplicationTls, Tls, TlsClients};
+use replicamq_config::{KeyStores, Loaded, Refusal, ReplicationTls, Tls, TlsClients};
 use tokio_rustls::rustls::ClientConfig;
 use tokio_rustls::rustls::client::WebPkiServerVerifier;
 use tokio_rustls::rustls::client::danger::ServerCertVerifier;
@@ -53,6 +53,7 @@ fn mutual(ca: &Path, certificate: &Path, key: &Path) -> Tls {
             ca: ca.to_owned(),
             are_needed: true,
         }),
+        stores: KeyStores::default(),
     }
 }
 

@@ -114,7 +114,7 @@ async fn caller(admin: &AdminHandle, parts: &Parts, peer: &PeerInfo) -> Result<C
                 | "ExportBody"
         )
     );
-    let has_default_login = source.is_local && !guard.authenticator.has_users();
+    let has_default_login = source.is_local && !guard.authenticator.has_accounts();
     if guard.is_open() && (!is_messaging || has_default_login) {
         return Ok(narrowed(
             Caller::system("anonymous", Some(peer.address)),

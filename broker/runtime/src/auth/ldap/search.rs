@@ -67,10 +67,16 @@ fn values<'a>(entry: &'a SearchEntry, attribute: &str) -> &'a [String] {
 async fn search(
     ldap: &mut Connection,
     base: &str,
+    is_subtree: bool,
     filter: &str,
     attributes: &[&str],
 ) -> anyhow::Result<Vec<SearchEntry>> {
-    let result = ldap.search(base, Scope::Subtree, filter, attributes).await;
+    let scope = if is_subtree {
+        Scope::Subtree
+    } else {
+        Scope::OneLevel
+    };
+    let result = ldap.search(base, scope, filter, attributes).await;
     let result = result.and_then(ldap3::SearchResult::success);
     let (entries, _) = result.with_context(|| format!("cannot search below {base}"))?;
     Ok(entries.into_iter().map(SearchEntry::construct).collect())
@@ -98,7 +104,14 @@ pub(super) async fn user(
     attributes.extend(name_attribute);
     attributes.extend(config.user_group_attribute.as_deref());
     let by_name = filter(&config.user_filter, [name, name]);
-    let entries = search(ldap, &config.user_base, &by_name, &attributes).await?;
+    let entries = search(
+        ldap,
+        &config.user_base,
+        config.user_subtree,
+        &by_name,
+        &attributes,
+    )
+    .await?;
     let [entry] = entries.as_slice() else {
         if !entries.is_empty() {
             tracing::warn!(user = name, "several LDAP entries match ldap_user_filter");
@@ -154,7 +167,8 @@ async fn searched_groups(
     };
     let mut filters = vec![filter(&config.group_filter, dn_and_name)];
     while let Some(next) = filters.pop() {
-        for group in search(ldap, base, &next, &[&config.group_attribute]).await? {
+        let attributes = [&*config.group_attribute];
+        for group in search(ldap, base, config.group_subtree, &next, &attributes).await? {
             names.extend(values(&group, &config.group_attribute).iter().cloned());
             let parents = config.nested_group_filter.as_ref();
             let parents = parents.map(|it| filter(it, [&group.dn, &group.dn]));
