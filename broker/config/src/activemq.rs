@@ -13,7 +13,7 @@ mod remainder;
 mod render;
 mod report;
 mod routing;
-mod security;
+pub(crate) mod security;
 mod spring;
 mod tree;
 

@@ -18,6 +18,7 @@ use super::keys::{KEYS, Keys};
 use super::origin::Origins;
 use super::resolve::{Surroundings, resolve};
 use super::{Config, Listen, Loaded, Refusal, file, variables};
+pub use crate::activemq::security::fuzz::login_config;
 pub use identity::identity;
 pub use network::network;
 pub use sql_url::sql_url;

@@ -1,22 +1,58 @@
 //! Translates authentication, authorization, TLS stores and the console's configuration.
+//!
+//! The result must never admit more than the XML does. Input that cannot be translated stops `serve`, or is replaced
+//! by something stricter, with a warning.
 
-use std::collections::BTreeMap;
+mod console;
+mod encryption;
+#[cfg(any(test, fuzzing))]
+pub(crate) mod fuzz;
+mod jaas;
+mod jetty;
+mod jetty_modules;
+mod ldap;
+mod login_config;
+mod permissions;
+#[cfg(test)]
+mod tests;
+mod tls;
+mod users;
 
+use std::path::Path;
+
+pub(super) use self::encryption::decrypt_properties;
 use super::document::Document;
 use super::output::Output;
-use super::tree::Element;
+use super::tree::{Element, Node};
 
 /// Runs after the connectors and the `[[network]]` tables are in `out`.
-pub(super) fn translate(_document: &Document, _broker: &Element, _out: &mut Output) {}
+pub(super) fn translate(document: &Document, broker: &Element, out: &mut Output) {
+    tls::translate(document, broker, out);
+    let client_realm = users::translate(document, broker, out);
+    permissions::translate(document, broker, out);
+    console::translate(document, client_realm.as_deref(), out);
+    let reason = "JMSXUserID is always the authenticated name";
+    out.skip(broker, "useAuthenticatedPrincipalForJMSXUserID", reason);
+}
 
-/// Decrypts the `ENC(…)` values that a Jasypt `configurer` loaded. It runs before placeholders are replaced in the tree.
-pub(super) fn decrypt_properties(
-    _document: &Document,
-    configurer: &Element,
-    values: &mut BTreeMap<String, String>,
+/// Sets a key to a path, and names the file in the report if it is missing. The broker fails later if it needs the file.
+fn set_path(
+    document: &Document,
+    key: &'static str,
+    path: &Path,
+    node: &impl Node,
     out: &mut Output,
 ) {
-    if values.values().any(|value| value.starts_with("ENC(")) {
-        out.invalid(configurer, "ENC(…) values cannot be decrypted");
+    out.set(key, path.display().to_string(), node);
+    if document.context.reads_files
+        && let Err(error) = path.metadata()
+    {
+        out.missing_optional(node, path, &error.to_string());
     }
+}
+
+/// The items of a comma-separated list, without blanks around them.
+fn items(text: &str) -> Vec<&str> {
+    let items = text.split(',').map(str::trim);
+    items.filter(|item| !item.is_empty()).collect()
 }

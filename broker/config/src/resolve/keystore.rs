@@ -98,7 +98,11 @@ mod tests {
             ("", "tls_keystore_password = 'x'", "requires tls_keystore"),
             ("", "tls_key_alias = 'x'", "requires tls_keystore"),
             ("", "tls_truststore_password = 'x'", "requires tls_trust"),
-            (STORES, "tls_key = 'k'", "tls_key and tls_keystore are both"),
+            (
+                STORES,
+                "tls_key = 'k'\nstomp = 'ssl://127.0.0.1:0'",
+                "tls_key and tls_keystore are both",
+            ),
             (STORES, "tls_keystore_password_file = 'f'", "are both set"),
         ] {
             let error = load(&format!("{base}{text}")).unwrap_err();

@@ -1,0 +1,172 @@
+//! Translates `sslContext`, Java's `javax.net.ssl` properties and the TLS options of connectors.
+
+use super::{items, set_path};
+use crate::activemq::document::Document;
+use crate::activemq::output::Output;
+use crate::activemq::tree::{Attribute, Element, Node};
+use crate::clients::ClientAuth;
+use crate::text::split_option;
+
+/// A store, by its attribute and its key, with the same for each of its passwords.
+type Store = (
+    (&'static str, &'static str),
+    &'static [(&'static str, &'static str)],
+);
+
+const STORES: [Store; 2] = [
+    (
+        ("keyStore", "tls_keystore"),
+        &[
+            ("keyStorePassword", "tls_keystore_password"),
+            ("keyStoreKeyPassword", "tls_key_password"),
+        ],
+    ),
+    (
+        ("trustStore", "tls_truststore"),
+        &[("trustStorePassword", "tls_truststore_password")],
+    ),
+];
+
+pub(super) fn translate(document: &Document, broker: &Element, out: &mut Output) {
+    match document.first(broker, "sslContext", "sslContext") {
+        Some(context) => from_context(document, context, out),
+        None => from_system_properties(document, broker, out),
+    }
+    let connectors = document.objects(broker, "transportConnectors").into_iter();
+    let uris = connectors.filter_map(|connector| connector.peek("uri"));
+    let uris: Vec<&Attribute> = uris.filter(|uri| is_tls(uri.text())).collect();
+    if let Some(first) = uris.first().filter(|_| has_connector(out)) {
+        if out.get("tls_keystore").is_none() {
+            out.warning(
+                *first,
+                "there is no key store: add an <sslContext>, or pass --tls-keystore",
+            );
+        }
+        for uri in &uris {
+            check_protocols(uri, out);
+        }
+        client_auth(&uris, out);
+    }
+}
+
+/// Whether one of the translated connectors uses TLS.
+pub(super) fn has_connector(out: &Output) -> bool {
+    let lists = ["openwire", "stomp", "amqp", "mqtt"].map(|key| out.get(key)?.as_str());
+    lists.into_iter().flatten().flat_map(items).any(is_tls)
+}
+
+fn is_tls(uri: &str) -> bool {
+    let scheme = uri
+        .split_once("://")
+        .unwrap_or_default()
+        .0
+        .to_ascii_lowercase();
+    scheme
+        .split('+')
+        .any(|part| ["ssl", "wss", "amqps", "mqtts"].contains(&part.trim()))
+}
+
+fn from_context(document: &Document, context: &Element, out: &mut Output) {
+    for ((name, key), passwords) in STORES {
+        let store = context.non_empty(name);
+        match store {
+            Some(store) if store.is_resolved() => {
+                set_path(document, key, &document.resource(store.text()), store, out);
+            }
+            Some(store) => out.set(key, store.text(), store),
+            None => {}
+        }
+        for (name, key) in passwords {
+            match context.non_empty(name) {
+                Some(password) if store.is_some() => {
+                    out.set(key, password.value.as_str(), password)
+                }
+                Some(password) => out.no_effect(password, "there is no such store"),
+                None => {}
+            }
+        }
+    }
+    for name in ["keyStoreType", "trustStoreType"] {
+        match context.non_empty(name) {
+            Some(kind) if ["jks", "pkcs12"].contains(&&*kind.text().to_ascii_lowercase()) => {
+                out.no_effect(kind, "the format is detected from the file");
+            }
+            Some(kind) => out.blocking(
+                kind,
+                "only JKS and PKCS12 stores are read; convert it with `keytool -importkeystore`",
+            ),
+            None => {}
+        }
+    }
+    if let Some(list) = context.non_empty("crlPath") {
+        out.blocking(
+            list,
+            "revocation lists are not checked, so revoked certificates would be accepted",
+        );
+    }
+    let java = "keyStoreAlgorithm trustStoreAlgorithm secureRandomAlgorithm provider";
+    out.skip(context, java, "it selects a part of Java's TLS library");
+    out.skip(context, "protocol", "TLS 1.2 and 1.3 are always offered");
+}
+
+fn from_system_properties(document: &Document, broker: &Element, out: &mut Output) {
+    let property = |name| {
+        document
+            .property(&format!("javax.net.ssl.{name}"))
+            .filter(|it| !it.is_empty())
+    };
+    for ((name, key), passwords) in STORES {
+        let Some(path) = property(name) else { continue };
+        set_path(document, key, &document.directory(&path), broker, out);
+        let (name, key) = passwords[0];
+        if let Some(password) = property(name) {
+            out.set(key, password, broker);
+        }
+    }
+}
+
+/// The value of a connector's option, which may have the prefix `transport.`.
+fn option<'u>(uri: &'u Attribute, wanted: &str) -> Option<&'u str> {
+    let options = uri.text().split_once('?')?.1.split('&');
+    let options = options.filter_map(|option| split_option(option).ok());
+    let mut found = options.filter(|(name, _)| name.trim_start_matches("transport.") == wanted);
+    found.next_back().map(|(_, value)| value)
+}
+
+fn check_protocols(uri: &Attribute, out: &mut Output) {
+    let source = uri.source();
+    match option(uri, "enabledProtocols").map(items) {
+        Some(protocols) if protocols == ["TLSv1.3"] => {
+            out.blocking(
+                &source,
+                "enabledProtocols allows only TLS 1.3, but TLS 1.2 cannot be turned off",
+            );
+        }
+        Some(_) => out.no_effect(
+            &source,
+            "enabledProtocols: TLS 1.2 and 1.3 are always offered, and older versions never",
+        ),
+        None => {}
+    }
+    if option(uri, "enabledCipherSuites").is_some() {
+        out.warning(&source, "enabledCipherSuites is not applied: the cipher suites are AES-GCM and ChaCha20-Poly1305, with forward secrecy");
+    }
+}
+
+/// One setting covers all connectors, so the strictest wins.
+fn client_auth(uris: &[&Attribute], out: &mut Output) {
+    let has = |uri, name| option(uri, name).is_some_and(|it| it.eq_ignore_ascii_case("true"));
+    let first_with = |name| uris.iter().copied().find(|uri| has(uri, name));
+    if let Some(strict) = first_with("needClientAuth") {
+        out.set("tls_client_auth", ClientAuth::Need.to_string(), strict);
+        for uri in uris.iter().filter(|uri| !has(uri, "needClientAuth")) {
+            out.warning(*uri, "this connector requires client certificates too, because needClientAuth of another applies to all TLS connectors");
+        }
+    } else if let Some(uri) = first_with("wantClientAuth") {
+        if out.get("tls_truststore").is_some() {
+            out.set("tls_client_auth", ClientAuth::Want.to_string(), uri);
+        } else {
+            out.no_effect(&uri.source(), "wantClientAuth: there is no trust store");
+        }
+    }
+}
