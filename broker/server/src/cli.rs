@@ -18,7 +18,7 @@ use replicamq::host;
 use replicamq_config as config;
 use replicamq_tools::inspect::{clients, mqtt, network, scheduled, topic};
 use replicamq_tools::{
-    bench, check, client, drill, durable, queue, reload, status, terminal, transactions,
+    archive, bench, check, client, drill, durable, queue, reload, status, terminal, transactions,
 };
 
 use crate::daemon::{self, Readiness};
@@ -63,6 +63,8 @@ enum Command {
     Mqtt(mqtt::MqttArgs),
     Scheduled(scheduled::ScheduledArgs),
     Transactions(transactions::TransactionsArgs),
+    Export(archive::ExportArgs),
+    Import(archive::ImportArgs),
     Cluster(cluster::ClusterArgs),
     Backup(backup::BackupArgs),
     Restore(backup::RestoreArgs),
@@ -141,6 +143,8 @@ pub(crate) fn dispatch() -> anyhow::Result<ExitCode> {
         Command::Mqtt(args) => on_one_thread(mqtt::mqtt(args)),
         Command::Scheduled(args) => on_one_thread(scheduled::scheduled(args)),
         Command::Transactions(args) => on_one_thread(transactions::transactions(args)),
+        Command::Export(args) => on_one_thread(archive::export(args)),
+        Command::Import(args) => on_one_thread(archive::import(args)),
         Command::Cluster(args) => on_one_thread(cluster::cluster(args)),
         Command::Network(args) => on_one_thread(network::network(args)),
         Command::Bench(args) => on_one_thread(bench::bench(args)),

@@ -1,6 +1,16 @@
 //! `replicamq export` and `replicamq import`, their file format, and the client of the import call.
 
+mod export;
+mod exporter;
+mod file;
+#[cfg(any(test, fuzzing))]
+pub mod fuzz;
+mod import;
 mod importer;
 mod retry;
+mod selection;
+mod summary;
 
+pub use export::{ExportArgs, export, export_from};
+pub use import::{ImportArgs, import};
 pub use importer::Importer;

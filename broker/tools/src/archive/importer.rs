@@ -35,7 +35,7 @@ const FULL_PAUSE: Duration = Duration::from_millis(100);
 #[derive(Debug)]
 pub struct Importer {
     client: RetryingClient,
-    source: String,
+    pub(super) source: String,
     /// How long to wait for space in a full target.
     pub full_timeout: Duration,
 }

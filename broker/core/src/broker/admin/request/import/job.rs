@@ -11,7 +11,7 @@ use crate::api::schedule::Due;
 use crate::broker::Broker;
 use crate::broker::destinations::temporary::is_temporary;
 use crate::broker::inbound::schedule::schedule_of;
-use crate::keyspace::schedule::Record;
+use crate::keyspace::schedule::{FOREVER, Record};
 use crate::state::connection::flow::Place;
 use crate::state::transaction::Plan;
 
@@ -44,6 +44,9 @@ impl Broker {
             if addresses.iter().any(Address::is_wild) {
                 return Err(unfit_message(message, "is scheduled for a wildcard"));
             }
+        }
+        if job.period_ms == 0 && [job.repeat, job.left].contains(&FOREVER) {
+            return Err(unfit_message(message, "repeats forever without a period"));
         }
         let time_zone = if job.in_broker_time_zone {
             (limits.time_zone.as_ref()).map(|zone| zone.as_str().to_owned())

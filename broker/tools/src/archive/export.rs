@@ -1,0 +1,260 @@
+//! `replicamq export`: copies messages from a running broker into a file.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{self, BufReader, BufWriter, Seek, Write};
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, bail};
+use clap::Args;
+use replicamq_proto::archive::v1::{Entry, FileHeader, ListTargetsResponse, Target, TargetKind};
+use replicamq_transport::clock;
+
+use super::exporter::Exporter;
+use super::file::{Item, Reader, Writer};
+use super::selection::{Selection, SelectionArgs};
+use super::summary::Summary;
+use crate::status::{Access, NodeArgs};
+use crate::terminal;
+
+/// Copy queues, durable subscriptions and scheduled messages into a file.
+///
+/// Nothing is consumed. The file keeps ids, headers, property types, bodies and order, and `replicamq import` loads it
+/// into a broker with any store. It is not a snapshot: stop the clients first if it must be exact. Needs the admin role.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  replicamq export --output all.rmq
+  replicamq export orders 'billing.>' /topic/prices --output some.rmq
+  replicamq export --output - | gzip > all.rmq.gz")]
+pub struct ExportArgs {
+    #[command(flatten)]
+    selection: SelectionArgs,
+
+    /// The file to write, or - for stdout
+    #[arg(long, short, value_name = "FILE")]
+    output: PathBuf,
+
+    /// Replace the file if it exists
+    #[arg(long)]
+    force: bool,
+
+    /// Print the counts as JSON
+    #[arg(long)]
+    json: bool,
+
+    #[command(flatten)]
+    node: NodeArgs,
+}
+
+pub async fn export(args: ExportArgs) -> anyhow::Result<()> {
+    export_from(&args.node.access()?, &args).await
+}
+
+/// Exports from the broker at `access`, whichever node `args` names.
+pub async fn export_from(access: &Access, args: &ExportArgs) -> anyhow::Result<()> {
+    let export = Export {
+        exporter: Exporter::new(access.clone()),
+        selection: args.selection.parse()?,
+        summary: Summary::new("exported"),
+    };
+    let path = &args.output;
+    let is_stdout = path == Path::new("-") || path == Path::new("/dev/stdout");
+    let summary = if is_stdout {
+        if terminal::stdout_is_watched() {
+            bail!("an export is binary data: redirect stdout, or name a file with --output");
+        }
+        export.run(io::stdout(), &std::env::temp_dir()).await?
+    } else if path.metadata().is_ok_and(|found| !found.is_file()) {
+        // A pipe or device must not be replaced.
+        let output = File::options().write(true).open(path);
+        let output = output.with_context(|| format!("open {}", path.display()))?;
+        export.run(output, &std::env::temp_dir()).await?
+    } else {
+        export_to_file(export, path, args.force).await?
+    };
+    summary.print(args.json, is_stdout)
+}
+
+/// The file gets its name only when it is complete and on disk.
+async fn export_to_file(export: Export, path: &Path, force: bool) -> anyhow::Result<Summary> {
+    if !force && path.exists() {
+        bail!(
+            "{} exists: choose another name, or add --force",
+            path.display()
+        );
+    }
+    let path = std::path::absolute(path)?;
+    let directory = path.parent().unwrap_or(&path);
+    let mut builder = tempfile::Builder::new();
+    let partial = builder
+        .prefix("export-")
+        .suffix(".partial")
+        .tempfile_in(directory);
+    let partial = partial.with_context(|| format!("create a file in {}", directory.display()))?;
+    let summary = tokio::select! {
+        summary = export.run(partial.as_file(), directory) => summary?,
+        _ = tokio::signal::ctrl_c() => bail!("interrupted: nothing was written"),
+    };
+    let keep = || {
+        partial.as_file().sync_all()?;
+        if force {
+            partial.persist(&path)?;
+        } else {
+            partial.persist_noclobber(&path)?;
+        }
+        File::open(directory)?.sync_all()
+    };
+    keep().with_context(|| format!("write {}", path.display()))?;
+    Ok(summary)
+}
+
+const WRITE: &str = "write the export";
+
+struct Export {
+    exporter: Exporter,
+    selection: Selection,
+    summary: Summary,
+}
+
+impl Export {
+    /// Jobs are read first, so that one that falls due meanwhile is duplicated rather than lost. They are written
+    /// last, so that an import fires none before the subscriptions and backlogs exist.
+    async fn run(mut self, output: impl Write, scratch: &Path) -> anyhow::Result<Summary> {
+        let header = FileHeader {
+            id: format!("{:032x}", rand::random::<u128>()),
+            created_ms: clock::unix_ms(),
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+        };
+        let jobs = self.spool_jobs(header.clone(), scratch).await?;
+        self.check_patterns().await?;
+        let mut writer = Writer::new(BufWriter::new(output), header).context(WRITE)?;
+        let mut page = self.exporter.targets(None).await?;
+        self.summary.warnings = warnings(&page);
+        while let Some(last) = page.targets.last().cloned() {
+            for target in page.targets {
+                if self.selection.has_target(&target) {
+                    self.copy(target, &mut writer).await?;
+                }
+            }
+            page = self.exporter.targets(Some(last)).await?;
+        }
+        let mut jobs = Reader::new(BufReader::new(jobs))?;
+        while let Some(item) = jobs.read().context("read the temporary file")? {
+            match &item {
+                Item::Target(target) => self.summary.begin(target),
+                Item::Entry(_) => self.summary.count(1, 0),
+            }
+            writer.write(item).context(WRITE)?;
+        }
+        writer.finish().context(WRITE)?;
+        Ok(self.summary)
+    }
+
+    async fn check_patterns(&mut self) -> anyhow::Result<()> {
+        let mut after = None;
+        while let Err(unmatched) = (self.selection)
+            .check_matched("see `replicamq queue list` and `replicamq durable list`")
+        {
+            let mut targets = self.exporter.targets(after).await?.targets;
+            for target in &targets {
+                self.selection.has_target(target);
+            }
+            after = Some(targets.pop().ok_or(unmatched)?);
+        }
+        Ok(())
+    }
+
+    async fn copy(
+        &mut self,
+        target: Target,
+        writer: &mut Writer<impl Write>,
+    ) -> anyhow::Result<()> {
+        self.summary.begin(&target);
+        writer.write(Item::Target(target.clone())).context(WRITE)?;
+        let write = |entry| {
+            self.summary.count(1, 0);
+            writer.write(Item::Entry(Box::new(entry))).context(WRITE)
+        };
+        let copied = self.exporter.read(&target, |_, _| true, write).await;
+        copied.with_context(|| format!("export {}", self.summary.current()))
+    }
+
+    /// Copies the selected jobs into a temporary file without a name.
+    async fn spool_jobs(&mut self, header: FileHeader, scratch: &Path) -> anyhow::Result<File> {
+        let context = || format!("write a temporary file in {}", scratch.display());
+        let mut file = tempfile::tempfile_in(scratch).with_context(context)?;
+        let mut writer = Writer::new(BufWriter::new(&file), header)?;
+        let target = Target {
+            kind: TargetKind::Scheduled.into(),
+            ..Target::default()
+        };
+        if self.selection.has_target(&target) {
+            // A repeating job that fires moves behind the cursor, and is listed again.
+            let mut seen = NumberSet::default();
+            let is_wanted = |job, entry: &Entry| self.selection.has_job(entry) && seen.insert(job);
+            let mut heading = Some(Item::Target(target.clone()));
+            let write = |entry| {
+                let mut items = heading
+                    .take()
+                    .into_iter()
+                    .chain([Item::Entry(Box::new(entry))]);
+                (items.try_for_each(|item| writer.write(item))).with_context(context)
+            };
+            self.exporter.read(&target, is_wanted, write).await?;
+        }
+        writer.finish().with_context(context)?;
+        file.rewind()?;
+        Ok(file)
+    }
+}
+
+/// A bitmap for numbers that lie close together.
+#[derive(Default)]
+struct NumberSet(BTreeMap<u64, u128>);
+
+impl NumberSet {
+    /// Returns whether the number is new.
+    fn insert(&mut self, number: u64) -> bool {
+        let (word, bit) = (self.0.entry(number / 128).or_default(), 1 << (number % 128));
+        std::mem::replace(word, *word | bit) & bit == 0
+    }
+}
+
+fn warnings(broker: &ListTargetsResponse) -> Vec<String> {
+    let left_out = [
+        (
+            broker.mqtt_sessions,
+            "persistent MQTT sessions and their messages",
+            "use `replicamq backup` to keep them",
+        ),
+        (
+            broker.retained_messages,
+            "retained messages",
+            "use `replicamq backup` to keep them",
+        ),
+        (
+            broker.prepared_transactions,
+            "prepared transactions",
+            "complete them first (see `replicamq transactions`)",
+        ),
+    ];
+    let present = left_out.into_iter().filter(|(count, ..)| *count > 0);
+    present
+        .map(|(count, name, remedy)| {
+            format!("{name} are not exported, and the broker has {count}: {remedy}")
+        })
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_number_is_new_only_once() {
+        let (mut set, numbers) = (NumberSet::default(), [0, 1, 64, 127, 128, u64::MAX]);
+        assert_eq!(numbers.map(|number| set.insert(number)), [true; 6]);
+        assert_eq!(numbers.map(|number| set.insert(number)), [false; 6]);
+    }
+}
