@@ -4,10 +4,18 @@
 //! and `serve` parses it, so the two cannot differ. Input that no translator reads is reported (`remainder`).
 #![allow(dead_code, reason = "the translators are being added")]
 
+mod broker;
+mod connectors;
+mod database;
 mod document;
 mod encoding;
+mod load;
+mod networks;
 mod output;
 mod parse;
+mod persistence;
+mod policies;
+mod precedence;
 mod properties;
 mod remainder;
 mod render;
@@ -17,27 +25,31 @@ pub(crate) mod security;
 mod spring;
 mod tree;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use self::document::Document;
+pub(crate) use self::document::FILE_BYTES_MAX;
+pub(crate) use self::load::{Purpose, is_xml, read};
+pub use self::load::{configuration_path, convert};
 use self::output::Output;
 use self::render::Rendered;
+pub(crate) use self::render::UNCONVERTED;
 use self::report::{Effect, Entry, Outcome};
 use self::tree::Element;
 use crate::paths::Variables;
 use crate::refusal::Refusal;
 
+const HEADING: &str = "activemq.xml";
+
 /// How an `activemq.xml` is read.
 #[derive(Debug, Clone, Default, clap::Args)]
-#[command(next_help_heading = "activemq.xml", about = None, long_about = None)]
+#[command(about = None, long_about = None)]
 pub struct XmlOptions {
     /// Value of a ${NAME} placeholder, such as activemq.data=/var/lib/activemq; may be repeated
-    #[arg(short = 'D', long, value_name = "NAME=VALUE", value_parser = assignment)]
+    #[arg(help_heading = HEADING, short = 'D', long, value_name = "NAME=VALUE", value_parser = assignment)]
     pub property: Vec<(String, String)>,
     /// Unsupported elements to run without, comma-separated, as the report names them
-    #[arg(
-        long,
-        env = "REPLICAMQ_WAIVE",
+    #[arg(help_heading = HEADING, long, env = "REPLICAMQ_WAIVE",
         hide_env_values = true,
         value_name = "ELEMENT,…",
         value_delimiter = ','
@@ -55,8 +67,29 @@ fn assignment(text: &str) -> Result<(String, String), String> {
 pub(crate) struct Context {
     pub(crate) options: XmlOptions,
     pub(crate) variables: Variables,
+    /// The `directory` from a flag or variable. It is the default of `activemq.data`.
+    pub(crate) directory: Option<PathBuf>,
+    /// The `hostname` from a flag or variable.
+    pub(crate) hostname: Option<String>,
+    /// The machine's host name.
+    pub(crate) machine: Option<String>,
     /// False in the fuzzer.
     pub(crate) reads_files: bool,
+}
+
+#[cfg(any(test, fuzzing))]
+impl Context {
+    /// Without an environment.
+    pub(crate) fn isolated(reads_files: bool) -> Self {
+        Self {
+            options: XmlOptions::default(),
+            variables: |_| None,
+            directory: None,
+            hostname: None,
+            machine: Some("machine".to_owned()),
+            reads_files,
+        }
+    }
 }
 
 /// A translated `activemq.xml`.
@@ -64,6 +97,8 @@ pub(crate) struct Context {
 pub struct Conversion {
     preamble: String,
     settings: Rendered,
+    /// The top-level keys that are left out because of an undefined placeholder.
+    unresolved_keys: Vec<&'static str>,
     /// Sorted.
     entries: Vec<Entry>,
 }
@@ -77,6 +112,11 @@ impl Conversion {
     /// What was applied, what has no effect and what is unsupported. It contains no secrets.
     pub fn report(&self) -> String {
         report::render(&self.entries)
+    }
+
+    /// The number of report entries that stop `serve`.
+    pub fn obstacles(&self) -> usize {
+        self.entries.iter().filter(|entry| entry.stops()).count()
     }
 }
 
@@ -97,18 +137,27 @@ fn convert_bytes(bytes: &[u8], path: &Path, context: &Context) -> Result<Convers
     translate(&document, broker.accept(), &mut out);
     remainder::report(&document, &mut out);
     let settings = render::settings(&out);
+    let unresolved = out.settings.iter().filter(|it| !out.is_resolved(&it.value));
+    let unresolved_keys = unresolved.map(|setting| setting.key).collect();
     let entries = entries(out, &context.options.waive);
     Ok(Conversion {
         preamble: render::preamble(path, &entries),
         settings,
+        unresolved_keys,
         entries,
     })
 }
 
 fn translate(document: &Document, broker: &Element, out: &mut Output) {
-    out.set("compatibility", "activemq", broker);
+    broker::attributes(broker, out);
+    connectors::translate(document, broker, out);
+    persistence::translate(document, broker, out);
+    networks::translate(document, broker, out);
+    policies::translate(document, broker, out);
+    broker::plugins(document, broker, out);
     routing::translate(document, broker, out);
     security::translate(document, broker, out);
+    broker::unused_beans(document, out);
 }
 
 /// The sorted report: the translators' entries with the waivers applied, and the keys that each source set.
@@ -151,11 +200,7 @@ fn entries(mut out: Output, waivers: &[String]) -> Vec<Entry> {
 /// Converts `<broker>` with this content, as `conf/activemq.xml` in `directory`, without any environment variables.
 #[cfg(test)]
 fn convert_broker(content: &str, directory: &Path) -> Conversion {
-    let context = Context {
-        options: XmlOptions::default(),
-        variables: |_| None,
-        reads_files: true,
-    };
+    let context = Context::isolated(true);
     let xml = format!("<beans><broker>{content}</broker></beans>");
     convert_bytes(
         xml.as_bytes(),

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
 
+use crate::activemq::{Purpose, XmlOptions};
 use crate::keys::Keys;
 use crate::origin::Origins;
 use crate::resolve::{Surroundings, resolve};
@@ -31,8 +32,15 @@ impl Embedded {
         for text in self.texts.iter().rev() {
             keys = keys.or(file::parse(text, Path::new("TOML text"), &mut origins)?);
         }
+        let mut warnings = Vec::new();
         if let Some(path) = &self.file {
-            keys = keys.or(file::read(path, &mut origins)?);
+            let purpose = Purpose::Serve {
+                options: XmlOptions::from_environment(),
+                given: &mut keys,
+                warnings: &mut warnings,
+            };
+            let read = file::read_for(purpose, path, &mut origins)?;
+            keys = keys.or(read);
         }
         // The default directory belongs to `replicamq serve`.
         let is_replicated = keys.store.unwrap_or_default() == StoreKind::Replicated;
@@ -47,7 +55,9 @@ impl Embedded {
                 .cure("call directory(path) to keep messages on disk, or memory()"));
         }
         let defaults: Keys = toml::from_str(DEFAULTS).expect("the defaults are valid");
-        resolve(keys.or(defaults), origins, &Surroundings::here())
+        let mut loaded = resolve(keys.or(defaults), origins, &Surroundings::here())?;
+        loaded.warnings.extend(warnings);
+        Ok(loaded)
     }
 
     fn settings_as_toml(&self) -> String {

@@ -6,6 +6,7 @@ use std::path::Path;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
+use super::activemq::{self, Purpose, UNCONVERTED};
 use super::hints::{key_for, misplaced_character, same_name};
 use super::keys::{KEYS, Keys};
 use super::network::table::{self as network, NETWORK};
@@ -13,38 +14,62 @@ use super::origin::{Line, Origin, Origins};
 use super::permission::{self, PERMISSION};
 use super::policy::{ACTIVEMQ_NAMES, POLICY, SETTINGS};
 use super::refusal::Refusal;
-use super::text::{BOM, read_text};
+use super::text::{BOM, TextError, decode_text, read_bytes};
 use super::user_table::{self, USER};
 use super::value::{SECRET_EMPTY, closest};
 
 /// No configuration is longer; a wrong path may be a huge file.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
-/// Reads a file and notes where each of its keys stands.
+/// Reads a file for a command that talks to a broker, and notes where each of its keys stands.
 pub(super) fn read(path: &Path, origins: &mut Origins) -> Result<Keys, Refusal> {
-    let text = read_text(path, FILE_BYTES_MAX).map_err(|problem| {
+    read_for(Purpose::Tool, path, origins)
+}
+
+/// Reads a TOML file or an `activemq.xml`.
+pub(super) fn read_for(
+    purpose: Purpose<'_>,
+    path: &Path,
+    origins: &mut Origins,
+) -> Result<Keys, Refusal> {
+    let path = &activemq::configuration_path(path);
+    let unreadable = |problem: TextError| {
         let place = path.display().to_string();
         Refusal::new(place, format!("cannot read the configuration: {problem}"))
             .cure(problem.hint_or("pass --config a TOML file that this user can read"))
-    })?;
-    parse(&text, path, origins)
+    };
+    let bytes = read_bytes(path, activemq::FILE_BYTES_MAX).map_err(unreadable)?;
+    if activemq::is_xml(path, &bytes) {
+        return activemq::read(purpose, &bytes, path, origins);
+    }
+    if bytes.len() as u64 > FILE_BYTES_MAX {
+        return Err(unreadable(TextError::TooLarge(FILE_BYTES_MAX)));
+    }
+    parse(&decode_text(bytes).map_err(unreadable)?, path, origins)
 }
 
 pub(super) fn parse(text: &str, path: &Path, origins: &mut Origins) -> Result<Keys, Refusal> {
     let text = text.trim_start_matches(BOM);
     if text.trim_start().starts_with('<') {
-        let problem =
-            "this file is XML, and XML configuration such as activemq.xml is not supported";
-        return Err(
-            Refusal::new(path.display().to_string(), problem.to_owned()).cure(
-                "write a TOML file; `replicamq serve --help` lists the keys and shows an example",
-            ),
-        );
+        let problem = "this text is XML, but TOML is expected".to_owned();
+        return Err(Refusal::new(path.display().to_string(), problem).cure(
+            "pass an activemq.xml as a file, or convert it with `replicamq config convert`",
+        ));
     }
-    let place = |span: Range<usize>| Origin::File {
+    let locate = |line| Origin::File {
         path: path.to_owned(),
-        line: Line::at(text, span),
+        line,
     };
+    parse_located(text, &locate, origins)
+}
+
+/// `locate` gives the origin of a line, which is in another file if the text was generated.
+pub(super) fn parse_located(
+    text: &str,
+    locate: &dyn Fn(Line) -> Origin,
+    origins: &mut Origins,
+) -> Result<Keys, Refusal> {
+    let place = |span: Range<usize>| locate(Line::at(text, span));
     let broken = |error: &toml::de::Error| {
         let line = Line::at(text, error.span().unwrap_or(0..0));
         let problem = if line.is_secret() && error.message() != SECRET_EMPTY {
@@ -52,13 +77,20 @@ pub(super) fn parse(text: &str, path: &Path, origins: &mut Origins) -> Result<Ke
         } else {
             in_words(error.message())
         };
-        let path = path.to_owned();
-        Refusal::at(&Origin::File { path, line }, problem)
+        Refusal::at(&locate(line), problem)
     };
-    let table = DeTable::parse(text)
-        .map_err(|error| lookalike_refusal(text, path, &error).unwrap_or_else(|| broken(&error)))?;
+    let table = DeTable::parse(text).map_err(|error| {
+        lookalike_refusal(text, locate, &error).unwrap_or_else(|| broken(&error))
+    })?;
     for (key, value) in table.get_ref() {
         let name: &str = key.get_ref();
+        if name == UNCONVERTED {
+            let problem =
+                "parts of the activemq.xml behind this file were not converted".to_owned();
+            return Err(Refusal::at(&place(key.span()), problem).cure(&format!(
+                "deal with each item of `{UNCONVERTED}`, then delete the key"
+            )));
+        }
         if name == POLICY {
             check_tables(POLICY, SETTINGS, value, place, |at| origins.note_policy(at))?;
             continue;
@@ -80,7 +112,7 @@ pub(super) fn parse(text: &str, path: &Path, origins: &mut Origins) -> Result<Ke
             continue;
         }
         match KEYS.iter().find(|(known, _)| *known == name) {
-            Some((known, _)) => origins.note_file(known, path, Line::at(text, key.span())),
+            Some((known, _)) => origins.note_file(known, place(key.span())),
             None => return Err(unknown(name, value.get_ref(), &place(key.span()))),
         }
     }
@@ -88,13 +120,16 @@ pub(super) fn parse(text: &str, path: &Path, origins: &mut Origins) -> Result<Ke
 }
 
 /// Explains a syntax error by a character on its line that only looks like TOML, if there is one.
-fn lookalike_refusal(text: &str, path: &Path, error: &toml::de::Error) -> Option<Refusal> {
+fn lookalike_refusal(
+    text: &str,
+    locate: &dyn Fn(Line) -> Origin,
+    error: &toml::de::Error,
+) -> Option<Refusal> {
     let mut line = Line::at(text, error.span()?);
     let (column, name, hint) = misplaced_character(text.lines().nth(line.number - 1)?)?;
     (line.from, line.to) = (column, column + 1);
-    let path = path.to_owned();
     let problem = format!("column {} has {name}", column + 1);
-    Some(Refusal::at(&Origin::File { path, line }, problem).cure(hint))
+    Some(Refusal::at(&locate(line), problem).cure(hint))
 }
 
 /// The policy setting that an ActiveMQ name stands for.

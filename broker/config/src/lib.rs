@@ -55,7 +55,7 @@ use std::time::Duration;
 use clap::ArgMatches;
 use replicamq_core::{Compatibility, Permissions, Policies};
 
-pub use activemq::{Conversion, XmlOptions};
+pub use activemq::{Conversion, XmlOptions, configuration_path, convert};
 pub use address::{Address, AdminUrl, ZkAddress};
 pub use address::{HostName, NodeName, ZkPath};
 pub use admin::{AdminAccess, Roles};
@@ -404,15 +404,20 @@ impl Loaded {
 }
 
 /// Joins flags and variables (as clap read them) with a file and the defaults.
-pub fn load(given: Keys, matches: &ArgMatches, file: Option<&Path>) -> Result<Loaded, Refusal> {
+pub fn load(mut given: Keys, matches: &ArgMatches, file: Option<&Path>) -> Result<Loaded, Refusal> {
     let variables = std::env::vars_os().map(|(name, _)| name.to_string_lossy().into_owned());
     let unknown = variables::check(variables)?;
     let mut origins = Origins::from_matches(matches);
-    let keys = match file {
-        Some(path) => given.or(file::read(path, &mut origins)?),
-        None => given,
+    let mut warnings = Vec::new();
+    let purpose = activemq::Purpose::Serve {
+        options: XmlOptions::from_matches(matches),
+        given: &mut given,
+        warnings: &mut warnings,
     };
-    let mut loaded = resolve::resolve(keys, origins, &resolve::Surroundings::here())?;
+    let read = file.map(|path| file::read_for(purpose, path, &mut origins));
+    let read = read.transpose()?.unwrap_or_default();
+    let mut loaded = resolve::resolve(given.or(read), origins, &resolve::Surroundings::here())?;
+    loaded.warnings.extend(warnings);
     loaded.warnings.extend(unknown);
     let is_empty = |path: &&Path| {
         path.metadata()

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use clap::ArgMatches;
 use clap::parser::ValueSource;
@@ -171,9 +171,13 @@ impl Origins {
     }
 
     /// Notes where in a file a key stands; flags and variables go before it.
-    pub(super) fn note_file(&mut self, key: &'static str, path: &Path, line: Line) {
-        let path = path.to_owned();
-        self.keys.entry(key).or_insert(Origin::File { path, line });
+    pub(super) fn note_file(&mut self, key: &'static str, origin: Origin) {
+        self.keys.entry(key).or_insert(origin);
+    }
+
+    /// Discards the flag or variable of a key.
+    pub(super) fn remove(&mut self, key: &str) {
+        self.keys.remove(key);
     }
 
     pub(super) fn note_policy(&mut self, origin: Origin) {

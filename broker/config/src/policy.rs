@@ -169,6 +169,12 @@ settings! {
     create_at_startup: bool => create_at_startup, "false", "destinations";
 }
 
+/// The default of a setting, as a TOML value.
+pub(super) fn default_of(name: &str) -> Option<toml::Value> {
+    let setting = DOCUMENTED.iter().find(|setting| setting.name == name)?;
+    setting.default.parse().ok()
+}
+
 /// Settings that mean nothing for destinations of the other kind.
 const OF_ONE_KIND: [(&str, DestinationKind); 19] = [
     ("queue_bytes_max", DestinationKind::Queue),

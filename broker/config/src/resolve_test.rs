@@ -29,8 +29,10 @@ fn resolved(toml: &str) -> Result<Loaded, Refusal> {
         if let Some(at) = start {
             origins.note_file(
                 key,
-                Path::new("node.toml"),
-                Line::at(toml, at..at + key.len()),
+                Origin::File {
+                    path: "node.toml".into(),
+                    line: Line::at(toml, at..at + key.len()),
+                },
             );
         }
     }

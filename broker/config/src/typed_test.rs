@@ -112,7 +112,7 @@ fn errors_name_the_cause() {
             "[[policy]]\nmaximumRedeliveries = 1",
             "did you mean `redeliveries_max`?",
         ),
-        ("\u{feff}\n<beans xmlns=\"x\">", "this file is XML"),
+        ("\u{feff}\n<beans xmlns=\"x\">", "<beans> is never closed"),
         (
             "zk_password = \"\"",
             "is empty: set a value, or leave the key out",

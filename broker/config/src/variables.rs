@@ -7,7 +7,7 @@ use super::value::closest;
 const PREFIX: &str = "REPLICAMQ_";
 
 /// What the other commands and the scripts around them listen to.
-pub const OTHERS: [&str; 8] = [
+pub const OTHERS: [&str; 9] = [
     "REPLICAMQ_ADMIN_PASSWORD",
     "REPLICAMQ_ADMIN_PASSWORD_FILE",
     "REPLICAMQ_ADMIN_USER",
@@ -16,6 +16,7 @@ pub const OTHERS: [&str; 8] = [
     "REPLICAMQ_CONFIG",
     "REPLICAMQ_NODE_ADMIN",
     "REPLICAMQ_PASSCODE",
+    "REPLICAMQ_WAIVE",
 ];
 
 /// Refuses what is most likely a key that was misspelt. Anything else, such as what an

@@ -24,7 +24,9 @@ use replicamq_tools::{
 use crate::daemon::{self, Readiness};
 use crate::source::{Arguments, Source};
 use crate::systemd::Systemd;
-use crate::{backup, cluster, hash_password, logging, open_files, signals, sql, user};
+use crate::{
+    backup, cluster, config_command, hash_password, logging, open_files, signals, sql, user,
+};
 
 /// A replicated message broker that keeps its messages when a node fails.
 #[derive(Debug, Parser)]
@@ -50,6 +52,7 @@ enum Command {
     Start(Box<daemon::StartArgs>),
     Stop(daemon::StopArgs),
     Restart(Box<daemon::RestartArgs>),
+    Config(config_command::ConfigArgs),
     Send(client::SendArgs),
     Receive(client::ReceiveArgs),
     Browse(client::BrowseArgs),
@@ -94,6 +97,7 @@ Examples:
   replicamq serve --openwire tcp://0.0.0.0:61616 --directory /var/lib/replicamq
   replicamq serve --config /etc/replicamq/node.toml
   replicamq serve --config /etc/replicamq/node.toml --check-config
+  replicamq serve --config /opt/activemq/conf/activemq.xml
 
 Configuration file for one node of a three-node cluster:
   node = \"broker-1\"
@@ -107,7 +111,7 @@ Configuration file for one node of a three-node cluster:
 
 Clients list all nodes and find the master: failover:(tcp://broker-1:61616,tcp://broker-2:61616,tcp://broker-3:61616)")]
 pub(crate) struct ServeArgs {
-    /// TOML configuration file; its keys are the options below, with _ in place of -
+    /// TOML configuration file, whose keys are the options below with _ in place of -, or ActiveMQ's activemq.xml
     #[arg(long, env = "REPLICAMQ_CONFIG", value_name = "FILE")]
     pub(crate) config: Option<PathBuf>,
 
@@ -117,6 +121,9 @@ pub(crate) struct ServeArgs {
 
     #[command(flatten)]
     keys: config::Keys,
+
+    #[command(flatten)]
+    xml: config::XmlOptions,
 }
 
 /// Reads the command line and does what it says.
@@ -152,6 +159,7 @@ pub(crate) fn dispatch() -> anyhow::Result<ExitCode> {
         Command::Reload(args) => on_one_thread(reload::reload(args)),
         Command::Backup(args) => on_one_thread(backup::backup(args)),
         Command::Restore(args) => backup::restore(&args).map(|()| ExitCode::SUCCESS),
+        Command::Config(args) => config_command::config(args).map(|()| ExitCode::SUCCESS),
         Command::Sql(args) => sql::sql(args).map(|()| ExitCode::SUCCESS),
         Command::User(args) => user::user(args).map(|()| ExitCode::SUCCESS),
         Command::Completions(args) => {

@@ -6,6 +6,7 @@
 mod backup;
 mod cli;
 mod cluster;
+mod config_command;
 mod daemon;
 mod hash_password;
 mod logging;

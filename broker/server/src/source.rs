@@ -21,8 +21,12 @@ impl Arguments {
         config::load(self.keys.clone(), &self.matches, self.file.as_deref())
     }
 
+    fn path(&self) -> Option<PathBuf> {
+        self.file.as_deref().map(config::configuration_path)
+    }
+
     fn is_file_empty(&self) -> bool {
-        let file = self.file.as_ref().and_then(|path| fs::metadata(path).ok());
+        let file = self.path().and_then(|path| fs::metadata(path).ok());
         file.is_some_and(|file| file.len() == 0)
     }
 }
@@ -53,7 +57,7 @@ impl std::fmt::Debug for Source {
 impl ConfigSource for Source {
     /// A drained pipe or a truncated file would read as a valid configuration without any rules.
     fn load(&self) -> anyhow::Result<Loaded> {
-        if let Some(path) = &self.arguments.file {
+        if let Some(path) = self.arguments.path() {
             let shown = path.display();
             ensure!(
                 path.is_file() || !path.exists(),

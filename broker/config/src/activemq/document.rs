@@ -13,7 +13,7 @@ use crate::refusal::Refusal;
 use crate::text::{read_bytes, read_java_text};
 
 /// Of one file.
-pub(super) const FILE_BYTES_MAX: u64 = 4 << 20;
+pub(crate) const FILE_BYTES_MAX: u64 = 4 << 20;
 pub(super) const IMPORTS_MAX: usize = 64;
 /// Of all attribute values after substitution.
 const VALUES_BYTES_MAX: usize = 64 << 20;
@@ -49,7 +49,7 @@ impl Document {
             beans: Vec::new(),
             missing_imports: Vec::new(),
             ids: BTreeMap::new(),
-            properties: Properties::new(&context.options.property, &absolute, context.variables),
+            properties: Properties::new(context, &absolute),
             context: context.clone(),
             imported: vec![absolute.canonicalize().unwrap_or(absolute)],
         };
@@ -61,6 +61,10 @@ impl Document {
         let mut budget = VALUES_BYTES_MAX;
         for bean in &mut document.beans {
             substitute_all(bean, &document.properties, &mut budget, out)?;
+        }
+        // A default, such as a password's, must not silently replace a value from an unreadable file.
+        if document.properties.used_default.get() {
+            out.require_missing_files(is_configurer_name);
         }
         Ok(document)
     }
@@ -127,7 +131,7 @@ impl Document {
         let mut beans = std::mem::take(&mut self.beans);
         let mut encrypted = Vec::new();
         for (index, bean) in beans.iter_mut().enumerate() {
-            if !is_configurer(bean) {
+            if !is_configurer_name(&bean.name) {
                 continue;
             }
             let mode = bean.peek("systemPropertiesModeName").map(Attribute::text);
@@ -363,8 +367,8 @@ fn substitute_all(
     children.try_for_each(|child| substitute_all(child, properties, budget, out))
 }
 
-fn is_configurer(bean: &Element) -> bool {
-    bean.name.ends_with("PlaceholderConfigurer") || bean.name.ends_with("property-placeholder")
+fn is_configurer_name(name: &str) -> bool {
+    name.ends_with("PlaceholderConfigurer") || name.ends_with("property-placeholder")
 }
 
 fn is_remote(resource: &str) -> bool {

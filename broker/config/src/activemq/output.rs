@@ -4,6 +4,7 @@
 
 use std::collections::BTreeSet;
 use std::path::Path;
+use std::str::FromStr;
 
 use toml::Value;
 
@@ -75,6 +76,35 @@ impl Output {
 
     pub(crate) fn get(&self, key: &str) -> Option<&Value> {
         get(&self.settings, key)
+    }
+
+    /// Copies an attribute to a top-level key whose type is `T`. An invalid value is reported instead.
+    pub(crate) fn text<T: FromStr<Err = String>>(
+        &mut self,
+        key: &'static str,
+        element: &Element,
+        name: &str,
+    ) {
+        let Some(attribute) = element.non_empty(name) else {
+            return;
+        };
+        match attribute.value.parse::<T>() {
+            Err(problem) if attribute.is_resolved() => self.invalid(attribute, &problem),
+            _ => self.set(key, attribute.value.as_str(), attribute),
+        }
+    }
+
+    pub(super) fn has_store(&self, kind: &str) -> bool {
+        self.get("store").and_then(Value::as_str) == Some(kind)
+    }
+
+    /// Reads a boolean that turns on a lacking feature which affects security or routing.
+    pub(crate) fn must_be_off(&mut self, element: &Element, name: &str, reason: &str) {
+        match self.flag(element, name) {
+            Some((true, attribute)) => self.blocking(attribute, reason),
+            Some((false, attribute)) => self.no_effect(attribute, "it is the default"),
+            None => {}
+        }
     }
 
     /// Tables of one kind keep their order.
@@ -152,6 +182,15 @@ impl Output {
     pub(crate) fn missing_optional(&mut self, node: &impl Node, path: &Path, cause: &str) {
         let text = format!("{}: {cause}", path.display());
         self.report(Outcome::MissingFile, Effect::Starts, node, &text);
+    }
+
+    /// Makes the optional files that are missing at these elements stop `serve`.
+    pub(super) fn require_missing_files(&mut self, is_element: fn(&str) -> bool) {
+        for entry in &mut self.entries {
+            if entry.outcome == Outcome::MissingFile && is_element(&entry.source.element) {
+                entry.effect = Effect::StopsUnlessWaived;
+            }
+        }
     }
 
     /// Reports a `${…}` without a value or a `#{…}`. It stops `serve`.

@@ -1,10 +1,12 @@
 //! The values of `${…}` placeholders, and their substitution. `#{…}` expressions are never evaluated.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use java_properties::{LineContent, PropertiesIter};
 
+use super::Context;
 use crate::paths::Variables;
 use crate::text::{BOM, text_lines};
 
@@ -27,6 +29,8 @@ pub(super) struct Properties {
     system: BTreeMap<String, String>,
     /// Whether system properties and the environment override `files`.
     pub(super) prefers_system: bool,
+    /// Whether some `${name:default}` has taken its default.
+    pub(super) used_default: Cell<bool>,
     variables: Variables,
 }
 
@@ -41,7 +45,8 @@ pub(super) struct Substituted {
 
 impl Properties {
     /// `file` is the absolute path of the main XML file.
-    pub(super) fn new(given: &[(String, String)], file: &Path, variables: Variables) -> Self {
+    pub(super) fn new(context: &Context, file: &Path) -> Self {
+        let variables = context.variables;
         let options = JAVA_OPTIONS.map(|name| variables(name).unwrap_or_default());
         let words = options.iter().flat_map(|it| it.split_whitespace());
         let system = words.filter_map(|word| {
@@ -49,23 +54,31 @@ impl Properties {
             Some((name.to_owned(), value.trim_matches(['"', '\'']).to_owned()))
         });
         let mut properties = Self {
-            given: given.iter().cloned().collect(),
+            given: context.options.property.iter().cloned().collect(),
             files: BTreeMap::new(),
             system: system.collect(),
             prefers_system: false,
+            used_default: Cell::new(false),
             variables,
         };
-        properties.locate_installation(file.parent().unwrap_or(file));
+        // Shells set this variable without exporting it.
+        if let (None, Some(machine)) = (properties.get("HOSTNAME"), &context.machine) {
+            properties
+                .system
+                .insert("HOSTNAME".to_owned(), machine.trim().to_owned());
+        }
+        properties.locate_installation(file.parent().unwrap_or(file), context.directory.clone());
         properties
     }
 
     /// Defines the four directories that ActiveMQ's start script defines.
-    fn locate_installation(&mut self, directory: &Path) {
+    fn locate_installation(&mut self, directory: &Path, default_data: Option<PathBuf>) {
         let [home, base, conf, data] = ["home", "base", "conf", "data"].map(|name| {
             let variable = || (self.variables)(&format!("ACTIVEMQ_{}", name.to_uppercase()));
             let path = self.get(&format!("activemq.{name}")).or_else(variable)?;
             Some(std::path::absolute(&path).unwrap_or_else(|_| PathBuf::from(path)))
         });
+        let data = data.or(default_data.and_then(|path| std::path::absolute(path).ok()));
         let conf = conf.unwrap_or_else(|| directory.to_owned());
         let above = conf.parent().filter(|_| conf.ends_with("conf"));
         let base = base.or(home.clone());
@@ -137,13 +150,17 @@ impl Properties {
             None => (inner, None),
         };
         let name = self.expand(name, depth + 1, result);
-        let value = self.get(&name).or(default.map(str::to_owned))?;
+        let value = self.get(&name).or_else(|| {
+            self.used_default
+                .set(self.used_default.get() || default.is_some());
+            default.map(str::to_owned)
+        })?;
         Some(self.expand(&value, depth + 1, result))
     }
 }
 
 /// The text before the first `${…}` or `#{…}`, and that placeholder.
-fn next_placeholder(text: &str) -> Option<(&str, &str)> {
+pub(super) fn next_placeholder(text: &str) -> Option<(&str, &str)> {
     let mut pairs = text.as_bytes().windows(2);
     let start = pairs.position(|pair| matches!(pair, [b'$' | b'#', b'{']))?;
     let (before, rest) = text.split_at(start);

@@ -6,6 +6,7 @@ use std::path::Path;
 use toml::Value;
 
 use super::output::{Output, Setting};
+use super::properties::next_placeholder;
 use super::report::{Entry, Outcome, printable};
 use super::tree::Source;
 
@@ -24,20 +25,27 @@ impl Rendered {
         self.lines.join("\n") + "\n"
     }
 
-    fn line(&mut self, text: &str, source: &Source) {
-        let file = source.place.file.file_name().unwrap_or_default().display();
-        let comment = printable(&format!("{file}:{} {source}", source.place.line));
-        self.lines.push(format!("{text}  # {comment}"));
+    /// `table` is the source of the enclosing table, which the line does not repeat.
+    fn line(&mut self, text: &str, source: &Source, table: Option<&Source>) {
+        self.lines.push(if table == Some(source) {
+            text.to_owned()
+        } else if source.element == "broker" && source.attribute.is_none() {
+            format!("{text}  # default for activemq.xml")
+        } else {
+            let comment = format!("{} {source}", source.place.short());
+            format!("{text}  # {}", printable(&comment))
+        });
         self.sources.insert(self.lines.len(), source.clone());
     }
 
-    fn setting(&mut self, setting: &Setting, out: &Output) {
-        let text = format!("{} = {}", setting.key, inline(&setting.value));
-        if out.is_resolved(&setting.value) {
-            self.line(&text, &setting.source);
+    fn setting(&mut self, setting: &Setting, table: Option<&Source>, out: &Output) {
+        let comment = if out.is_resolved(&setting.value) {
+            ""
         } else {
-            self.line(&format!("# {text}"), &setting.source);
-        }
+            "# "
+        };
+        let text = format!("{comment}{} = {}", setting.key, inline(&setting.value));
+        self.line(&text, &setting.source, table);
     }
 }
 
@@ -45,7 +53,14 @@ impl Output {
     pub(super) fn is_resolved(&self, value: &Value) -> bool {
         match value {
             Value::String(text) => {
-                !text.contains('{') || !self.unresolved.iter().any(|it| text.contains(it))
+                let mut rest = text.as_str();
+                while let Some((before, placeholder)) = next_placeholder(rest) {
+                    if self.unresolved.contains(placeholder) {
+                        return false;
+                    }
+                    rest = &rest[before.len() + placeholder.len()..];
+                }
+                true
             }
             Value::Array(items) => items.iter().all(|item| self.is_resolved(item)),
             Value::Table(table) => table.values().all(|item| self.is_resolved(item)),
@@ -83,13 +98,13 @@ fn quoted(text: &str) -> String {
 pub(super) fn settings(out: &Output) -> Rendered {
     let mut rendered = Rendered::default();
     for setting in &out.settings {
-        rendered.setting(setting, out);
+        rendered.setting(setting, None, out);
     }
     for table in &out.tables {
         rendered.lines.push(String::new());
-        rendered.line(&format!("[[{}]]", table.kind), &table.source);
+        rendered.line(&format!("[[{}]]", table.kind), &table.source, None);
         for setting in &table.settings {
-            rendered.setting(setting, out);
+            rendered.setting(setting, Some(&table.source), out);
         }
     }
     rendered
@@ -113,7 +128,7 @@ pub(super) fn preamble(path: &Path, entries: &[Entry]) -> String {
         lines.extend(stoppers.map(|Entry { source, text, .. }| {
             format!(
                 "  {},",
-                quoted(&format!("{}: {source}: {text}", source.place))
+                quoted(&format!("{}: {source}: {text}", source.place.short()))
             )
         }));
         lines.push("]".to_owned());

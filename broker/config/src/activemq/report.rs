@@ -66,7 +66,7 @@ impl fmt::Display for Entry {
         };
         f.write_str(&printable(&format!(
             "{}: {source}: {text}{effect}",
-            source.place
+            source.place.short()
         )))
     }
 }

@@ -21,6 +21,17 @@ impl fmt::Display for Place {
     }
 }
 
+impl Place {
+    /// Without the directory.
+    pub(super) fn short(&self) -> String {
+        format!(
+            "{}:{}",
+            self.file.file_name().unwrap_or_default().display(),
+            self.line
+        )
+    }
+}
+
 /// The subject of a generated key or of a report entry. It never holds a value, because values can be secrets.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Source {
@@ -97,6 +108,18 @@ impl Attribute {
     /// An unresolved attribute that was read is reported automatically and stops `serve`.
     pub(crate) fn is_resolved(&self) -> bool {
         self.unresolved.is_empty()
+    }
+
+    pub(crate) fn is_unread(&self) -> bool {
+        self.state.get() == State::Unread
+    }
+
+    /// The source of an option in the URI that this attribute holds.
+    pub(crate) fn option(&self, name: &str) -> Source {
+        Source {
+            attribute: Some(format!("{}?{}", self.name, name.trim())),
+            ..self.source()
+        }
     }
 }
 

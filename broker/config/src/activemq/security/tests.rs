@@ -40,7 +40,7 @@ impl Case<'_> {
                 ..XmlOptions::default()
             },
             variables: |name| (name == "MASTER").then(|| "master".to_owned()),
-            reads_files: true,
+            ..Context::isolated(true)
         };
         let xml = format!(
             "<beans>{}<broker>{}</broker></beans>",

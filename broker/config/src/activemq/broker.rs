@@ -1,0 +1,257 @@
+//! Translates the attributes of `<broker>`, `<systemUsage>`, and the plugins and beans that belong to no other subject.
+
+use super::document::Document;
+use super::output::{Output, Table};
+use super::tree::Element;
+use crate::broker_name::BrokerName;
+use crate::value::Bytes;
+
+pub(super) const JVM_TUNING: &str = "it tunes the JVM or ActiveMQ's internals";
+
+const BROKER_TUNING: &str = "adjustUsageLimits allowTempAutoCreationOnSend anonymousProducerAdvisorySupport brokerId \
+    cacheTempDestinations consumerSystemUsagePortion dedicatedTaskRunner destroyApplicationContextOnShutdown \
+    destroyApplicationContextOnStop diskUsageCheckRegrowThreshold enableMessageExpirationOnActiveDurableSubs \
+    ioExceptionHandler maxPurgedDestinationsPerSweep monitorConnectionSplits networkConnectorStartAsync \
+    offlineDurableSubscriberTaskSchedule persistenceThreadPriority producerSystemUsagePortion restartAllowed \
+    rollbackOnlyOnAsyncException schedulePeriodForDiskUsageCheck shutdownHooks splitSystemUsageForProducersConsumers \
+    start startAsync storeOpenWireVersion systemExitOnShutdown systemExitOnShutdownExitCode taskRunnerFactory \
+    taskRunnerPriority tempDataStore timeBeforePurgeTempDestinations tmpDataDirectory useLocalHostBrokerName \
+    useLoggingForShutdownErrors useShutdownHook virtualThreadTaskRunner vmConnectorURI";
+
+const JMX: &str =
+    "brokerObjectName managementContext mbeanInvocationTimeout populateUserNameInMBeans useJmx";
+
+/// Features that are always on, by the attribute that turns them off in ActiveMQ.
+const ALWAYS_ON: [(&str, &str); 4] = [
+    ("advisorySupport", "advisories are always published"),
+    ("enableStatistics", "statistics are always collected"),
+    (
+        "keepDurableSubsActive",
+        "durable subscriptions always collect messages",
+    ),
+    ("schedulerSupport", "the scheduler is always on"),
+];
+
+const DIAGNOSTIC_PLUGINS: [&str; 7] = [
+    "connectionDotFilePlugin",
+    "destinationDotFilePlugin",
+    "loggingBrokerPlugin",
+    "multicastTraceBrokerPlugin",
+    "traceBrokerPathPlugin",
+    "udpTraceBrokerPlugin",
+    "destinationsPlugin",
+];
+
+/// The heap that ActiveMQ's start script gives the JVM.
+const HEAP_BYTES: u64 = 1 << 30;
+const MEMORY_BYTES_MIN: Bytes = Bytes(16 << 20);
+
+pub(super) fn attributes(broker: &Element, out: &mut Output) {
+    out.set("compatibility", "activemq", broker);
+    out.set("broker_name", "localhost", broker);
+    out.text::<BrokerName>("broker_name", broker, "brokerName");
+    if let Some((is_on, attribute)) = out.flag(broker, "populateJMSXUserID") {
+        out.set("populate_jmsx_user_id", is_on, attribute);
+    }
+    if let Some((count @ 1.., attribute)) = out.number(broker, "maxUncommittedCount") {
+        out.set("transaction_messages_max", count, attribute);
+    }
+    for (name, fact) in ALWAYS_ON {
+        match out.flag(broker, name) {
+            Some((true, attribute)) => out.applied(attribute, fact),
+            Some((false, attribute)) => out.no_effect(attribute, fact),
+            None => {}
+        }
+    }
+    match out.flag(broker, "deleteAllMessagesOnStartup") {
+        Some((true, attribute)) => out.warning(
+            attribute,
+            "messages are never deleted at startup; use `replicamq queue purge` or the memory store",
+        ),
+        Some((false, attribute)) => out.applied(attribute, "messages are kept"),
+        None => {}
+    }
+    out.must_be_off(
+        broker,
+        "rejectDurableConsumers",
+        "durable subscriptions cannot be refused",
+    );
+    out.must_be_off(
+        broker,
+        "useVirtualDestSubs",
+        "virtual destinations create no demand across a bridge",
+    );
+    for name in [
+        "transportConnectorURIs",
+        "networkConnectorURIs",
+        "masterConnectorURI",
+    ] {
+        if let Some(attribute) = broker.peek(name) {
+            out.blocking(
+                attribute,
+                "use <transportConnectors>, <networkConnectors> or a shared store",
+            );
+        }
+    }
+    out.skip(broker, BROKER_TUNING, JVM_TUNING);
+    out.skip(
+        broker,
+        JMX,
+        "there is no JMX; the admin port serves Jolokia and /metrics",
+    );
+    let scheduler = "jobSchedulerStore schedulerDirectory schedulerDirectoryFile";
+    out.skip(
+        broker,
+        scheduler,
+        "scheduled messages are kept in the message store",
+    );
+}
+
+/// Must run after the store is chosen. Adds the flow control settings to `defaults`.
+pub(super) fn system_usage(
+    document: &Document,
+    broker: &Element,
+    defaults: &mut Table,
+    out: &mut Output,
+) {
+    let Some(usage) = document.first(broker, "systemUsage", "systemUsage") else {
+        return;
+    };
+    flow_control(usage, defaults, out);
+    out.skip(
+        usage,
+        "name checkLimitsLogLevel sendFailIfNoSpaceExplicitySet",
+        JVM_TUNING,
+    );
+    out.skip(
+        usage,
+        "jobSchedulerUsage",
+        "scheduled messages count towards store_bytes_max",
+    );
+    if let Some(memory) = document.first(usage, "memoryUsage", "memoryUsage") {
+        memory_usage(document, memory, out);
+    }
+    if out.has_store("memory") {
+        return out.skip(
+            usage,
+            "storeUsage tempUsage",
+            "memoryUsage limits the memory store",
+        );
+    }
+    for (name, key) in [
+        ("storeUsage", "store_bytes_max"),
+        ("tempUsage", "temp_bytes_max"),
+    ] {
+        let Some(disk) = document.first(usage, name, name) else {
+            continue;
+        };
+        out.skip(
+            disk,
+            "name percentUsageMinDelta pollingTime total",
+            JVM_TUNING,
+        );
+        if let Some((limit, attribute)) = out.size(disk, "limit") {
+            out.set(key, limit.to_string(), attribute);
+        }
+        if out.has_store("sql") {
+            out.skip(disk, "percentLimit", "a database has no known size");
+        } else if let Some((percent @ 1.., attribute)) = out.number(disk, "percentLimit") {
+            out.set(key, format!("{percent}%"), attribute);
+        }
+    }
+}
+
+/// Reads the attributes that `<systemUsage>` and `<policyEntry>` share.
+pub(super) fn flow_control(element: &Element, table: &mut Table, out: &mut Output) {
+    if let Some((fails, attribute)) = out.flag(element, "sendFailIfNoSpace") {
+        table.set("send_fail_if_no_space", fails, attribute);
+    }
+    if let Some((timeout, attribute)) = out.duration(element, "sendFailIfNoSpaceAfterTimeout") {
+        table.set("send_fail_if_no_space_after", timeout, attribute);
+    }
+}
+
+fn memory_usage(document: &Document, memory: &Element, out: &mut Output) {
+    out.skip(
+        memory,
+        "name percentUsageMinDelta pollingTime usagePortion",
+        JVM_TUNING,
+    );
+    let share = out.number(memory, "percentOfJvmHeap");
+    let share = share
+        .filter(|(percent, _)| *percent > 0)
+        .map(|(percent, attribute)| {
+            let heap = heap_bytes(document);
+            out.applied(
+                attribute,
+                &format!("taken as a share of a heap of {}", Bytes(heap)),
+            );
+            let mebibytes = (heap >> 20) * percent.unsigned_abs().min(100) / 100;
+            (Bytes(mebibytes << 20), attribute)
+        });
+    let limit = out.size(memory, "limit").filter(|(limit, _)| limit.0 > 0);
+    let Some((limit, attribute)) = share.or(limit) else {
+        return;
+    };
+    if limit < MEMORY_BYTES_MIN {
+        out.warning(
+            attribute,
+            &format!("raised to the minimum, {MEMORY_BYTES_MIN}"),
+        );
+    }
+    let key = if out.has_store("memory") {
+        "store_bytes_max"
+    } else {
+        "memory_bytes_max"
+    };
+    out.set(key, limit.max(MEMORY_BYTES_MIN).to_string(), attribute);
+}
+
+/// The last `-Xmx` in the variables of ActiveMQ's start script.
+fn heap_bytes(document: &Document) -> u64 {
+    let options = ["ACTIVEMQ_OPTS_MEMORY", "ACTIVEMQ_OPTS"].map(document.context.variables);
+    let words = options
+        .iter()
+        .flatten()
+        .flat_map(|it| it.split_whitespace());
+    let mut sizes = words.filter_map(|word| word.strip_prefix("-Xmx")?.parse::<Bytes>().ok());
+    sizes.next_back().map_or(HEAP_BYTES, |size| size.0)
+}
+
+pub(super) fn plugins(document: &Document, broker: &Element, out: &mut Output) {
+    for plugin in document.objects(broker, "plugins") {
+        match plugin.name.as_str() {
+            "statisticsBrokerPlugin" => {
+                out.applied(plugin.accept(), "statistics queries are always answered");
+            }
+            "runtimeConfigurationPlugin" => {
+                out.unsupported(
+                    plugin,
+                    "the file is not watched; `replicamq reload` applies changes",
+                );
+            }
+            name if DIAGNOSTIC_PLUGINS.contains(&name) => {
+                out.unsupported(
+                    plugin,
+                    "use the log, the advisory topics or the console instead",
+                );
+            }
+            _ => {}
+        }
+    }
+}
+
+/// Dismisses the remaining top-level beans that are known to be harmless.
+pub(super) fn unused_beans(document: &Document, out: &mut Output) {
+    for bean in document.beans.iter().filter(|bean| bean.is_unread()) {
+        match bean.name.as_str() {
+            "Log4jLogQuery" | "springContextHook" | "mbean-export" | "annotation-config" => {
+                out.no_effect(bean, JVM_TUNING);
+            }
+            name if name.contains("DataSource") || name == "HikariConfig" => {
+                out.no_effect(bean, "the store does not use this data source");
+            }
+            _ => {}
+        }
+    }
+}

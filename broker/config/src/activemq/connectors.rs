@@ -1,0 +1,255 @@
+//! Translates `<transportConnectors>`. The broker listens on these addresses only.
+
+use super::broker::JVM_TUNING;
+use super::document::Document;
+use super::output::{Output, duration};
+use super::tree::{Attribute, Element, Node};
+use crate::Language;
+use crate::connector::{ClientConnector, ConnectorOptions};
+use crate::endpoint::Endpoint;
+use crate::network::DiscoveryUri;
+use crate::value::{Bytes, Factor};
+
+const LANGUAGES: [Language; 4] = [
+    Language::OpenWire,
+    Language::Stomp,
+    Language::Amqp,
+    Language::Mqtt,
+];
+
+/// The default and the largest value of `frame_bytes_max`.
+const FRAME_BYTES_DEFAULT: u64 = 128 << 20;
+const FRAME_BYTES_MAX: u64 = 512 << 20;
+
+/// `security.rs` reads these from the URI.
+const TLS_OPTIONS: [&str; 4] = [
+    "enabledCipherSuites",
+    "enabledProtocols",
+    "needClientAuth",
+    "wantClientAuth",
+];
+
+const TUNING_OPTIONS: &str = "backlog cacheEnabled cacheSize closeAsync daemon diffServ dynamicManagement ioBufferSize \
+    jmxPort keepAlive keepAliveResponseRequired logWriterName maxConnectionThreadPoolSize \
+    maxInactivityDurationInitalDelay minmumWireFormatVersion prefixPacketSize reuseAddress sizePrefixDisabled \
+    socketBufferSize soLinger soTimeout soWriteTimeout stackSize stackTraceEnabled startLogging tcpNoDelay \
+    tcpNoDelayEnabled threadName tightEncodingEnabled trace typeOfService useKeepAlive useQueueForAccept";
+
+const CONNECTOR_TUNING: &str = "auditNetworkProducers disableAsyncDispatch displayStackTrace enableStatusMonitor \
+    taskRunnerFactory warnOnRemoteClose";
+
+struct Connector<'d> {
+    language: Language,
+    /// In the syntax of the connector keys.
+    address: String,
+    uri: &'d Attribute,
+}
+
+pub(super) fn translate(document: &Document, broker: &Element, out: &mut Output) {
+    for language in LANGUAGES {
+        out.set(language.key(), "none", broker);
+    }
+    out.set("update_cluster_clients", false, broker);
+    let mut connectors = Vec::new();
+    for element in document.named(broker, "transportConnectors", "transportConnector") {
+        if let Some((false, _)) = out.flag(element, "autoStart") {
+            out.no_effect(element, "autoStart is off");
+        } else if let Some(mut connector) = connector(element, out) {
+            attributes(element, out);
+            discovery(element, &mut connector, out);
+            connectors.push(connector);
+        }
+    }
+    for language in LANGUAGES {
+        let own: Vec<_> = connectors
+            .iter()
+            .filter(|it| it.language == language)
+            .collect();
+        let addresses: Vec<&str> = own.iter().map(|it| it.address.as_str()).collect();
+        if let Some((first, others)) = own.split_first() {
+            out.set(language.key(), addresses.join(","), first.uri);
+            for other in others.iter().filter(|it| it.uri.is_resolved()) {
+                out.applied(other.uri, language.key());
+            }
+        }
+    }
+}
+
+fn connector<'d>(element: &'d Element, out: &mut Output) -> Option<Connector<'d>> {
+    let Some(uri) = element.non_empty("uri") else {
+        out.invalid(element, "the uri attribute is missing");
+        return None;
+    };
+    let (address, query) = uri.text().split_once('?').unwrap_or((uri.text(), ""));
+    let (scheme, authority) = address.split_once("://").unwrap_or(("", address));
+    let scheme = scheme.trim().to_ascii_lowercase();
+    let language = match scheme.split('+').next() {
+        // A WebSocket port serves STOMP, AMQP and MQTT alike.
+        Some("stomp" | "ws" | "wss") => Language::Stomp,
+        Some("amqp" | "amqps") => Language::Amqp,
+        Some("mqtt" | "mqtts") => Language::Mqtt,
+        _ => Language::OpenWire,
+    };
+    if !uri.is_resolved() {
+        let address = uri.text().to_owned();
+        return Some(Connector {
+            language,
+            address,
+            uri,
+        });
+    }
+    if scheme == "vm" {
+        out.no_effect(element, "vm:// serves only code inside the JVM");
+        return None;
+    }
+    if !scheme.is_empty() && format!("{scheme}://host:1").parse::<Endpoint>().is_err() {
+        out.unsupported(
+            element,
+            &format!("there is no {scheme}:// transport, so this port stays closed"),
+        );
+        return None;
+    }
+    if scheme.is_empty() || authority.contains('@') {
+        out.invalid(element, "the uri must have the form tcp://0.0.0.0:61616");
+        return None;
+    }
+    let endpoint = format!("{scheme}://{}", authority.trim().trim_end_matches('/'));
+    let given = query.split('&').map(str::trim).filter(|it| !it.is_empty());
+    let options: Vec<String> = given.filter_map(|it| option(it, uri, out)).collect();
+    match format!("{endpoint}?{}", options.join("&")).parse::<ClientConnector>() {
+        Ok(parsed) => Some(Connector {
+            language,
+            address: parsed.to_string(),
+            uri,
+        }),
+        Err(problem) => {
+            out.invalid(element, &problem);
+            None
+        }
+    }
+}
+
+/// Returns the option if it stays in the address.
+fn option(option: &str, uri: &Attribute, out: &mut Output) -> Option<String> {
+    let option = option.trim_start_matches("amp;");
+    let (name, value) = option.split_once('=').unwrap_or((option, ""));
+    let (name, value) = (name.trim(), value.trim());
+    let bare = name.rsplit('.').next().unwrap_or(name);
+    let number = value.parse::<u64>().ok();
+    match (bare, number) {
+        _ if TLS_OPTIONS.contains(&bare) => {}
+        ("maxFrameSize", Some(bytes)) => return Some(frame_size(bytes, uri, out)),
+        ("connectAttemptTimeout" | "connectionTimeout", Some(ms)) => {
+            let ms = ms.clamp(1_000, 600_000).cast_signed();
+            out.set("connect_timeout", duration(ms), uri);
+        }
+        ("useInactivityMonitor", _) if value.eq_ignore_ascii_case("false") => {
+            return Some("wireFormat.maxInactivityDuration=0".to_owned());
+        }
+        ("hbGracePeriodMultiplier", _) if let Ok(factor) = value.parse::<Factor>() => {
+            out.set("heart_beat_grace", f64::from(factor), uri);
+        }
+        _ if bare == "useInactivityMonitor" || TUNING_OPTIONS.split(' ').any(|it| it == bare) => {
+            out.no_effect(
+                &uri.option(name),
+                "it tunes ActiveMQ's sockets or wire format",
+            );
+        }
+        _ => {
+            let option = format!("{name}={value}");
+            match option.parse::<ConnectorOptions>() {
+                Ok(_) => return Some(option),
+                Err(problem) => out.unsupported(&uri.option(name), &problem),
+            }
+        }
+    }
+    None
+}
+
+/// Raises the limit of all connectors if this one needs it.
+fn frame_size(bytes: u64, uri: &Attribute, out: &mut Output) -> String {
+    if bytes > FRAME_BYTES_MAX {
+        out.warning(
+            uri,
+            &format!("the frame size is limited to {}", Bytes(FRAME_BYTES_MAX)),
+        );
+    }
+    let bytes = bytes.min(FRAME_BYTES_MAX);
+    let limit = out
+        .get("frame_bytes_max")
+        .and_then(|it| it.as_str()?.parse().ok());
+    if Bytes(bytes) > limit.unwrap_or(Bytes(FRAME_BYTES_DEFAULT)) {
+        out.set("frame_bytes_max", Bytes(bytes).to_string(), uri);
+    }
+    format!("wireFormat.maxFrameSize={bytes}")
+}
+
+fn attributes(element: &Element, out: &mut Output) {
+    if let Some(name) = element.peek("name") {
+        name.dismiss();
+    }
+    out.skip(element, CONNECTOR_TUNING, JVM_TUNING);
+    if let Some((true, attribute)) = out.flag(element, "updateClusterClients") {
+        out.set("update_cluster_clients", true, attribute);
+    }
+    let balancing = "rebalanceClusterClients updateClusterClientsOnRemove updateClusterFilter";
+    out.skip(
+        element,
+        balancing,
+        "clients learn only the nodes of this broker, of which one serves them",
+    );
+    for name in [
+        "allowLinkStealing",
+        "maximumConsumersAllowedPerConnection",
+        "maximumProducersAllowedPerConnection",
+    ] {
+        if let Some(attribute) = element.peek(name) {
+            out.unsupported(attribute, "there is no equivalent");
+        }
+    }
+    for policy in element.all("publishedAddressPolicy") {
+        out.unsupported(policy, "set hostname or advertise_openwire instead");
+    }
+}
+
+fn discovery(element: &Element, connector: &mut Connector<'_>, out: &mut Output) {
+    let Some(attribute) = element
+        .non_empty("discoveryUri")
+        .filter(|it| it.is_resolved())
+    else {
+        return;
+    };
+    if connector.language != Language::OpenWire {
+        return out.unsupported(attribute, "only OpenWire addresses are announced");
+    }
+    match attribute
+        .text()
+        .parse::<DiscoveryUri>()
+        .map(|it| it.to_string())
+    {
+        Ok(uri) if !uri.contains(['&', ',']) => {
+            let separator = if connector.address.contains('?') {
+                '&'
+            } else {
+                '?'
+            };
+            connector.address = format!("{}{separator}discoveryUri={uri}", connector.address);
+            out.applied(attribute, "the discoveryUri option of openwire");
+        }
+        // These characters would end the option. The key announces the first OpenWire address.
+        Ok(uri) => out.set("discovery_uri", uri, attribute),
+        Err(problem) => out.blocking(attribute, &problem),
+    }
+}
+
+/// The first fixed client port, which tells apart the brokers of one machine.
+pub(super) fn first_port(out: &Output) -> Option<u16> {
+    let lists = LANGUAGES
+        .iter()
+        .filter_map(|it| out.get(it.key())?.as_str());
+    let connectors = lists.flat_map(|list| list.split(','));
+    let connectors = connectors.filter_map(|it| it.parse::<ClientConnector>().ok());
+    connectors
+        .map(|it| it.endpoint.address.port)
+        .find(|port| *port != 0)
+}

@@ -1,0 +1,214 @@
+//! Translates `<destinationPolicy>` to `[[policy]]` tables.
+//!
+//! ActiveMQ applies one entry to a destination, whereas matching tables merge. Each table therefore resets the settings
+//! that an earlier table could leave behind.
+
+mod entry;
+
+use std::collections::BTreeMap;
+
+use replicamq_core::Pattern;
+use toml::Value;
+
+use self::entry::Entry;
+use super::broker::system_usage;
+use super::document::Document;
+use super::output::{Output, Setting, Table, duration};
+use super::precedence::{PATTERNS_MAX, is_pattern, weakest_first};
+use super::tree::{Element, Node};
+use crate::policy::{POLICY, default_of};
+
+const ADVISORIES: &str = "ActiveMQ.Advisory.>";
+
+/// ActiveMQ discards nothing for a slow subscriber unless a policy says so. This bound protects the broker's memory.
+const PENDING_BYTES_MAX: &str = "64MiB";
+
+pub(super) fn translate(document: &Document, broker: &Element, out: &mut Output) {
+    let mut queues = Table::new(POLICY, broker);
+    queues.set("queue", ">", broker);
+    queues.set("forget_after", "0ms", broker);
+    system_usage(document, broker, &mut queues, out);
+    let mut topics = queues.clone();
+    topics.settings[0].key = "topic";
+    topics.set("pending_messages_max", u32::MAX, broker);
+    topics.set("pending_bytes_max", PENDING_BYTES_MAX, broker);
+    if let Some((ms @ 0.., attribute)) = out.number(broker, "offlineDurableSubscriberTimeout") {
+        topics.set("forget_durable_after", duration(ms.max(1)), attribute);
+    }
+    let purge = out.number(broker, "schedulePeriodForDestinationPurge");
+    if let Some((1.., attribute)) = purge {
+        out.applied(attribute, "it enables gcInactiveDestinations");
+    }
+    let is_purging = purge.is_some_and(|(ms, _)| ms > 0);
+    let entries = Entries::of(document, broker, out);
+    for (kind, defaults, named) in [
+        ("queue", queues, entries.queues),
+        ("topic", topics, entries.topics),
+    ] {
+        let fallback = entries.default.map(|element| (">".to_owned(), element));
+        let ordered = fallback.into_iter().chain(weakest_first(named));
+        let tables = ordered.map(|(name, element)| {
+            let mut table = Table::new(POLICY, element);
+            table.set(kind, name, element);
+            let entry = Entry {
+                document,
+                element,
+                kind,
+                is_purging,
+            };
+            entry.translate(&mut table, out);
+            table
+        });
+        let tables: Vec<Table> = tables.collect();
+        push_exclusive(defaults, tables, out);
+    }
+    discarding_plugin(document, broker, out);
+}
+
+#[derive(Default)]
+struct Entries<'d> {
+    default: Option<&'d Element>,
+    queues: BTreeMap<String, &'d Element>,
+    topics: BTreeMap<String, &'d Element>,
+    patterns: usize,
+}
+
+impl<'d> Entries<'d> {
+    fn of(document: &'d Document, broker: &'d Element, out: &mut Output) -> Self {
+        let mut entries = Self::default();
+        if let Some(map) = document.first(broker, "destinationPolicy", "policyMap") {
+            entries.default = document.first(map, "defaultEntry", "policyEntry");
+            if let Some(default) = entries.default {
+                out.skip(
+                    default,
+                    "queue topic",
+                    "the default entry applies to all destinations",
+                );
+            }
+            let listed = document.named(map, "policyEntries", "policyEntry");
+            for element in listed.into_iter().chain(map.all("policyEntry")) {
+                entries.add(element, out);
+            }
+        }
+        entries
+    }
+
+    fn add(&mut self, element: &'d Element, out: &mut Output) {
+        let named = [
+            (element.non_empty("queue"), &mut self.queues),
+            (element.non_empty("topic"), &mut self.topics),
+        ];
+        if named.iter().all(|(names, _)| names.is_none()) {
+            if element
+                .peek("tempQueue")
+                .or(element.peek("tempTopic"))
+                .is_some()
+            {
+                out.unsupported(element, "policies cannot select temporary destinations");
+            } else {
+                out.blocking(element, "it has neither a queue nor a topic attribute");
+            }
+        }
+        for (names, entries) in named {
+            let Some(names) = names else { continue };
+            for name in names
+                .text()
+                .split(',')
+                .map(str::trim)
+                .filter(|it| !it.is_empty())
+            {
+                self.patterns += usize::from(is_pattern(name));
+                if self.patterns > PATTERNS_MAX {
+                    return out.invalid(
+                        element,
+                        &format!("more than {PATTERNS_MAX} entries have wildcards"),
+                    );
+                }
+                if let Err(problem) = Pattern::parse(name) {
+                    return out.invalid(element, &problem.to_string());
+                }
+                if let Some(earlier) = entries.insert(name.to_owned(), element) {
+                    let text = format!(
+                        "line {} also has an entry for {name}, which replaces this one",
+                        element.place.line
+                    );
+                    out.warning(earlier, &text);
+                    earlier.dismiss();
+                }
+            }
+        }
+    }
+}
+
+/// The first setting of every table here is its queue or topic.
+fn name_of(table: &Table) -> &str {
+    table.settings[0].value.as_str().unwrap_or_default()
+}
+
+/// Adds the tables so that a destination gets `defaults` and the last matching table only.
+fn push_exclusive(defaults: Table, tables: Vec<Table>, out: &mut Output) {
+    let mut resets: BTreeMap<&'static str, Value> = BTreeMap::new();
+    let mut exclusive = Vec::new();
+    for mut table in tables {
+        let own: Vec<&'static str> = table.settings[1..].iter().map(|it| it.key).collect();
+        for (&key, value) in resets.iter().filter(|(key, _)| !own.contains(key)) {
+            let (value, source) = (value.clone(), table.source.clone());
+            table.settings.push(Setting { key, value, source });
+        }
+        if is_pattern(name_of(&table)) {
+            let default = |key| defaults.get(key).cloned().or_else(|| default_of(key));
+            resets.extend(own.into_iter().filter_map(|key| Some((key, default(key)?))));
+        }
+        let limits_advisories =
+            table.get("pending_messages_max").is_some() && name_of(&table) == ">";
+        let source = table.source.clone();
+        if table.settings.len() > 1 {
+            exclusive.push(table);
+        }
+        // A JMS client refuses to send to a temporary queue whose advisory it has missed.
+        if limits_advisories {
+            let mut advisories = Table::new(POLICY, &source);
+            advisories.set("topic", ADVISORIES, &source);
+            advisories.set("pending_messages_max", u32::MAX, &source);
+            exclusive.push(advisories);
+        }
+    }
+    out.push(defaults);
+    out.tables.append(&mut exclusive);
+}
+
+fn discarding_plugin(document: &Document, broker: &Element, out: &mut Output) {
+    for plugin in document.named(broker, "plugins", "discardingDLQBrokerPlugin") {
+        let drops_all = out.flag(plugin, "dropAll").is_none_or(|(is_on, _)| is_on);
+        let only = plugin.non_empty("dropOnly").map_or("", |it| it.text());
+        let names: Vec<&str> = if drops_all {
+            vec![">"]
+        } else {
+            only.split_whitespace().collect()
+        };
+        let is_literal = |name: &&str| {
+            name.chars()
+                .all(|c| c.is_alphanumeric() || "._-".contains(c))
+        };
+        if !drops_all && !names.iter().all(is_literal) {
+            out.blocking(
+                plugin,
+                "dropOnly can list names, but no regular expressions",
+            );
+            continue;
+        }
+        let others = "dropTemporaryQueues dropTemporaryTopics reportInterval";
+        out.skip(
+            plugin,
+            others,
+            "only dropAll and dropOnly select the dead letters to discard",
+        );
+        for name in names {
+            let mut table = Table::new(POLICY, plugin);
+            table.set("queue", name, plugin);
+            table.set("topic", name, plugin);
+            table.set("dead_letter_queue", "none", plugin);
+            out.push(table);
+        }
+    }
+}

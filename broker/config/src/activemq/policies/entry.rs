@@ -1,0 +1,399 @@
+//! Translates the attributes and strategies of one `<policyEntry>`.
+
+use crate::activemq::broker::{JVM_TUNING, flow_control};
+use crate::activemq::document::Document;
+use crate::activemq::output::{Output, Table, duration};
+use crate::activemq::tree::{Attribute, Element, Node};
+
+const TUNING: &str = "advancedMessageStatisticsEnabled advancedNetworkStatisticsEnabled blockedProducerWarningInterval \
+    cursorMemoryHighWaterMark doOptimzeMessageStorage durableTopicPrefetch enableAudit expireMessagesPeriod \
+    gcWithNetworkConsumers lazyDispatch maxAuditDepth maxBrowsePageSize maxExpirePageSize maxPageSize \
+    maxProducersToAudit maxQueueAuditDepth messageGroupMapFactory messageGroupMapFactoryType minimumMessageSize \
+    optimizedDispatch optimizeMessageStoreInFlightLimit pendingDurableSubscriberPolicy pendingQueuePolicy \
+    pendingSubscriberPolicy persistJMSRedelivered queueBrowserPrefetch reduceMemoryFootprint \
+    sendDuplicateFromStoreToDLQ storeUsageHighWaterMark useCache usePrefetchExtension \
+    useTopicSubscriptionInflightStats";
+
+const ADVISORIES: &str = "advisoryForConsumed advisoryForDelivery advisoryForDiscardingMessages advisoryForFastProducers \
+    advisoryForSlowConsumers advisoryWhenFull advisdoryForFastProducers";
+
+/// Features that ReplicaMQ lacks, by the attribute and the value that turn them on.
+const LACKING: [(&str, bool); 6] = [
+    ("advisoryForDispatched", true),
+    ("alwaysRetroactive", true),
+    ("includeBodyForAdvisory", true),
+    ("sendAdvisoryIfNoConsumers", true),
+    ("strictOrderDispatch", true),
+    ("useConsumerPriority", false),
+];
+
+const QUEUE_ONLY: &str = "consumersBeforeDispatchStarts networkBridgeFilterFactory queuePrefetch timeBeforeDispatchStarts";
+const TOPIC_ONLY: &str =
+    "messageEvictionStrategy pendingMessageLimitStrategy subscriptionRecoveryPolicy topicPrefetch";
+
+/// ActiveMQ's defaults.
+const INACTIVE_TIMEOUT_MS: i64 = 60_000;
+const SLOW_CONSUMER_MS: i64 = 30_000;
+const TOPIC_PREFETCH: f64 = 32_767.0;
+const RECOVERY_MESSAGES: i64 = 100;
+const RECOVERY_MS: i64 = 60_000;
+
+/// An entry as it applies to one kind of destination.
+#[derive(Clone, Copy)]
+pub(super) struct Entry<'d> {
+    pub(super) document: &'d Document,
+    pub(super) element: &'d Element,
+    /// `queue` or `topic`.
+    pub(super) kind: &'static str,
+    /// Whether the broker has `schedulePeriodForDestinationPurge`.
+    pub(super) is_purging: bool,
+}
+
+impl Entry<'_> {
+    pub(super) fn translate(self, table: &mut Table, out: &mut Output) {
+        let element = self.element;
+        flow_control(element, table, out);
+        self.memory_limit(table, out);
+        self.inactivity(table, out);
+        self.dead_letters(table, out);
+        self.slow_consumers(table, out);
+        if let Some((is_on, attribute)) = out.flag(element, "prioritizedMessages") {
+            table.set("prioritized", is_on, attribute);
+        }
+        let prefetch = out.number(element, &format!("{}Prefetch", self.kind));
+        if let Some((count, attribute)) = prefetch {
+            table.set("prefetch", count.max(1), attribute);
+            out.warning(
+                attribute,
+                "it applies to STOMP consumers; JMS clients set jms.prefetchPolicy in their URL",
+            );
+        }
+        let (other_kind, for_other_kind) = if self.kind == "queue" {
+            self.queue(table, out);
+            ("topic", TOPIC_ONLY)
+        } else {
+            self.pending_limit(table, out);
+            self.recovery(table, out);
+            ("queue", QUEUE_ONLY)
+        };
+        if element.peek(other_kind).is_none() && element.peek(self.kind).is_some() {
+            out.skip(
+                element,
+                for_other_kind,
+                &format!("it applies to {other_kind}s only"),
+            );
+        }
+        self.without_settings(out);
+    }
+
+    /// In ActiveMQ the limit bounds a queue only if its messages cannot leave memory. Otherwise it sizes a cache.
+    fn memory_limit(self, table: &mut Table, out: &mut Output) {
+        let control = out.flag(self.element, "producerFlowControl");
+        match control {
+            Some((true, attribute)) => out.applied(attribute, "producers block at a limit"),
+            Some((false, attribute)) => {
+                out.no_effect(attribute, "producers block only at the store's limits")
+            }
+            None => {}
+        }
+        let cursors = self.document.objects(self.element, "pendingQueuePolicy");
+        let is_in_memory =
+            out.has_store("memory") || cursors.iter().any(|it| it.name == "vmQueueCursor");
+        let is_bound =
+            is_in_memory && self.kind == "queue" && control.is_none_or(|(is_on, _)| is_on);
+        match out.size(self.element, "memoryLimit") {
+            Some((limit, attribute)) if is_bound => {
+                table.set("queue_bytes_max", limit.to_string(), attribute)
+            }
+            Some((_, attribute)) if is_for_both_kinds(self.element) && is_in_memory => {
+                attribute.dismiss()
+            }
+            Some((_, attribute)) => {
+                out.no_effect(
+                    attribute,
+                    "it sizes a cache here, and the caches share memory_bytes_max",
+                );
+            }
+            None => {}
+        }
+    }
+
+    fn inactivity(self, table: &mut Table, out: &mut Output) {
+        // ActiveMQ accepts the misspelt name of its older releases too.
+        let names = ["inactiveTimeoutBeforeGC", "inactiveTimoutBeforeGC"];
+        match out.flag(self.element, "gcInactiveDestinations") {
+            Some((true, attribute)) if self.is_purging => {
+                let timeout = names.map(|name| out.number(self.element, name));
+                let timeout = timeout.into_iter().flatten().next();
+                let (ms, source) = timeout.unwrap_or((INACTIVE_TIMEOUT_MS, attribute));
+                table.set("forget_after", duration(ms.max(1)), source);
+                return out.applied(attribute, "[[policy]] forget_after");
+            }
+            Some((true, attribute)) => {
+                out.no_effect(
+                    attribute,
+                    "the broker has no schedulePeriodForDestinationPurge",
+                );
+            }
+            Some((false, attribute)) => out.applied(attribute, "unused destinations are kept"),
+            None => {}
+        }
+        out.skip(
+            self.element,
+            &names.join(" "),
+            "unused destinations are kept",
+        );
+    }
+
+    fn dead_letters(self, table: &mut Table, out: &mut Output) {
+        let Some(strategy) = self.strategy("deadLetterStrategy") else {
+            return;
+        };
+        let queue = match strategy.name.as_str() {
+            "individualDeadLetterStrategy" => self.individual_queue(strategy, out),
+            "sharedDeadLetterStrategy" => self.shared_queue(strategy, out),
+            "discarding" | "discardingDeadLetterStrategy" => "none".to_owned(),
+            _ => return,
+        };
+        table.set("dead_letter_queue", queue, strategy.accept());
+        for (name, key) in [
+            ("processExpired", "dead_letter_expired"),
+            ("processNonPersistent", "dead_letter_non_persistent"),
+        ] {
+            if let Some((is_on, attribute)) = out.flag(strategy, name) {
+                table.set(key, is_on, attribute);
+            }
+        }
+        if let Some((time, attribute)) = out.duration(strategy, "expiration") {
+            table.set("dead_letter_time_to_live", time, attribute);
+        }
+        out.skip(
+            strategy,
+            "enableAudit maxAuditDepth maxProducersToAudit",
+            JVM_TUNING,
+        );
+    }
+
+    fn individual_queue(self, strategy: &Element, out: &mut Output) -> String {
+        let (own, other) = if self.kind == "queue" {
+            ("Queue", "Topic")
+        } else {
+            ("Topic", "Queue")
+        };
+        let text = |part| {
+            strategy
+                .attribute(&format!("{own}{part}"))
+                .map(Attribute::text)
+        };
+        let prefix = text("Prefix").map_or_else(|| format!("ActiveMQ.DLQ.{own}."), str::to_owned);
+        let name = format!("{prefix}*{}", text("Suffix").unwrap_or_default());
+        if let Some((false, attribute)) = out.flag(strategy, &format!("useQueueFor{own}Messages")) {
+            out.blocking(attribute, "dead letters go to a queue, never to a topic");
+        }
+        let reason = "the durable subscriptions of a topic share its dead-letter queue";
+        out.must_be_off(strategy, "destinationPerDurableSubscriber", reason);
+        if !is_for_both_kinds(self.element) {
+            let names = format!("{other}Prefix {other}Suffix useQueueFor{other}Messages");
+            out.skip(
+                strategy,
+                &names,
+                &format!("this entry is for {}s", self.kind),
+            );
+        }
+        name
+    }
+
+    fn shared_queue(self, strategy: &Element, out: &mut Output) -> String {
+        let queue = self.document.first(strategy, "deadLetterQueue", "queue");
+        let name = queue.and_then(|it| it.non_empty("physicalName").or(it.non_empty("name")));
+        let name = name.or_else(|| {
+            strategy
+                .non_empty("deadLetterQueue")
+                .filter(|it| !it.text().starts_with('#'))
+        });
+        let Some(name) = name else {
+            return "ActiveMQ.DLQ".to_owned();
+        };
+        let queue = name.text().trim_start_matches("queue://");
+        if queue.contains(['*', ',']) || queue.starts_with("topic://") || queue == "none" {
+            out.blocking(
+                name,
+                "dead letters go to one queue, which cannot be named none",
+            );
+            return "ActiveMQ.DLQ".to_owned();
+        }
+        queue.to_owned()
+    }
+
+    fn slow_consumers(self, table: &mut Table, out: &mut Output) {
+        let Some(strategy) = self.strategy("slowConsumerStrategy") else {
+            return;
+        };
+        let name = match strategy.name.as_str() {
+            "abortSlowAckConsumerStrategy" => "maxTimeSinceLastAck",
+            "abortSlowConsumerStrategy" => "maxSlowDuration",
+            _ => return,
+        };
+        let ms = out
+            .number(strategy, name)
+            .map(|(ms, _)| ms)
+            .filter(|ms| *ms > 0);
+        table.set(
+            "abort_slow_consumer_after",
+            duration(ms.unwrap_or(SLOW_CONSUMER_MS)),
+            strategy,
+        );
+        for attribute in strategy.attributes.iter().filter(|it| it.is_unread()) {
+            out.no_effect(
+                attribute,
+                "a slow consumer is disconnected after abort_slow_consumer_after",
+            );
+        }
+    }
+
+    fn queue(self, table: &mut Table, out: &mut Output) {
+        if let Some((count, attribute)) = out.number(self.element, "consumersBeforeDispatchStarts")
+        {
+            table.set("consumers_before_dispatch", count.max(0), attribute);
+        }
+        if let Some((time, attribute)) = out.duration(self.element, "timeBeforeDispatchStarts") {
+            table.set("time_before_dispatch", time, attribute);
+        }
+        let property = "networkBridgeFilterFactory";
+        if let Some(factory) = self.document.first(
+            self.element,
+            property,
+            "conditionalNetworkBridgeFilterFactory",
+        ) {
+            if let Some((is_on, attribute)) = out.flag(factory, "replayWhenNoConsumers") {
+                table.set("replay_when_no_consumers", is_on, attribute);
+            }
+            let reason = "messages return as soon as no local consumer is left";
+            out.skip(
+                factory,
+                "rateDuration rateLimit replayDelay selectorAware",
+                reason,
+            );
+        }
+    }
+
+    fn pending_limit(self, table: &mut Table, out: &mut Output) {
+        let eviction = "messageEvictionStrategy";
+        if let Some(strategy) =
+            self.document
+                .first(self.element, eviction, "oldestMessageEvictionStrategy")
+        {
+            out.applied(strategy, "the oldest messages are discarded first");
+            out.skip(strategy, "evictExpiredMessagesHighWatermark", JVM_TUNING);
+        }
+        let Some(strategy) = self.strategy("pendingMessageLimitStrategy") else {
+            return;
+        };
+        let limit = match strategy.name.as_str() {
+            "constantPendingMessageLimitStrategy" => {
+                let limit = out.number(strategy, "limit").map(|(limit, _)| limit);
+                limit
+                    .and_then(|limit| u32::try_from(limit).ok())
+                    .unwrap_or(u32::MAX)
+            }
+            "prefetchRatePendingMessageLimitStrategy" => {
+                let parse = |text: &str| {
+                    text.parse::<f64>()
+                        .map_err(|_| format!("`{text}` is not a number"))
+                };
+                let multiplier = out
+                    .parsed(strategy, "multiplier", parse)
+                    .map_or(0.5, |(it, _)| it);
+                out.applied(
+                    strategy,
+                    "taken as a multiple of the default prefetch of topics",
+                );
+                format!("{:.0}", multiplier * TOPIC_PREFETCH)
+                    .parse()
+                    .unwrap_or(u32::MAX)
+            }
+            _ => return,
+        };
+        table.set("pending_messages_max", limit, strategy);
+    }
+
+    fn recovery(self, table: &mut Table, out: &mut Output) {
+        let Some(policy) = self.strategy("subscriptionRecoveryPolicy") else {
+            return;
+        };
+        match policy.name.trim_end_matches("SubscriptionRecoveryPolicy") {
+            "lastImage" => table.set("recovery_messages", 1, policy.accept()),
+            "fixedCount" => {
+                let count = out
+                    .number(policy, "maximumSize")
+                    .map_or(RECOVERY_MESSAGES, |it| it.0);
+                table.set("recovery_messages", count, policy);
+            }
+            "timed" => {
+                let ms = out
+                    .number(policy, "recoverDuration")
+                    .map_or(RECOVERY_MS, |it| it.0);
+                table.set("recovery_time", duration(ms), policy);
+            }
+            "no" | "retainedMessage" => out.applied(
+                policy.accept(),
+                "only MQTT's retained messages are recovered",
+            ),
+            "fixedSized" => {
+                table.set("recovery_messages", RECOVERY_MESSAGES, policy);
+                out.unsupported(
+                    policy,
+                    &format!("the last {RECOVERY_MESSAGES} messages are kept, whatever their size"),
+                );
+            }
+            _ => {}
+        }
+    }
+
+    fn without_settings(self, out: &mut Output) {
+        let element = self.element;
+        out.skip(element, TUNING, JVM_TUNING);
+        out.skip(element, ADVISORIES, "this advisory is always available");
+        let reason = "consumers must ask for it, with consumer.exclusive=true";
+        out.must_be_off(element, "allConsumersExclusiveByDefault", reason);
+        for (name, lacking) in LACKING {
+            match out.flag(element, name) {
+                Some((value, attribute)) if value == lacking => {
+                    out.unsupported(attribute, "there is no equivalent")
+                }
+                Some((_, attribute)) => out.no_effect(attribute, "it is the default"),
+                None => {}
+            }
+        }
+        if let Some(limit) = element.peek("maxDestinations") {
+            out.unsupported(limit, "destinations_max limits all destinations together");
+        }
+        let known = [
+            "roundRobinDispatchPolicy",
+            "simpleDispatchPolicy",
+            "strictOrderDispatchPolicy",
+        ];
+        if let Some(policy) = self
+            .strategy("dispatchPolicy")
+            .filter(|it| known.contains(&it.name.as_str()))
+        {
+            out.no_effect(
+                policy,
+                "a queue's consumers take turns, and a topic's subscribers see one order",
+            );
+        }
+    }
+
+    /// The object of a property. It stays unread, and is thus reported, unless the caller knows it.
+    fn strategy(&self, property: &str) -> Option<&Element> {
+        self.document
+            .objects(self.element, property)
+            .first()
+            .copied()
+    }
+}
+
+/// Whether the entry is translated for queues and for topics, as the default entry is.
+fn is_for_both_kinds(entry: &Element) -> bool {
+    entry.peek("queue").is_some() == entry.peek("topic").is_some()
+}
