@@ -303,6 +303,10 @@ figures-stores: deps dist ## the figures of docs/benchmarks.md for the shared-di
 figures-protocols: deps dist ## the AMQP and MQTT figures of docs/benchmarks.md, against RabbitMQ, Mosquitto and ActiveMQ (five minutes)
 	@REPLICAMQ_BIN=$(DIST_BIN) $(PYTHON) tests/benchmarks/protocols
 
+.PHONY: figures-moving
+figures-moving: deps dist ## the time and memory of migrate, export, import, backup and restore (needs the package activemq)
+	@REPLICAMQ_BIN=$(DIST_BIN) $(PYTHON) tests/benchmarks/moving
+
 .PHONY: drill
 drill: cluster-up ## kill the local cluster's master ROUNDS times under load (SIGNAL=terminate: planned stops); fails on any loss
 	@$(REPLICAMQ_BIN) drill kill-master --rounds $(or $(ROUNDS),10) --signal $(or $(SIGNAL),kill) --target local --local-dir $(CLUSTER)

@@ -9,7 +9,7 @@ import stat
 import subprocess
 import tarfile
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing, contextmanager
+from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
 from threading import Event
 
@@ -133,6 +133,31 @@ def test_a_backup_of_format_version_1_is_restored(network, backup):
     assert "/queue/reminders" in output(copy.node.command("scheduled", "list"))
 
 
+def test_one_queue_comes_back_from_a_backup(network, tmp_path, monkeypatch):
+    broker, to, file = network.broker("shop").start(), tmp_path / "backup", tmp_path / "orders.rmq"
+    broker.send("/queue/orders", [b"first", LARGE, b"third"])
+    broker.send("/queue/other", [b"x"])
+    back_up(broker.node, to)
+    before = digests(to)
+    output(broker.node.command("queue", "purge", "orders"))
+    (scratch := tmp_path / "scratch").mkdir()
+    monkeypatch.setenv("TMPDIR", str(scratch))
+
+    assert "backup verify --list" in refusal(replicamq("export", "--from-backup", to, "--output", file, "odrers"))
+    output(replicamq("export", "--from-backup", to, "--output", file, "/queue/orders"))
+    assert digests(to) == before
+    assert not any(scratch.iterdir())
+    output(broker.node.command("import", file))
+    assert (broker.depth("orders"), broker.depth("other")) == (3, 1)
+    assert broker.consumer("/queue/orders").bodies(3) == [b"first", LARGE, b"third"]
+
+
+def test_nothing_expires_or_falls_due_during_an_export(backup, tmp_path):
+    report = output(replicamq("export", "--from-backup", backup, "--output", tmp_path / "all.rmq", "--json"))
+    counts = {target["name"] or target["kind"]: target["messages"] for target in json.loads(report)["targets"]}
+    assert counts == {"offers": 1, "orders": 3, "all": 1, "scheduled": 2}
+
+
 def largest_table(backup):
     return max(backup.glob("store/*.sst"), key=lambda path: path.stat().st_size)
 
@@ -175,10 +200,11 @@ def corrupt_at_the_source(backup):
         (lambda backup: edit_manifest(backup, lambda it: it["files"][0].update(name="../x")), "invalid"),
     ],
 )
-def test_a_damaged_backup_is_neither_verified_nor_restored(backup, tmp_path, damage, message):
+def test_a_damaged_backup_is_refused_by_every_command(backup, tmp_path, damage, message):
     damage(backup)
     assert message in refusal(replicamq("backup", "verify", backup))
     assert message in refusal(replicamq("restore", backup, "--directory", tmp_path / "data"))
+    assert message in refusal(replicamq("export", "--from-backup", backup, "--output", tmp_path / "all.rmq"))
 
 
 def test_a_broker_refuses_a_failed_restore_until_it_is_repeated(network, backup, tmp_path):
@@ -224,6 +250,16 @@ def test_a_broker_that_ends_during_a_backup_leaves_nothing_behind(network, tmp_p
         assert process.returncode == 1
     assert not to.exists()
     assert not checkpoints(broker.start())
+
+
+@pytest.mark.long
+def test_a_fifth_backup_is_refused_until_one_has_ended(network, tmp_path):
+    broker, to = bulky(network), tmp_path / "backup"
+    with ExitStack() as stack:
+        processes = [stack.enter_context(slow_backup(broker, tmp_path / str(number))) for number in range(4)]
+        assert "4 backups are in progress" in refusal(broker.node.command("backup", to))
+        processes[0].kill()
+        until("a slot is free", lambda: broker.node.command("backup", to).returncode == 0)
 
 
 def test_a_backup_needs_the_admin_role(network, tmp_path):

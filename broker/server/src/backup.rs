@@ -1,4 +1,4 @@
-//! `replicamq backup`, `backup verify` and `restore`.
+//! `replicamq backup`, `backup verify`, `restore` and `export --from-backup`.
 //!
 //! ```text
 //! manifest.json          written last: a backup without it is incomplete
@@ -10,12 +10,12 @@
 mod checksum;
 mod contents;
 mod create;
+mod export;
 mod restore;
 mod stored;
 
 use std::path::{Path, PathBuf};
 
-use bytesize::ByteSize;
 use clap::{Args, Subcommand};
 use replicamq_config as config;
 use replicamq_tools::backup::Manifest;
@@ -23,6 +23,7 @@ use replicamq_tools::status::NodeArgs;
 use replicamq_tools::terminal;
 
 use self::contents::Contents;
+pub(crate) use self::export::export;
 pub(crate) use self::restore::{RestoreArgs, restore};
 use self::stored::Backup;
 
@@ -31,7 +32,7 @@ const PARTIAL_MANIFEST: &str = "manifest.json.partial";
 const STORE: &str = "store";
 
 /// At a lower rate, the broker would take the client for stalled.
-const RATE_MIN: ByteSize = ByteSize::kib(64);
+const RATE_MIN: u64 = 64 << 10;
 
 /// Back up a running broker or cluster, or verify a backup.
 ///
@@ -97,9 +98,9 @@ struct VerifyArgs {
 }
 
 fn rate(text: &str) -> Result<u64, String> {
-    match text.parse::<ByteSize>() {
-        Ok(rate) if rate >= RATE_MIN => Ok(rate.as_u64()),
-        _ => Err(format!("use a size of at least {RATE_MIN}, such as 50MiB")),
+    match text.parse::<config::Bytes>()?.0 {
+        rate @ RATE_MIN.. => Ok(rate),
+        _ => Err(format!("the lowest rate is {}", config::Bytes(RATE_MIN))),
     }
 }
 

@@ -150,7 +150,7 @@ pub(crate) fn dispatch() -> anyhow::Result<ExitCode> {
         Command::Mqtt(args) => on_one_thread(mqtt::mqtt(args)),
         Command::Scheduled(args) => on_one_thread(scheduled::scheduled(args)),
         Command::Transactions(args) => on_one_thread(transactions::transactions(args)),
-        Command::Export(args) => on_one_thread(archive::export(args)),
+        Command::Export(args) => on_one_thread(backup::export(args)),
         Command::Import(args) => on_one_thread(archive::import(args)),
         Command::Cluster(args) => on_one_thread(cluster::cluster(args)),
         Command::Network(args) => on_one_thread(network::network(args)),

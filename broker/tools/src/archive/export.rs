@@ -26,6 +26,7 @@ use crate::terminal;
 Examples:
   replicamq export --output all.rmq
   replicamq export orders 'billing.>' /topic/prices --output some.rmq
+  replicamq export orders --from-backup /backup/monday --output orders.rmq
   replicamq export --output - | gzip > all.rmq.gz")]
 pub struct ExportArgs {
     #[command(flatten)]
@@ -34,6 +35,10 @@ pub struct ExportArgs {
     /// The file to write, or - for stdout
     #[arg(long, short, value_name = "FILE")]
     output: PathBuf,
+
+    /// Read this backup instead of a running broker; the backup is not changed
+    #[arg(long, value_name = "DIR")]
+    pub from_backup: Option<PathBuf>,
 
     /// Replace the file if it exists
     #[arg(long)]
@@ -57,6 +62,10 @@ pub async fn export_from(access: &Access, args: &ExportArgs) -> anyhow::Result<(
         exporter: Exporter::new(access.clone()),
         selection: args.selection.parse()?,
         summary: Summary::new("exported"),
+        listing_hint: match args.from_backup {
+            Some(_) => "see `replicamq backup verify --list`",
+            None => "see `replicamq queue list` and `replicamq durable list`",
+        },
     };
     let path = &args.output;
     let is_stdout = path == Path::new("-") || path == Path::new("/dev/stdout");
@@ -115,6 +124,8 @@ struct Export {
     exporter: Exporter,
     selection: Selection,
     summary: Summary,
+    /// The remedy for a pattern that matches nothing.
+    listing_hint: &'static str,
 }
 
 impl Export {
@@ -153,9 +164,7 @@ impl Export {
 
     async fn check_patterns(&mut self) -> anyhow::Result<()> {
         let mut after = None;
-        while let Err(unmatched) = (self.selection)
-            .check_matched("see `replicamq queue list` and `replicamq durable list`")
-        {
+        while let Err(unmatched) = self.selection.check_matched(self.listing_hint) {
             let mut targets = self.exporter.targets(after).await?.targets;
             for target in &targets {
                 self.selection.has_target(target);

@@ -15,3 +15,11 @@ pub fn manifest(data: &[u8]) {
     let again = Manifest::parse(manifest.to_json().as_bytes());
     assert_eq!(again.ok(), Some(manifest));
 }
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_corpus_of_manifests_passes() {
+        replicamq_fuzzing::replay("backup_manifest", super::manifest);
+    }
+}
