@@ -22,7 +22,9 @@ const DISCOVERY: &str = "discoveryUri";
 const AMQP_FRAME: &str = "wireFormat.maxAmqpFrameSize";
 const AMQP_IDLE: &str = "wireFormat.idleTimeout";
 const MQTT_KEEP_ALIVE: &str = "transport.defaultKeepAlive";
-const KNOWN: [&str; 7] = [
+const NEED_CERTIFICATE: &str = "needClientAuth";
+const KNOWN: [&str; 8] = [
+    NEED_CERTIFICATE,
     CONNECTIONS,
     FRAME,
     INACTIVITY,
@@ -80,6 +82,8 @@ pub struct ConnectorOptions {
     pub inactivity_ms: Option<u64>,
     /// Where the master announces this connector.
     pub discovery: Option<DiscoveryUri>,
+    /// TLS clients must present a certificate here, even if `tls_client_auth` is `want`.
+    pub needs_certificate: bool,
     #[doc(hidden)]
     pub protocols: ProtocolOptions,
 }
@@ -107,6 +111,7 @@ impl ConnectorOptions {
             AMQP_FRAME => self.protocols.amqp_frame_bytes_max = Some(amqp_frame_bytes(value)?),
             AMQP_IDLE => self.protocols.amqp_idle_timeout_ms = Some(number(name, value, 0)?),
             MQTT_KEEP_ALIVE => self.protocols.mqtt_keep_alive_ms = Some(number(name, value, 0)?),
+            NEED_CERTIFICATE if value == "true" => self.needs_certificate = true,
             _ => check_fixed(name, value)?,
         }
         Ok(())
@@ -141,6 +146,10 @@ fn check_fixed(name: &str, value: &str) -> Result<(), String> {
 }
 
 fn cure(name: &str) -> String {
+    if name == NEED_CERTIFICATE {
+        return "its only value is true; tls_client_auth applies to the other connectors"
+            .to_owned();
+    }
     let bare = name.strip_prefix("transport.").unwrap_or(name);
     if let Some((_, key)) = KEYS.iter().find(|(option, _)| *option == bare) {
         return format!("set {key} instead");
@@ -184,6 +193,10 @@ impl fmt::Display for ConnectorOptions {
                 write!(f, "{before}{name}={value}")?;
                 before = '&';
             }
+        }
+        if self.needs_certificate {
+            write!(f, "{before}{NEED_CERTIFICATE}=true")?;
+            before = '&';
         }
         if let Some(discovery) = &self.discovery {
             write!(f, "{before}{DISCOVERY}={discovery}")?;

@@ -55,8 +55,8 @@ impl Config {
 
     fn authenticates(&self, port: &ClientPort) -> bool {
         let clients = self.tls.as_ref().and_then(|tls| tls.clients.as_ref());
-        let needs_certificate =
-            port.transport.is_tls() && clients.is_some_and(|one| one.are_needed);
+        let needs_certificate = port.transport.is_tls()
+            && clients.is_some_and(|one| one.are_needed || port.needs_certificate);
         needs_certificate || self.authentication.is_required() && !self.authentication.anonymous
     }
 }

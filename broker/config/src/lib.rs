@@ -217,6 +217,8 @@ pub struct ClientPort {
     pub inactivity_ms: Option<u64>,
     /// Where the master announces this port; only for OpenWire.
     pub discovery: Option<DiscoveryUri>,
+    /// TLS clients must present a certificate here, even if that is optional on other ports.
+    pub needs_certificate: bool,
     /// The connector's options for AMQP and MQTT clients.
     #[doc(hidden)]
     pub protocols: ProtocolOptions,

@@ -108,6 +108,12 @@ impl Settings {
         }
     }
 
+    /// For a port whose TLS differs from that of the others.
+    pub(crate) fn with_acceptor(self, acceptor: Acceptor) -> Self {
+        let tls = Some(Arc::new(acceptor));
+        Self { tls, ..self }
+    }
+
     /// For ports that ask who is there.
     pub(crate) fn with_users(self, authenticator: Arc<Authenticator>) -> Self {
         Self {

@@ -115,7 +115,9 @@ fn connector<'d>(element: &'d Element, out: &mut Output) -> Option<Connector<'d>
     }
     let endpoint = format!("{scheme}://{}", authority.trim().trim_end_matches('/'));
     let given = query.split('&').map(str::trim).filter(|it| !it.is_empty());
-    let options: Vec<String> = given.filter_map(|it| option(it, uri, out)).collect();
+    let mut options: Vec<String> = given.filter_map(|it| option(it, uri, out)).collect();
+    options
+        .extend(super::security::needs_certificate(uri).then(|| "needClientAuth=true".to_owned()));
     match format!("{endpoint}?{}", options.join("&")).parse::<ClientConnector>() {
         Ok(parsed) => Some(Connector {
             language,

@@ -150,6 +150,7 @@ impl Resolver {
             ),
             inactivity_ms: options.inactivity_ms,
             discovery: options.discovery,
+            needs_certificate: options.needs_certificate,
             protocols: options.protocols,
             listen: Listen {
                 bind: endpoint.address,
@@ -178,6 +179,7 @@ impl Resolver {
         ports: &[ClientPort],
         admin_tls: bool,
     ) -> Result<Option<Tls>, Refusal> {
+        self.check_needed_certificates(ports)?;
         let keys = &self.keys;
         let secure = ports.iter().find(|port| port.transport.is_tls());
         let has_other_use = admin_tls || keys.replication_tls_ca.is_some();
@@ -224,6 +226,25 @@ impl Resolver {
             clients: self.tls_clients()?,
             stores: self.key_stores()?,
         }))
+    }
+
+    fn check_needed_certificates(&self, ports: &[ClientPort]) -> Result<(), Refusal> {
+        let is_requested = match self.keys.tls_client_auth {
+            Some(auth) => auth != ClientAuth::None,
+            None => self.keys.tls_client_ca.is_some(),
+        };
+        let is_unfit = |port: &&ClientPort| {
+            port.needs_certificate && !(is_requested && port.transport.is_tls())
+        };
+        let Some(port) = ports.iter().find(is_unfit) else {
+            return Ok(());
+        };
+        let problem = format!(
+            "needClientAuth on {} requires TLS with client certificates",
+            port.listen.bind
+        );
+        let hint = "use ssl:// or wss://, and set tls_client_auth = \"want\" with tls_client_ca or tls_truststore";
+        Err(self.refuse(port.language.key(), problem).cure(hint))
     }
 
     fn tls_clients(&mut self) -> Result<Option<TlsClients>, Refusal> {

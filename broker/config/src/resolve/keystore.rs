@@ -96,6 +96,11 @@ mod tests {
     fn conflicting_and_incomplete_keys_are_rejected() {
         for (base, text, problem) in [
             ("", "tls_keystore_password = 'x'", "requires tls_keystore"),
+            (
+                STORES,
+                "stomp = 'ssl://127.0.0.1:0?needClientAuth=true'",
+                "requires TLS with",
+            ),
             ("", "tls_key_alias = 'x'", "requires tls_keystore"),
             ("", "tls_truststore_password = 'x'", "requires tls_trust"),
             (

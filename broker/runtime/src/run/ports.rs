@@ -39,7 +39,14 @@ pub(super) async fn reserve(
     let mut reserved = Vec::new();
     for port in &config.clients {
         let address = resolve(&port.listen.bind).await?;
-        reserved.push(Reserved::new(address, configured(port, &settings))?);
+        let mut own = settings.clone();
+        if let Some(mut files) = config.tls.clone().filter(|_| port.needs_certificate)
+            && let Some(clients) = files.clients.as_mut().filter(|it| !it.are_needed)
+        {
+            clients.are_needed = true;
+            own = own.with_acceptor(Acceptor::new(&files)?);
+        }
+        reserved.push(Reserved::new(address, configured(port, &own))?);
     }
     let mut ports = config.clients.iter();
     let openwire = ports.find(|port| port.language == Language::OpenWire);

@@ -240,7 +240,7 @@ fn the_dual_plugin_accepts_only_certificates_over_tls() {
 }
 
 #[test]
-fn the_strictest_tls_options_apply() {
+fn each_connector_keeps_its_tls_options() {
     let convert = |uris: &[&str]| broker(&format!("{TLS}{}", connectors(uris)));
     convert(&["ssl://127.0.0.1:1", "tcp://127.0.0.1:2?needClientAuth=true"])
         .has("tls_keystore = '/ks'\ntls_keystore_password = 'hunter2'\ntls_truststore = '/ts'")
@@ -250,8 +250,8 @@ fn the_strictest_tls_options_apply() {
         "ssl://127.0.0.1:1",
         "stomp+nio+ssl://127.0.0.1:2?transport.needClientAuth=true",
     ])
-    .has("tls_client_auth = 'need'")
-    .says("requires client certificates too");
+    .has("tls_client_auth = 'want'\nopenwire = 'ssl://127.0.0.1:1'\nstomp = 'ssl://127.0.0.1:2?needClientAuth=true'");
+    convert(&["ssl://127.0.0.1:1?needClientAuth=true"]).has("tls_client_auth = 'need'");
     convert(&["ssl://127.0.0.1:1?transport.enabledProtocols=TLSv1.3"]).stops("TLS 1.2");
     broker(&TLS.replace("trustStore=", "crlPath='crl' trustStore=")).stops("revocation");
 }

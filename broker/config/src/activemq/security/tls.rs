@@ -3,8 +3,7 @@
 use super::{items, set_path};
 use crate::activemq::document::Document;
 use crate::activemq::output::Output;
-use crate::activemq::tree::{Attribute, Element, Node};
-use crate::clients::ClientAuth;
+use crate::activemq::tree::{Attribute, Element};
 use crate::text::split_option;
 
 /// A store, by its attribute and its key, with the same for each of its passwords.
@@ -134,39 +133,46 @@ fn option<'u>(uri: &'u Attribute, wanted: &str) -> Option<&'u str> {
 }
 
 fn check_protocols(uri: &Attribute, out: &mut Output) {
-    let source = uri.source();
+    let source = uri.option("enabledProtocols");
     match option(uri, "enabledProtocols").map(items) {
         Some(protocols) if protocols == ["TLSv1.3"] => {
             out.blocking(
                 &source,
-                "enabledProtocols allows only TLS 1.3, but TLS 1.2 cannot be turned off",
+                "it allows only TLS 1.3, but TLS 1.2 cannot be turned off",
             );
         }
         Some(_) => out.no_effect(
             &source,
-            "enabledProtocols: TLS 1.2 and 1.3 are always offered, and older versions never",
+            "TLS 1.2 and 1.3 are always offered, and older versions never",
         ),
         None => {}
     }
     if option(uri, "enabledCipherSuites").is_some() {
-        out.warning(&source, "enabledCipherSuites is not applied: the cipher suites are AES-GCM and ChaCha20-Poly1305, with forward secrecy");
+        out.warning(&uri.option("enabledCipherSuites"), "it is not applied: the cipher suites are AES-GCM and ChaCha20-Poly1305, with forward secrecy");
     }
 }
 
-/// One setting covers all connectors, so the strictest wins.
+/// Whether a connector's URI requires client certificates.
+pub(in crate::activemq) fn needs_certificate(uri: &Attribute) -> bool {
+    is_tls(uri.text()) && is_true(uri, "needClientAuth")
+}
+
+fn is_true(uri: &Attribute, name: &str) -> bool {
+    option(uri, name).is_some_and(|it| it.eq_ignore_ascii_case("true"))
+}
+
+/// The key covers all connectors. Those that need a certificate also keep their option.
 fn client_auth(uris: &[&Attribute], out: &mut Output) {
-    let has = |uri, name| option(uri, name).is_some_and(|it| it.eq_ignore_ascii_case("true"));
-    let first_with = |name| uris.iter().copied().find(|uri| has(uri, name));
-    if let Some(strict) = first_with("needClientAuth") {
-        out.set("tls_client_auth", ClientAuth::Need.to_string(), strict);
-        for uri in uris.iter().filter(|uri| !has(uri, "needClientAuth")) {
-            out.warning(*uri, "this connector requires client certificates too, because needClientAuth of another applies to all TLS connectors");
+    let strict = uris.iter().find(|uri| needs_certificate(uri));
+    let wanting = uris.iter().find(|uri| is_true(uri, "wantClientAuth"));
+    match (strict, wanting) {
+        (Some(uri), _) if uris.iter().all(|uri| needs_certificate(uri)) => {
+            out.set("tls_client_auth", "need", *uri);
         }
-    } else if let Some(uri) = first_with("wantClientAuth") {
-        if out.get("tls_truststore").is_some() {
-            out.set("tls_client_auth", ClientAuth::Want.to_string(), uri);
-        } else {
-            out.no_effect(&uri.source(), "wantClientAuth: there is no trust store");
+        (None, Some(uri)) if out.get("tls_truststore").is_none() => {
+            out.no_effect(&uri.option("wantClientAuth"), "there is no trust store");
         }
+        (Some(uri), _) | (_, Some(uri)) => out.set("tls_client_auth", "want", *uri),
+        (None, None) => {}
     }
 }
