@@ -55,6 +55,7 @@ build-dev: ## build the binary for the demo and the tests, which compiles faster
 
 demo demo-network cluster-up drill test test-rust test-clients test-memory test-admin test-network test-network-long test-stores test-stores-long test-protocols test-protocols-long test-migration test-migration-long test-jms test-deploy test-upgrade: BIN = $(DEV_BIN)
 bench nemesis: BIN = $(RELEASE_BIN)
+test-install: BIN = $(DIST_BIN)
 demo cluster-up bench: DEPS = $(or $(filter shared postgres mariadb,$(patsubst journal,postgres,$(LOCAL_STORE))),demo)
 demo-network: DEPS = demo
 test test-long test-jms figures-stores: DEPS = tests
@@ -107,7 +108,7 @@ test-upgrade: build-dev ## upgrade a running cluster from the previous release, 
 	$(CARGO) test --locked --workspace --test upgrade
 
 .PHONY: test-install
-test-install: dist ## check the results of `make install` and `cargo install --git`, and use the library by git URL
+test-install: dist ## check the results of `make package`, `make install` and `cargo install --git`, and use the library by git URL
 	$(PYTHON) -m pytest -p no:cacheprovider tests/install_py
 
 .PHONY: reference
@@ -256,6 +257,18 @@ compose-status: ## show the container cluster's status
 compose-down: ## stop the container cluster and remove its volumes
 	@$(COMPOSE) $(COMPOSE_STORE) down
 
+.PHONY: compose-ensemble-up
+compose-ensemble-up: ## three ZooKeeper servers and three brokers in containers
+	@$(COMPOSE) ensemble up
+
+.PHONY: compose-ensemble-status
+compose-ensemble-status: ## show the status of that cluster
+	@$(COMPOSE) ensemble status
+
+.PHONY: compose-ensemble-down
+compose-ensemble-down: ## stop that cluster and remove its volumes
+	@$(COMPOSE) ensemble down
+
 .PHONY: compose-network-up
 compose-network-up: ## ZooKeeper and two bridged groups of three brokers in containers
 	@$(COMPOSE) network up
@@ -317,15 +330,15 @@ PREFIX ?= /usr/local
 SUDO := $(if $(DESTDIR),,$(if $(filter 0,$(shell id -u)),,sudo))
 INSTALLED := $(DESTDIR)$(PREFIX)
 .PHONY: install
-install: dist ## put the binary, the systemd unit and the sample configuration under PREFIX (/usr/local)
-	@$(SUDO) install -D -m 0755 $(DIST_BIN) $(INSTALLED)/bin/replicamq
-	$(SUDO) install -D -m 0644 -t $(INSTALLED)/lib/systemd/system deploy/systemd/replicamq@.service
-	$(SUDO) sed -i 's#/usr/local/#$(PREFIX)/#' $(INSTALLED)/lib/systemd/system/replicamq@.service
-	$(SUDO) install -D -m 0644 -t $(INSTALLED)/share/doc/replicamq deploy/replicamq.toml deploy/systemd/shared-directory.conf deploy/haproxy/haproxy.cfg docs/*.md LICENSE
-	$(SUDO) install -D -m 0644 -t $(INSTALLED)/share/doc/replicamq/images docs/images/*
-	$(SUDO) $(DIST_BIN) man --directory $(INSTALLED)/share/man/man1
-	$(DIST_BIN) completions bash | $(SUDO) install -D -m 0644 /dev/stdin $(INSTALLED)/share/bash-completion/completions/replicamq
+install: dist ## put the binary, the systemd unit, the sample configuration, manual pages and completions under PREFIX (/usr/local)
+	@$(SUDO) deploy/package/stage $(DIST_BIN) $(INSTALLED) "$(PREFIX)"
 	echo "Installed into $(INSTALLED); docs/deployment.md has the next steps"
+
+# Where `package` puts its files.
+PACKAGES ?= dist
+.PHONY: package
+package: $(if $(BINARY),,dist) ## build a .deb and a tarball in PACKAGES (dist); BINARY=file packages a binary that is already built
+	@deploy/package/build $(or $(BINARY),$(DIST_BIN)) $(PACKAGES)
 
 .PHONY: clean
 clean: ## stop the local clusters and remove them (the build in the cache stays: `cargo clean` removes that)

@@ -47,9 +47,10 @@ pub(super) async fn launch(
     let mut state = "starting".to_owned();
     let outcome = timeout(limit.0, until_ready(reports, &mut state)).await;
     let is_late = outcome.is_err();
-    let running = match outcome.unwrap_or(Ok(true))? {
-        true => pid_file::find(&paths.pid_file).await?,
-        false => None,
+    let running = if outcome.unwrap_or(Ok(true))? {
+        pid_file::find(&paths.pid_file).await?
+    } else {
+        None
     };
     let log_path = paths.log_file.display();
     let tail = || {
