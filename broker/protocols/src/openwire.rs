@@ -5,6 +5,8 @@ mod structure;
 
 mod advisory;
 mod chunked;
+#[doc(hidden)]
+pub mod client;
 mod codec;
 mod destination;
 mod dispatch;

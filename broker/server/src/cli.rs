@@ -18,7 +18,8 @@ use replicamq::host;
 use replicamq_config as config;
 use replicamq_tools::inspect::{clients, mqtt, network, scheduled, topic};
 use replicamq_tools::{
-    archive, bench, check, client, drill, durable, queue, reload, status, terminal, transactions,
+    archive, bench, check, client, drill, durable, migrate, queue, reload, status, terminal,
+    transactions,
 };
 
 use crate::daemon::{self, Readiness};
@@ -73,6 +74,7 @@ enum Command {
     Restore(backup::RestoreArgs),
     Sql(sql::SqlArgs),
     Network(network::NetworkArgs),
+    Migrate(Box<migrate::MigrateArgs>),
     Bench(bench::BenchArgs),
     Drill(drill::DrillArgs),
     Reload(reload::ReloadArgs),
@@ -154,6 +156,7 @@ pub(crate) fn dispatch() -> anyhow::Result<ExitCode> {
         Command::Import(args) => on_one_thread(archive::import(args)),
         Command::Cluster(args) => on_one_thread(cluster::cluster(args)),
         Command::Network(args) => on_one_thread(network::network(args)),
+        Command::Migrate(args) => on_one_thread(migrate::migrate(args)),
         Command::Bench(args) => on_one_thread(bench::bench(args)),
         Command::Drill(args) => on_one_thread(drill::drill(args)),
         Command::Reload(args) => on_one_thread(reload::reload(args)),

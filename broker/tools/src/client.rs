@@ -18,6 +18,7 @@ mod show;
 mod unconfirmed;
 mod uri;
 
+pub(crate) use connection::connect;
 pub use connection::{Connection, Opening};
 pub use options::{ClientOptions, destination};
 pub use receive::{BrowseArgs, ReceiveArgs, browse, receive};

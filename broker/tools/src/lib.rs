@@ -11,6 +11,7 @@ pub mod client;
 pub mod drill;
 pub mod durable;
 pub mod inspect;
+pub mod migrate;
 pub mod queue;
 pub mod reload;
 pub mod status;

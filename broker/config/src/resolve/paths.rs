@@ -115,7 +115,7 @@ impl Resolver {
     pub(super) fn warn_of_activemq_store(&mut self, directory: &Path) {
         if let Some(kind) = activemq_store(directory) {
             self.warnings.push(format!(
-                "{} contains an ActiveMQ {kind} store: ReplicaMQ leaves those files unchanged and does not read their messages",
+                "{} contains an ActiveMQ {kind} store: ReplicaMQ leaves those files unchanged and does not read their messages; start ActiveMQ on them, and move the messages with `replicamq migrate`",
                 directory.display()
             ));
         }

@@ -10,7 +10,7 @@ use replicamq_core::CHUNK_BYTES;
 use super::Structure;
 use super::chunked::Chunked;
 use super::format::{Terms, WireFormat};
-use super::read::Reader;
+use super::read::{ELEMENTS_MAX, Reader};
 use super::received::Received;
 use super::sent::Sent;
 use super::shortened::{self, Missing, Shortened};
@@ -49,6 +49,8 @@ pub struct Decoder {
     chunked_bytes: usize,
     /// Whether the frame at hand is to be cut has been decided; what is left of it is read as a whole.
     is_whole: bool,
+    /// The limit on the list elements of one frame.
+    pub(super) elements_max: usize,
 }
 
 impl Default for Decoder {
@@ -65,6 +67,7 @@ impl Default for Decoder {
             chunked: None,
             chunked_bytes: 0,
             is_whole: false,
+            elements_max: ELEMENTS_MAX,
         }
     }
 }
@@ -221,6 +224,7 @@ impl Decoder {
     ) -> Result<(Option<Structure>, usize), Violation> {
         let mut reader = Reader::new(self.format, frame);
         reader.shared = shared;
+        reader.elements_max = self.elements_max;
         reader.received = self.received.as_mut();
         let structure = reader.frame()?;
         Ok((structure, reader.rest.len()))

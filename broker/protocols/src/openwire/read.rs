@@ -44,6 +44,7 @@ pub(super) struct Reader<'a> {
     pub(super) content: Option<(usize, usize)>,
     depth: usize,
     elements: usize,
+    pub(super) elements_max: usize,
 }
 
 impl<'a> Reader<'a> {
@@ -59,6 +60,7 @@ impl<'a> Reader<'a> {
             content: None,
             depth: 0,
             elements: 0,
+            elements_max: ELEMENTS_MAX,
         }
     }
 
@@ -242,7 +244,7 @@ impl<'a> Reader<'a> {
         }
         let count = self.count()?;
         self.elements += count;
-        if self.elements > ELEMENTS_MAX {
+        if self.elements > self.elements_max {
             return Err(Fault::TooManyElements.into());
         }
         let elements = (0..count).map(|_| self.nested());

@@ -17,7 +17,7 @@ use crate::schedule::{KNOWN, PREFIX, Unclear, Words};
 
 /// Values in the properties of a message, with those within each other: as many as STOMP's may have
 /// headers. Each selector may look at all of them thousands of times.
-const PROPERTIES_MAX: usize = 1_000;
+pub(super) const PROPERTIES_MAX: usize = 1_000;
 
 /// JMS knows no more.
 const PRIORITY_MAX: i8 = 9;
@@ -182,7 +182,7 @@ pub(crate) fn schedule(properties: Bytes) -> Result<(Option<Schedule>, Bytes), U
 }
 
 /// A map without some of its entries.
-fn without(map: &[u8], mut is_left_out: impl FnMut(Text<'_>) -> bool) -> Bytes {
+pub(super) fn without(map: &[u8], mut is_left_out: impl FnMut(Text<'_>) -> bool) -> Bytes {
     let mut kept = BytesMut::with_capacity(map.len());
     let mut count = 0_u32;
     kept.put_u32(count);

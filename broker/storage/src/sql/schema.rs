@@ -302,7 +302,7 @@ impl Tables {
 
 fn foreign(table: &str) -> SqlError {
     SqlError::refusal(format!(
-        "the table {table} was created by ActiveMQ or another program, and is left untouched. To migrate, set sql_table_prefix (such as \"RMQ_\") or use another database, keep ActiveMQ running on its tables, and move its messages over a network connector: see docs/sql.md"
+        "the table {table} was created by ActiveMQ or another program, and is left untouched. To migrate, set sql_table_prefix (such as \"RMQ_\") or use another database, keep ActiveMQ running on its tables, and move its messages with `replicamq migrate`: see docs/migration.md"
     ))
 }
 

@@ -273,7 +273,10 @@ impl Connection {
 }
 
 /// Over TLS only if the broker's certificate is for its name and signed by who counts.
-async fn connect(broker: &Endpoint, opening: &Opening) -> Result<Stream, ConnectionError> {
+pub(crate) async fn connect(
+    broker: &Endpoint,
+    opening: &Opening,
+) -> Result<Stream, ConnectionError> {
     let host = broker.address.host.as_str();
     let socket = TcpStream::connect((host, broker.address.port))
         .await

@@ -23,6 +23,7 @@ import javax.jms.ObjectMessage;
 import javax.jms.Session;
 import javax.jms.StreamMessage;
 import javax.jms.TextMessage;
+import javax.jms.Topic;
 import org.apache.activemq.ActiveMQConnectionFactory;
 
 /**
@@ -75,6 +76,12 @@ public final class Shell {
                 replyTo = arguments[0].equals("queue") ? session.createTemporaryQueue() : session.createTemporaryTopic();
                 consumer = session.createConsumer(replyTo);
             }
+            case "subscribe-durable" -> consumer = session.createDurableSubscriber(
+                    (Topic) destination(arguments[0]), arguments[1], arguments[2], Boolean.parseBoolean(arguments[3]));
+            case "send-numbers" -> sendNumbers(arguments);
+            case "receive-numbers" -> {
+                return receiveNumbers(Integer.parseInt(arguments[0]));
+            }
             case "send" -> send(destination(arguments[0]), arguments[1], replyTo);
             case "receive" -> {
                 return ((TextMessage) receive()).getText();
@@ -112,6 +119,44 @@ public final class Shell {
             throw new JMSException("no message arrived");
         }
         return message;
+    }
+
+    /**
+     * Sends the numbers from arguments[1] up to arguments[2] in one transaction, each as a text and as the property {@code number}.
+     * Further arguments are {@code name=value}: {@code padding}, {@code ttl}, or a property.
+     */
+    private void sendNumbers(String[] arguments) throws JMSException {
+        Map<String, String> options = new HashMap<>();
+        Arrays.stream(arguments).skip(3).map(option -> option.split("=", 2)).forEach(pair -> options.put(pair[0], pair[1]));
+        String padding = " ".repeat(Integer.parseInt(options.getOrDefault("padding", "0")));
+        Session transacted = connection.createSession(true, Session.SESSION_TRANSACTED);
+        MessageProducer sender = transacted.createProducer(destination(arguments[0]));
+        sender.setTimeToLive(Long.parseLong(options.getOrDefault("ttl", "0")));
+        for (int number = Integer.parseInt(arguments[1]); number < Integer.parseInt(arguments[2]); number++) {
+            Message message = transacted.createTextMessage(number + padding);
+            message.setIntProperty("number", number);
+            for (Map.Entry<String, String> option : options.entrySet()) {
+                message.setStringProperty(option.getKey(), option.getValue());
+            }
+            sender.send(message);
+        }
+        transacted.commit();
+        transacted.close();
+    }
+
+    /** Each number, with {@code r} after that of a redelivered message. Fails if a message has lost some of its padding. */
+    private String receiveNumbers(int count) throws JMSException {
+        List<String> numbers = new ArrayList<>();
+        while (numbers.size() < count) {
+            TextMessage message = (TextMessage) receive();
+            String number = message.getText().strip();
+            int padding = message.propertyExists("padding") ? message.getIntProperty("padding") : 0;
+            if (message.getText().length() != number.length() + padding) {
+                throw new JMSException("message " + number + " has " + message.getText().length() + " characters");
+            }
+            numbers.add(number + (message.getJMSRedelivered() ? "r" : ""));
+        }
+        return String.join(" ", numbers);
     }
 
     /** Sends one message of each type, with properties of each type, and returns their descriptions. */

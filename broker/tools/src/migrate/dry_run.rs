@@ -1,0 +1,163 @@
+//! Counts the messages that a migration would move, without consuming any.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use replicamq_protocols::openwire::Message;
+use replicamq_protocols::openwire::client::management;
+
+use super::clients::unlimited_consumer;
+use super::connection::{Connection, Event, Refused, Source, unique_id};
+use super::inventory::{BROWSED_MAX, Backlog, Inventory, Selection};
+use super::report::{Depth, Report, Row};
+use super::scheduler::Scheduler;
+
+/// ActiveMQ's default `maxBrowsePageSize`, at which a browser may have been cut off.
+const BROWSE_PAGE: u64 = 400;
+
+/// ActiveMQ stops loading messages at a share of its memory limit, which is rarely lower than this.
+const LOADED_BYTES: u64 = 16 << 20;
+
+/// The subscriptions of `connected` client ids are listed without a count.
+pub(super) async fn count(
+    source: &Source,
+    selection: &Selection<'_>,
+    (inventory, connected): (&Inventory, &BTreeSet<String>),
+    report: &mut Report,
+) -> anyhow::Result<()> {
+    let depths = queue_depths(source).await?;
+    let mut browsing = source.open(&unique_id()).await?;
+    for backlog in &inventory.backlogs {
+        let mut row = Row::of(backlog);
+        let known = depths.get(&*backlog.destination.physical_name);
+        let depth = match (&backlog.durable, known) {
+            (None, Some(&messages)) => Ok(Depth {
+                messages,
+                is_lower_bound: false,
+            }),
+            (None, None) => count_queue(&mut browsing, backlog).await,
+            (Some(durable), _) if connected.contains(&durable.client_id) => {
+                report.destinations.push(row);
+                continue;
+            }
+            (Some(durable), _) => count_durable(source, &durable.client_id, backlog).await,
+        };
+        match depth {
+            Ok(depth) => row.depth = Some(depth),
+            Err(error) => row.problem = Some(format!("{error:#}")),
+        }
+        report.destinations.push(row);
+    }
+    browsing.close().await;
+    let mut connection = source.open(&unique_id()).await?;
+    if let Err(error) = count_jobs(&mut connection, selection, report).await {
+        let mut row = Row::of_jobs();
+        row.problem = Some(format!("{error:#}"));
+        report.destinations.push(row);
+    }
+    connection.close().await;
+    Ok(())
+}
+
+/// The exact depths by queue name if the source has the statistics plugin, and none otherwise.
+async fn queue_depths(source: &Source) -> anyhow::Result<BTreeMap<String, u64>> {
+    let mut connection = source.open(&unique_id()).await?;
+    let client = &mut connection.client;
+    client.open_producer()?;
+    let reply_to = client.create_temporary_topic()?;
+    client.subscribe(unlimited_consumer(reply_to.clone()))?;
+    let request = client.send(management::queue_statistics(&reply_to))?;
+    let mut depths = BTreeMap::new();
+    loop {
+        match connection.dispatch_before(request).await {
+            Ok(Some(reply)) => {
+                depths.extend(reply.message.as_ref().and_then(management::queue_depth))
+            }
+            Err(error) if !error.is::<Refused>() => return Err(error),
+            Ok(None) | Err(_) => break,
+        }
+    }
+    connection.close().await;
+    Ok(depths)
+}
+
+#[derive(Debug, Default)]
+struct Tally {
+    messages: u64,
+    bytes: u64,
+}
+
+impl Tally {
+    fn add(&mut self, message: &Message) {
+        self.messages += 1;
+        self.bytes += u64::from(message.window_bytes().unsigned_abs());
+    }
+
+    fn is_full(&self) -> bool {
+        self.messages >= u64::from(BROWSED_MAX.unsigned_abs())
+    }
+
+    fn depth(&self, may_be_cut_off: bool) -> Depth {
+        Depth {
+            messages: self.messages - u64::from(self.is_full()),
+            is_lower_bound: may_be_cut_off || self.is_full() || self.bytes >= LOADED_BYTES,
+        }
+    }
+}
+
+async fn count_queue(connection: &mut Connection, queue: &Backlog) -> anyhow::Result<Depth> {
+    let (browser, _) = connection.client.subscribe(queue.browser(BROWSED_MAX))?;
+    let mut tally = Tally::default();
+    while !tally.is_full() {
+        if let Event::Dispatch(dispatch) = connection.next().await?
+            && dispatch.consumer_id.as_ref() == Some(&browser)
+        {
+            let Some(message) = &dispatch.message else {
+                break;
+            };
+            tally.add(message);
+        }
+    }
+    let closed = connection.client.close_consumer(&browser)?;
+    connection.confirm(closed).await?;
+    Ok(tally.depth(tally.messages >= BROWSE_PAGE))
+}
+
+/// A subscription cannot be browsed, so this receives its messages and returns them unacknowledged.
+async fn count_durable(
+    source: &Source,
+    client_id: &str,
+    backlog: &Backlog,
+) -> anyhow::Result<Depth> {
+    let mut connection = source.open(client_id).await?;
+    let mut tally = Tally::default();
+    let counted = async {
+        let (_, request) = connection.client.subscribe(backlog.consumer(BROWSED_MAX))?;
+        while let Some(dispatch) = connection.dispatch_before(request).await? {
+            dispatch.message.iter().for_each(|it| tally.add(it));
+        }
+        anyhow::Ok(())
+    };
+    let counted = counted.await;
+    connection.close().await;
+    counted.map(|()| tally.depth(false))
+}
+
+async fn count_jobs(
+    connection: &mut Connection,
+    selection: &Selection<'_>,
+    report: &mut Report,
+) -> anyhow::Result<()> {
+    let Some(mut scheduler) = Scheduler::open(connection).await? else {
+        return Ok(());
+    };
+    let census = scheduler.census(selection).await?;
+    scheduler.remove_markers(false).await?;
+    let mut row = Row::of_jobs();
+    row.depth = Some(Depth {
+        messages: census.selected,
+        is_lower_bound: census.hidden > 0,
+    });
+    report.destinations.push(row);
+    report.note_hidden_jobs(census.hidden, selection.is_everything());
+    Ok(())
+}
