@@ -4,6 +4,7 @@
 mod access;
 mod acknowledge;
 mod advisory;
+mod archive;
 mod body;
 mod branch;
 mod browse;

@@ -50,3 +50,25 @@ pub(crate) fn parse(key: &[u8], value: Bytes) -> Result<(u64, Record), Damage> {
     }
     Ok((parse_wide(KIND, key)?, record))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_stored_record_keeps_its_meaning() {
+        let value = b"\x0a\x01s\x10\x02\x1a\x01c\x22\x01n\x28\x03\x30\x04\x3a\x01k\x40\x05";
+        let record = Record {
+            source: "s".to_owned(),
+            kind: 2,
+            client_id: "c".to_owned(),
+            name: "n".to_owned(),
+            position: 3,
+            total: 4,
+            keys: vec!["k".to_owned()],
+            changed_ms: 5,
+        };
+        let parsed = parse(b"p\0\0\0\0\0\0\0\x07", Bytes::from_static(value));
+        assert_eq!(parsed, Ok((7, record)));
+    }
+}

@@ -10,6 +10,8 @@ use crate::status::{Access, AskError, call};
 
 /// How long one call is repeated.
 const PATIENCE: Duration = Duration::from_secs(60);
+/// The same for the first call, whose failure more likely means a wrong address.
+const FIRST_PATIENCE: Duration = Duration::from_secs(5);
 const PAUSE: Duration = Duration::from_millis(200);
 
 #[derive(Debug)]
@@ -33,6 +35,11 @@ impl RetryingClient {
         method: impl AsyncFn(&mut Client, Request<Q>) -> Result<Response<A>, Status>,
     ) -> Result<A, AskError> {
         let started = clock::now();
+        let patience = if self.has_answered {
+            PATIENCE
+        } else {
+            FIRST_PATIENCE
+        };
         loop {
             let answer = call(&self.access, request.clone(), &method).await;
             let is_transient = match &answer {
@@ -40,7 +47,7 @@ impl RetryingClient {
                 Err(AskError::Failed { .. }) => true,
                 _ => false,
             };
-            if !is_transient || started.elapsed() >= PATIENCE {
+            if !is_transient || started.elapsed() >= patience {
                 self.has_answered |= answer.is_ok();
                 return answer;
             }

@@ -13,7 +13,7 @@ fn queue() -> Destination {
     Destination { kind, name }
 }
 
-fn begin(harness: &mut Harness, request: Request) -> u64 {
+pub(super) fn begin(harness: &mut Harness, request: Request) -> u64 {
     let (token, mut effects) = (harness.receipt().0, Vec::new());
     let now_ms = harness.now_ms;
     harness.broker.request(token, request, now_ms, &mut effects);
@@ -21,7 +21,7 @@ fn begin(harness: &mut Harness, request: Request) -> u64 {
     token
 }
 
-fn ask(harness: &mut Harness, request: Request) -> Result<Response, Failure> {
+pub(super) fn ask(harness: &mut Harness, request: Request) -> Result<Response, Failure> {
     let token = begin(harness, request);
     harness.run();
     harness.answered.remove(&token).expect("it is answered")
