@@ -101,7 +101,7 @@ fn export(harness: &mut Harness, target: &Target) -> Vec<Entry> {
 fn exported_bodies(harness: &mut Harness, target: &Target) -> Vec<String> {
     let messages = export(harness, target)
         .into_iter()
-        .flat_map(|one| one.message);
+        .filter_map(|one| one.message);
     messages
         .map(|message| String::from_utf8(message.body.to_vec()).unwrap())
         .collect()
