@@ -119,6 +119,10 @@ reference: ## regenerate docs/cli.md and docs/configuration.md from the code
 sim: ## simulate a cluster under faults: SEEDS=n [FROM=m] runs many seeds, SEED=17 [LINES=n] prints one
 	@cargo sim --locked -- --exact every_seed_keeps_the_promises
 
+.PHONY: sim-resize
+sim-resize: ## simulate a cluster that grows and shrinks under faults, with the same variables as sim
+	@cargo sim --locked -- --exact every_seed_keeps_the_promises_while_the_size_changes
+
 .PHONY: sim-network
 sim-network: ## simulate a network of two or three clusters under faults, with the same variables as sim
 	@cargo sim --locked -- --exact every_seed_of_a_network_consumes_each_message_once

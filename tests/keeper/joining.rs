@@ -21,13 +21,13 @@ async fn what_a_newer_build_laid_out_is_not_touched() {
     let path = "/replicamq/test/cluster";
     let mut cluster = json(&client, path).await;
     assert_eq!(cluster["format"], 1);
-    cluster["format"] = json!(2);
+    cluster["format"] = json!(3);
     let data = cluster.to_string();
     client.set_data(path, data.as_bytes(), None).await.unwrap();
     let mut late = Node::start(config(&zookeeper.address, "b"));
     let refused = late.refused().await;
     assert!(
-        matches!(&refused, RefusedMembership::NewerFormat { found: 2, .. }),
+        matches!(&refused, RefusedMembership::NewerFormat { found: 3, .. }),
         "{refused}"
     );
 }

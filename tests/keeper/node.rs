@@ -19,6 +19,7 @@ pub(crate) struct Node {
 
 pub(crate) fn config(address: &str, node: &str) -> MembershipConfig {
     MembershipConfig {
+        voters: None,
         address: address.to_owned(),
         path: "/replicamq/test".to_owned(),
         password: None,

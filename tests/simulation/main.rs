@@ -3,20 +3,22 @@
 //!
 //! `cargo sim` runs a bounded batch; `make sim SEEDS=100000` more of them,
 //! `FROM=5000` from another one on; `make sim SEED=17` shows one seed's history.
-//! `make sim-network` does the same for networks of brokers.
+//! `make sim-network` does the same for networks of brokers, and `make sim-resize` for clusters that change their size.
 
 use std::time::Duration;
 
 use replicamq_simulation::bridges::faults::LINK_FAULTS;
+use replicamq_simulation::faults::RESIZE_STEPS;
 use replicamq_simulation::pace::Since;
 use replicamq_simulation::plan::{FAULTS, Fault};
-use replicamq_simulation::simulation::{CLUSTER, NETWORK, Outcome, Suite, drill};
+use replicamq_simulation::simulation::{CLUSTER, NETWORK, Outcome, RESIZING, Suite, drill};
 use replicamq_simulation::terminal::{number, tell};
 use replicamq_simulation::world::Figures;
 
 /// As many as take a few seconds.
 const SEEDS: u64 = 400;
 const NETWORK_SEEDS: u64 = 200;
+const RESIZING_SEEDS: u64 = 100;
 /// Failures that are told before a batch gives up; `FAILURES=1` stops at the first.
 const FAILURES_MAX: u64 = 20;
 /// Lines of history that a failure shows.
@@ -126,6 +128,25 @@ fn a_replica_without_zookeeper_is_not_waited_for() {
 #[test]
 fn every_seed_keeps_the_promises() {
     run_batch(CLUSTER, SEEDS);
+}
+
+#[test]
+fn every_seed_keeps_the_promises_while_the_size_changes() {
+    let Some(batch) = run_batch(RESIZING, RESIZING_SEEDS) else {
+        return;
+    };
+    let resizes = batch.figures.resizes;
+    tell(&format!("{resizes:?}; the steps are {RESIZE_STEPS:?}"));
+    if batch.seeds >= RESIZING_SEEDS {
+        let cases = [
+            resizes.added,
+            resizes.removed,
+            resizes.masters_removed,
+            resizes.cancelled,
+        ];
+        let mut counts = cases.into_iter().chain(resizes.crashes);
+        assert!(counts.all(|count| count > 0), "{resizes:?}");
+    }
 }
 
 #[test]

@@ -131,6 +131,9 @@ impl Node {
                 self.quorum
                     .step(event, now.monotonic_ms, &mut self.quorum_effects);
                 self.quorum_moved(now, effects);
+                if tick && let Some(successor) = self.quorum.successor_for_removal() {
+                    drop(self.transfer(Some(&successor), now, effects));
+                }
                 if tick && let Some(better) = self.quorum.better_copy() {
                     // Who refuses now is asked again later.
                     drop(self.transfer(Some(&better), now, effects));

@@ -30,6 +30,7 @@ pub(crate) mod progress;
 mod rejoin;
 pub(crate) mod reloads;
 pub(crate) mod repeats;
+mod size;
 pub(crate) mod start;
 pub(crate) mod without_master;
 

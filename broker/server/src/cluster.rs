@@ -4,6 +4,7 @@
 mod init;
 mod journal;
 mod loss;
+mod resize;
 mod transfer;
 
 use std::path::PathBuf;
@@ -12,7 +13,7 @@ use std::time::Duration;
 use anyhow::bail;
 use clap::{Args, Subcommand};
 use replicamq::host::keeper_security;
-use replicamq_cluster::{ClusterView, KeeperAccess, Operator, Place};
+use replicamq_cluster::{Change, ClusterView, KeeperAccess, Operator, Place};
 use replicamq_quorum::{NodeId, Position, majority};
 
 use replicamq_config::{self as config, Keys, ZooKeeperKeys};
@@ -34,6 +35,7 @@ Examples:
   replicamq cluster init mq1 mq2 mq3 --zk-address zk1,zk2,zk3
   replicamq cluster nodes --config /etc/replicamq/node.toml
   replicamq cluster nodes --zk-address zk1:2181,zk2:2181 --zk-path /replicamq
+  replicamq cluster add broker-4 --config /etc/replicamq/node.toml
   replicamq cluster replace broker-3 broker-4 --config /etc/replicamq/node.toml --dry-run
   replicamq cluster transfer broker-2 --config /etc/replicamq/node.toml
   replicamq cluster accept-loss --config /etc/replicamq/node.toml --dry-run")]
@@ -46,6 +48,8 @@ pub(crate) struct ClusterArgs {
 enum Command {
     Init(init::InitArgs),
     Nodes(NodesArgs),
+    Add(resize::AddArgs),
+    Remove(resize::RemoveArgs),
     Replace(ReplaceArgs),
     Transfer(transfer::TransferArgs),
     AcceptLoss(loss::AcceptLossArgs),
@@ -140,6 +144,8 @@ pub(crate) async fn cluster(args: ClusterArgs) -> anyhow::Result<()> {
     match args.command {
         Command::Init(args) => init::init(&args),
         Command::Nodes(args) => nodes(&args).await,
+        Command::Add(args) => resize::add(&args).await,
+        Command::Remove(args) => resize::remove(&args).await,
         Command::Replace(args) => replace(&args).await,
         Command::Transfer(args) => transfer::transfer(&args).await,
         Command::AcceptLoss(args) => loss::accept_loss(&args).await,
@@ -202,7 +208,14 @@ async fn nodes(args: &NodesArgs) -> anyhow::Result<()> {
         &["NODE", "STATE", "IN SYNC", "LAST POSITION", "REPLICATION"],
         &rows,
     ));
-    let free = view.replicas.saturating_sub(view.places.len());
+    let mut joined = view.places.len();
+    for place in &view.places {
+        if let Some(change) = resize::pending(&view, &place.node) {
+            lines.push(format!("in progress: {change} {}", place.node));
+        }
+        joined -= usize::from(!votes(&view, place));
+    }
+    let free = view.replicas.saturating_sub(joined);
     if free > 0 {
         lines.push(format!(
             "{free} of {} members have not joined yet",
@@ -210,6 +223,11 @@ async fn nodes(args: &NodesArgs) -> anyhow::Result<()> {
         ));
     }
     print(&lines)
+}
+
+fn votes(view: &ClusterView, place: &Place) -> bool {
+    let record = view.resizing.as_ref();
+    record.is_none_or(|record| record.voters.nodes.contains(&place.node))
 }
 
 fn row(place: &Place) -> Vec<String> {
@@ -237,6 +255,8 @@ fn json(view: &ClusterView) -> serde_json::Value {
             "alive": place.role.is_some(),
             "role": place.role,
             "filled": place.filled,
+            "votes": votes(view, place),
+            "change": resize::pending(view, &place.node),
             "held": held(place).map(|held| serde_json::json!({
                 "epoch": held.epoch.0,
                 "sequence": held.sequence.0,
@@ -256,9 +276,13 @@ fn json(view: &ClusterView) -> serde_json::Value {
 async fn replace(args: &ReplaceArgs) -> anyhow::Result<()> {
     let (old, new) = (NodeId::new(&args.old), NodeId::new(&args.new));
     let operator = Operator::connect(args.keeper.access()?).await?;
+    let view = operator.view().await?;
     if args.dry_run {
-        let view = operator.view().await?;
         view.may_replace(&old, &new)?;
+        if view.resizing.is_some() {
+            let (old, new) = (old.clone(), new.clone());
+            view.plan(&Change::Replace { old, new })?;
+        }
         let holders = view
             .places
             .iter()
@@ -275,10 +299,9 @@ async fn replace(args: &ReplaceArgs) -> anyhow::Result<()> {
         ]);
     }
     operator.replace(&old, &new).await?;
-    print(&[
-        format!("{new} has replaced {old}, which can no longer join the cluster."),
-        format!(
-            "Start {new} with node = \"{new}\" and an empty directory; it will resynchronize from the master."
-        ),
-    ])
+    let outcome = match view.resizing {
+        Some(_) => format!("The master removes {old} now, and adds {new} once it has caught up."),
+        None => format!("{new} has replaced {old}, which can no longer join the cluster."),
+    };
+    print(&[outcome, resize::start_hint(&new)])
 }

@@ -25,7 +25,9 @@ pub use convert::Malformed;
 pub use incoming::accept;
 pub use links::{LinkConfig, LinkError, LinkEvent, LinkEvents, Links};
 #[doc(hidden)]
-pub use membership::{AccessDigest, DiskUsage, KeeperCertificates, KeeperSecurity, Registry};
+pub use membership::{
+    AccessDigest, Change, DiskUsage, KeeperCertificates, KeeperSecurity, Registry,
+};
 pub use membership::{
     ClusterView, KeeperAccess, MemberInfo, Membership, MembershipConfig, MembershipEvent,
     OperateError, Operator, Past, Place, RefusedMembership, Standing,

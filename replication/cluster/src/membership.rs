@@ -11,6 +11,7 @@ mod join;
 mod operate;
 mod past;
 mod registry;
+mod resizing;
 mod run;
 mod security;
 mod servers;
@@ -20,7 +21,7 @@ mod znodes;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use replicamq_quorum::{Epoch, Keeper, NodeId, Position};
+use replicamq_quorum::{Epoch, Keeper, NodeId, Position, VoterSet};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::{JoinError, JoinSet};
 
@@ -28,7 +29,7 @@ use crate::limits::STOP_TIMEOUT;
 use crate::processes::Named;
 #[cfg(any(test, fuzzing))]
 pub(crate) use fuzz::fuzz_znodes;
-pub use operate::{ClusterView, KeeperAccess, OperateError, Operator, Place};
+pub use operate::{Change, ClusterView, KeeperAccess, OperateError, Operator, Place};
 pub use past::Past;
 pub use registry::Registry;
 use run::{Commands, Runner};
@@ -36,6 +37,9 @@ pub use security::{KeeperCertificates, KeeperSecurity};
 
 /// Claims that wait for ZooKeeper; an election makes one at a time.
 const CLAIMS_MAX: usize = 16;
+
+/// Voter sets that wait for ZooKeeper. A master publishes the next set only after the previous one.
+const PUBLICATIONS_MAX: usize = 1;
 
 /// How to reach ZooKeeper, and what to tell it about this node.
 #[derive(Clone)]
@@ -53,6 +57,9 @@ pub struct MembershipConfig {
     pub session_timeout: Duration,
     /// How many nodes may vote.
     pub replicas: usize,
+    /// The last voter set in this node's log, which overrides `replicas`.
+    #[doc(hidden)]
+    pub voters: Option<VoterSet>,
     /// This node.
     pub node: NodeId,
     /// Made anew by every process.
@@ -240,7 +247,7 @@ pub enum MembershipEvent {
 pub enum RefusedMembership {
     /// All places are taken.
     #[error(
-        "the cluster at {path} already has its {replicas} nodes ({voters}), and node {node} is not a member; to replace a dead member with it: replicamq cluster replace <the dead node> {node}"
+        "the cluster at {path} already has its {replicas} nodes ({voters}), and node {node} is not a member or was removed; to add it: replicamq cluster add {node}; to replace a dead member with it: replicamq cluster replace <the dead node> {node}"
     )]
     Stranger {
         /// This node.
@@ -285,7 +292,7 @@ pub enum RefusedMembership {
     },
     /// Nodes disagree on how many they are; quorums would not intersect.
     #[error(
-        "the cluster at {path} was created with replicas = {keeper}, but this node is configured with replicas = {node}: set the same number on every node"
+        "the cluster at {path} was created with replicas = {keeper}, but this node is configured with replicas = {node}: set the same number on every node, and change the size with `replicamq cluster add` and `replicamq cluster remove`"
     )]
     Replicas {
         /// Where.
@@ -354,6 +361,8 @@ pub struct Membership {
     advert: watch::Sender<Advert>,
     filled: watch::Sender<bool>,
     needs_election: watch::Sender<bool>,
+    voters: watch::Sender<Option<VoterSet>>,
+    publications: mpsc::Sender<(Epoch, VoterSet)>,
     /// Dropped to stop the task.
     stop: oneshot::Sender<()>,
     tasks: JoinSet<()>,
@@ -381,12 +390,16 @@ impl Membership {
         });
         let (filled, is_filled) = watch::channel(false);
         let needs_election = watch::Sender::new(false);
+        let voters = watch::Sender::new(config.voters.clone());
+        let (publications, published) = mpsc::channel(PUBLICATIONS_MAX);
         let (stop, stopped) = oneshot::channel();
         let commands = Commands {
             claims: claimed,
             adverts,
             filled: is_filled,
             needs_election: needs_election.subscribe(),
+            voters: voters.subscribe(),
+            publications: published,
         };
         let mut tasks = JoinSet::new();
         tasks.spawn(Runner::new(config, events, commands).run(stopped));
@@ -395,6 +408,8 @@ impl Membership {
             advert,
             filled,
             needs_election,
+            voters,
+            publications,
             stop,
             tasks,
         }
@@ -404,6 +419,20 @@ impl Membership {
     pub fn claim(&self, epoch: Epoch, version: i32) {
         if self.claims.try_send((epoch, version)).is_err() {
             tracing::warn!(%epoch, "epoch claim dropped: ZooKeeper has not answered the previous claims");
+        }
+    }
+
+    /// Records a voter set that the master of `epoch` has committed. The master repeats it until ZooKeeper shows it.
+    #[doc(hidden)]
+    pub fn publish(&self, epoch: Epoch, voters: VoterSet) {
+        drop(self.publications.try_send((epoch, voters)));
+    }
+
+    /// Sets the last voter set in this node's log, with which it registers again if ZooKeeper loses its data.
+    #[doc(hidden)]
+    pub fn set_voters(&self, voters: Option<&VoterSet>) {
+        if self.voters.borrow().as_ref() != voters {
+            self.voters.send_replace(voters.cloned());
         }
     }
 

@@ -213,6 +213,9 @@ impl Quorum {
         if !self.may_promise() || !self.log.written_out() {
             return;
         }
+        if self.is_resized() && !self.is_voter(&self.config.node) {
+            return;
+        }
         let is_store_stalled = self.store_stalled().is_some();
         let (Some(keeper), Some(own)) = (&self.keeper, self.own_member()) else {
             return;
@@ -222,7 +225,7 @@ impl Quorum {
         let others: Vec<NodeId> = keeper
             .members
             .iter()
-            .filter(|member| member.node != self.config.node)
+            .filter(|member| member.node != self.config.node && self.is_voter(&member.node))
             .map(|member| member.node.clone())
             .collect();
         let State::Electing(electing) = &mut self.state else {

@@ -6,6 +6,7 @@
 use std::collections::VecDeque;
 
 use crate::tail::{Tail, weight};
+use crate::voters::VoterLog;
 use crate::{Copy, Effect, Entry, EpochHistory, Position, Quorum, Recovered, Sequence};
 
 /// So many committed entries are worth waking the store for; fewer wait for the next tick.
@@ -35,6 +36,7 @@ pub(crate) struct Cursors {
     /// The first sequence that the log on disk still holds.
     pub(crate) first: Sequence,
     pub(crate) tail: Tail,
+    pub(crate) voters: VoterLog,
     /// Truncations whose end was not yet reported.
     truncating: u32,
     /// How safe an own copy must be to be applied.
@@ -60,6 +62,7 @@ impl Cursors {
             history: recovered.history.clone(),
             first: recovered.log_first,
             tail: Tail::default(),
+            voters: VoterLog::new(recovered.voter_sets.clone()),
             truncating: 0,
             own,
         }
@@ -90,6 +93,7 @@ impl Cursors {
             self.history.append(entry.position);
             self.last = entry.position;
             self.tail.push(entry.clone());
+            self.voters.append(entry, self.committed);
         }
         effects.push(Effect::Append(entries));
     }
@@ -102,6 +106,7 @@ impl Cursors {
             self.committed
         );
         assert!(self.holds(keep), "only an own entry can be the last");
+        self.voters.truncate(keep.sequence);
         self.history.truncate(keep.sequence);
         self.tail.truncate(keep);
         self.last = keep;

@@ -1,6 +1,6 @@
 //! What happens to a replica of the log, and what it wants done.
 
-use crate::{Entry, Epoch, EpochHistory, Keeper, Message, NodeId, Position, Sequence};
+use crate::{Entry, Epoch, EpochHistory, Keeper, Message, NodeId, Position, Sequence, VoterSet};
 
 /// What a node found on its disk when it started.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -20,6 +20,9 @@ pub struct Recovered {
     /// A checkpoint was installed, but what was acknowledged since may be
     /// missing: no promise before the log has caught up with a master's commits.
     pub filling: bool,
+    /// The voter set in the store, followed by those in the entries after `applied`.
+    #[doc(hidden)]
+    pub voter_sets: Vec<VoterSet>,
 }
 
 /// What happened.
@@ -199,6 +202,14 @@ pub enum Effect {
         epoch: Epoch,
         /// The version it must replace.
         version: i32,
+    },
+    /// Record a committed voter set in ZooKeeper, unless a later epoch was claimed. See [`crate::Resizing::after`].
+    #[doc(hidden)]
+    Publish {
+        /// This master's epoch.
+        epoch: Epoch,
+        /// The set.
+        voters: VoterSet,
     },
     /// The role changed.
     Role(Role),

@@ -20,6 +20,7 @@ mod position;
 mod progress;
 mod quorum;
 mod replica;
+mod resize;
 mod rot;
 mod stall;
 mod sync;
@@ -27,6 +28,7 @@ mod tail;
 #[cfg(test)]
 mod tests;
 mod transfer;
+mod voters;
 
 pub use entry::Entry;
 pub use event::{Effect, Event, Recovered, Role};
@@ -40,3 +42,5 @@ pub use position::{EPOCHS_MAX, Epoch, EpochHistory, EpochStart, Position, Sequen
 pub use quorum::{Config, Quorum};
 pub use sync::{Copy, SyncMode};
 pub use transfer::TransferError;
+#[doc(hidden)]
+pub use voters::{Resizing, VoterSet};

@@ -139,7 +139,7 @@ impl Quorum {
 
     /// A replica opened its stream.
     pub(crate) fn greeted(&mut self, from: NodeId, hello: Hello, effects: &mut Vec<Effect>) {
-        if !self.is_voter(&from) {
+        if !self.is_voter(&from) && !self.is_learner(&from) {
             let reason = format!("{from} is not a member of this cluster");
             self.refuse(from, reason, effects);
             return;
@@ -376,7 +376,7 @@ impl Quorum {
 
     /// Commits what enough copies hold, if it ends with an entry of our epoch.
     pub(crate) fn count(&mut self, effects: &mut Vec<Effect>) {
-        let State::Master(master) = &mut self.state else {
+        let State::Master(master) = &self.state else {
             return;
         };
         let sync = self.config.sync;
@@ -385,9 +385,8 @@ impl Quorum {
         let committable = if needed == 0 || sync.remote == Copy::None {
             own
         } else {
-            let mut copies: Vec<Position> = master
-                .replicas
-                .values()
+            let mut copies: Vec<Position> = self
+                .voting_replicas(master)
                 .map(|progress| progress.copy(sync.remote))
                 .collect();
             copies.sort_unstable_by(|a, b| b.cmp(a));
@@ -397,9 +396,19 @@ impl Quorum {
             }
         };
         if committable.epoch == master.epoch && committable.sequence > self.log.committed {
-            master.uncommitted.forget(committable.sequence);
+            if let State::Master(master) = &mut self.state {
+                master.uncommitted.forget(committable.sequence);
+            }
             self.log.commit(committable.sequence, effects);
         }
+    }
+
+    fn voting_replicas<'a>(
+        &'a self,
+        master: &'a Master,
+    ) -> impl Iterator<Item = &'a Progress> + Clone {
+        let voting = master.replicas.iter();
+        voting.filter_map(|(node, progress)| self.is_voter(node).then_some(progress))
     }
 
     /// What a master knows of its replicas; empty on any other node.
@@ -441,7 +450,9 @@ impl Quorum {
 
     /// Until when that is so by what was heard so far.
     pub(crate) fn heard_until(&self, master: &Master, window_ms: u64) -> u64 {
-        let heard = master.replicas.values().map(|progress| progress.heard_ms);
+        let heard = self
+            .voting_replicas(master)
+            .map(|progress| progress.heard_ms);
         self.last_heard(master, &heard).saturating_add(window_ms)
     }
 
@@ -472,9 +483,11 @@ impl Quorum {
     fn is_deserted(&self, master: &Master) -> bool {
         let lost = |node: &NodeId| master.lost.get(node).copied().unwrap_or_default();
         let there = master.replicas.iter();
+        let there = there.filter(|(node, _)| self.is_voter(node));
         let there = there.map(|(node, progress)| progress.heard_ms.max(lost(node)));
         let gone = master.lost.iter();
-        let gone = gone.filter(|(node, _)| !master.replicas.contains_key(*node));
+        let gone =
+            gone.filter(|(node, _)| !master.replicas.contains_key(*node) && self.is_voter(node));
         let heard = there.chain(gone.map(|(_, heard_ms)| *heard_ms));
         let patience_ms = self.config.limits.step_down_ms;
         self.now_ms >= self.last_heard(master, &heard).saturating_add(patience_ms)
@@ -511,6 +524,7 @@ impl Quorum {
         self.tick_transfer(effects);
         self.settle();
         self.release();
+        self.tick_resize(effects);
         let State::Master(master) = &self.state else {
             return;
         };

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 
-use crate::{Epoch, Position};
+use crate::{Epoch, Position, Resizing};
 
 /// A node's configured name, e.g. `broker-1`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -63,4 +63,7 @@ pub struct Keeper {
     pub voters: BTreeSet<NodeId>,
     /// Who led last.
     pub epoch: EpochRecord,
+    /// Set once the cluster has been resized. `voters` then lists registrations, which need not vote.
+    #[doc(hidden)]
+    pub resizing: Option<Resizing>,
 }

@@ -13,6 +13,7 @@ use crate::cursors::Cursors;
 use crate::master::Master;
 use crate::outlook::UNFILLED;
 use crate::replica::{Lead, Replica};
+use crate::resize::Resize;
 use crate::stall::{Stall, StoreStall};
 use crate::{
     AskAnswer, Effect, Epoch, Event, Keeper, Limits, Message, NodeId, Position, PromiseAnswer,
@@ -24,7 +25,7 @@ use crate::{
 pub struct Config {
     /// This node's name.
     pub node: NodeId,
-    /// How many voters there are; the quorum is taken from it.
+    /// How many voters there are, until a voter set in the log overrides it.
     pub replicas: usize,
     /// Preference among equals.
     pub weight: u32,
@@ -75,8 +76,9 @@ pub struct Quorum {
     pub(crate) store: StoreStall,
     /// The last thing ZooKeeper said; `None` while it cannot be reached.
     pub(crate) keeper: Option<Keeper>,
-    /// Who has a place, by ZooKeeper's last word; `None` before its first.
+    /// The voter set, or else the nodes that ZooKeeper last had registered; `None` before either is known.
     pub(crate) voters: Option<BTreeSet<NodeId>>,
+    pub(crate) resize: Resize,
     /// The last epoch known to be claimed, and by whom.
     pub(crate) known: (Epoch, Option<NodeId>),
     pub(crate) filled: Filled,
@@ -107,7 +109,7 @@ impl Quorum {
     pub fn new(config: Config, recovered: &Recovered, now_ms: u64) -> Self {
         assert!(config.replicas > 0, "a cluster has voters");
         let empty = recovered.last == Position::default() && recovered.promised == Epoch(0);
-        Self {
+        let mut quorum = Self {
             now_ms,
             log: Cursors::new(
                 recovered,
@@ -121,6 +123,7 @@ impl Quorum {
             store: StoreStall::default(),
             keeper: None,
             voters: None,
+            resize: Resize::new(config.replicas),
             known: (Epoch(0), None),
             filled: match (recovered.unfilled, recovered.filling) {
                 (true, _) => Filled::No,
@@ -138,7 +141,9 @@ impl Quorum {
             lease_ends_ms: 0,
             lease_limit_ms: u64::MAX,
             config,
-        }
+        };
+        quorum.select_voters();
+        quorum
     }
 
     /// Takes one event at a time that never goes back.
@@ -183,6 +188,7 @@ impl Quorum {
         let answered = stored || (logged && self.log.own_copy() != own);
         self.watch_disk(answered, effects);
         self.watch_store(applied);
+        self.follow_voter_log(effects);
         self.tick(effects);
         self.report(effects);
     }
@@ -254,7 +260,7 @@ impl Quorum {
         self.promising.is_none().then_some(self.promised)
     }
 
-    /// Who has a place in the cluster, by ZooKeeper's last word; empty before its first.
+    /// The voting members; empty until ZooKeeper was read, unless the log has a voter set.
     pub fn voters(&self) -> impl Iterator<Item = &NodeId> {
         self.voters.iter().flatten()
     }
@@ -277,7 +283,9 @@ impl Quorum {
         self.learn(keeper.epoch.epoch, keeper.epoch.master.clone());
         let higher = keeper.epoch.epoch;
         let first = self.keeper.is_none();
-        self.voters = Some(keeper.voters.clone());
+        self.resize.registered = Some(keeper.voters.clone());
+        self.resize.record.clone_from(&keeper.resizing);
+        self.select_voters();
         self.keeper = Some(keeper);
         self.dismiss_replaced(effects);
         let mine = match &self.state {
@@ -304,7 +312,7 @@ impl Quorum {
 
     /// Who lost its place, to another node perhaps, counts for nothing from now on. Its
     /// successor may be filled, and elect without what only we and the old one had.
-    fn dismiss_replaced(&mut self, effects: &mut Vec<Effect>) {
+    pub(crate) fn dismiss_replaced(&mut self, effects: &mut Vec<Effect>) {
         let linked: Vec<NodeId> = match &mut self.state {
             State::Electing(electing) => electing.answers.keys().cloned().collect(),
             State::Candidate(candidate) => candidate.heard().cloned().collect(),
@@ -312,7 +320,7 @@ impl Quorum {
             State::Replica(_) => return,
         };
         for node in linked {
-            if self.is_voter(&node) {
+            if self.is_voter(&node) || self.is_learner(&node) {
                 continue;
             }
             match &mut self.state {
@@ -417,7 +425,7 @@ impl Quorum {
 
     fn promise_wanted(&mut self, from: NodeId, epoch: Epoch, effects: &mut Vec<Effect>) {
         let again = epoch == self.promised && self.promised_to.as_ref() == Some(&from);
-        let refusal = if !self.is_voter(&from) {
+        let refusal = if !self.may_vote_for(&from) {
             Some(format!("{from} is not a member of this cluster"))
         } else if !self.may_promise() {
             Some(UNFILLED.to_owned())

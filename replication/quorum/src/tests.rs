@@ -49,6 +49,7 @@ fn keeper(epoch: u64, master: &str) -> Event {
     };
     let present = [(1, "a"), (2, "b"), (3, "c")];
     Event::Keeper(Keeper {
+        resizing: None,
         members: present.into_iter().map(member).collect(),
         voters: present.map(|(_, name)| NodeId::new(name)).into(),
         epoch: EpochRecord {

@@ -8,7 +8,7 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender};
 use std::time::Duration;
 
 use replicamq_log::{Floor, Index, LogError};
-use replicamq_quorum::{Entry, Sequence};
+use replicamq_quorum::{Entry, Sequence, VoterSet};
 
 use crate::directory::Directory;
 use crate::flush::FlushPolicy;
@@ -45,6 +45,8 @@ pub(crate) struct Applier {
     /// What the store holds, with what is pending.
     pub(crate) floor: Floor,
     pub(crate) pending: Pending,
+    /// Applied, and written together with `pending`.
+    pub(crate) voters: Option<VoterSet>,
     pub(crate) pending_bytes_max: usize,
     pub(crate) flush: FlushPolicy,
 }
@@ -161,7 +163,10 @@ impl Applier {
                     found: entry.position,
                 }));
             }
-            self.pending.add(entry)?;
+            match VoterSet::of(entry) {
+                Some(voters) => self.voters = Some(voters),
+                None => self.pending.add(entry)?,
+            }
             bytes += entry.batch.len();
             self.floor.history.append(entry.position);
             self.floor.applied = entry.position;
@@ -176,7 +181,11 @@ impl Applier {
     /// RocksDB gets what is pending.
     fn write(&mut self) -> Result<(), FatalError> {
         self.progress.space.measure(self.pending.bytes() as u64);
-        self.table.write(self.pending.take(), &self.floor)?;
+        let mut changes = self.pending.take();
+        if let Some(voters) = self.voters.take() {
+            self.table.put_voters(&mut changes, &voters);
+        }
+        self.table.write(changes, &self.floor)?;
         // Another thread may have measured while the changes were neither pending nor in RocksDB.
         self.progress.space.measure(0);
         Ok(())

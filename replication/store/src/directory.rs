@@ -248,6 +248,15 @@ impl Directory {
         }
     }
 
+    pub(crate) fn replace_cluster(&self, cluster: &str) -> Result<(), DiskError> {
+        let mut identity = self.lock_identity();
+        let changed = Identity {
+            cluster: Some(cluster.to_owned()),
+            ..identity.clone()
+        };
+        self.replace_identity(&mut identity, changed)
+    }
+
     /// Makes this the directory of no cluster. It must be resynchronized before it votes.
     pub(crate) fn forget_cluster(&self) -> Result<(), DiskError> {
         self.notes.set_fill(Fill::Unfilled)?;

@@ -37,6 +37,7 @@ mod scrub;
 mod space;
 mod store;
 mod table;
+mod voters;
 mod writer;
 
 pub use aside::Aside;

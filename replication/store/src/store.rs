@@ -30,7 +30,7 @@ use crate::table::{self, Table, TableError};
 use crate::writer::{self, Writer};
 use crate::{
     COMMANDS_MAX, CheckpointError, ClusterError, Damage, FatalError, Identity, Load, OpenError,
-    Options, ReadLog, StoreEvent, SyncMode, files,
+    Options, ReadLog, StoreEvent, SyncMode, files, voters,
 };
 
 /// Log that is held for a replica may take one of so many parts of what is free: the files of the
@@ -43,8 +43,8 @@ pub type Notify = Arc<dyn Fn(StoreEvent) + Send + Sync>;
 /// Log and store of one node. Dropping it, like [`Store::close`], carries out
 /// what was asked, flushes, and ends the threads.
 pub struct Store {
-    directory: Arc<Directory>,
-    table: Arc<Table>,
+    pub(crate) directory: Arc<Directory>,
+    pub(crate) table: Arc<Table>,
     index: Arc<Index>,
     progress: Arc<Progress>,
     notify: Notify,
@@ -146,6 +146,7 @@ impl Store {
         }
         let log = recovery.log;
         let recovered = Recovered {
+            voter_sets: voters::recover(&table, &log, &directory, &options)?,
             promised: recovery.promised,
             last: log.last(),
             applied: floor.applied.sequence,
@@ -208,6 +209,7 @@ impl Store {
             notify: Arc::clone(&notify),
             floor,
             pending,
+            voters: None,
             pending_bytes_max: self.options.pending_bytes_max(),
             flush: FlushPolicy::new(self.options.replay_bytes_max),
         };
@@ -538,6 +540,7 @@ fn open_table(
 ) -> Result<Table, OpenError> {
     let path = directory.table_path();
     let opened = Table::open(&path, options).and_then(|table| table.floor().map(|_| table));
+    let opened = opened.and_then(|table| table.voters().map(|_| table));
     // What counts for nothing is not worth another look at a bad sector.
     let is_void = directory.notes().fill() == Fill::Unfilled;
     let opened = opened.map_err(|error| match error {

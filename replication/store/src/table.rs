@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use replicamq_log::Floor;
-use replicamq_quorum::{Epoch, EpochHistory, EpochStart, Position, Sequence};
+use replicamq_quorum::{Entry, Epoch, EpochHistory, EpochStart, Position, Sequence, VoterSet};
 use rocksdb::checkpoint::Checkpoint;
 use rocksdb::{
     BlockBasedOptions, Cache, ColumnFamily, ColumnFamilyDescriptor, DB, DBCompressionType,
@@ -27,7 +27,10 @@ const HISTORY_KEY: &[u8] = b"history";
 const SALVAGED_KEY: &[u8] = b"salvaged";
 /// Of all that the store holds, u32; absent: 1.
 const FORMAT_KEY: &[u8] = b"format";
-pub(crate) const FORMAT: u32 = 1;
+/// Format 2 adds `VOTERS_KEY`, and only a store with that key has it.
+pub(crate) const FORMAT: u32 = 2;
+/// The position and the batch of the last applied voter set.
+const VOTERS_KEY: &[u8] = b"voters";
 
 /// Write buffers a column family may fill while others are flushed.
 const WRITE_BUFFERS_MAX: i32 = 3;
@@ -192,6 +195,36 @@ impl Table {
     pub(crate) fn is_salvaged(&self) -> Result<bool, TableError> {
         let mark = self.db.get_pinned_cf(self.meta(), SALVAGED_KEY);
         Ok(mark.map_err(sort)?.is_some())
+    }
+
+    pub(crate) fn voters(&self) -> Result<Option<VoterSet>, TableError> {
+        let Some(value) = self.db.get_cf(self.meta(), VOTERS_KEY).map_err(sort)? else {
+            return Ok(None);
+        };
+        let set = value.split_at_checked(16).and_then(|(position, batch)| {
+            VoterSet::of(&Entry {
+                position: decode_position(position)?,
+                batch: Bytes::copy_from_slice(batch),
+            })
+        });
+        let damaged = || TableError::Damaged("its voter set cannot be decoded".to_owned());
+        set.map(Some).ok_or_else(damaged)
+    }
+
+    pub(crate) fn put_voters(&self, changes: &mut WriteBatch, voters: &VoterSet) {
+        let value = [&encode_position(voters.position), &*voters.entry().batch].concat();
+        changes.put_cf(self.meta(), VOTERS_KEY, value);
+        changes.put_cf(self.meta(), FORMAT_KEY, FORMAT.to_le_bytes());
+    }
+
+    /// Durably replaces the voter set, without a log entry.
+    pub(crate) fn store_voters(&self, voters: &VoterSet) -> Result<(), FatalError> {
+        let mut changes = WriteBatch::new();
+        self.put_voters(&mut changes, voters);
+        self.db
+            .write_opt(changes, &self.unlogged)
+            .map_err(|error| self.fatal("write to", error))?;
+        self.flush(true)
     }
 
     /// What of it is on the disk.

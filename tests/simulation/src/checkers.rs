@@ -13,9 +13,12 @@ mod matching;
 mod network;
 mod one_master;
 mod promises;
+mod voters;
 
 use replicamq_core::{Delivery, Receipt};
-use replicamq_quorum::{Entry, Epoch, Hello, Message, NodeId, Position, Role, Sequence, SyncMode};
+use replicamq_quorum::{
+    Entry, Epoch, Hello, Message, NodeId, Position, Role, Sequence, SyncMode, VoterSet,
+};
 
 use crate::node::{Node, Process};
 use ledger::{Feed, Ledger};
@@ -47,6 +50,7 @@ pub struct Checkers {
     promises: promises::Promises,
     cursors: cursors::Cursors,
     filled: filled::Filled,
+    committed_voters: Option<VoterSet>,
     /// What clients asked and were told.
     pub ledger: Ledger,
     /// In a network, while this group runs. It judges the ledger's records in place of the ledger.
@@ -66,6 +70,7 @@ impl Checkers {
             promises: promises::Promises::new(nodes),
             cursors: cursors::Cursors::new(nodes),
             filled: filled::Filled::new(nodes),
+            committed_voters: None,
             ledger: Ledger::new(durables),
             custody: None,
         }
@@ -122,6 +127,17 @@ impl Checkers {
         self.note(verdict);
         let verdict = self.promises.appends(node, machine, entries);
         self.note(verdict);
+    }
+
+    /// A master is about to append a voter set.
+    pub fn proposes(&mut self, nodes: &[Node], node: usize, set: &VoterSet) {
+        let verdict = voters::proposes(nodes, &nodes[node], set);
+        self.note(verdict);
+    }
+
+    /// The last voter set that was committed.
+    pub fn committed_voters(&self) -> Option<&VoterSet> {
+        self.committed_voters.as_ref()
     }
 
     /// A node cuts its log.
@@ -212,6 +228,18 @@ impl Checkers {
                 None => self.ledger.committed(sequence, ops),
             };
             self.note(verdict);
+        }
+        let sets = machine
+            .process
+            .iter()
+            .flat_map(|process| &process.voter_sets);
+        for set in sets.filter(|set| set.position.sequence <= sequence) {
+            if self
+                .committed_voters()
+                .is_none_or(|old| old.position < set.position)
+            {
+                self.committed_voters = Some(set.clone());
+            }
         }
         let verdict = copies::commits(nodes, machine, sequence, sync);
         self.note(verdict);

@@ -7,7 +7,7 @@
 use std::collections::VecDeque;
 
 use replicamq_log::{Fill, Floor};
-use replicamq_quorum::{Entry, Epoch, Event, Position, Recovered, Sequence};
+use replicamq_quorum::{Entry, Epoch, Event, Position, Recovered, Sequence, VoterSet};
 
 use crate::ground::{Ground, Setup, Trouble};
 use crate::log::Log;
@@ -488,14 +488,28 @@ impl Disk {
         self.written.log = log.clone();
         self.durable.log = log;
         self.store = Store::from_checkpoint(checkpoint.state, checkpoint.pairs.clone());
+        self.store.voter_sets.clone_from(&checkpoint.voter_sets);
         self.rot = Rot::Nothing;
         self.fillings += 1;
         Ok(())
     }
 
+    /// The voter sets that a process finds. The server reads none from a store that a snapshot will replace.
+    pub fn voter_sets(&self) -> Vec<VoterSet> {
+        if self.filled == Filled::No {
+            return Vec::new();
+        }
+        let applied = self.store.applied();
+        let logged = self.durable.log.voter_sets();
+        let logged = logged.filter(|set| set.position.sequence > applied);
+        let stored = self.store.voter_sets.last().cloned();
+        stored.into_iter().chain(logged).collect()
+    }
+
     /// What a process finds.
     pub fn recovered(&self) -> Recovered {
         Recovered {
+            voter_sets: self.voter_sets(),
             promised: self.durable.promised,
             last: self.durable.log.last(),
             applied: self.store.applied(),
@@ -524,6 +538,8 @@ pub struct Checkpoint {
     pub state: StoreState,
     /// What it holds.
     pub pairs: Pairs,
+    /// The voter sets that it has applied.
+    pub voter_sets: Vec<VoterSet>,
     /// The last entry in it.
     pub last: Position,
     /// Which epoch wrote what, up to there.

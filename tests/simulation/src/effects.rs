@@ -1,6 +1,6 @@
 //! Carrying out what a state machine wants done.
 
-use replicamq_quorum::{Effect, Event, Message, NodeId, Role};
+use replicamq_quorum::{Effect, Event, Message, NodeId, Role, VoterSet};
 
 use crate::disk::{Checkpoint, End, LogOperation};
 use crate::ground::Trouble;
@@ -21,6 +21,9 @@ impl World {
         match effect {
             Effect::Append(entries) => {
                 self.checkers.appends(node, &self.nodes[node], &entries);
+                for set in entries.iter().filter_map(VoterSet::of) {
+                    self.appends_voters(node, set);
+                }
                 let given = &mut self.nodes[node].process_mut().given;
                 for entry in &entries {
                     given.append(entry.clone());
@@ -29,7 +32,11 @@ impl World {
             }
             Effect::Truncate { keep } => {
                 self.checkers.truncates(node, &self.nodes[node], keep);
-                self.nodes[node].process_mut().given.truncate(keep);
+                let process = self.nodes[node].process_mut();
+                process.given.truncate(keep);
+                process
+                    .voter_sets
+                    .retain(|set| set.position.sequence <= keep.sequence);
                 self.write(node, LogOperation::Truncate(keep));
                 self.end_interlude(node);
             }
@@ -79,6 +86,10 @@ impl World {
                 self.after(at, Happening::StoreFilled { node, fillings });
             }
             Effect::Claim { epoch, version } => self.claim(node, epoch, version),
+            Effect::Publish { epoch, voters } => {
+                let at = self.plan.keeper.draw(&mut self.random);
+                self.after(at, Happening::Publish(node, epoch, voters));
+            }
             Effect::Role(role) => self.role(node, &role),
             Effect::Committed { sequence } => self.committed(node, sequence),
             Effect::GiveUpCopy => self.gives_up_copy(node),
@@ -442,6 +453,7 @@ impl World {
         let checkpoint = Checkpoint {
             state,
             pairs: source.disk.store.pairs().clone(),
+            voter_sets: source.disk.store.voter_sets.clone(),
             last: serves.given.position(state.applied).unwrap_or_default(),
             history,
         };

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use replicamq_node::Effect as NodeEffect;
-use replicamq_quorum::{Effect, Message, Role};
+use replicamq_quorum::{Effect, Message, Role, VoterSet};
 
 use crate::disk::{End, Filled};
 use crate::plan::{FAULTS, Fault};
@@ -19,6 +19,38 @@ pub struct Ambush {
 }
 
 const KINDS: u64 = 18;
+
+/// The steps of a change of size at which a process may die.
+pub const RESIZE_STEPS: [&str; 7] = [
+    "append the set",
+    "send the set",
+    "commit",
+    "publish",
+    "hand over",
+    "fetch the snapshot",
+    "catch up",
+];
+
+fn resize_step(effect: &NodeEffect, has_uncommitted_set: bool) -> Option<u64> {
+    let NodeEffect::Quorum(effect) = effect else {
+        return None;
+    };
+    let has_set = |entries: &[_]| entries.iter().any(|entry| VoterSet::of(entry).is_some());
+    let step = match effect {
+        Effect::Append(entries) if has_set(entries) => 0,
+        Effect::Send { message, .. } => match message {
+            Message::Entries(sent) if has_set(&sent.entries) => 1,
+            Message::Lead { .. } => 4,
+            _ => return None,
+        },
+        Effect::Committed { .. } if has_uncommitted_set => 2,
+        Effect::Publish { .. } => 3,
+        Effect::Install { .. } => 5,
+        Effect::Filled => 6,
+        _ => return None,
+    };
+    Some(KINDS + step)
+}
 
 fn kind(effect: &NodeEffect) -> Option<u64> {
     let effect = match effect {
@@ -183,8 +215,18 @@ impl World {
     }
 
     fn set_ambush(&mut self) {
+        let kind = self.random.below(KINDS);
+        self.set_ambush_at(kind);
+    }
+
+    pub(crate) fn set_resize_ambush(&mut self) {
+        let step = self.random.below(RESIZE_STEPS.len() as u64);
+        self.set_ambush_at(KINDS + step);
+    }
+
+    fn set_ambush_at(&mut self, kind: u64) {
         self.ambush = Some(Ambush {
-            kind: self.random.below(KINDS),
+            kind,
             before: self.random.chance(500_000),
             power: self.plan.faults.contains(&Fault::PowerLoss) && self.random.chance(500_000),
         });
@@ -455,12 +497,20 @@ impl World {
 
     /// Whether the process dies at this effect; the effect may be its last deed.
     pub fn ambushed(&mut self, node: usize, effect: &NodeEffect) -> bool {
-        let Some(ambush) = self
-            .ambush
-            .filter(|ambush| Some(ambush.kind) == kind(effect))
-        else {
+        let Some(ambush) = self.ambush else {
             return false;
         };
+        if let Some(step) = ambush.kind.checked_sub(KINDS) {
+            let logged = self.nodes[node].voters();
+            let is_uncommitted = logged.as_ref() != self.checkers.committed_voters();
+            if resize_step(effect, is_uncommitted) != Some(ambush.kind) {
+                return false;
+            }
+            let step = usize::try_from(step).expect("the steps are few");
+            self.figures.resizes.crashes[step] += 1;
+        } else if Some(ambush.kind) != kind(effect) {
+            return false;
+        }
         self.ambush = None;
         self.count(Fault::Ambush);
         if !ambush.before {

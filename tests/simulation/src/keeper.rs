@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use replicamq_quorum::{Epoch, EpochRecord, Event, Keeper, Member, Position};
+use replicamq_quorum::{Epoch, EpochRecord, Event, Keeper, Member, Position, Resizing};
 
 use crate::disk::Filled;
 use crate::plan::Fault;
@@ -30,6 +30,7 @@ pub struct KeeperService {
     next_rank: i64,
     /// The store that each node with a place registered with; 0 for one that is to be filled.
     stores: BTreeMap<usize, u64>,
+    pub(crate) resizing: Option<Resizing>,
     /// Nodes that do not reach it. Counted, as cuts overlap.
     cut: Vec<u32>,
     /// What it held before, oldest first.
@@ -43,6 +44,7 @@ struct Backup {
     epoch: EpochRecord,
     next_rank: i64,
     stores: BTreeMap<usize, u64>,
+    resizing: Option<Resizing>,
 }
 
 /// A process's end of its session.
@@ -78,7 +80,20 @@ impl KeeperService {
             .map(|session| session.rank)
     }
 
-    fn reaches(&self, node: usize) -> bool {
+    pub(crate) fn registered(&self) -> Vec<usize> {
+        self.stores.keys().copied().collect()
+    }
+
+    /// Registers a node that has to resynchronize, unless it is registered.
+    pub(crate) fn reserve(&mut self, node: usize) {
+        self.stores.entry(node).or_insert(0);
+    }
+
+    pub(crate) fn unregister(&mut self, node: usize) {
+        self.stores.remove(&node);
+    }
+
+    pub(crate) fn reaches(&self, node: usize) -> bool {
         self.cut[node] == 0
     }
 
@@ -91,6 +106,7 @@ impl KeeperService {
             epoch: self.epoch.clone(),
             next_rank: self.next_rank,
             stores: self.stores.clone(),
+            resizing: self.resizing.clone(),
         });
     }
 }
@@ -111,11 +127,7 @@ impl World {
         if client.connected {
             return;
         }
-        if !self.nodes[node].place {
-            let name = &self.nodes[node].name;
-            self.trace
-                .line(self.now_us, || format!("{name} is told that it is out"));
-            self.end_process(node, false);
+        if self.is_refused(node) {
             return;
         }
         let client = &mut self.nodes[node].process_mut().keeper;
@@ -127,6 +139,21 @@ impl World {
             self.register(node);
         }
         self.keeper_read(node, life);
+    }
+
+    /// Ends the process of a node that may not register.
+    fn is_refused(&mut self, node: usize) -> bool {
+        if self.plan.resizes {
+            self.nodes[node].place = self.is_admitted(node);
+        }
+        if self.nodes[node].place {
+            return false;
+        }
+        let name = &self.nodes[node].name;
+        self.trace
+            .line(self.now_us, || format!("{name} is told that it is out"));
+        self.end_process(node, false);
+        true
     }
 
     fn register(&mut self, node: usize) {
@@ -142,6 +169,10 @@ impl World {
         };
         self.keeper.sessions.insert(id, session);
         self.nodes[node].process_mut().keeper.session = Some(id);
+        self.register_store(node);
+    }
+
+    fn register_store(&mut self, node: usize) {
         let ours = self.nodes[node].disk.store_id;
         let known = *self.keeper.stores.entry(node).or_insert(ours);
         if known != ours && self.nodes[node].disk.filled() != Filled::Filling {
@@ -159,6 +190,7 @@ impl World {
         if !self.nodes[node].place {
             return;
         }
+        let is_removed = self.plan.resizes && !self.keeper.stores.contains_key(&node);
         if self.nodes[node].disk.fillings == fillings {
             let noted = self.nodes[node].disk.set_filled(Filled::Yes);
             if self.done(node, noted).is_none() {
@@ -166,7 +198,9 @@ impl World {
             }
             let disk = &mut self.nodes[node].disk;
             disk.lost = false;
-            self.keeper.stores.insert(node, disk.store_id);
+            if !is_removed {
+                self.keeper.stores.insert(node, disk.store_id);
+            }
             self.newcomer_filled(node);
         }
     }
@@ -193,6 +227,7 @@ impl World {
         self.keeper.epoch = EpochRecord::default();
         self.keeper.next_rank = 0;
         self.keeper.stores.clear();
+        self.keeper.resizing = None;
     }
 
     /// `ZooKeeper` starts again with what it held at some time before. No session goes on: a
@@ -228,12 +263,13 @@ impl World {
         self.keeper.epoch = backup.epoch;
         self.keeper.next_rank = backup.next_rank;
         self.keeper.stores = backup.stores;
+        self.keeper.resizing = backup.resizing;
         self.keeper_changed();
         true
     }
 
     /// Everybody who watches reads again.
-    fn keeper_changed(&mut self) {
+    pub(crate) fn keeper_changed(&mut self) {
         if self.plan.faults.contains(&Fault::KeeperRestore) {
             self.keeper.back_up();
         }
@@ -251,6 +287,12 @@ impl World {
             return;
         }
         if !self.nodes[node].process_mut().keeper.connected {
+            return;
+        }
+        if self.plan.resizes && !self.keeper.stores.contains_key(&node) {
+            if !self.nodes[node].paused() && !self.is_refused(node) {
+                self.register_store(node);
+            }
             return;
         }
         let mut members: Vec<Member> = self
@@ -274,6 +316,7 @@ impl World {
                 .map(|&node| self.nodes[node].name.clone())
                 .collect(),
             epoch: self.keeper.epoch.clone(),
+            resizing: self.keeper.resizing.clone(),
         });
         let client = &mut self.nodes[node].process_mut().keeper;
         client.reads += 1;

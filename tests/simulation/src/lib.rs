@@ -24,6 +24,7 @@ pub mod plan;
 pub mod platter;
 pub mod random;
 pub mod recovery;
+pub mod resize;
 pub mod rot;
 pub mod service;
 pub mod simulation;

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use replicamq_quorum::{Entry, EpochHistory, Position, Sequence};
+use replicamq_quorum::{Entry, EpochHistory, Position, Sequence, VoterSet};
 
 /// Contiguous entries, the history of all that ever stood before them, and the last position.
 #[derive(Debug, Clone, Default)]
@@ -76,6 +76,11 @@ impl Log {
         }
         let epoch = self.history.epoch_at(sequence)?;
         Some(Position { epoch, sequence })
+    }
+
+    /// The voter sets among its entries, oldest first.
+    pub fn voter_sets(&self) -> impl Iterator<Item = VoterSet> {
+        self.entries.iter().filter_map(VoterSet::of)
     }
 
     /// Whether exactly this entry is, or was before trimming, in it.

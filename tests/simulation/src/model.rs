@@ -297,6 +297,7 @@ impl World {
             durable: Position::default(),
         });
         let keeper = Keeper {
+            resizing: None,
             members: members.collect(),
             voters: (0..NODES).map(name).collect(),
             epoch: self.epoch.clone(),
@@ -398,7 +399,10 @@ impl World {
                 self.history.commits(node, replicas, sequence)?;
             }
             Effect::Diverged(found) => return Err(Broken(found)),
-            Effect::Install { .. } | Effect::Filled | Effect::GiveUpCopy => {
+            Effect::Install { .. }
+            | Effect::Filled
+            | Effect::GiveUpCopy
+            | Effect::Publish { .. } => {
                 return Err(Broken("a whole store is to be filled".to_owned()));
             }
             Effect::Lease { .. } | Effect::Note(_) => {}

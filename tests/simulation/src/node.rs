@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use replicamq_core::{Command, ConnectionId, Effect as ClientEffect, LoadRequest};
 use replicamq_node::{Event, Now};
-use replicamq_quorum::{Entry, Epoch, NodeId, Quorum, Sequence};
+use replicamq_quorum::{Entry, Epoch, NodeId, Quorum, Sequence, VoterSet};
 
 use crate::calendar;
 use crate::disk::{Disk, LogOperation};
@@ -21,6 +21,8 @@ pub struct Node {
     pub weight: u32,
     /// It is one of the voters, by what lies in ZooKeeper.
     pub place: bool,
+    /// In a run that resizes its cluster: whether it is one of the first members.
+    pub is_original: Option<bool>,
     /// What survives.
     pub disk: Disk,
     /// What does not.
@@ -106,6 +108,8 @@ pub struct Process {
     pub turn: Option<VecDeque<Event>>,
     /// Everything given to the log, in the order of the effects.
     pub given: Log,
+    /// The voter sets in the store at the start, and in `given`.
+    pub voter_sets: Vec<VoterSet>,
     /// The log's thread.
     pub writer: Writer,
     /// The store's thread.
@@ -147,6 +151,14 @@ impl Node {
             monotonic_ms: process.clock.now_ms(now_us),
             unix_ms: calendar::unix_ms(now_us, self.calendar_off_ms),
         })
+    }
+
+    /// The last voter set that its process has, or would find.
+    pub fn voters(&self) -> Option<VoterSet> {
+        match &self.process {
+            Some(process) => process.voter_sets.last().cloned(),
+            None => self.disk.voter_sets().pop(),
+        }
     }
 
     /// Whether its process is stopped.

@@ -19,6 +19,10 @@ impl World {
 
     /// Whether a quorum of whole stores remains without this one.
     pub(crate) fn bears_loss_of(&self, node: usize) -> bool {
+        if self.plan.resizes {
+            let bears = |set: &_| self.has_intact_quorum(set, Some(node), None);
+            return self.nodes[node].place && self.possible_sets().iter().all(bears);
+        }
         self.nodes[node].place && self.whole_without(node) >= majority(self.plan.replicas)
     }
 

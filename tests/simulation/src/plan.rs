@@ -162,6 +162,8 @@ impl Delay {
 pub struct Plan {
     /// Voters.
     pub replicas: usize,
+    /// An operator adds and removes nodes; `replicas` is then the original size.
+    pub resizes: bool,
     /// What a commit waits for.
     pub sync: SyncMode,
     /// Small, so that every bound is met.
@@ -273,6 +275,7 @@ impl Plan {
         let busy = random.between((150_000, 1_500_000));
         Self {
             replicas,
+            resizes: false,
             sync,
             limits: limits(random),
             faults_us: random.between((3_000_000, 12_000_000)),
@@ -378,9 +381,23 @@ impl Plan {
         }
     }
 
+    /// Like [`Plan::draw`], in a cluster that changes its size.
+    #[must_use]
+    pub fn resizing(random: &mut Random) -> Self {
+        let mut plan = Self::draw(random);
+        plan.replicas = random.pick(&[1, 3, 3, 5]);
+        plan.resizes = true;
+        // A replacement is one of the operator's requests here.
+        plan.faults.retain(|fault| *fault != Fault::Replace);
+        plan
+    }
+
     /// Machines: the voters, and one that may take the place of another.
     #[must_use]
     pub fn machines(&self) -> usize {
+        if self.resizes {
+            return crate::resize::MACHINES;
+        }
         self.replicas + usize::from(self.faults.contains(&Fault::Replace))
     }
 

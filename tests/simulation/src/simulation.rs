@@ -40,6 +40,14 @@ pub fn drill(seed: u64, fault: Option<Fault>) -> Outcome {
     run(seed, World::with_plan(plan, random, false))
 }
 
+/// Runs a seed with an operator who adds and removes nodes.
+#[must_use]
+pub fn simulate_resizing(seed: u64, text: bool) -> Outcome {
+    let mut random = Random::new(seed);
+    let plan = Plan::resizing(&mut random);
+    run(seed, World::with_plan(plan, random, text))
+}
+
 /// Runs a seed as a network of two or three groups.
 #[must_use]
 pub fn simulate_network(seed: u64, text: bool) -> Outcome {
@@ -90,6 +98,12 @@ pub struct Suite {
 pub const CLUSTER: Suite = Suite {
     simulate,
     target: "sim",
+};
+
+/// One cluster that changes its size.
+pub const RESIZING: Suite = Suite {
+    simulate: simulate_resizing,
+    target: "sim-resize",
 };
 
 /// Clusters that are joined by bridges.

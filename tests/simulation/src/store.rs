@@ -9,7 +9,7 @@ use bytes::Bytes;
 use replicamq_core::LoadRequest;
 use replicamq_proto::store::v1::Op;
 use replicamq_proto::store::v1::op::Kind;
-use replicamq_quorum::Sequence;
+use replicamq_quorum::{Sequence, VoterSet};
 
 use crate::random::Random;
 
@@ -33,6 +33,8 @@ pub struct StoreState {
 pub struct Store {
     state: StoreState,
     pairs: Pairs,
+    /// The applied voter sets, oldest first.
+    pub(crate) voter_sets: Vec<VoterSet>,
     /// What a crash leaves.
     flushed: StoreState,
     /// What was there before each change since the last flush.
@@ -48,6 +50,7 @@ impl Store {
         Self {
             state,
             pairs,
+            voter_sets: Vec::new(),
             flushed: state,
             undo: Vec::new(),
             rotten: None,
@@ -118,6 +121,9 @@ impl Store {
             }
         }
         self.state = self.flushed;
+        let applied = self.state.applied;
+        self.voter_sets
+            .retain(|set| set.position.sequence <= applied);
     }
 
     /// A bounded read, and whether there is more.

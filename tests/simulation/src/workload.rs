@@ -117,18 +117,19 @@ impl World {
         };
         let (last, ..) = process.quorum().positions();
         let places = self.nodes.iter().filter(|node| node.place);
-        places.into_iter().all(|node| {
-            node.process.as_ref().is_some_and(|process| {
-                let (own, durable, committed, applied) = process.quorum().positions();
-                own == last
-                    && durable == last
-                    && committed == last.sequence
-                    && applied == last.sequence
-                    && node.disk.store.applied() == applied
-                    && !node.disk.lost
-                    && process.quorum().is_filled()
+        self.is_resize_complete()
+            && places.into_iter().all(|node| {
+                node.process.as_ref().is_some_and(|process| {
+                    let (own, durable, committed, applied) = process.quorum().positions();
+                    own == last
+                        && durable == last
+                        && committed == last.sequence
+                        && applied == last.sequence
+                        && node.disk.store.applied() == applied
+                        && !node.disk.lost
+                        && process.quorum().is_filled()
+                })
             })
-        })
     }
 
     /// Nothing waits in any destination, nor to be stored.

@@ -7,7 +7,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
 
 use replicamq_node::{Config, Effect, Now};
-use replicamq_quorum::{Epoch, Event, Message, NodeId};
+use replicamq_quorum::{Epoch, Event, Message, NodeId, Position, VoterSet};
 
 use crate::bridges::BridgeFigures;
 use crate::bridges::gateway::Gateway;
@@ -20,6 +20,7 @@ use crate::network::{End, Network, StreamId};
 use crate::node::{Applier, Clock, Node, Process, Writer};
 use crate::plan::{FAULTS, Plan};
 use crate::random::Random;
+use crate::resize::ResizeFigures;
 use crate::trace::Trace;
 use crate::traps::Trap;
 
@@ -154,6 +155,8 @@ pub enum Happening {
     KeeperCutEnds {
         node: usize,
     },
+    Resize,
+    Publish(usize, Epoch, VoterSet),
     Heal,
     Look,
 }
@@ -212,6 +215,8 @@ pub struct Figures {
     pub outage_us_max: u64,
     /// What bridges did, in a network.
     pub bridges: BridgeFigures,
+    /// What changes of size came to.
+    pub resizes: ResizeFigures,
 }
 
 impl Figures {
@@ -230,6 +235,7 @@ impl Figures {
         self.recovered_us = self.recovered_us.max(other.recovered_us);
         self.outage_us_max = self.outage_us_max.max(other.outage_us_max);
         self.bridges += other.bridges;
+        self.resizes += other.resizes;
     }
 }
 
@@ -278,6 +284,8 @@ pub struct World {
     pub interlude: Option<crate::traps::Interlude>,
     /// A node is being replaced, or was.
     pub replaced: bool,
+    /// The positions of the voter sets that masters have appended.
+    pub(crate) proposed_voters: BTreeSet<Position>,
     /// The next effect at which a process dies.
     pub ambush: Option<crate::faults::Ambush>,
     /// Where each node's name is found.
@@ -330,6 +338,7 @@ impl World {
             trapped: None,
             interlude: None,
             replaced: false,
+            proposed_voters: BTreeSet::new(),
             ambush: None,
             by_name: BTreeMap::new(),
             effects: Vec::new(),
@@ -343,6 +352,9 @@ impl World {
         }
         world.hire_clients();
         world.after(FAULTS_FROM_US, Happening::Fault);
+        if world.plan.resizes {
+            world.after(FAULTS_FROM_US, Happening::Resize);
+        }
         world.after(FAULTS_FROM_US + world.plan.faults_us, Happening::Heal);
         world
     }
@@ -356,6 +368,7 @@ impl World {
             name,
             weight,
             place: node < self.plan.replicas,
+            is_original: self.plan.resizes.then_some(node < self.plan.replicas),
             disk: Disk::new(store_id, seed, self.plan.setup()),
             process: None,
             powerless: false,
@@ -484,6 +497,8 @@ impl World {
             Happening::Replace { node } => self.replace(node),
             Happening::CutEnds { from, to } => self.set_cut(from, to, false),
             Happening::KeeperCutEnds { node } => self.set_keeper_cut(node, false),
+            Happening::Resize => self.resize_round(),
+            Happening::Publish(node, epoch, voters) => self.publish(node, epoch, &voters),
             Happening::Heal => self.heal(),
             Happening::Look => self.look(),
         }
@@ -544,6 +559,7 @@ impl World {
             inbox: None,
             turn: None,
             given: machine.disk.durable.log.clone(),
+            voter_sets: recovered.voter_sets.clone(),
             writer: Writer::default(),
             applier: Applier::default(),
             read_until_us: 0,

@@ -36,6 +36,6 @@ impl Node {
     /// Each election adds one empty entry, so a longer log belongs to a store that has been used.
     pub(super) fn is_new_cluster(&self, epoch: Epoch) -> bool {
         let (last, ..) = self.quorum.positions();
-        self.config.quorum.replicas > 1 && last.sequence.0 <= epoch.0
+        self.quorum.size() > 1 && last.sequence.0 <= epoch.0
     }
 }

@@ -131,6 +131,7 @@ fn three() -> Keeper {
         durable: Position::default(),
     };
     Keeper {
+        resizing: None,
         members: (0..).zip(&names).map(member).collect(),
         voters: names.into(),
         epoch: EpochRecord::default(),

@@ -68,6 +68,12 @@ impl Board {
         self.replicas as usize
     }
 
+    /// Sets the number of voting members, and returns the members that are present.
+    pub(crate) fn resize(&mut self, size: usize) -> BTreeMap<NodeId, MemberInfo> {
+        self.replicas = u32::try_from(size).unwrap_or(u32::MAX);
+        self.members.clone()
+    }
+
     pub(crate) fn cluster(&mut self, cluster: String) {
         self.cluster = cluster;
     }

@@ -270,6 +270,7 @@ impl Engine {
     fn on_tick(&mut self) {
         self.apply_reloads();
         self.on_quorum(QuorumEvent::Tick);
+        self.follow_size();
         self.advertise();
         self.tend_group();
         self.observe_state();
@@ -459,6 +460,7 @@ impl Engine {
             QuorumEffect::Unlink { node } => self.network.unlink(&node),
             QuorumEffect::Install { master, epoch } => self.fetch(&master, epoch),
             QuorumEffect::Claim { epoch, version } => self.network.claim(epoch, version),
+            QuorumEffect::Publish { epoch, voters } => self.network.publish(epoch, voters),
             QuorumEffect::Filled => {
                 self.replica()?
                     .set_in_sync(true)

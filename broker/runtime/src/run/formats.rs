@@ -11,6 +11,9 @@ use super::engine::Engine;
 /// The format of release 0.1.0, which advertises none. Also assumed for absent members.
 const UNADVERTISED: u32 = 5;
 
+/// ZooKeeper admits no release with an older format to a resized cluster.
+const RESIZED: u32 = 6;
+
 /// The newest format that a running member reads.
 pub(crate) fn of_member(member: &MemberInfo) -> u32 {
     member.keyspace_format.unwrap_or(UNADVERTISED)
@@ -28,6 +31,8 @@ impl Engine {
     /// Tells the node which format the cluster can read, given the members that are known to be present.
     pub(super) fn update_format(&mut self, members: &BTreeMap<NodeId, MemberInfo>) {
         let format = of_cluster(members, self.board.replicas());
+        let is_resized = self.node.quorum().is_resized();
+        let format = format.max(if is_resized { RESIZED } else { 0 });
         self.node.set_cluster_format(format);
     }
 }

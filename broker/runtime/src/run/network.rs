@@ -12,7 +12,7 @@ use replicamq_cluster::{
 };
 use replicamq_quorum::{
     Epoch, EpochRecord, Event as QuorumEvent, Hello, Keeper, Member, Message, NodeId, Position,
-    Quorum,
+    Quorum, VoterSet,
 };
 use subtle::ConstantTimeEq;
 use tokio::sync::mpsc;
@@ -71,6 +71,7 @@ impl Network {
             }],
             voters: BTreeSet::from([node.clone()]),
             epoch: EpochRecord::default(),
+            resizing: None,
         };
         Self::Standalone {
             events: VecDeque::from([QuorumEvent::Keeper(keeper)]),
@@ -135,6 +136,12 @@ impl Network {
         }
     }
 
+    pub(crate) fn publish(&self, epoch: Epoch, voters: VoterSet) {
+        if let Self::Cluster(cluster) = self {
+            cluster.membership.publish(epoch, voters);
+        }
+    }
+
     pub(crate) fn confirm_filled(&self) {
         if let Self::Cluster(cluster) = self {
             cluster.membership.confirm_filled();
@@ -152,6 +159,7 @@ impl Network {
             let (_, durable, ..) = quorum.positions();
             let membership = &cluster.membership;
             membership.advertise(role, durable, quorum.held(), quorum.promised());
+            membership.set_voters(quorum.logged_voters());
             membership.set_needs_election(quorum.serving_master().is_none());
         }
     }

@@ -126,14 +126,14 @@ async fn accept_in_directory(args: &AcceptLossArgs, config: &Config) -> anyhow::
     let mut said = vec![format!(
         "Accepted: from its next start, {node} is treated as in sync with the data that it has."
     )];
-    if let (Some(operator), Some(cluster)) = (operator, &config.cluster) {
+    if let Some(operator) = operator {
         // ZooKeeper may forget that it was told to.
         store.record_join(past.joins)?;
         operator.adopt(&node, &store.identity().store).await?;
+        let size = operator.view().await?.replicas;
         said.push(format!(
-            "{} of {} nodes must be in sync before a master can be elected.",
-            majority(cluster.replicas as usize),
-            cluster.replicas
+            "{} of {size} nodes must be in sync before a master can be elected.",
+            majority(size)
         ));
     }
     print(&said)

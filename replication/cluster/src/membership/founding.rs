@@ -81,7 +81,8 @@ impl Runner {
         let replicas = self.config.replicas;
         let yields = (!found.recreated || found.unused)
             && parse::<EpochNode>(&paths.epoch, &epoch)?.epoch == 0
-            && parse::<Places>(&paths.nodes, &places)?.replicas == replicas;
+            && (parse::<Places>(&paths.nodes, &places)?.replicas == replicas
+                || self.own_voters().is_some());
         if !yields || !self.has_history() {
             let keeper = found.cluster;
             return Err(Broken::Refused(RefusedMembership::OtherCluster {
@@ -100,6 +101,7 @@ impl Runner {
         let places = Places {
             replicas,
             registered: 0,
+            resized: None,
             recreated: true,
         };
         let mut writer = client.new_multi_writer();

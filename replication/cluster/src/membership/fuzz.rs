@@ -25,7 +25,11 @@ pub(crate) fn fuzz_znodes(input: &mut Input<'_>) {
 
 fn contents(data: &[u8]) {
     drop(json::<ClusterNode>(data));
-    let _: Option<Places> = json(data);
+    if let Some(places) = json::<Places>(data)
+        && let Some(record) = places.resizing()
+    {
+        assert_eq!(places.resized(&record).resizing(), Some(record));
+    }
     drop(json::<VoterNode>(data));
     if let Some(member) = json::<MemberNode>(data) {
         assert_eq!(Place::from(member.durable()), member.durable);

@@ -3,7 +3,7 @@
 //! Every step may be repeated: it is after each disconnection, because the
 //! answer to the last attempt may have been lost.
 
-use replicamq_quorum::Epoch;
+use replicamq_quorum::{Epoch, NodeId};
 use tokio::time::Instant;
 use zookeeper_client as zk;
 
@@ -28,6 +28,7 @@ impl Runner {
         self.member = None;
         self.prepare(session).await?;
         let cluster = self.cluster(session).await?;
+        self.restore_record(session).await?;
         let standing = self.register(session, cluster.recreated).await?;
         self.enter(session, &cluster).await?;
         self.stand(session, &cluster, Some(standing)).await
@@ -99,6 +100,7 @@ impl Runner {
             replicas: self.config.replicas,
             registered: 0,
             recreated: before.is_some(),
+            resized: None,
         });
         let epoch = to_json(&EpochNode {
             epoch: 0,
@@ -167,7 +169,8 @@ impl Runner {
         loop {
             let (data, nodes) = session.during(client.get_data(&paths.nodes)).await?;
             let mut places: Places = parse(&paths.nodes, &data)?;
-            if places.replicas != self.config.replicas {
+            let resizing = places.resizing();
+            if resizing.is_none() && places.replicas != self.config.replicas {
                 return Err(Broken::Refused(RefusedMembership::Replicas {
                     path: paths.root,
                     keeper: places.replicas,
@@ -177,21 +180,22 @@ impl Runner {
             if let Some((data, stat, _)) = session.during(get(&client, &path, false)).await? {
                 let known = self.recognise(session, &data, stat.version).await?;
                 match known {
-                    Some(Standing::New) if recreated || places.recreated => {
+                    Some(Standing::New) if recreated || places.recreated || resizing.is_some() => {
                         return Ok(Standing::Known);
                     }
                     Some(standing) => return Ok(standing),
                     None => continue,
                 }
             }
-            let voters = session.during(client.list_children(&paths.nodes)).await?;
-            if voters.len() >= places.replicas {
-                return Err(Broken::Refused(self.stranger(session, voters)));
-            }
+            self.check_admitted(session, &places).await?;
             // Where masters have been, an empty directory may be a wiped one: only a store that
             // brings the cluster's id is taken at its own word.
             let recreated = recreated || places.recreated;
-            let fresh = places.registered < places.replicas && (!recreated || self.brings_store());
+            let fresh = match resizing {
+                Some(_) => self.brings_store(),
+                None => places.registered < places.replicas && (!recreated || self.brings_store()),
+            };
+            let recreated = recreated || resizing.is_some();
             places.registered += usize::from(fresh);
             let voter = VoterNode {
                 store: fresh.then(|| self.config.store.clone()),
@@ -215,6 +219,22 @@ impl Runner {
                 Err(broken) => return Err(broken),
             }
         }
+    }
+
+    /// Refuses a node without a registration unless the cluster has a vacancy, or lists the node.
+    async fn check_admitted(&self, session: &mut Session, places: &Places) -> Result<(), Broken> {
+        let (client, path) = (session.client.clone(), session.paths.nodes.clone());
+        let voters = match places.resizing() {
+            Some(record) if record.admits(&self.config.node, self.own_voters().as_ref()) => {
+                return Ok(());
+            }
+            Some(record) => record.voters.nodes.iter().map(NodeId::to_string).collect(),
+            None => session.during(client.list_children(&path)).await?,
+        };
+        if voters.len() < places.replicas {
+            return Ok(());
+        }
+        Err(Broken::Refused(self.stranger(session, voters)))
     }
 
     /// Whether this store was part of the cluster, and is not known to lack what it held.
@@ -317,7 +337,7 @@ impl Runner {
         RefusedMembership::Stranger {
             node: self.config.node.clone(),
             path: session.paths.root.clone(),
-            replicas: self.config.replicas,
+            replicas: voters.len(),
             voters: voters.join(", "),
         }
     }

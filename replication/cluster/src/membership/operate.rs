@@ -1,10 +1,14 @@
 //! What an operator may look at and change in `ZooKeeper`, from outside of the nodes.
 
+mod request;
+
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use replicamq_quorum::{Epoch, NodeId, majority};
+use replicamq_quorum::{Epoch, NodeId, Resizing, majority};
 use zookeeper_client as zk;
 
+pub use self::request::Change;
 use super::advice::{explain, remedy};
 use super::run::credentials;
 use super::servers::Servers;
@@ -121,6 +125,10 @@ pub enum OperateError {
         /// A quorum.
         needed: usize,
     },
+    /// The cluster cannot be resized as requested.
+    #[doc(hidden)]
+    #[error("{0}")]
+    Resize(String),
     /// Somebody else was faster.
     #[error("the cluster changed during the operation: check its state and try again")]
     Changed,
@@ -171,6 +179,12 @@ pub struct ClusterView {
     pub master: Option<NodeId>,
     /// In the order of their names.
     pub places: Vec<Place>,
+    /// Set once the cluster has been resized.
+    #[doc(hidden)]
+    pub resizing: Option<Resizing>,
+    /// The newest keyspace format of each running node that advertises one.
+    #[doc(hidden)]
+    pub keyspace_formats: BTreeMap<NodeId, u32>,
 }
 
 impl ClusterView {
@@ -296,7 +310,7 @@ impl Operator {
         self.during(client.sync(&paths.root)).await?;
         let found: ClusterNode = self.read(&paths.cluster).await?;
         let ClusterNode { cluster, .. } = found.known(&paths.cluster)?;
-        let Places { replicas, .. } = self.read(&paths.nodes).await?;
+        let size: Places = self.read(&paths.nodes).await?;
         let EpochNode { epoch, master } = self.read(&paths.epoch).await?;
         let mut live = Vec::new();
         for name in self.during(client.list_children(&paths.members)).await? {
@@ -309,7 +323,12 @@ impl Operator {
         let mut places = Vec::new();
         for name in self.during(client.list_children(&paths.nodes)).await? {
             let node = NodeId::new(&name);
-            let voter: VoterNode = self.read(&paths.node(&node)).await?;
+            let path = paths.node(&node);
+            // The node may be removed at this moment.
+            let Some((data, ..)) = self.during(get(client, &path, false)).await? else {
+                continue;
+            };
+            let voter: VoterNode = parse(&path, &data)?;
             let members = || live.iter().filter(|member| member.node == name);
             places.push(Place {
                 node,
@@ -320,9 +339,13 @@ impl Operator {
             });
         }
         places.sort_by(|a, b| a.node.cmp(&b.node));
+        let format =
+            |member: &MemberNode| Some((NodeId::new(&member.node), member.keyspace_format?));
         Ok(ClusterView {
             cluster,
-            replicas,
+            replicas: size.replicas,
+            resizing: size.resizing(),
+            keyspace_formats: live.iter().filter_map(format).collect(),
             epoch: Epoch(epoch),
             master: master.as_deref().map(NodeId::new),
             places,
@@ -335,13 +358,16 @@ impl Operator {
         let new_path = self.paths.checked_node(new)?;
         let (client, paths) = (&self.client, &self.paths);
         let (places, stat) = self.during(client.get_data(&paths.nodes)).await?;
-        self.view().await?.may_replace(old, new)?;
-        let newcomer = VoterNode {
-            store: None,
-            replication: String::new(),
-            process: None,
-            past: PastRecord::default(),
-        };
+        let view = self.view().await?;
+        view.may_replace(old, new)?;
+        if view.resizing.is_some() {
+            let (old, new) = (old.clone(), new.clone());
+            return self
+                .request(&Change::Replace { old, new }, false)
+                .await
+                .map(drop);
+        }
+        let newcomer = VoterNode::default();
         let acls = access_list(self.access.password.as_deref());
         let options = zk::CreateMode::Persistent.with_acls(acls);
         let mut writer = client.new_multi_writer();
@@ -398,7 +424,7 @@ mod tests {
 
     use super::*;
 
-    fn place(name: &str, filled: bool, alive: bool) -> Place {
+    pub(super) fn place(name: &str, filled: bool, alive: bool) -> Place {
         Place {
             node: NodeId::new(name),
             replication_address: "127.0.0.1:61619".to_owned(),
@@ -414,6 +440,8 @@ mod tests {
             replicas: 3,
             epoch: Epoch(4),
             master: None,
+            resizing: None,
+            keyspace_formats: BTreeMap::new(),
             places,
         };
         let may = view.may_replace(&NodeId::new(old), &NodeId::new(new));

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use replicamq_quorum::Epoch;
+use replicamq_quorum::{Epoch, VoterSet};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 use zookeeper_client as zk;
@@ -38,6 +38,9 @@ pub(super) struct Commands {
     pub(super) adverts: watch::Receiver<Advert>,
     pub(super) filled: watch::Receiver<bool>,
     pub(super) needs_election: watch::Receiver<bool>,
+    /// The last voter set in the node's log.
+    pub(super) voters: watch::Receiver<Option<VoterSet>>,
+    pub(super) publications: mpsc::Receiver<(Epoch, VoterSet)>,
 }
 
 /// Why what we were doing cannot go on.
@@ -62,7 +65,7 @@ impl From<zk::Error> for Broken {
 pub(super) struct Runner {
     pub(super) config: MembershipConfig,
     pub(super) events: mpsc::Sender<MembershipEvent>,
-    commands: Commands,
+    pub(super) commands: Commands,
     pub(super) quiet: Quiet,
     /// What the last `Joined` said.
     pub(super) joined: Option<(String, Standing)>,
@@ -369,6 +372,7 @@ impl Runner {
                     self.claiming = Some(claim);
                     changed = !self.claim(session, claim).await?;
                 }
+                Some(voters) = self.commands.publications.recv() => self.publish(session, voters).await?,
                 // Only notes that there is a newer value, which is read above.
                 Ok(()) = self.commands.adverts.changed() => {}
                 // The same; the value is read in `confirm`.

@@ -6,13 +6,16 @@ use std::time::Duration;
 use futures::future::{BoxFuture, join_all};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
-use replicamq_quorum::{EpochRecord, Keeper, Member, NodeId};
+use replicamq_quorum::{EpochRecord, Keeper, Member, NodeId, Resizing};
 use zookeeper_client as zk;
 
 use super::run::{Broken, Runner, Session};
-use super::znodes::{EpochNode, MemberNode, Paths, VoterNode, rank};
+use super::znodes::{EpochNode, MemberNode, Paths, Places, VoterNode, rank};
 use super::{MemberInfo, MembershipEvent};
 use crate::processes::Named;
+
+/// Names the watch on the data of `nodes`, whose path names the watch on its children.
+const PLACES_WATCH: &str = "places";
 
 /// One-shot watches, at most one for each path.
 #[derive(Default)]
@@ -112,6 +115,7 @@ struct View {
     members: Vec<(String, Vec<u8>)>,
     voters: Vec<(String, Vec<u8>)>,
     epoch: EpochRecord,
+    resizing: Option<Resizing>,
 }
 
 async fn read(
@@ -128,6 +132,17 @@ async fn read(
         .map(|id| format!("{}/{id}", paths.nodes))
         .collect();
     let voters = get_all(client, &full, watches).await?;
+    // After the registrations: that of a node being added must never be seen without this record.
+    let watch = watches.lacks(PLACES_WATCH);
+    let Some((places, _, watcher)) = get(client, &paths.nodes, watch).await? else {
+        return Ok(None);
+    };
+    if let Some(watcher) = watcher {
+        watches.arm(PLACES_WATCH.to_owned(), watcher);
+    }
+    let Ok(places) = serde_json::from_slice::<Places>(&places) else {
+        return Ok(None);
+    };
     // Last: a claim must replace exactly the version that the rest was read with.
     let Some((data, stat, watcher)) =
         get(client, &paths.epoch, watches.lacks(&paths.epoch)).await?
@@ -145,6 +160,7 @@ async fn read(
         members: names.into_iter().zip(members).filter_map(present).collect(),
         voters: ids.into_iter().zip(voters).filter_map(present).collect(),
         epoch: epoch.record(stat.version),
+        resizing: places.resizing(),
     }))
 }
 
@@ -158,7 +174,8 @@ impl Runner {
         let client = session.client.clone();
         let paths = session.paths.clone();
         let Some(view) = session.during(read(&client, &paths, watches)).await? else {
-            tracing::warn!("{} is missing or damaged in ZooKeeper", paths.epoch);
+            let (epoch, nodes) = (&paths.epoch, &paths.nodes);
+            tracing::warn!("{epoch} or {nodes} is missing or damaged in ZooKeeper");
             return Err(Broken::Rejoin);
         };
         let ours = |(name, _): &(String, Vec<u8>)| Some(paths.member(name)) == self.member;
@@ -215,6 +232,7 @@ impl Runner {
             members: Vec::with_capacity(newest.len()),
             voters: places,
             epoch: view.epoch,
+            resizing: view.resizing,
         };
         let mut members = BTreeMap::new();
         for (node, (rank, member)) in newest {

@@ -1,6 +1,6 @@
 //! What lies in ZooKeeper: paths, and JSON that a person can read in zkCli.
 
-use replicamq_quorum::{Epoch, EpochRecord, NodeId, Position};
+use replicamq_quorum::{Epoch, EpochRecord, NodeId, Position, Resizing, VoterSet};
 use serde::{Deserialize, Serialize};
 
 use super::{Advert, DiskUsage, MembershipConfig, Past, RefusedMembership};
@@ -104,8 +104,11 @@ pub(super) struct ClusterNode {
     pub(super) supersedes: Option<String>,
 }
 
-/// What this build writes, and the newest that it reads.
+/// Of a cluster that has its original size.
 pub(super) const FORMAT: u32 = 1;
+
+/// Adds `Places::resized`. It keeps out releases that would count quorums by their configuration.
+pub(super) const RESIZED_FORMAT: u32 = 2;
 
 fn first_format() -> u32 {
     1
@@ -114,19 +117,19 @@ fn first_format() -> u32 {
 impl ClusterNode {
     /// What a newer build laid out otherwise is not touched.
     pub(super) fn known(self, path: &str) -> Result<Self, RefusedMembership> {
-        if self.format <= FORMAT {
+        if self.format <= RESIZED_FORMAT {
             return Ok(self);
         }
         Err(RefusedMembership::NewerFormat {
             path: path.to_owned(),
             found: self.format,
-            known: FORMAT,
+            known: RESIZED_FORMAT,
         })
     }
 }
 
 /// `nodes`
-#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Places {
     /// How many may vote.
     pub(super) replicas: usize,
@@ -136,10 +139,54 @@ pub(super) struct Places {
     /// Made anew in a cluster that was there before: who had a place is not known here.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) recreated: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) resized: Option<ResizedRecord>,
+}
+
+/// The JSON form of [`Resizing`].
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct ResizedRecord {
+    voters: Vec<String>,
+    position: Place,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    add: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    remove: Option<String>,
+}
+
+impl Places {
+    /// `None` also for a record that no node or command would write.
+    pub(super) fn resizing(&self) -> Option<Resizing> {
+        let record = self.resized.as_ref()?;
+        let mut names = record.voters.iter().chain(&record.add);
+        let is_valid = !record.voters.is_empty() && names.all(|name| is_name(name));
+        is_valid.then(|| Resizing {
+            voters: VoterSet {
+                position: record.position.into(),
+                nodes: record.voters.iter().map(|name| NodeId::new(name)).collect(),
+            },
+            add: record.add.as_deref().map(NodeId::new),
+            remove: record.remove.as_deref().map(NodeId::new),
+        })
+    }
+
+    pub(super) fn resized(self, record: &Resizing) -> Self {
+        let nodes = &record.voters.nodes;
+        Self {
+            replicas: nodes.len(),
+            resized: Some(ResizedRecord {
+                voters: nodes.iter().map(NodeId::to_string).collect(),
+                position: record.voters.position.into(),
+                add: record.add.as_ref().map(NodeId::to_string),
+                remove: record.remove.as_ref().map(NodeId::to_string),
+            }),
+            ..self
+        }
+    }
 }
 
 /// `nodes/<id>`
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct VoterNode {
     /// The data directory that holds what this node acknowledged; `None` while it is being filled.
     pub(super) store: Option<String>,

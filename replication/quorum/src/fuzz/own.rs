@@ -199,6 +199,7 @@ impl Own {
             | Effect::Unlink { .. }
             | Effect::Install { .. }
             | Effect::Filled
+            | Effect::Publish { .. }
             | Effect::Role(_)
             | Effect::Lease { .. }
             | Effect::Note(_) => {}
@@ -280,6 +281,7 @@ impl Own {
         };
         let members: Vec<Member> = names.map(member).collect();
         Event::Keeper(Keeper {
+            resizing: None,
             voters: members.iter().map(|member| member.node.clone()).collect(),
             members,
             epoch: self.record.clone(),

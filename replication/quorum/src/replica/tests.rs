@@ -40,6 +40,7 @@ fn replica(filling: bool) -> Quorum {
     let mut node = Quorum::new(config, &recovered, 0);
     let master = NodeId::new("a");
     let keeper = Keeper {
+        resizing: None,
         members: vec![Member {
             node: master.clone(),
             rank: 1,

@@ -24,6 +24,7 @@ fn alone(limits: Limits) -> Quorum {
     };
     let mut node = Quorum::new(config, &Recovered::default(), 0);
     let alone = Keeper {
+        resizing: None,
         members: vec![Member {
             node: NodeId::new("b"),
             rank: 1,

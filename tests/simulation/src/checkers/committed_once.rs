@@ -3,7 +3,7 @@
 
 use prost::Message as _;
 use replicamq_proto::store::v1::{Batch, Op};
-use replicamq_quorum::{Entry, Epoch, Position, Sequence, majority};
+use replicamq_quorum::{Entry, Epoch, Position, Sequence, VoterSet, majority};
 
 use super::{Verdict, violation};
 use crate::node::{Node, Process};
@@ -98,7 +98,7 @@ impl CommittedOnce {
             return Ok(());
         };
         self.has_parted = true;
-        let places = nodes.iter().filter(|node| node.place);
+        let places = super::voters::of(nodes, machine).into_iter();
         let replicas = places.clone().count();
         let copies = places.filter(|node| node.disk.durable.log.holds(lost));
         let copies = copies.count();
@@ -252,6 +252,7 @@ impl CommittedOnce {
             let digest = digest(state.digest, hash(entry));
             let applied = sequence;
             let state = StoreState { applied, digest };
+            machine.disk.store.voter_sets.extend(VoterSet::of(entry));
             if self.may_part {
                 let batch = Batch::decode(entry.batch.clone()).expect("a broker made it");
                 machine.disk.store.apply(&batch.ops, state);

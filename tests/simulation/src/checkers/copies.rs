@@ -31,7 +31,7 @@ pub(super) fn commits(
             ),
         );
     };
-    let places = nodes.iter().filter(|node| node.place);
+    let places = super::voters::of(nodes, machine).into_iter();
     let replicas = places.clone().count();
     let copies = places
         .filter(|node| {

@@ -86,9 +86,14 @@ impl Promises {
     /// may have been promised to another.
     pub(super) fn elects(&self, nodes: &[Node], node: usize, epoch: Epoch) -> Verdict {
         let machine = &nodes[node];
-        let replicas = nodes.iter().filter(|node| node.place).count();
+        let voters = super::voters::of(nodes, machine);
+        let replicas = voters.len();
+        let votes = |giver: &Node| {
+            giver.is_original.is_none() || voters.iter().any(|one| one.name == giver.name)
+        };
         let given = self.given.iter();
         let given = given.filter(|&(&(_, promised), &to)| (promised, to) == (epoch, node));
+        let given = given.filter(|((giver, _), _)| votes(&nodes[*giver]));
         let promises = given.count() + usize::from(on_disk(machine) >= epoch);
         if promises < majority(replicas) {
             return violation(

@@ -104,6 +104,7 @@ impl Machine {
 
 fn recovered(image: &Image, applied: Sequence) -> Recovered {
     Recovered {
+        voter_sets: Vec::new(),
         promised: image.promised,
         last: image.log.last(),
         applied,

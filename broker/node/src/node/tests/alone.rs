@@ -53,6 +53,7 @@ impl Alone {
             durable: Position::default(),
         };
         alone.step(Event::Quorum(QuorumEvent::Keeper(Keeper {
+            resizing: None,
             members: vec![member],
             voters: [name].into(),
             epoch: EpochRecord::default(),

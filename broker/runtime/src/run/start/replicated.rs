@@ -1,5 +1,6 @@
 //! Opens the replicated store, and replaces or resets it between two lives of a node.
 
+mod founding;
 mod join;
 mod security;
 mod unreadable;
@@ -125,7 +126,8 @@ impl Process {
             ));
         }
         self.check_whose(opened.identity.cluster.as_deref())?;
-        if unfilled && self.config.cluster.is_none() {
+        let is_alone = opened.identity.cluster.as_deref() == Some(ALONE);
+        if unfilled && (self.config.cluster.is_none() || is_alone) {
             return Err(anyhow!(
                 "a standalone broker has no master to resynchronize from: restore a backup of {directory}, or continue with the remaining data: replicamq cluster accept-loss --directory {directory}"
             ));
@@ -136,19 +138,14 @@ impl Process {
         Ok(())
     }
 
-    /// A log that goes on alone parts from its cluster, and one that began alone has no
-    /// place in any: either way messages would be lost without a word.
+    /// A log that went on alone would diverge from its cluster, and messages would be lost without a warning.
     fn check_whose(&self, cluster: Option<&str>) -> anyhow::Result<()> {
         let directory = self.config.directory.display();
         match (&self.config.cluster, cluster) {
-            (_, None) | (None, Some(ALONE)) => Ok(()),
+            (Some(_), _) | (None, None | Some(ALONE)) => Ok(()),
             (None, Some(cluster)) => Err(anyhow!(
                 "directory {directory} belongs to cluster {cluster} and cannot be used by a standalone broker: set zk_address, or use another directory"
             )),
-            (Some(_), Some(ALONE)) => Err(anyhow!(
-                "directory {directory} belongs to a standalone broker and may hold the only copy of its messages: keep it, and give this node another directory. To move the messages, serve the old directory without zk_address and forward them with a client of the protocol that sent them"
-            )),
-            (Some(_), Some(_)) => Ok(()),
         }
     }
 

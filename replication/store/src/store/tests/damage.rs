@@ -107,10 +107,10 @@ fn a_store_of_a_later_format_is_refused_and_stays() {
         settings.create_missing_column_families(true);
         let db = rocksdb::DB::open_cf(&settings, &path, families).unwrap();
         let meta = db.cf_handle("meta").unwrap();
-        db.put_cf(meta, b"format", 2_u32.to_le_bytes()).unwrap();
+        db.put_cf(meta, b"format", 3_u32.to_le_bytes()).unwrap();
         db.flush_cf(meta).unwrap();
         drop(db);
-        let Err(OpenError::NewerFormat { found: 2, .. }) = try_open(options(directory.path()))
+        let Err(OpenError::NewerFormat { found: 3, .. }) = try_open(options(directory.path()))
         else {
             panic!("it was opened");
         };

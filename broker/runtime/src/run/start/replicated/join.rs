@@ -21,6 +21,7 @@ use tokio::sync::{RwLock, mpsc};
 use tonic::service::Routes;
 
 use super::checkpoint_info;
+use super::founding::Founding;
 use super::security::{keeper_security, link_tls};
 use crate::admin::Board;
 use crate::run::engine::stopped;
@@ -53,8 +54,9 @@ impl Process {
         board: &mut Board,
     ) -> anyhow::Result<Joined> {
         let (sender, mut membership_events) = mpsc::channel(MEMBERSHIP_EVENTS_MAX);
-        let membership =
-            Membership::start(self.membership_config(cluster, store, recovered), sender);
+        let mut config = self.membership_config(cluster, store, recovered);
+        let founding = Founding::begin(&mut config, recovered);
+        let membership = Membership::start(config, sender);
         let waiting = format!("waiting for ZooKeeper at {}", zk_address(cluster));
         self.progress.status(&waiting);
         self.progress.opened();
@@ -68,12 +70,18 @@ impl Process {
                 Some(asked) = self.asked.recv() => board.answer_waiting(asked, &waiting),
                 event = membership_events.recv() => match event {
                     Some(MembershipEvent::Joined { cluster, standing }) => break (cluster, standing),
+                    Some(MembershipEvent::Refused(refused)) if founding.is_some() => {
+                        return Err(Founding::explain(refused, &self.config.directory));
+                    }
                     Some(MembershipEvent::Refused(refused)) => return Err(anyhow!(refused)),
                     Some(_) => {}
                     None => return Err(anyhow!("the ZooKeeper session ended")),
                 }
             }
         };
+        if let Some(founding) = founding {
+            founding.complete(store, standing, recovered)?;
+        }
         settle(standing, (store, &self.config.directory), recovered)?;
         store.set_cluster(&id)?;
         let earlier = match standing {
@@ -137,6 +145,7 @@ impl Process {
             password: cluster.zk_password.as_ref().map(|p| p.reveal().to_owned()),
             session_timeout: cluster.zk_session_timeout,
             replicas: cluster.replicas as usize,
+            voters: recovered.voter_sets.last().cloned(),
             node: NodeId::new(&config.node),
             incarnation: self.incarnation.clone(),
             predecessors: store.predecessors().to_vec(),
