@@ -1,5 +1,6 @@
 """A cluster whose nodes a test starts, kills, adds and removes one by one."""
 
+import contextlib
 import json
 import shutil
 import subprocess
@@ -8,6 +9,7 @@ from typing import Any, Self
 
 from brokers import WAIT_SECONDS, Cluster, Standalone, until
 from cluster_handle import ask, binary, clean_environment, free_ports
+from stomp_failover import Producer
 
 NODES = 6
 
@@ -16,7 +18,7 @@ class Member(Standalone):
     """A broker that is standalone until `configure` gives it the cluster's keys."""
 
     def __init__(self, folder: Path, name: str, token: Path) -> None:
-        super().__init__(folder, f'node = "{name}"\nsecurity_token_file = "{token}"')
+        super().__init__(folder, f'node = "{name}"\nsecurity_token_file = "{token}"\nlog_segment_bytes = "1MiB"')
         self.name = name
         self.own_keys = self.configuration.read_text()
         self.bind = free_ports(1)[0]
@@ -28,6 +30,13 @@ class Member(Standalone):
 
     def join(self) -> Self:
         return self.start(ready=b"listening for replication")
+
+    def send(self, count: int) -> None:
+        """Sends persistent messages to the queue `kept`. Repeating the call stores nothing more."""
+        with contextlib.closing(Producer("tcp://{}:{}".format(*self.address("stomp")), "/queue/kept")) as producer:
+            for number in range(count):
+                producer.send(f"kept-{number}", b"%d" % number)
+            producer.flush()
 
     def kill(self) -> None:
         if self.process:

@@ -3,6 +3,8 @@
 import contextlib
 import random
 import shutil
+import tarfile
+from pathlib import Path
 
 import pytest
 
@@ -10,7 +12,8 @@ from brokers import until
 from cluster_handle import ask
 from ledger import Receiver, Sender, duplicates
 from resizable import Resizable
-from stomp_failover import Producer
+
+FIXTURE = Path(__file__).resolve().parents[1] / "released/0.2.0/resized.tar.gz"
 
 
 @pytest.fixture
@@ -35,13 +38,6 @@ def load(cluster):
         receiver.close()
 
 
-def send(node, count):
-    with contextlib.closing(Producer("tcp://{}:{}".format(*node.address("stomp")), "/queue/kept")) as producer:
-        for number in range(count):
-            producer.send(f"kept-{number}", b"%d" % number)
-        producer.flush()
-
-
 def kept(node):
     destinations = until("the master serves", lambda: ask(node.configuration)["destinations"])
     return next(one["depth"] for one in destinations if one["name"].endswith("kept"))
@@ -49,12 +45,12 @@ def kept(node):
 
 def three(cluster):
     cluster.join("n1", "n2", "n3")
-    send(cluster.master(3), 50)
+    cluster.master(3).send(50)
 
 
 def test_a_standalone_broker_grows_to_three_and_five_nodes_and_shrinks_to_three(cluster):
     with cluster.nodes["n1"] as alone:
-        send(alone, 50)
+        alone.send(50)
     cluster.join("n1")
     assert cluster.master(1) is alone
     assert "replicamq cluster add n2" in cluster.nodes["n2"].configure(cluster.zookeeper).refusal()
@@ -74,6 +70,16 @@ def test_a_standalone_broker_grows_to_three_and_five_nodes_and_shrinks_to_three(
         progress()
     assert len(cluster.view()) == 3
     assert kept(cluster.master(3)) == 50
+
+
+def test_the_released_formats_keep_the_members(cluster):
+    with tarfile.open(FIXTURE) as archive:
+        archive.extractall(cluster.folder, filter="data")
+    cluster.join("n2")
+    until("n2 reads its table", lambda: ask(cluster.nodes["n2"].configuration)["replicas"] == 2)
+    cluster.join("n1")
+    assert cluster.nodes["n2"].ended() == 1
+    assert kept(cluster.master(1)) == 50
 
 
 @pytest.mark.long
@@ -111,7 +117,7 @@ def test_requests_are_checked_shown_cancelled_and_completed_without_the_command(
     # The node that has not started does not raise the quorum.
     replica = next(node for node in cluster.running() if node is not cluster.master(3))
     replica.kill()
-    send(cluster.master(3), 50)
+    cluster.master(3).send(50)
     cluster.remove("n4")
     assert "n4" not in cluster.view()
     until("the dead node's session ends", lambda: not cluster.view()[replica.name]["alive"])
@@ -129,7 +135,7 @@ def test_requests_are_checked_shown_cancelled_and_completed_without_the_command(
 def test_a_standalone_directory_is_unchanged_if_its_path_has_a_cluster(cluster):
     alone = cluster.nodes["n4"]
     with alone:
-        send(alone, 7)
+        alone.send(7)
     three(cluster)
     assert "belongs to a standalone broker" in alone.configure(cluster.zookeeper).refusal()
     alone.configuration.write_text(alone.own_keys)

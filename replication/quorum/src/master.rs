@@ -133,6 +133,8 @@ impl Quorum {
         master.uncommitted.add(sequence, bytes);
         master.unapplied.add(sequence, bytes);
         self.log.append(vec![entry], effects);
+        // A node must not get its own removal: it could then have the latest log, and be unable to stand.
+        self.follow_voter_log(effects);
         self.ship_all(effects);
         Some(sequence)
     }

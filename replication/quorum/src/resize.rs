@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use crate::master::Master;
 use crate::quorum::State;
 use crate::voters::encode;
-use crate::{Effect, NodeId, Quorum, Resizing, VoterSet, majority};
+use crate::{Effect, NodeId, Quorum, Resizing, Role, VoterSet, majority};
 
 /// The pause before a master repeats a publication that ZooKeeper does not show.
 const PUBLISH_AGAIN_MS: u64 = 500;
@@ -111,7 +111,7 @@ impl Quorum {
     /// ZooKeeper's record, if it agrees with this node's log.
     fn request(&self) -> Option<&Resizing> {
         let (record, logged) = (self.resize.record.as_ref()?, self.logged_voters()?);
-        (*record == record.after(logged)).then_some(record)
+        (*record == record.after(logged, record.epoch)).then_some(record)
     }
 
     /// Takes the next step of a change on the master.
@@ -139,7 +139,6 @@ impl Quorum {
         };
         if let Some(nodes) = next {
             self.append_own(encode(&nodes), effects);
-            self.follow_voter_log(effects);
             effects.extend(self.logged_voters().map(|set| {
                 Effect::Note(format!(
                     "the voting members are {set} from {}",
@@ -173,7 +172,8 @@ impl Quorum {
         let copies = master.replicas.iter();
         let copies =
             copies.filter(|(node, one)| self.is_voter(node) && one.durable.sequence >= needed);
-        master.leaving.is_none()
+        matches!(self.role(), Role::Master { .. })
+            && master.leaving.is_none()
             && self.lease_held(self.now_ms)
             && self.log.committed.min(self.log.durable.sequence) >= needed
             && copies.count() + 1 >= majority(self.config.replicas)

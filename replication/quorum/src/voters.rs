@@ -8,7 +8,7 @@ use std::fmt;
 
 use bytes::Bytes;
 
-use crate::{Entry, NodeId, Position, Sequence};
+use crate::{Entry, Epoch, NodeId, Position, Sequence};
 
 /// Field 2, length-delimited.
 const TAG: u8 = 0x12;
@@ -79,6 +79,8 @@ pub(crate) fn encode(nodes: &BTreeSet<NodeId>) -> Bytes {
 pub struct Resizing {
     /// The set that a master last published.
     pub voters: VoterSet,
+    /// That master's epoch. A later set of an earlier epoch was never committed.
+    pub epoch: Epoch,
     /// A node that is to vote once it has caught up.
     pub add: Option<NodeId>,
     /// A node that is to leave. It does so before `add` joins.
@@ -94,15 +96,16 @@ impl Resizing {
                 position: Position::default(),
                 nodes,
             },
+            epoch: Epoch::default(),
             add: None,
             remove: None,
         }
     }
 
-    /// The record once a master has published `committed`. It keeps the unfinished part of the request, unless the
+    /// The record once the master of `epoch` has published `committed`. It keeps the unfinished part of the request, unless the
     /// request was made for another set, as after ZooKeeper was restored from a backup.
     #[must_use]
-    pub fn after(&self, committed: &VoterSet) -> Self {
+    pub fn after(&self, committed: &VoterSet, epoch: Epoch) -> Self {
         let known = &self.voters;
         let is_current = if known.nodes == committed.nodes {
             [committed.position, Position::default()].contains(&known.position)
@@ -116,6 +119,7 @@ impl Resizing {
         };
         Self {
             voters: committed.clone(),
+            epoch,
             add: unfinished(&self.add, false),
             remove: unfinished(&self.remove, true),
         }
@@ -134,7 +138,7 @@ impl Resizing {
         let published = self.voters.position;
         self.includes(node)
             || published == Position::default()
-            || own.is_some_and(|own| own.position > published)
+            || own.is_some_and(|own| own.position > published && own.position.epoch >= self.epoch)
     }
 }
 
@@ -200,6 +204,7 @@ mod tests {
         let node = |name: &str| (!name.is_empty()).then(|| NodeId::new(name));
         Resizing {
             voters,
+            epoch: Epoch(1),
             add: node(add),
             remove: node(remove),
         }
@@ -236,7 +241,10 @@ mod tests {
             (record(three(), "", "c"), set(20, "a b c"), "", ""),
             (record(three(), "d", ""), set(20, "a b c e"), "", ""),
         ] {
-            assert_eq!(before.after(&committed), record(committed, add, remove));
+            assert_eq!(
+                before.after(&committed, Epoch(1)),
+                record(committed, add, remove)
+            );
         }
     }
 
@@ -247,6 +255,8 @@ mod tests {
         assert!(!published.admits(&node, None));
         assert!(!published.admits(&node, Some(&set(3, "a b d"))));
         assert!(published.admits(&node, Some(&set(9, "a b d"))));
+        let by_a_later_master = published.after(&published.voters, Epoch(2));
+        assert!(!by_a_later_master.admits(&node, Some(&set(9, "a b d"))));
         assert!(record(set(0, "a b"), "", "").admits(&node, None));
     }
 }

@@ -189,7 +189,7 @@ impl World {
         let sizes = (before.voters.nodes.len(), voters.nodes.len());
         self.figures.resizes.added += u64::from(sizes.0 < sizes.1);
         self.figures.resizes.removed += u64::from(sizes.0 > sizes.1);
-        let record = before.after(voters);
+        let record = before.after(voters, epoch);
         self.trace
             .line(self.now_us, || format!("published {record:?}"));
         for other in self.keeper.registered() {

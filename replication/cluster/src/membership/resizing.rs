@@ -51,7 +51,7 @@ impl Runner {
     ) -> Result<(), Broken> {
         let after = |found: Option<Resizing>| {
             let found = found.unwrap_or_else(|| Resizing::unpublished(BTreeSet::new()));
-            Some(found.after(&voters))
+            Some(found.after(&voters, epoch))
         };
         let updated = self.update_record(session, Some(epoch), after).await;
         updated.map(drop)

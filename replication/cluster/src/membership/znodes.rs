@@ -148,6 +148,7 @@ pub(super) struct Places {
 pub(super) struct ResizedRecord {
     voters: Vec<String>,
     position: Place,
+    epoch: u64,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     add: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -165,6 +166,7 @@ impl Places {
                 position: record.position.into(),
                 nodes: record.voters.iter().map(|name| NodeId::new(name)).collect(),
             },
+            epoch: Epoch(record.epoch),
             add: record.add.as_deref().map(NodeId::new),
             remove: record.remove.as_deref().map(NodeId::new),
         })
@@ -177,6 +179,7 @@ impl Places {
             resized: Some(ResizedRecord {
                 voters: nodes.iter().map(NodeId::to_string).collect(),
                 position: record.voters.position.into(),
+                epoch: record.epoch.0,
                 add: record.add.as_ref().map(NodeId::to_string),
                 remove: record.remove.as_ref().map(NodeId::to_string),
             }),
@@ -337,6 +340,17 @@ pub(super) fn to_json(value: &impl Serialize) -> Vec<u8> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn format_2_has_the_voter_set_and_the_request() {
+        let json = r#"{"replicas":2,"registered":3,"resized":{"voters":["a","b"],"position":{"epoch":4,"sequence":9},"epoch":5,"add":"c","remove":"a"}}"#;
+        let places: Places = serde_json::from_str(json).unwrap();
+        let record = places.resizing().unwrap();
+        assert_eq!(record.voters.to_string(), "a, b");
+        assert_eq!(record.voters.position, Position::new(4, 9));
+        assert_eq!(record.add, Some(NodeId::new("c")));
+        assert_eq!(to_json(&places.resized(&record)), json.as_bytes());
+    }
 
     #[test]
     fn the_path_lies_below_the_chroot() {
