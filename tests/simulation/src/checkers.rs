@@ -339,7 +339,9 @@ impl Checkers {
             self.note(verdict);
         }
         let pairs = self.committed_once.pairs();
-        for node in nodes {
+        // A removed node may have entries that a failover has lost.
+        let has_parted = self.has_parted();
+        for node in nodes.iter().filter(|node| node.place || !has_parted) {
             let verdict = self.committed_once.ends(node, &pairs);
             self.note(verdict);
             // Whoever lost its place, or never had one, holds what it held then.

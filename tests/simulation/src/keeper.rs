@@ -243,6 +243,11 @@ impl World {
         let Some(backup) = found.cloned() else {
             return false;
         };
+        // A node that was added since would count as out of sync, which is the loss of a store.
+        let mut stores = backup.stores.iter();
+        if stores.any(|(node, id)| self.plan.resizes && self.nodes[*node].disk.store_id != *id) {
+            return false;
+        }
         let ids: Vec<u64> = self.keeper.sessions.keys().copied().collect();
         for id in ids {
             self.forget_session(id);
