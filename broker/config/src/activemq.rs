@@ -2,13 +2,14 @@
 //!
 //! The pipeline is: bytes, element tree (`document`), translators, TOML (`render`). `config convert` prints that TOML
 //! and `serve` parses it, so the two cannot differ. Input that no translator reads is reported (`remainder`).
-#![allow(dead_code, reason = "the translators are being added")]
 
 mod broker;
 mod connectors;
 mod database;
 mod document;
 mod encoding;
+#[cfg(any(test, fuzzing))]
+pub(crate) mod fuzz;
 mod load;
 mod networks;
 mod output;
@@ -23,6 +24,8 @@ mod report;
 mod routing;
 pub(crate) mod security;
 mod spring;
+#[cfg(test)]
+mod tests;
 mod tree;
 
 use std::path::{Path, PathBuf};

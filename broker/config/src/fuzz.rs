@@ -18,6 +18,7 @@ use super::keys::{KEYS, Keys};
 use super::origin::Origins;
 use super::resolve::{Surroundings, resolve};
 use super::{Config, Listen, Loaded, Refusal, file, variables};
+pub use crate::activemq::fuzz::activemq_xml;
 pub use crate::activemq::security::fuzz::login_config;
 pub use identity::identity;
 pub use network::network;

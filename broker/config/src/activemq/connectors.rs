@@ -3,7 +3,7 @@
 use super::broker::JVM_TUNING;
 use super::document::Document;
 use super::output::{Output, duration};
-use super::tree::{Attribute, Element, Node};
+use super::tree::{Attribute, Element};
 use crate::Language;
 use crate::connector::{ClientConnector, ConnectorOptions};
 use crate::endpoint::Endpoint;
@@ -187,9 +187,7 @@ fn frame_size(bytes: u64, uri: &Attribute, out: &mut Output) -> String {
 }
 
 fn attributes(element: &Element, out: &mut Output) {
-    if let Some(name) = element.peek("name") {
-        name.dismiss();
-    }
+    out.skip(element, "name", "connectors are known by their addresses");
     out.skip(element, CONNECTOR_TUNING, JVM_TUNING);
     if let Some((true, attribute)) = out.flag(element, "updateClusterClients") {
         out.set("update_cluster_clients", true, attribute);

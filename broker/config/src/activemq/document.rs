@@ -145,7 +145,7 @@ impl Document {
                 encrypted.push((index, values.clone()));
             }
             self.properties.files.append(&mut values);
-            bean.dismiss();
+            report_configurer(bean, out);
         }
         self.beans = beans;
         for (index, mut values) in encrypted {
@@ -365,6 +365,36 @@ fn substitute_all(
     }
     let mut children = element.children.iter_mut();
     children.try_for_each(|child| substitute_all(child, properties, budget, out))
+}
+
+/// Dismisses a configurer, and reports whatever could make its values differ from ours.
+fn report_configurer(bean: &Element, out: &mut Output) {
+    let is_known =
+        |class: &str| class.starts_with("org.springframework.") || class.starts_with("org.jasypt.");
+    if let Some(class) = bean.class.as_deref().filter(|class| !is_known(class)) {
+        out.blocking(
+            bean,
+            &format!(
+                "the Java class {class} cannot run here; its files are read as plain properties"
+            ),
+        );
+    }
+    for attribute in &bean.attributes {
+        match attribute.name.as_str() {
+            "location" | "locations" | "systemPropertiesModeName" | "encryptor" => {}
+            "placeholderPrefix" | "placeholderSuffix" | "valueSeparator" => {
+                out.blocking(
+                    attribute,
+                    "placeholders are written ${name} or ${name:default}",
+                );
+            }
+            _ => out.no_effect(
+                attribute,
+                "a missing file or property stops the broker only if a setting needs it",
+            ),
+        }
+    }
+    bean.dismiss();
 }
 
 fn is_configurer_name(name: &str) -> bool {

@@ -11,6 +11,7 @@ use quick_xml::{Reader, XmlVersion};
 
 use super::tree::{Attribute, Element, Place};
 use crate::refusal::Refusal;
+use crate::text::lookalike;
 
 pub(super) const DEPTH_MAX: usize = 64;
 pub(super) const ATTRIBUTES_MAX: usize = 256;
@@ -56,6 +57,19 @@ fn is_name(name: &str) -> bool {
         && name.chars().all(is_part)
 }
 
+/// Replaces the hint if a malformed tag has a fault that is typical of text copied from a web page.
+fn with_likely_cause(refusal: Refusal, tag: &BytesStart<'_>) -> Refusal {
+    let text = [tag.name().0, tag.attributes_raw()].concat();
+    let markup: String = text.split('"').step_by(2).collect();
+    if markup.contains("<!--") {
+        return refusal.cure("a comment cannot stand inside a tag; move it above the element");
+    }
+    match markup.chars().find_map(lookalike) {
+        Some((name, hint)) => refusal.cure(&format!("the tag contains {name}: {hint}")),
+        None => refusal,
+    }
+}
+
 impl Parser<'_> {
     fn place(&self, offset: usize) -> Place {
         Place {
@@ -91,7 +105,9 @@ impl Parser<'_> {
 
     fn event(&mut self, event: &Event<'_>, at: usize) -> Result<(), Refusal> {
         match event {
-            Event::Start(start) => self.start(start, at),
+            Event::Start(start) => self
+                .start(start, at)
+                .map_err(|refusal| with_likely_cause(refusal, start)),
             Event::End(_) => {
                 self.end();
                 Ok(())
@@ -132,8 +148,8 @@ impl Parser<'_> {
 
     fn start(&mut self, start: &BytesStart<'_>, at: usize) -> Result<(), Refusal> {
         if !is_name(start.name().0) {
-            let refusal = self.malformed(at, "a < is not followed by an element name");
-            return Err(refusal.cure(ESCAPE_HINT));
+            let refusal = self.malformed(at, "a < is not followed by a valid element name");
+            return Err(refusal.cure("put a space before the first attribute, or write < as &lt;"));
         }
         if self.root.is_some() {
             return Err(self.malformed(at, "there is a second root element"));

@@ -119,9 +119,10 @@ impl Stores<'_> {
                 .map(|it| it.text())
                 .filter(|it| !it.is_empty())
         };
-        let data = self
-            .document
-            .directory(text("dataDirectory").unwrap_or("activemq-data"));
+        let data = text("dataDirectory").map(|it| self.document.directory(it));
+        let data =
+            data.or_else(|| std::path::absolute(self.document.context.directory.as_ref()?).ok());
+        let data = data.unwrap_or_else(|| self.document.directory("activemq-data"));
         let name = text("brokerName").unwrap_or("localhost");
         let name = name.replace('/', "_");
         data.join(if name == ".." { "__" } else { &name })

@@ -133,7 +133,13 @@ impl<'d> Entries<'d> {
                         element.place.line
                     );
                     out.warning(earlier, &text);
-                    earlier.dismiss();
+                    // An entry with several names may still apply to the others.
+                    let names = ["queue", "topic"]
+                        .into_iter()
+                        .filter_map(|it| earlier.peek(it));
+                    if names.flat_map(|it| it.text().split(',')).count() == 1 {
+                        earlier.dismiss();
+                    }
                 }
             }
         }
