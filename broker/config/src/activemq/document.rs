@@ -18,18 +18,10 @@ pub(super) const IMPORTS_MAX: usize = 64;
 /// Of all attribute values after substitution.
 const VALUES_BYTES_MAX: usize = 64 << 20;
 
-/// An `<import>` whose file could not be read. It is already in the report.
-#[derive(Debug)]
-pub(crate) struct MissingImport {
-    pub(crate) path: PathBuf,
-    pub(crate) source: Source,
-}
-
 #[derive(Debug)]
 pub(crate) struct Document {
     /// The top-level definitions of the main file and of its imports, including the broker.
     pub(crate) beans: Vec<Element>,
-    pub(crate) missing_imports: Vec<MissingImport>,
     /// The index in `beans` of the last definition with each id.
     ids: BTreeMap<String, usize>,
     properties: Properties,
@@ -47,7 +39,6 @@ impl Document {
         let absolute = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
         let mut document = Self {
             beans: Vec::new(),
-            missing_imports: Vec::new(),
             ids: BTreeMap::new(),
             properties: Properties::new(context, &absolute),
             context: context.clone(),
@@ -122,8 +113,6 @@ impl Document {
             Err(cause) if is_jetty(&path) => out.missing_optional(import, &path, &cause),
             Err(cause) => out.missing(import, &path, &cause),
         }
-        let source = import.source();
-        self.missing_imports.push(MissingImport { path, source });
         Ok(())
     }
 

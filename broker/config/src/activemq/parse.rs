@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use quick_xml::errors::{Error, IllFormedError};
+use quick_xml::errors::{Error, IllFormedError, SyntaxError};
 use quick_xml::escape::resolve_xml_entity;
 use quick_xml::events::attributes::AttrError;
 use quick_xml::events::{BytesRef, BytesStart, Event};
@@ -84,23 +84,37 @@ impl Parser<'_> {
     }
 
     fn syntax(&self, error: &Error, at: usize) -> Refusal {
-        match (error, self.open.last()) {
-            (Error::IllFormed(IllFormedError::MismatchedEndTag { found, .. }), Some((open, _))) => {
+        let cause = match error {
+            Error::IllFormed(IllFormedError::MismatchedEndTag { found, .. })
+                if let Some((open, _)) = self.open.last() =>
+            {
                 let found = if is_name(found) { found } else { "…" };
-                let (name, line) = (&open.name, open.place.line);
-                self.malformed(
-                    at,
-                    &format!("</{found}> does not close <{name}> of line {line}"),
+                &format!(
+                    "</{found}> does not close <{}> of line {}",
+                    open.name, open.place.line
                 )
             }
-            (Error::IllFormed(IllFormedError::UnmatchedEndTag(_)), _) => {
-                self.malformed(at, "an end tag has no start tag")
+            Error::IllFormed(IllFormedError::UnmatchedEndTag(_)) => "an end tag has no start tag",
+            Error::IllFormed(IllFormedError::UnclosedReference) => {
+                return self
+                    .malformed(at, "an & does not start a reference")
+                    .cure(ESCAPE_HINT);
             }
-            (Error::IllFormed(IllFormedError::UnclosedReference), _) => self
-                .malformed(at, "an & does not start a reference")
-                .cure(ESCAPE_HINT),
-            _ => self.malformed(at, &error.to_string()),
-        }
+            Error::Syntax(SyntaxError::InvalidBangMarkup) => {
+                "<! does not start a comment; write <!--"
+            }
+            Error::Syntax(SyntaxError::UnclosedComment) => "a comment does not end with -->",
+            Error::Syntax(SyntaxError::UnclosedCData) => "a CDATA section does not end with ]]>",
+            Error::Syntax(SyntaxError::UnclosedPI | SyntaxError::UnclosedXmlDecl) => {
+                "<? has no matching ?>"
+            }
+            Error::Syntax(SyntaxError::UnclosedTag | SyntaxError::UnclosedDoctype) => {
+                "a tag does not end with >"
+            }
+            Error::Syntax(_) => "an attribute value of this tag has no closing quote",
+            _ => "the markup is invalid",
+        };
+        self.malformed(at, cause)
     }
 
     fn event(&mut self, event: &Event<'_>, at: usize) -> Result<(), Refusal> {

@@ -14,7 +14,7 @@ fn tables(xml: &str) -> Vec<String> {
             table
                 .lines()
                 .skip(1)
-                .filter_map(|it| Some(it.split_once("  # ")?.0))
+                .filter_map(|it| it.split("  # ").next())
                 .collect()
         })
         .collect();

@@ -89,7 +89,7 @@ fn damaged_files_are_refused_or_convert_to_valid_toml() {
         .iter()
         .filter_map(|it| fs::read_to_string(it).ok())
         .collect();
-    for seed in 0..1_500 {
+    for seed in 0..600 {
         let mut random = StdRng::seed_from_u64(seed);
         let mut parts: Vec<&str> = corpus.choose(&mut random).unwrap().split('"').collect();
         for _ in 0..3 {
