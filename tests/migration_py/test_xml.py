@@ -60,6 +60,11 @@ class Broker(Node):
     def address(self, key):
         return "127.0.0.1", self.ports[key]
 
+    def command(self, *arguments):
+        password = self.configuration.with_name("password")
+        password.write_text("admin")
+        return super().command(*arguments, "--user", "admin", "--password-file", password)
+
     @contextmanager
     def serving(self, *arguments, config=None):
         command = [binary(), "serve", "--config", config or f"xbean:file:{self.configuration}", *arguments]
@@ -192,7 +197,7 @@ def test_a_reload_applies_the_edited_xml_and_survives_a_damaged_one(tmp_path):
 def test_java_code_stops_the_broker_until_each_element_is_waived(tmp_path):
     broker = Broker(tmp_path, '<plugins><bean class="com.example.Audit"/></plugins>', "<camelContext/>")
     refused = replicamq("serve", "--config", broker.configuration, "--waive", "camelContext")
-    assert refused.returncode == 1
+    assert refused.returncode == 2
     assert "activemq.xml:6: <Audit>" in refused.stderr
     assert "--waive Audit" in refused.stderr
     assert not (tmp_path / "data").exists()

@@ -39,7 +39,9 @@ use self::render::Rendered;
 pub(crate) use self::render::UNCONVERTED;
 use self::report::{Effect, Entry, Outcome};
 use self::tree::Element;
+use crate::network::table::NETWORK;
 use crate::paths::Variables;
+use crate::policy::POLICY;
 use crate::refusal::Refusal;
 
 const HEADING: &str = "activemq.xml";
@@ -76,6 +78,8 @@ pub(crate) struct Context {
     pub(crate) hostname: Option<String>,
     /// The machine's host name.
     pub(crate) machine: Option<String>,
+    /// Set for commands that only reach a broker or its store. They need no policies, bridges or users' passwords.
+    pub(crate) is_for_tool: bool,
     /// False in the fuzzer.
     pub(crate) reads_files: bool,
 }
@@ -90,6 +94,7 @@ impl Context {
             directory: None,
             hostname: None,
             machine: Some("machine".to_owned()),
+            is_for_tool: false,
             reads_files,
         }
     }
@@ -139,7 +144,11 @@ fn convert_bytes(bytes: &[u8], path: &Path, context: &Context) -> Result<Convers
     }
     translate(&document, broker.accept(), &mut out);
     remainder::report(&document, &mut out);
-    let settings = render::settings(&out);
+    if context.is_for_tool {
+        out.tables
+            .retain(|table| ![POLICY, NETWORK].contains(&table.kind));
+    }
+    let settings = render::settings(&out, context.is_for_tool);
     let unresolved = out.settings.iter().filter(|it| !out.is_resolved(&it.value));
     let unresolved_keys = unresolved.map(|setting| setting.key).collect();
     let entries = entries(out, &context.options.waive);

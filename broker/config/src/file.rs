@@ -10,7 +10,7 @@ use super::activemq::{self, Purpose, UNCONVERTED};
 use super::hints::{key_for, misplaced_character, same_name};
 use super::keys::{KEYS, Keys};
 use super::network::table::{self as network, NETWORK};
-use super::origin::{Line, Origin, Origins};
+use super::origin::{Line, Lines, Origin, Origins};
 use super::permission::{self, PERMISSION};
 use super::policy::{ACTIVEMQ_NAMES, POLICY, SETTINGS};
 use super::refusal::Refusal;
@@ -69,7 +69,8 @@ pub(super) fn parse_located(
     locate: &dyn Fn(Line) -> Origin,
     origins: &mut Origins,
 ) -> Result<Keys, Refusal> {
-    let place = |span: Range<usize>| locate(Line::at(text, span));
+    let lines = Lines::of(text);
+    let place = |span: Range<usize>| locate(lines.at(span));
     let broken = |error: &toml::de::Error| {
         let line = Line::at(text, error.span().unwrap_or(0..0));
         let problem = if line.is_secret() && error.message() != SECRET_EMPTY {

@@ -56,6 +56,31 @@ impl Line {
     }
 }
 
+/// Finds lines without counting from the start of the text, which is quadratic in a file with many tables.
+pub(super) struct Lines<'t> {
+    text: &'t str,
+    starts: Vec<usize>,
+}
+
+impl<'t> Lines<'t> {
+    pub(super) fn of(text: &'t str) -> Self {
+        let starts = text.match_indices('\n').map(|(at, _)| at + 1);
+        let starts = std::iter::once(0).chain(starts).collect();
+        Self { text, starts }
+    }
+
+    /// Like [`Line::at`].
+    pub(super) fn at(&self, span: std::ops::Range<usize>) -> Line {
+        let number = self.starts.partition_point(|start| *start <= span.start);
+        let start = self.starts[number - 1];
+        let span = span.start - start..span.end.saturating_sub(start);
+        Line {
+            number,
+            ..Line::at(&self.text[start..], span)
+        }
+    }
+}
+
 const LEFT_OUT: &str = "= …";
 
 /// The last character boundary at or before `at`.

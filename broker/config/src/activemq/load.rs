@@ -66,6 +66,7 @@ impl Context {
             directory: directory.and_then(|path| crate::expanded(&path).ok()),
             hostname: given.hostname.as_ref().map(ToString::to_string),
             machine: Surroundings::here().hostname,
+            is_for_tool: false,
             reads_files: true,
         }
     }
@@ -152,7 +153,10 @@ pub(crate) fn read(
         warnings,
     } = purpose
     else {
-        let context = Context::here(XmlOptions::from_environment(), &Keys::default());
+        let context = Context {
+            is_for_tool: true,
+            ..Context::here(XmlOptions::from_environment(), &Keys::default())
+        };
         return convert_bytes(bytes, path, &context)?.keys_for_tool(path, origins);
     };
     let waivers = options.waive.clone();
@@ -244,7 +248,13 @@ impl Conversion {
             "zk_path",
         ];
         let keys = self.keys(origins);
-        if keys.is_err() || self.unresolved_keys.iter().any(|key| needed.contains(key)) {
+        let mut errors = self.entries.iter().filter(|it| it.effect == Effect::Stops);
+        let lacks_address =
+            errors.any(|it| matches!(it.source.attribute.as_deref(), Some("host" | "port")));
+        if keys.is_err()
+            || lacks_address
+            || self.unresolved_keys.iter().any(|key| needed.contains(key))
+        {
             let hint =
                 "set the values in ACTIVEMQ_OPTS, as in -Dname=value, or in environment variables";
             self.check(path, Effect::Stops)

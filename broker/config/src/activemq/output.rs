@@ -195,15 +195,9 @@ impl Output {
 
     /// Reports a `${…}` without a value or a `#{…}`. It stops `serve`.
     pub(crate) fn undefined(&mut self, node: &impl Node, placeholder: &str) {
-        let source = node.source();
         let name = placeholder
             .get(2..placeholder.len().saturating_sub(1))
             .unwrap_or_default();
-        let attribute = source.attribute.as_deref().unwrap_or_default();
-        // A password can contain such characters by chance.
-        let is_secret =
-            attribute.to_ascii_lowercase().contains("password") && !name.contains(['.', '_']);
-        let name = if is_secret { "NAME" } else { name };
         let (outcome, problem) = if placeholder.starts_with('#') {
             (
                 Outcome::Unsupported,

@@ -38,12 +38,8 @@ impl Rendered {
         self.sources.insert(self.lines.len(), source.clone());
     }
 
-    fn setting(&mut self, setting: &Setting, table: Option<&Source>, out: &Output) {
-        let comment = if out.is_resolved(&setting.value) {
-            ""
-        } else {
-            "# "
-        };
+    fn setting(&mut self, setting: &Setting, table: Option<&Source>, is_active: bool) {
+        let comment = if is_active { "" } else { "# " };
         let text = format!("{comment}{} = {}", setting.key, inline(&setting.value));
         self.line(&text, &setting.source, table);
     }
@@ -94,17 +90,19 @@ fn quoted(text: &str) -> String {
     format!("\"{}\"", escaped.collect::<String>())
 }
 
-/// The keys and tables.
-pub(super) fn settings(out: &Output) -> Rendered {
+/// The keys and tables. With `keeps_tables_complete`, tables keep their undefined placeholders as text, so no broker
+/// may run from the result.
+pub(super) fn settings(out: &Output, keeps_tables_complete: bool) -> Rendered {
     let mut rendered = Rendered::default();
     for setting in &out.settings {
-        rendered.setting(setting, None, out);
+        rendered.setting(setting, None, out.is_resolved(&setting.value));
     }
     for table in &out.tables {
         rendered.lines.push(String::new());
         rendered.line(&format!("[[{}]]", table.kind), &table.source, None);
         for setting in &table.settings {
-            rendered.setting(setting, Some(&table.source), out);
+            let is_active = keeps_tables_complete || out.is_resolved(&setting.value);
+            rendered.setting(setting, Some(&table.source), is_active);
         }
     }
     rendered

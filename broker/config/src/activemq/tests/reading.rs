@@ -324,3 +324,39 @@ fn xbean_uris_name_files() {
     assert!(is_xml(Path::new("a.xml"), b"") && !is_xml(Path::new("a.xml"), b"weight = 1"));
     assert!(!is_xml(Path::new("a.toml"), b""));
 }
+
+#[test]
+fn a_tool_needs_only_the_placeholders_that_locate_the_broker() {
+    let load = |directory: &str, port: &str| {
+        let xml = format!(
+            "<beans><broker><persistenceAdapter><kahaDB directory='{directory}'/></persistenceAdapter>
+               <networkConnectors><networkConnector uri='${{x.peers}}'/></networkConnectors>
+               <plugins><bean class='a.Audit'/><simpleAuthenticationPlugin><users>
+                 <authenticationUser username='${{x.user}}' password='${{x.password}}' groups='g'/>
+               </users></simpleAuthenticationPlugin></plugins></broker>
+             <bean class='org.apache.activemq.web.WebConsolePort' p:host='127.0.0.1' p:port='{port}'/></beans>"
+        );
+        let file = tempfile::NamedTempFile::new().unwrap();
+        fs::write(&file, xml).unwrap();
+        crate::load_file(file.path()).map_err(|refusal| refusal.to_string())
+    };
+    assert_eq!(load("/a", "7").unwrap().admin.unwrap().bind.port, 7);
+    assert!(
+        load("${x.data}", "7")
+            .unwrap_err()
+            .contains("${x.data} is undefined")
+    );
+    assert!(
+        load("/a", "${x.port}")
+            .unwrap_err()
+            .contains("${x.port} is undefined")
+    );
+}
+
+#[test]
+fn a_password_that_looks_like_a_placeholder_stays_out_of_the_report() {
+    let conversion = convert(
+        "<broker><persistenceAdapter><replicatedLevelDB zkPassword='a${hunter2}'/></persistenceAdapter></broker>",
+    );
+    assert!(conversion.obstacles() == 1 && !conversion.report().contains("hunter2"));
+}
