@@ -78,7 +78,7 @@ fn from_context(document: &Document, context: &Element, out: &mut Output) {
         for (name, key) in passwords {
             match context.non_empty(name) {
                 Some(password) if store.is_some() => {
-                    out.set(key, password.value.as_str(), password)
+                    out.set(key, password.value.as_str(), password);
                 }
                 Some(password) => out.no_effect(password, "there is no such store"),
                 None => {}
