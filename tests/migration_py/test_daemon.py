@@ -78,6 +78,21 @@ def test_a_broker_starts_restarts_and_stops(shell, node):
     assert "No broker is running" in shell.run("stop", *config)
 
 
+def test_a_broker_starts_from_activemq_xml(shell, node, tmp_path):
+    (tmp_path / "activemq.xml").write_text(
+        '<beans><broker xmlns="http://activemq.apache.org/schema/core" dataDirectory="${activemq.data}">'
+        '<transportConnectors><transportConnector uri="stomp://127.0.0.1:${port}"/></transportConnectors>'
+        "</broker></beans>"
+    )
+    options = ("--config", "xbean:activemq.xml", "--admin", "none", f"-Dport={node.address('stomp')[1]}")
+    shell.run("start", *options, "-Dactivemq.data=data")
+    send(node, "from XML")
+    assert "was started with -Dactivemq.data:" in shell.run("restart", *options, status=1)
+    shell.run("restart", *options, "-D", "activemq.data=data")
+    assert receive(node) == b"from XML"
+    assert "Stopped" in shell.run("stop", "--config", tmp_path / "activemq.xml")
+
+
 def test_configuration_files_of_the_same_name_have_their_own_brokers(shell, tmp_path):
     nodes = [Standalone(tmp_path / name, 'store = "memory"') for name in ("a", "b")]
     pids = [pid_in(shell.run("start", "--config", node.configuration)) for node in nodes]

@@ -7,6 +7,7 @@
 mod collector;
 mod launch;
 mod log_file;
+mod options;
 mod paths;
 mod pid_file;
 mod readiness;
@@ -235,25 +236,16 @@ fn again(flag: &str) -> anyhow::Result<Command> {
     Ok(command)
 }
 
-/// An option that is left out by mistake could make the new broker open another store, or lose its guards.
 fn require_same_options(running: &Running, matches: &ArgMatches) -> anyhow::Result<()> {
-    let names = |arguments: Vec<String>| -> Vec<String> {
-        let options = arguments.iter().filter_map(|one| one.strip_prefix("--"));
-        let names = options.map(|one| one.split_once('=').map_or(one, |(name, _)| name));
-        names.map(str::to_owned).collect()
-    };
     let given = std::env::args_os().map(|one| one.to_string_lossy().into_owned());
-    let given = names(given.collect());
-    let mut missing = names(running.arguments()?);
-    missing.retain(|name| {
-        let is_optional = matches!(name.as_str(), "run-as" | "timeout")
-            || name == "config" && matches.contains_id("config");
-        !is_optional && !given.contains(name)
-    });
+    let mut given: Vec<String> = given.collect();
+    // It may come from the environment.
+    given.extend(matches.contains_id("config").then(|| "--config".to_owned()));
+    let dropped = options::dropped(&running.arguments()?, &given);
     ensure!(
-        missing.is_empty(),
-        "the running broker was started with --{}: repeat the options, or use `replicamq stop` and `replicamq start` to drop them",
-        missing.join(" and --")
+        dropped.is_empty(),
+        "the running broker was started with {}: repeat the options, or use `replicamq stop` and `replicamq start` to drop them",
+        dropped.join(" and ")
     );
     Ok(())
 }

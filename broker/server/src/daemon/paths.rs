@@ -6,7 +6,7 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
-use replicamq_config::expanded;
+use replicamq_config::{configuration_path, expanded};
 
 #[derive(Debug)]
 pub(super) struct Paths {
@@ -28,7 +28,7 @@ impl Paths {
         let log = resolved(&log_file)?;
         for other in config.into_iter().chain([pid_file.as_path()]) {
             ensure!(
-                log != resolved(other)?,
+                log != resolved(&configuration_path(other))?,
                 "{} cannot also be the log file: choose another --log-file",
                 other.display()
             );
@@ -61,10 +61,7 @@ fn default(named_after: Option<&Path>, extension: &str) -> anyhow::Result<PathBu
 
 /// The checksum tells apart files of the same name, such as the `activemq.xml` of two installations.
 fn name(file: &Path) -> anyhow::Result<String> {
-    let text = file.to_str().unwrap_or_default();
-    let plain = text.strip_prefix("xbean:file:");
-    let plain = plain.or(text.strip_prefix("xbean:"));
-    let file = resolved(plain.map_or(file, Path::new))?;
+    let file = resolved(&configuration_path(file))?;
     let stem = file.file_stem().unwrap_or_default().to_string_lossy();
     let checksum = crc32c::crc32c(file.as_os_str().as_bytes());
     Ok(format!("{stem}-{checksum:08x}"))

@@ -135,7 +135,7 @@ async fn inspect(
     let settled = async {
         loop {
             let pid = read(&file)?;
-            if is_locked(try_lock(&file))? {
+            if is_acquired(try_lock(&file))? {
                 return anyhow::Ok(None);
             }
             if let Some(pid) = pid
@@ -157,8 +157,7 @@ async fn inspect(
     })
 }
 
-/// Whether an attempt has taken the lock.
-fn is_locked(attempt: Result<(), TryLockError>) -> io::Result<bool> {
+fn is_acquired(attempt: Result<(), TryLockError>) -> io::Result<bool> {
     match attempt {
         Ok(()) => Ok(true),
         Err(TryLockError::WouldBlock) => Ok(false),
@@ -208,7 +207,7 @@ impl Running {
 
     /// Waits until the broker has exited and its log is complete.
     pub(super) async fn exited(&self) -> io::Result<()> {
-        while !is_locked(self.file.try_lock_shared())? {
+        while !is_acquired(self.file.try_lock_shared())? {
             sleep(POLL_INTERVAL).await;
         }
         self.file.unlock()
