@@ -92,10 +92,10 @@ def test_two_nodes_with_the_old_replicas_value_are_no_quorum_of_five_even_withou
         node.kill()
     cluster.erase_zookeeper()
     cluster.join("n1", "n2")
-    reason = until("both answer", lambda: "n2" in (status := ask(cluster.nodes["n1"].configuration))["no_master"] and status)
-    assert (reason["master"], reason["replicas"]) == ("", 5)
-    until("elections stay without a quorum", lambda: "no master for" in cluster.nodes["n1"].log())
-    assert ask(cluster.nodes["n1"].configuration)["master"] == ""
+    until("n1 reports that there is no quorum", lambda: "no master for" in cluster.nodes["n1"].log())
+    status = ask(cluster.nodes["n1"].configuration)
+    assert (status["master"], status["replicas"]) == ("", 5)
+    assert "2 of 5" in status["no_master"]
     cluster.join("n5")
     assert kept(cluster.master(5)) == 50
     cluster.join("n3", "n4")
