@@ -135,6 +135,12 @@ impl Checkers {
         self.note(verdict);
     }
 
+    /// Between two turns: every process uses the last voter set in its log.
+    pub fn selected_voters(&mut self, nodes: &[Node]) {
+        let verdict = nodes.iter().try_for_each(voters::selected);
+        self.note(verdict);
+    }
+
     /// The last voter set that was committed.
     pub fn committed_voters(&self) -> Option<&VoterSet> {
         self.committed_voters.as_ref()

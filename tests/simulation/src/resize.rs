@@ -48,6 +48,7 @@ impl World {
     pub(crate) fn resize_round(&mut self) {
         let at = self.random.between(LOOK_US);
         self.after(at, Happening::Resize);
+        self.checkers.selected_voters(&self.nodes);
         for node in 0..self.nodes.len() {
             if self.nodes[node].is_out() && self.is_listed_anywhere(node) {
                 self.nodes[node].place = true;

@@ -19,6 +19,21 @@ pub(super) fn of<'a>(nodes: &'a [Node], machine: &Node) -> Vec<&'a Node> {
     nodes.iter().filter(votes).collect()
 }
 
+pub(super) fn selected(machine: &Node) -> Verdict {
+    let Some(process) = &machine.process else {
+        return Ok(());
+    };
+    let (used, logged) = (process.quorum().logged_voters(), process.voter_sets.last());
+    if used == logged {
+        return Ok(());
+    }
+    let name = &machine.name;
+    violation(
+        NAME,
+        format!("{name} uses {used:?}, but its log has {logged:?}"),
+    )
+}
+
 /// A master is about to append `set`.
 pub(super) fn proposes(nodes: &[Node], machine: &Node, set: &VoterSet) -> Verdict {
     let before = of(nodes, machine);
