@@ -12,6 +12,7 @@ FOLDERS = (
     "tests/stomp_py",
     "tests/network_py",
     "tests/stores_py",
+    "tests/protocols_py",
     "tests/benchmarks",
     "tests/deploy_py",
     "tests/jms",

@@ -209,6 +209,12 @@ impl Stores<'_> {
                 out.set(key, number, attribute);
             }
         }
+        // ActiveMQ derives only the quorum from `replicas`, and a quorum of two survives a failure only with a third node.
+        if let Some((2, attribute)) = out.number(adapter, "replicas") {
+            out.set("replicas", 3, attribute);
+            let text = "2 is read as 3, which has the same quorum and admits a third node; for a cluster of exactly two nodes, pass --replicas 2";
+            out.warning(attribute, text);
+        }
         out.skip(
             adapter,
             "container connectUrl",

@@ -13,7 +13,7 @@ pub(super) fn is_pattern(name: &str) -> bool {
 }
 
 /// Whether `wide` matches every destination that `narrow` matches.
-fn covers(wide: &str, narrow: &str) -> bool {
+pub(super) fn covers(wide: &str, narrow: &str) -> bool {
     let mut narrow = narrow.split('.');
     for part in wide.split('.') {
         match (part, narrow.next()) {

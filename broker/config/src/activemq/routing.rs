@@ -57,7 +57,7 @@ fn interceptors(document: &Document, broker: &Element, out: &mut Output) {
     let virtuals: Vec<&Element> = named("virtualDestinationInterceptor")
         .flat_map(|it| document.objects(it.accept(), "virtualDestinations"))
         .collect();
-    virtual_topic::translate(&virtuals, *first, out);
+    virtual_topic::translate(&virtuals, first, out);
     composite::translate(document, &virtuals, out);
     if let Some(mirror) = named("mirroredQueue").next() {
         let mut table = mirror_all(mirror.accept());

@@ -1,15 +1,12 @@
-//! Resolves entries with overlapping destination patterns. ActiveMQ applies all matching virtual destinations, and the
-//! most specific redelivery policy; among `[[policy]]` tables the last match wins.
+//! Combines virtual destinations whose patterns overlap. ActiveMQ applies all that match a destination, whereas among
+//! `[[policy]]` tables the last match wins.
 
-use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use super::Destination;
 use crate::activemq::output::Output;
+use crate::activemq::precedence::{self, PATTERNS_MAX};
 use crate::activemq::tree::Element;
-
-/// Distinct wildcard patterns in one list. Each is compared with every other entry.
-const WILDCARDS_MAX: usize = 1_000;
 
 /// The translation of one element, for one of the destinations that it names.
 pub(super) struct Entry<'e, T> {
@@ -27,16 +24,7 @@ pub(super) struct Group<'a, 'e, T> {
 
 /// Whether `general` matches every name that `specific` matches.
 fn covers(general: &Destination, specific: &Destination) -> bool {
-    let mut others = specific.name.split('.');
-    for segment in general.name.split('.') {
-        match (segment, others.next()) {
-            (">", _) => return general.kind == specific.kind,
-            (_, None | Some(">")) => return false,
-            (own, Some(other)) if own != "*" && own != other => return false,
-            _ => {}
-        }
-    }
-    general.kind == specific.kind && others.next().is_none()
+    general.kind == specific.kind && precedence::covers(&general.name, &specific.name)
 }
 
 /// Whether some name matches both.
@@ -51,8 +39,7 @@ fn intersect(one: &Destination, other: &Destination) -> bool {
     }
 }
 
-/// Groups entries by pattern, general patterns first. Of two unrelated ones the alphabetically first comes last,
-/// because ActiveMQ prefers it.
+/// Groups entries by pattern, general patterns first.
 pub(super) fn group<'a, 'e, T>(
     entries: &'a [Entry<'e, T>],
     out: &mut Output,
@@ -65,8 +52,8 @@ pub(super) fn group<'a, 'e, T>(
             .push(entry);
     }
     let wildcards: Vec<_> = by_pattern.iter().filter(|(it, _)| it.is_wild()).collect();
-    if let Some((_, excess)) = wildcards.get(WILDCARDS_MAX) {
-        let problem = format!("the list has more than {WILDCARDS_MAX} wildcard patterns");
+    if let Some((_, excess)) = wildcards.get(PATTERNS_MAX) {
+        let problem = format!("the list has more than {PATTERNS_MAX} wildcard patterns");
         out.invalid(excess[0].element, &problem);
         return Vec::new();
     }
@@ -79,7 +66,7 @@ pub(super) fn group<'a, 'e, T>(
             matching: matching.copied().collect(),
         }));
     }
-    groups.sort_by_key(|group| (group.matching.len(), Reverse(&group.own.destination)));
+    groups.sort_by_key(|group| group.matching.len());
     groups
 }
 

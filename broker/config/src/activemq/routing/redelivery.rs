@@ -1,9 +1,11 @@
 //! Translates `<redeliveryPlugin>`.
 
-use super::patterns::{self, Entry};
+use std::collections::BTreeMap;
+
 use super::{BOTH_KINDS, Destination, destinations_of, policy_for_all};
 use crate::activemq::document::Document;
 use crate::activemq::output::{Output, Table, duration};
+use crate::activemq::precedence::{PATTERNS_MAX, is_pattern, weakest_first};
 use crate::activemq::tree::Element;
 use crate::value::{Factor, Percent};
 
@@ -48,7 +50,7 @@ pub(super) fn translate(document: &Document, broker: &Element, out: &mut Output)
         out.push(table);
     }
     let named = |map| document.named(map, "redeliveryPolicyEntries", "redeliveryPolicy");
-    let mut entries = Vec::new();
+    let mut entries = BTreeMap::new();
     for element in map.into_iter().flat_map(named) {
         let mut destinations = Destination::in_attributes(element, out);
         for nested in document.objects(element, "destination") {
@@ -64,19 +66,20 @@ pub(super) fn translate(document: &Document, broker: &Element, out: &mut Output)
             out.warning(element, "it applies to no destination");
         }
         let value = read(element, out);
-        entries.extend(destinations.into_iter().map(|destination| Entry {
-            destination,
-            element,
-            value,
-        }));
+        for Destination { kind, name } in destinations {
+            let of_kind: &mut BTreeMap<_, _> = entries.entry(kind).or_default();
+            of_kind.insert(name, (element, value));
+        }
     }
-    for group in patterns::group(&entries, out) {
-        let Entry {
-            destination,
-            element,
-            value,
-        } = group.own;
-        value.write(destination.policy(*element), element, dead_letters, out);
+    for (kind, named) in entries {
+        if named.keys().filter(|name| is_pattern(name)).count() > PATTERNS_MAX {
+            let problem = format!("more than {PATTERNS_MAX} entries have wildcards");
+            return out.invalid(plugin, &problem);
+        }
+        for (name, (element, value)) in weakest_first(named) {
+            let table = Destination { kind, name }.policy(element);
+            value.write(table, element, dead_letters, out);
+        }
     }
 }
 

@@ -73,8 +73,8 @@ fn a_composite_inherits_the_targets_of_the_wildcards_that_match_it() {
         &xml,
         &[
             NO_DEFAULT,
-            "topic = in.eu; forward_to = [queue://c]; forward_only = false",
             "queue = in.>; forward_to = [queue://audit]",
+            "topic = in.eu; forward_to = [queue://c]; forward_only = false",
             "queue = in.eu; forward_to = [queue://audit, { selector = n > 1, to = topic://big }, queue://a, topic://b]; keep_unmatched = true",
         ],
     );

@@ -1,6 +1,8 @@
 //! Indexes consumer queues by the virtual topics that feed them. The index depends on the policies, so it
 //! is rebuilt whenever they change.
 
+use std::sync::Arc;
+
 use crate::broker::Broker;
 use crate::pattern::PatternIndex;
 use crate::state::queue::feed::Feed;
@@ -38,7 +40,7 @@ impl Broker {
         self.consumer_queues.clear();
         self.listeners.wildcard_queues = PatternIndex::default();
         let queues = self.queues_by_name.after(None);
-        let queues: Vec<_> = queues.map(|(name, key)| (name.clone(), *key)).collect();
+        let queues: Vec<_> = queues.map(|(name, key)| (Arc::clone(name), *key)).collect();
         for (name, key) in queues {
             self.index_consumer_queue(key, &name);
         }

@@ -32,7 +32,7 @@ pub(super) fn forward(from: &str, targets: &[&str]) -> Rule {
         }
     };
     rule(from, |it| {
-        it.forward_to = Some(targets.iter().map(parse).collect())
+        it.forward_to = Some(targets.iter().map(parse).collect());
     })
 }
 

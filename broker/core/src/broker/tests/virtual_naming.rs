@@ -62,7 +62,7 @@ fn a_selector_aware_topic_copies_only_for_connected_consumers() {
     harness.subscribe(C, 1, "Consumer.all.VirtualTopic.t");
     for (id, queue) in [(1, "Consumer.eu.VirtualTopic.t"), (2, "Consumer.wild.>")] {
         harness.subscribe_with(B, id, queue, |it| {
-            it.selector = Some("region = 'eu'".into())
+            it.selector = Some("region = 'eu'".into());
         });
     }
     for region in ["eu", "us"] {
