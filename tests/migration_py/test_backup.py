@@ -17,11 +17,13 @@ import pytest
 
 import standbys
 from brokers import WAIT_SECONDS, replicamq, until
+from client import Client
 from cluster_handle import binary, clean_environment
 from databases import Server
 from jms import Jms, java_shell
 from logins import add_user
 from network import Network
+from resizable import Resizable
 from stranded import strand
 
 FIXTURE = Path(__file__).with_name("backup-v1.tar.gz")
@@ -325,6 +327,30 @@ def test_a_backup_of_a_busy_cluster_holds_whole_transactions(network, tmp_path):
         depth = copy.depth("left")
         assert count <= depth == copy.depth("right")
         assert copy.consumer("/queue/left").bodies(depth) == numbered(0, depth)
+
+
+@pytest.mark.long
+def test_a_backup_of_a_resized_cluster_founds_a_new_one_with_other_nodes(network, tmp_path):
+    with Resizable(tmp_path / "old") as old:
+        old.join("n1", "n2", "n3")
+        old.master(3).send(50)
+        old.add("n4")
+        back_up(old.master(4), tmp_path / "backup")
+    assert restored(network, tmp_path / "backup").depth("kept") == 50
+
+    with Resizable(tmp_path / "new") as new:
+        founder = new.nodes["n5"].configure(new.zookeeper)
+        assert "cluster add" in output(founder.command("restore", tmp_path / "backup"))
+        founder.join()
+        new.master(1)
+        new.add("n6")
+        new.add("n1")
+        new.master(3)
+        assert set(new.view()) == {"n1", "n5", "n6"}
+        founder.kill()
+        with closing(Client(new.master(3).address("stomp"))) as consumer:
+            consumer.subscribe("/queue/kept")
+            assert consumer.bodies(50) == numbered(0, 50)
 
 
 @pytest.mark.long
