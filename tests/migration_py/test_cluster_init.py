@@ -71,11 +71,32 @@ def test_a_cluster_runs_from_the_generated_files(zookeeper, shell, tmp_path):
     client.set_ssl([(host, port - 3)], ca_certs=str(etc / "ca.pem"), ssl_version=ssl.PROTOCOL_TLS_CLIENT)
     client.connect(wait=True)
     client.send("/queue/orders", "replicated", persistent="true")
-    client.disconnect()
+    client.disconnect(receipt="stored")
     shell.run("stop", "--config", etc / f"{master}.toml")
     uri = re.search(r"failover:\S+", output)[0]
     received = shell.run("receive", "/queue/orders", "--count", 1, "--broker", uri, "--tls-ca", etc / "ca.pem")
     assert "replicated" in received.splitlines()
+
+
+@pytest.mark.long
+def test_nodes_of_a_later_run_can_be_added(zookeeper, shell, tmp_path):
+    etc = tmp_path / "etc"
+    config = ("--config", etc / "broker-1.toml")
+
+    def is_settled():
+        nodes = json.loads(shell.run("cluster", "nodes", "--json", *config))["nodes"]
+        return all(node["votes"] and not node["change"] for node in nodes)
+
+    for count in (1, 2, 3):
+        shell.run(*INIT, *["127.0.0.1"] * count, "--config-directory", etc, "--data-directory", tmp_path / "data")
+        node = f"broker-{count}"
+        shutil.copytree(tmp_path / "out" / node, etc, dirs_exist_ok=True)
+        if count > 1:
+            shell.run("cluster", "add", node, "--no-wait", *config)
+        shell.run("start", "--config", etc / f"{node}.toml")
+        shell.run("check", "ready", "--wait", "1m", "--config", etc / f"{node}.toml")
+        until("the node votes", is_settled)
+    assert json.loads(shell.run("status", "--json", *config))["replicas"] == 3
 
 
 def test_each_node_gets_its_own_files(shell, tmp_path):

@@ -43,7 +43,7 @@ def send(node, body):
     client = stomp.Connection12([node.address("stomp")], reconnect_attempts_max=1)
     client.connect(wait=True)
     client.send("/queue/kept", body, persistent="true")
-    client.disconnect()
+    client.disconnect(receipt="stored")
 
 
 def receive(node):
