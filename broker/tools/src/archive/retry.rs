@@ -9,7 +9,7 @@ use crate::inspect::Client;
 use crate::status::{Access, AskError, call};
 
 /// How long one call is repeated.
-const PATIENCE: Duration = Duration::from_secs(60);
+const PATIENCE: Duration = Duration::from_mins(1);
 /// The same for the first call, whose failure more likely means a wrong address.
 const FIRST_PATIENCE: Duration = Duration::from_secs(5);
 const PAUSE: Duration = Duration::from_millis(200);

@@ -121,7 +121,9 @@ impl Summary {
             self.lines()
         };
         if on_stderr {
-            lines.iter().for_each(|line| terminal::remark(line));
+            for line in &lines {
+                terminal::remark(line);
+            }
         } else {
             terminal::print(&lines)?;
         }
