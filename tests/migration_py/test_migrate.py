@@ -31,6 +31,22 @@ SECURED = """
   <sslContext keyStore="FOLDER/broker.p12" keyStorePassword="secret" trustStore="FOLDER/ca.p12" trustStorePassword="secret"/>
 </sslContext>
 """
+RESTRICTED = """
+<plugins>
+  <simpleAuthenticationPlugin><users>
+    <authenticationUser username="shop" password="secret" groups="shops"/>
+    <authenticationUser username="mover" password="secret" groups="movers"/>
+  </users></simpleAuthenticationPlugin>
+  <authorizationPlugin><map><authorizationMap><authorizationEntries>
+    <authorizationEntry queue=">" read="shops" write="shops" admin="shops"/>
+    <authorizationEntry topic=">" read="shops" write="shops" admin="shops"/>
+    <authorizationEntry queue="orders" read="movers"/>
+    <authorizationEntry topic="prices" read="movers"/>
+    <authorizationEntry topic="ActiveMQ.Advisory.>" read="movers" write="movers" admin="movers"/>
+    <authorizationEntry topic="ActiveMQ.Scheduler.Management" write="movers" admin="movers"/>
+  </authorizationEntries></authorizationMap></map></authorizationPlugin>
+</plugins>
+"""
 
 
 @pytest.fixture(scope="module")
@@ -245,16 +261,36 @@ def test_an_interrupted_migration_marks_nothing_as_redelivered(old, new, jms, qu
 
 
 @pytest.mark.long
-def test_virtual_topic_queues_move_and_a_wildcard_queue_is_reported(old, new, jms):
+def test_virtual_topic_queues_move_and_a_wildcard_queue_is_reported(network, jms):
+    old, new = activemq(network), network.broker("new")
+    network.start()
     named, wildcard = "/queue/Consumer.a.VirtualTopic.orders", "/queue/Consumer.b.VirtualTopic.>"
     jms(old, ("subscribe", named), ("subscribe", wildcard))
     jms(old, ("send-numbers", "/topic/VirtualTopic.orders", 0, 3))
+    # ActiveMQ announces a wildcard queue only when it finds it in its store.
+    old.stop()
+    old.start()
 
     migration = Migration(old, new, "--destination", "Consumer.>").finish(1)
 
     assert migration.report["problems"] == [f"{wildcard} still has messages: consume them on ActiveMQ"]
     assert take(jms, new, named, 3) == take(jms, old, wildcard, 3) == "0 1 2"
     Migration(old, new, "--destination", "Consumer.>").finish()
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("removal", ["by interval", "by id"])
+def test_jobs_with_many_due_times_all_leave_activemq(network, jms, removal):
+    old, new = activemq(network), network.broker("new")
+    network.start()
+    delays = [f"AMQ_SCHEDULED_DELAY={HOUR_MS + number * 60_000}" for number in range(60)]
+    jms(old, *[("send-numbers", "/queue/later", 0, 12, delay) for delay in delays])
+    options = ("--destination", "later") if removal == "by id" else ()
+
+    assert Migration(old, new, *options).finish().column("moved")["scheduled"] == 720
+
+    assert len(jobs(new, "/queue/later")) == 720
+    assert Migration(old, new, "--dry-run").finish().column("messages")["scheduled"] == 0
 
 
 @pytest.mark.long
@@ -374,6 +410,29 @@ def test_tls_and_a_login_without_advisories_or_a_scheduler(network, tmp_path):
     [counted] = Migration(address, new, *options, "--dry-run").finish().report["destinations"]
     assert (counted["messages"], counted["is_lower_bound"]) == (450, False)
     assert Migration(address, new, *options).finish().column("moved") == {"/queue/orders": 450}
+
+
+@pytest.mark.long
+def test_the_documented_permissions_suffice(network):
+    old = activemq(network, RESTRICTED, 'schedulerSupport="true" populateJMSXUserID="true"')
+    old.client_login = {"username": "shop", "passcode": "secret"}
+    new = network.broker("new")
+    network.start()
+    Durable(old, "/topic/prices")
+    for destination in ("/queue/forbidden", "/queue/orders", "/topic/prices"):
+        old.send(destination, [b"one"])
+    with closing(old.client()) as client:
+        client.with_receipt(client.connection.send, "/queue/orders", b"later", headers={"AMQ_SCHEDULED_DELAY": HOUR_MS})
+    with closing(old.consumer("/queue/orders", ack="client")) as unfinished:
+        unfinished.take(1)
+
+    migration = Migration(old, new, "--from-user", "mover", "--from-password", "secret").finish(1)
+
+    assert migration.column("moved") == {"/queue/forbidden": 0, "/queue/orders": 1, "audit": 1, "scheduled": 1}
+    problems = {name: problem for name, problem in migration.column("problem").items() if problem}
+    assert list(problems) == ["/queue/forbidden"] and "not authorized to read" in problems["/queue/forbidden"]
+    [order] = new.consumer("/queue/orders").take(1)
+    assert (order.headers["redelivered"], order.headers["JMSXUserID"]) == ("true", "shop")
 
 
 @pytest.mark.long

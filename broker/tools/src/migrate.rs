@@ -167,6 +167,7 @@ pub async fn migrate(args: Box<MigrateArgs>) -> anyhow::Result<()> {
     let selection = Selection {
         included: &args.destination,
         excluded: &args.exclude,
+        allows_clients: args.allow_clients,
     };
     let client_id = (access.as_ref()).map_or_else(unique_id, |_| CLIENT_ID.to_owned());
     let connection = source.open(&client_id).await?;

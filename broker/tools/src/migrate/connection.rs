@@ -48,7 +48,7 @@ pub(super) struct Source {
 pub(super) struct Refused(Throwable);
 
 impl Refused {
-    fn is(&self, class_suffix: &str) -> bool {
+    pub(super) fn is(&self, class_suffix: &str) -> bool {
         (self.0.class.as_deref()).is_some_and(|class| class.ends_with(class_suffix))
     }
 }

@@ -7,9 +7,12 @@ use replicamq_protocols::openwire::client::management;
 
 use super::clients::unlimited_consumer;
 use super::connection::{Connection, Event, Refused, Source, unique_id};
-use super::inventory::{BROWSED_MAX, Backlog, Inventory, Selection};
+use super::inventory::{Backlog, Inventory, Selection};
 use super::report::{Depth, Report, Row};
 use super::scheduler::Scheduler;
+
+/// ActiveMQ loads counted messages into its memory, so counting stops here.
+const BROWSED_MAX: i32 = 10_001;
 
 /// ActiveMQ's default `maxBrowsePageSize`, at which a browser may have been cut off.
 const BROWSE_PAGE: u64 = 400;

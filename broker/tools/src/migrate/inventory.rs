@@ -9,10 +9,7 @@ use replicamq_protocols::openwire::client::survives_round_trip;
 use replicamq_protocols::openwire::{ConsumerInfo, Destination, DestinationType, Structure};
 
 use super::clients::advisory_consumer;
-use super::connection::{Event, Refused, Source, unique_id};
-
-/// ActiveMQ loads browsed messages into its memory, so a browser stops after this many.
-pub(super) const BROWSED_MAX: i32 = 10_001;
+use super::connection::{Event, Source, unique_id};
 
 /// ActiveMQ names the durable subscriptions of its bridges so.
 const BRIDGE_SUBSCRIPTION: &str = "NC-DS_";
@@ -49,17 +46,13 @@ pub(super) struct Selection<'a> {
     /// Empty for all.
     pub(super) included: &'a [Filter],
     pub(super) excluded: &'a [Filter],
+    /// Other clients may be using the source.
+    pub(super) allows_clients: bool,
 }
 
 impl Selection<'_> {
     pub(super) fn is_everything(&self) -> bool {
         self.included.is_empty() && self.excluded.is_empty()
-    }
-
-    /// Whether it may include queues that the operator did not name.
-    pub(super) fn has_queue_wildcard(&self) -> bool {
-        let is_wildcard = |it: &Filter| it.kind == DestinationKind::Queue && is_wild(&it.name);
-        self.included.is_empty() || self.included.iter().any(is_wildcard)
     }
 
     pub(super) fn may_include_topics(&self) -> bool {
@@ -219,28 +212,15 @@ impl Inventory {
     }
 }
 
-/// The queues in which a wildcard browser finds messages. This includes the wildcard consumer queues of
-/// virtual topics, which have no advisories. It is empty if the user may not browse all queues.
-pub(super) async fn non_empty_queues(source: &Source) -> anyhow::Result<BTreeSet<Backlog>> {
+pub(super) async fn has_messages(source: &Source, queue: &Backlog) -> anyhow::Result<bool> {
     let mut connection = source.open(&unique_id()).await?;
-    (connection.client).subscribe(Backlog::queue(">").browser(BROWSED_MAX))?;
-    let (mut queues, mut browsed) = (BTreeSet::new(), 0);
-    while browsed < BROWSED_MAX {
-        match connection.next().await {
-            Ok(Event::Dispatch(dispatch)) => {
-                let Some(queue) = dispatch.destination else {
-                    break;
-                };
-                queues.insert(Backlog::queue(&queue.physical_name));
-                browsed += 1;
-            }
-            Ok(Event::Confirmed(_)) => {}
-            Err(error) if error.is::<Refused>() => break,
-            Err(error) => return Err(error),
+    connection.client.subscribe(queue.browser(1))?;
+    loop {
+        if let Event::Dispatch(first) = connection.next().await? {
+            connection.close().await;
+            return Ok(first.message.is_some());
         }
     }
-    connection.close().await;
-    Ok(queues)
 }
 
 fn subscription(info: ConsumerInfo) -> Option<Backlog> {
@@ -292,6 +272,7 @@ mod tests {
         let selection = Selection {
             included: &filters[..2],
             excluded: &filters[2..],
+            allows_clients: false,
         };
         let includes = |backlog: Backlog| selection.includes(&backlog.destination);
         assert!(includes(Backlog::queue("orders.eu")) && includes(durable("a", "")));

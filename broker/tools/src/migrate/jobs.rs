@@ -13,7 +13,7 @@ use replicamq_protocols::openwire::Message;
 use replicamq_protocols::openwire::client::{BrowsedJob, JOB_ID, management, text_property};
 use tokio::time::sleep;
 
-use super::connection::Connection;
+use super::connection::{Connection, Refused};
 use super::drain::Sink;
 use super::inventory::Selection;
 use super::report::Row;
@@ -23,6 +23,9 @@ use super::target::{self, BATCH_BYTES, BATCH_MESSAGES, job_key};
 
 /// A single delivery that is due within this time is left to the source.
 const IMMINENT_MS: u64 = 2_000;
+
+/// Within one slot, the removal of imported jobs is put off until there are this many.
+const UNREMOVED_MAX: usize = 50_000;
 
 /// How a message of the source relates to its scheduler.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -77,6 +80,16 @@ struct Pending {
     entry: Entry,
 }
 
+/// A job that is on both brokers.
+#[derive(Debug)]
+struct Imported {
+    id: String,
+    key: String,
+    due_ms: u64,
+    /// An earlier run imported this repeating job, so it may have fired since, whenever it is due next.
+    may_have_fired: bool,
+}
+
 #[derive(Debug)]
 pub(super) struct JobMover<'a, 'p> {
     scheduler: Scheduler<'a>,
@@ -88,6 +101,8 @@ pub(super) struct JobMover<'a, 'p> {
     target: Target,
     batch: Vec<Pending>,
     batch_bytes: usize,
+    imported: Vec<Imported>,
+    has_failed_removal: bool,
     may_leave_imminent: bool,
     /// The latest due time of the jobs that were left to fire.
     left_until_ms: Option<u64>,
@@ -111,6 +126,8 @@ impl<'a, 'p> JobMover<'a, 'p> {
             target: target::of_jobs(),
             batch: Vec::new(),
             batch_bytes: 0,
+            imported: Vec::new(),
+            has_failed_removal: false,
             may_leave_imminent: true,
             left_until_ms: None,
         }
@@ -120,7 +137,8 @@ impl<'a, 'p> JobMover<'a, 'p> {
     pub(super) async fn run(mut self) -> anyhow::Result<u64> {
         self.remover.client.open_producer()?;
         self.sweep().await?;
-        if let Some(until_ms) = self.left_until_ms {
+        if self.left_until_ms.is_some() || self.has_failed_removal {
+            let until_ms = self.left_until_ms.unwrap_or(0);
             let wait_ms = (until_ms + SLOT_MS).saturating_sub(self.scheduler.now_ms());
             sleep(Duration::from_millis(wait_ms)).await;
             self.may_leave_imminent = false;
@@ -130,7 +148,8 @@ impl<'a, 'p> JobMover<'a, 'p> {
         self.scheduler.remove_markers(true).await?;
         if census.selected > 0 {
             let cause = self.row.problem.take();
-            let cause = cause.unwrap_or_else(|| "they were scheduled meanwhile".to_owned());
+            let cause =
+                cause.unwrap_or_else(|| "they are new, or it failed to remove them".to_owned());
             self.row.problem = Some(format!("{} remain on ActiveMQ: {cause}", census.selected));
         }
         Ok(census.hidden)
@@ -143,6 +162,9 @@ impl<'a, 'p> JobMover<'a, 'p> {
                 None => sweep.skip(),
                 Some(_) if window.is_slot() => sweep.take(),
                 Some(Guess(due_ms)) => sweep.narrow(due_ms),
+            }
+            if !self.imported.is_empty() {
+                self.flush().await?;
             }
         }
         self.flush().await
@@ -182,12 +204,28 @@ impl<'a, 'p> JobMover<'a, 'p> {
             Err(unfit) => self.row.problem = Some(format!("job {id}: {unfit}")),
         }
         if self.batch.len() >= BATCH_MESSAGES || self.batch_bytes >= BATCH_BYTES {
-            self.flush().await?;
+            self.import_batch().await?;
+        }
+        if self.imported.len() >= UNREMOVED_MAX {
+            self.remove(false).await?;
         }
         Ok(())
     }
 
+    /// Completes the jobs taken so far. No browse may be in progress.
     async fn flush(&mut self) -> anyhow::Result<()> {
+        self.import_batch().await?;
+        if self.imported.is_empty() {
+            return Ok(());
+        }
+        let owns_slots = self.scheduler.has_shown_all().await?
+            && self.selection.is_everything()
+            && !self.selection.allows_clients
+            && self.row.problem.is_none();
+        self.remove(owns_slots).await
+    }
+
+    async fn import_batch(&mut self) -> anyhow::Result<()> {
         let mut batch = take(&mut self.batch);
         self.batch_bytes = 0;
         if self.may_leave_imminent {
@@ -198,48 +236,74 @@ impl<'a, 'p> JobMover<'a, 'p> {
         if batch.is_empty() {
             return Ok(());
         }
-        match self.transfer(&batch).await {
+        match self.import(&batch).await {
             Err(error) if target::is_refusal(&error) => {}
-            transferred => return transferred,
+            imported => return imported,
         }
         // One unacceptable job must not hold back the others.
         for job in batch.chunks(1) {
-            match self.transfer(job).await {
+            match self.import(job).await {
                 Err(error) if target::is_refusal(&error) => {
                     self.row.problem = Some(format!("job {}: {error:#}", job[0].id));
                 }
-                transferred => transferred?,
+                imported => imported?,
             }
         }
         Ok(())
     }
 
-    async fn transfer(&mut self, jobs: &[Pending]) -> anyhow::Result<()> {
+    async fn import(&mut self, jobs: &[Pending]) -> anyhow::Result<()> {
         let entries: Vec<Entry> = jobs.iter().map(|job| job.entry.clone()).collect();
-        let importer = &mut self.sink.importer;
-        let imported = (importer
-            .import_keyed(&self.target, &entries, Vec::new())
-            .await)?;
-        self.sink
-            .progress
-            .add(self.row.counts.advance(imported.total));
-        let doubtful = &mut self.sink.firings.doubtful;
-        // A repeating job that an earlier run imported may have fired since, whenever it is due next.
-        let is_old = |job: &Pending| job.is_repeated && doubtful.contains(&job.entry.key);
-        let were_imported: Vec<bool> = jobs.iter().map(is_old).collect();
-        doubtful.extend(entries.into_iter().map(|entry| entry.key));
-        let mut removed = 0;
+        let import = (self.sink.importer).import_keyed(&self.target, &entries, Vec::new());
+        let moved = self.row.counts.advance(import.await?.total);
+        self.sink.progress.add(moved);
         for job in jobs {
-            removed = self.remover.client.send(management::remove_job(&job.id))?;
+            let is_new = self.sink.firings.doubtful.insert(job.entry.key.clone());
+            self.imported.push(Imported {
+                id: job.id.clone(),
+                key: job.entry.key.clone(),
+                due_ms: job.due_ms,
+                may_have_fired: job.is_repeated && !is_new,
+            });
         }
-        self.remover.confirm(removed).await?;
+        Ok(())
+    }
+
+    /// Removes the imported jobs from the source, and releases their keys.
+    ///
+    /// To remove a job by its id, ActiveMQ scans all jobs. Slots are therefore removed as a whole if
+    /// `owns_slots` says that they hold only imported jobs, unless a job could leave its slot by firing.
+    async fn remove(&mut self, owns_slots: bool) -> anyhow::Result<()> {
+        let jobs = take(&mut self.imported);
+        let soon_ms = self.scheduler.now_ms() + IMMINENT_MS;
+        let client = &mut self.remover.client;
+        for slot in jobs.chunk_by(|one, next| one.due_ms == next.due_ms).rev() {
+            let last_ms = slot[0].due_ms;
+            if owns_slots && last_ms > soon_ms {
+                client.send(management::remove_jobs(last_ms + 1 - SLOT_MS, last_ms))?;
+                continue;
+            }
+            for job in slot.iter().rev() {
+                client.send(management::remove_job(&job.id))?;
+            }
+        }
+        let removed = client.ping()?;
+        let mut has_failed = false;
+        while let Err(error) = self.remover.confirm(removed).await {
+            // That scan fails if the removal shrinks the index to one page. It works after later jobs are gone.
+            let refusal = error.downcast_ref::<Refused>();
+            has_failed = refusal.is_some_and(|refusal| refusal.is("NullPointerException"));
+            if !has_failed {
+                return Err(error);
+            }
+        }
+        self.has_failed_removal |= has_failed;
         let safe_ms = self.scheduler.now_ms() + 2 * SLOT_MS;
-        let safe = jobs.iter().zip(were_imported);
-        let safe = safe.filter(|(job, was_imported)| job.due_ms > safe_ms && !was_imported);
-        let release = safe.filter_map(|(job, _)| doubtful.take(&job.entry.key));
-        (importer
-            .import_keyed(&self.target, &[], release.collect())
-            .await)?;
+        let is_gone = |job: &Imported| !has_failed && !job.may_have_fired && job.due_ms > safe_ms;
+        let doubtful = &mut self.sink.firings.doubtful;
+        let gone = jobs.into_iter().filter(is_gone);
+        let release = gone.filter_map(|job| doubtful.take(&job.key)).collect();
+        (self.sink.importer.import_keyed(&self.target, &[], release)).await?;
         Ok(())
     }
 }

@@ -9,7 +9,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::connection::{Connection, Source, unique_id};
 use super::drain::{Drain, Sink};
-use super::inventory::{Backlog, Inventory, Selection, non_empty_queues};
+use super::inventory::{Backlog, Inventory, Selection, has_messages};
 use super::jobs::{Firings, JobMover};
 use super::report::{Report, Row};
 use super::scheduler::Scheduler;
@@ -107,7 +107,7 @@ impl<'a> Migration<'a> {
         let earlier = unless_stopped(stop, self.sink.importer.open(&jobs)).await;
         let earlier = earlier.context("cannot import into ReplicaMQ")?;
         self.sink.firings = Firings::new(earlier.keys);
-        let has_advisories = inventory.has_advisories;
+        let (has_advisories, skipped) = (inventory.has_advisories, inventory.skipped.clone());
         // A moved job may fire at once, so the durable subscriptions must exist first.
         self.create_targets(inventory).await?;
         self.move_jobs(earlier.total, report).await?;
@@ -122,13 +122,10 @@ impl<'a> Migration<'a> {
             self.create_targets(unless_stopped(stop, inventory).await?)
                 .await?;
         }
-        if self.selection.has_queue_wildcard() {
-            for queue in unless_stopped(stop, non_empty_queues(self.source)).await? {
-                if self.selection.includes(&queue.destination) && !self.tasks.contains_key(&queue) {
-                    (report.problems).push(format!(
-                        "{queue} still has messages: consume them on ActiveMQ"
-                    ));
-                }
+        for (queue, _) in skipped.iter().filter(|(it, _)| it.durable.is_none()) {
+            if unless_stopped(stop, has_messages(self.source, queue)).await? {
+                let problem = format!("{queue} still has messages: consume them on ActiveMQ");
+                report.problems.push(problem);
             }
         }
         self.release_keys().await

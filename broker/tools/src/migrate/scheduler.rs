@@ -62,6 +62,8 @@ pub(super) struct Scheduler<'a> {
     unacknowledged: Range,
     /// The broker's clock minus ours.
     clock_offset_ms: i64,
+    last_number: Option<i64>,
+    has_gap: bool,
 }
 
 impl<'a> Scheduler<'a> {
@@ -81,6 +83,8 @@ impl<'a> Scheduler<'a> {
             consumer,
             unacknowledged: Range::default(),
             clock_offset_ms: 0,
+            last_number: None,
+            has_gap: false,
         };
         scheduler.markers().await?;
         Ok(Some(scheduler))
@@ -105,7 +109,10 @@ impl<'a> Scheduler<'a> {
             self.unacknowledged.last.clone_from(&message.message_id);
             self.unacknowledged.count += 1;
             if let Some(job_id) = text_property(&message, JOB_ID) {
-                return Ok(Some(Copy { job_id, message }));
+                let copy = Copy { job_id, message };
+                let previous = self.last_number.replace(copy.number());
+                self.has_gap |= previous.is_some_and(|it| it.abs_diff(copy.number()) != 1);
+                return Ok(Some(copy));
             }
         }
         if self.unacknowledged.count >= UNACKNOWLEDGED_MAX {
@@ -116,6 +123,12 @@ impl<'a> Scheduler<'a> {
             self.connection.client.acknowledge(&self.consumer, range)?;
         }
         Ok(None)
+    }
+
+    /// Whether the browses since the last call have shown every job in their windows.
+    pub(super) async fn has_shown_all(&mut self) -> anyhow::Result<bool> {
+        let has_marker = !self.markers().await?.is_empty();
+        Ok(!std::mem::take(&mut self.has_gap) && has_marker)
     }
 
     fn is_own(&self, copy: &Copy) -> bool {

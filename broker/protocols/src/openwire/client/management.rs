@@ -36,17 +36,26 @@ fn scheduler() -> Destination {
     }
 }
 
-/// Asks for a copy of each job that is due from `first_ms` to `last_ms` inclusive, earliest first.
-pub fn browse_jobs(reply_to: &Destination, first_ms: u64, last_ms: u64) -> Message {
+fn for_interval(action: &str, first_ms: u64, last_ms: u64) -> Message {
     let properties = [
-        (ACTION, "BROWSE"),
+        (ACTION, action),
         ("ACTION_START_TIME", &*first_ms.to_string()),
         ("ACTION_END_TIME", &*last_ms.to_string()),
     ];
+    request(scheduler(), &properties)
+}
+
+/// Asks for a copy of each job that is due from `first_ms` to `last_ms` inclusive, earliest first.
+pub fn browse_jobs(reply_to: &Destination, first_ms: u64, last_ms: u64) -> Message {
     Message {
         reply_to: Some(reply_to.clone()),
-        ..request(scheduler(), &properties)
+        ..for_interval("BROWSE", first_ms, last_ms)
     }
+}
+
+/// Removes every job that is due from `first_ms` to `last_ms` inclusive.
+pub fn remove_jobs(first_ms: u64, last_ms: u64) -> Message {
+    for_interval("REMOVEALL", first_ms, last_ms)
 }
 
 pub fn remove_job(id: &str) -> Message {
