@@ -1,5 +1,4 @@
 //! `replicamq migrate`: moves queues, durable subscriptions and scheduled messages from a running ActiveMQ.
-#![expect(clippy::doc_markdown, reason = "these comments are what --help prints")]
 
 mod clients;
 mod connection;

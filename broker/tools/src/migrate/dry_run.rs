@@ -73,7 +73,7 @@ async fn queue_depths(source: &Source) -> anyhow::Result<BTreeMap<String, u64>> 
     loop {
         match connection.dispatch_before(request).await {
             Ok(Some(reply)) => {
-                depths.extend(reply.message.as_ref().and_then(management::queue_depth))
+                depths.extend(reply.message.as_ref().and_then(management::queue_depth));
             }
             Err(error) if !error.is::<Refused>() => return Err(error),
             Ok(None) | Err(_) => break,

@@ -164,7 +164,7 @@ impl<'a> Migration<'a> {
             let target = target::of_backlog(&backlog);
             match unless_stopped(self.stop, self.sink.importer.open(&target)).await {
                 Ok(earlier) => {
-                    (task.row.counts.total, task.stale_keys) = (earlier.total, earlier.keys)
+                    (task.row.counts.total, task.stale_keys) = (earlier.total, earlier.keys);
                 }
                 Err(error) => note_failure(&mut task.row, error)?,
             }

@@ -1,4 +1,4 @@
-//! Tests of the conversions. tests/migration_py checks the commands against ActiveMQ.
+//! Tests of the conversions. `tests/migration_py` checks the commands against ActiveMQ.
 
 use proptest::prelude::*;
 use replicamq_core::{MessageView, PrimitiveWriter, Repeat};
