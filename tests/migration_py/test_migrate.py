@@ -28,7 +28,8 @@ SECURED = """
   </users></simpleAuthenticationPlugin>
 </plugins>
 <sslContext>
-  <sslContext keyStore="FOLDER/broker.p12" keyStorePassword="secret" trustStore="FOLDER/ca.p12" trustStorePassword="secret"/>
+  <sslContext keyStore="FOLDER/broker.p12" keyStorePassword="secret"
+              trustStore="FOLDER/ca.p12" trustStorePassword="secret"/>
 </sslContext>
 """
 RESTRICTED = """
@@ -279,18 +280,24 @@ def test_virtual_topic_queues_move_and_a_wildcard_queue_is_reported(network, jms
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("removal", ["by interval", "by id"])
-def test_jobs_with_many_due_times_all_leave_activemq(network, jms, removal):
+def test_jobs_with_many_due_times_leave_activemq_and_hidden_ones_stay(network, jms):
     old, new = activemq(network), network.broker("new")
     network.start()
-    delays = [f"AMQ_SCHEDULED_DELAY={HOUR_MS + number * 60_000}" for number in range(60)]
-    jms(old, *[("send-numbers", "/queue/later", 0, 12, delay) for delay in delays])
-    options = ("--destination", "later") if removal == "by id" else ()
+    sends = [("send-numbers", "/queue/later", 0, 12, f"AMQ_SCHEDULED_DELAY={HOUR_MS + n * 60_000}") for n in range(60)]
+    jms(old, *sends)
+    with closing(Gate(old, lambda frame: b"REMOVEALL" in frame)) as gate:
+        by_interval = Migration(gate, new)
+        gate.wait()
+        gate.restore()
+        assert by_interval.finish().column("moved")["scheduled"] == 720
 
-    assert Migration(old, new, *options).finish().column("moved")["scheduled"] == 720
+    # Jobs that ActiveMQ does not show, due at the same times as others, force the removal by id.
+    jms(old, *[command for send in sends for command in (send, (*send, "ttl=1"))])
+    assert Migration(old, new).finish(1).column("moved")["scheduled"] == 720
 
-    assert len(jobs(new, "/queue/later")) == 720
-    assert Migration(old, new, "--dry-run").finish().column("messages")["scheduled"] == 0
+    assert int(new.api("scheduled?limit=1")["total"]) == 1440
+    left = Migration(old, new, "--dry-run").finish()
+    assert left.column("messages")["scheduled"] == 0 and "does not show 720 " in left.errors
 
 
 @pytest.mark.long
