@@ -49,7 +49,9 @@ class Broker(Node):
         super().__init__(folder / "conf/activemq.xml")
         self.ports = dict(zip(("stomp", "admin"), free_ports(2), strict=True))
         self.configuration.parent.mkdir(parents=True)
-        console = f'<bean class="org.apache.activemq.web.WebConsolePort" p:host="127.0.0.1" p:port="{self.ports["admin"]}"/>'
+        console = (
+            f'<bean class="org.apache.activemq.web.WebConsolePort" p:host="127.0.0.1" p:port="{self.ports["admin"]}"/>'
+        )
         self.configuration.with_name("jetty.xml").write_text(f"<beans>{console}</beans>")
         self.write(content, beans)
 

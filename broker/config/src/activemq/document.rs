@@ -148,7 +148,7 @@ impl Document {
         for inline in bean.all("properties").flat_map(|it| &it.children) {
             match (inline.peek("key"), inline.peek("value")) {
                 (Some(key), Some(value)) => {
-                    drop(values.insert(key.value.clone(), value.value.clone()))
+                    drop(values.insert(key.value.clone(), value.value.clone()));
                 }
                 _ => out.unsupported(
                     inline,

@@ -213,6 +213,16 @@ impl Output {
         self.report(outcome, Effect::Stops, node, &text);
     }
 
+    /// Like `undefined`, but it does not quote a placeholder that is only a part of a password.
+    pub(crate) fn undefined_in(&mut self, value: &str, node: &impl Node, placeholder: &str) {
+        let name = node.source().attribute.unwrap_or_default();
+        if name.to_ascii_lowercase().contains("password") && value != placeholder {
+            self.invalid(node, "the password contains an undefined ${…} or a #{…}");
+        } else {
+            self.undefined(node, placeholder);
+        }
+    }
+
     /// Reads and parses an attribute. `None` if it is absent, empty, unresolved, or invalid, which is reported.
     pub(crate) fn parsed<'e, T>(
         &mut self,

@@ -10,7 +10,7 @@ use super::connectors::first_port;
 use super::database;
 use super::document::Document;
 use super::output::Output;
-use super::tree::{Element, Node};
+use super::tree::{Attribute, Element, Node};
 use crate::address::{Address, HostName, NODE_NAME_BYTES_MAX, ZkAddress, ZkPath};
 use crate::value::{Interval, Secret, SyncMode};
 
@@ -96,7 +96,7 @@ impl Stores<'_> {
         }
     }
 
-    /// The equivalent of the KahaDB that ActiveMQ uses without an adapter.
+    /// The equivalent of the `kahaDB` store that ActiveMQ uses without an adapter.
     fn default_store(self, element: &Element, out: &mut Output) {
         let directory = self.default_directory("KahaDB", out);
         out.set("store", "shared", element);
@@ -116,7 +116,7 @@ impl Stores<'_> {
         let text = |name| {
             self.broker
                 .peek(name)
-                .map(|it| it.text())
+                .map(Attribute::text)
                 .filter(|it| !it.is_empty())
         };
         let data = text("dataDirectory").map(|it| self.document.directory(it));
@@ -237,7 +237,7 @@ impl Stores<'_> {
     fn node_name(self, adapter: &Element, out: &mut Output) {
         let context = &self.document.context;
         let own = adapter.non_empty("hostname").filter(|it| it.is_resolved());
-        let host = context.hostname.as_deref().or(own.map(|it| it.text()));
+        let host = context.hostname.as_deref().or(own.map(Attribute::text));
         let (Some(host), Some(port)) = (host.or(context.machine.as_deref()), first_port(out))
         else {
             return;

@@ -42,17 +42,8 @@ fn visit_attribute(attribute: &Attribute, is_tunable: bool, out: &mut Output) {
     match attribute.state.get() {
         State::Dismissed => {}
         State::Read => {
-            let is_secret = attribute.name.to_ascii_lowercase().contains("password");
             for placeholder in &attribute.unresolved {
-                if is_secret && attribute.text() != placeholder {
-                    // These may be characters of the password itself.
-                    out.invalid(
-                        attribute,
-                        "the password contains an undefined ${…} or a #{…}",
-                    );
-                } else {
-                    out.undefined(attribute, placeholder);
-                }
+                out.undefined_in(attribute.text(), attribute, placeholder);
             }
         }
         State::Unread if attribute.text().starts_with('#') && attribute.is_resolved() => {

@@ -92,7 +92,7 @@ impl Entry<'_> {
         match control {
             Some((true, attribute)) => out.applied(attribute, "producers block at a limit"),
             Some((false, attribute)) => {
-                out.no_effect(attribute, "producers block only at the store's limits")
+                out.no_effect(attribute, "producers block only at the store's limits");
             }
             None => {}
         }
@@ -103,10 +103,10 @@ impl Entry<'_> {
             is_in_memory && self.kind == "queue" && control.is_none_or(|(is_on, _)| is_on);
         match out.size(self.element, "memoryLimit") {
             Some((limit, attribute)) if is_bound => {
-                table.set("queue_bytes_max", limit.to_string(), attribute)
+                table.set("queue_bytes_max", limit.to_string(), attribute);
             }
             Some((_, attribute)) if is_for_both_kinds(self.element) && is_in_memory => {
-                attribute.dismiss()
+                attribute.dismiss();
             }
             Some((_, attribute)) => {
                 out.no_effect(
@@ -359,7 +359,7 @@ impl Entry<'_> {
         for (name, lacking) in LACKING {
             match out.flag(element, name) {
                 Some((value, attribute)) if value == lacking => {
-                    out.unsupported(attribute, "there is no equivalent")
+                    out.unsupported(attribute, "there is no equivalent");
                 }
                 Some((_, attribute)) => out.no_effect(attribute, "it is the default"),
                 None => {}

@@ -76,7 +76,7 @@ impl Options {
         for (value, source) in self.values.values() {
             let rest = value.find("${").map(|start| &value[start..]);
             if let Some(placeholder) = rest.and_then(|rest| rest.get(..=rest.find('}')?)) {
-                out.undefined(source, placeholder);
+                out.undefined_in(value, source, placeholder);
             }
         }
     }

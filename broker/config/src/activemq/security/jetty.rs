@@ -109,7 +109,7 @@ fn report(document: &Document, element: &Element, out: &mut Output) {
 fn value(attribute: Option<&Attribute>, out: &mut Output) -> Option<String> {
     let attribute = attribute.filter(|it| !it.text().is_empty())?;
     for placeholder in &attribute.unresolved {
-        out.undefined(attribute, placeholder);
+        out.undefined_in(attribute.text(), attribute, placeholder);
     }
     Some(attribute.text().to_owned())
 }
