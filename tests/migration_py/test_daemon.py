@@ -170,7 +170,9 @@ def test_a_hung_broker_is_killed_only_by_force(shell, node, tmp_path):
 
 def test_a_broker_outlives_its_log_collector(shell, node):
     pid = pid_in(shell.run("start", "--config", node.configuration))
-    os.kill(os.getsid(pid), signal.SIGKILL)
+    parent = int(re.search(r"PPid:\s*(\d+)", Path(f"/proc/{pid}/status").read_text())[1])
+    assert "--run-as=collector" in Path(f"/proc/{parent}/cmdline").read_text()
+    os.kill(parent, signal.SIGKILL)
     send(node, "without a log")
     assert f"Stopped the broker (pid {pid})" in shell.run("stop", "--config", node.configuration)
     shell.run("start", "--config", node.configuration)
