@@ -148,7 +148,8 @@ def test_one_policy_entry_applies_whatever_the_order(tmp_path, connect):
 
 def test_a_memory_limit_bounds_only_a_queue_with_a_vm_cursor(connect):
     cursor = "<pendingQueuePolicy><vmQueueCursor/></pendingQueuePolicy>"
-    entries = f'<policyEntry queue="stored" memoryLimit="1mb"/><policyEntry queue="vm" memoryLimit="1mb">{cursor}</policyEntry>'
+    entries = '<policyEntry queue="stored" memoryLimit="1mb"/>'
+    entries += f'<policyEntry queue="vm" memoryLimit="1mb">{cursor}</policyEntry>'
     client = connect(policies(entries) + '<systemUsage><systemUsage sendFailIfNoSpace="true"/></systemUsage>')
 
     def send_2_mib(queue):
