@@ -3,6 +3,7 @@
 use super::broker::JVM_TUNING;
 use super::document::Document;
 use super::output::{Output, duration};
+use super::security::needs_certificate;
 use super::tree::{Attribute, Element};
 use crate::Language;
 use crate::connector::{ClientConnector, ConnectorOptions};
@@ -116,8 +117,7 @@ fn connector<'d>(element: &'d Element, out: &mut Output) -> Option<Connector<'d>
     let endpoint = format!("{scheme}://{}", authority.trim().trim_end_matches('/'));
     let given = query.split('&').map(str::trim).filter(|it| !it.is_empty());
     let mut options: Vec<String> = given.filter_map(|it| option(it, uri, out)).collect();
-    options
-        .extend(super::security::needs_certificate(uri).then(|| "needClientAuth=true".to_owned()));
+    options.extend(needs_certificate(uri).then(|| "needClientAuth=true".to_owned()));
     match format!("{endpoint}?{}", options.join("&")).parse::<ClientConnector>() {
         Ok(parsed) => Some(Connector {
             language,
@@ -140,6 +140,10 @@ fn option(option: &str, uri: &Attribute, out: &mut Output) -> Option<String> {
     let number = value.parse::<u64>().ok();
     match (bare, number) {
         _ if TLS_OPTIONS.contains(&bare) => {}
+        ("verifyHostName", _) if value.eq_ignore_ascii_case("true") && needs_certificate(uri) => {
+            let reason = "a client's certificate is not compared with its host name";
+            out.blocking(&uri.option(name), reason);
+        }
         ("maxFrameSize", Some(bytes)) => return Some(frame_size(bytes, uri, out)),
         ("connectAttemptTimeout" | "connectionTimeout", Some(ms)) => {
             let ms = ms.clamp(1_000, 600_000).cast_signed();

@@ -232,6 +232,11 @@ impl Document {
             .map(|value| self.substitute(&value))
     }
 
+    /// A property that was set with `-D`. Properties files do not count.
+    pub(crate) fn system_property(&self, name: &str) -> Option<String> {
+        self.properties.system_property(name)
+    }
+
     /// Replaces the placeholders in text from another file. Undefined ones remain.
     pub(crate) fn substitute(&self, text: &str) -> String {
         self.properties.substitute(text).text

@@ -99,7 +99,9 @@ fn settings(document: &Document, element: &Element, table: &mut Table, out: &mut
     }
     for (name, key) in LISTS {
         let destinations = document.objects(element, name).into_iter();
-        let destinations: Vec<String> = destinations.flat_map(qualified_names).collect();
+        let destinations: Vec<String> = destinations
+            .flat_map(|it| qualified_names(it, out))
+            .collect();
         if !destinations.is_empty() {
             table.set(key, destinations, element.child(name).unwrap_or(element));
         }
@@ -113,7 +115,7 @@ fn settings(document: &Document, element: &Element, table: &mut Table, out: &mut
 }
 
 /// `queue://NAME` or `topic://NAME` for each name of a destination element. Any other element stays unread.
-fn qualified_names(destination: &Element) -> Vec<String> {
+fn qualified_names(destination: &Element, out: &mut Output) -> Vec<String> {
     let kind = destination.name.as_str();
     if !matches!(kind, "queue" | "topic") {
         return Vec::new();
@@ -126,8 +128,20 @@ fn qualified_names(destination: &Element) -> Vec<String> {
     };
     // A second `name` is a JNDI name.
     destination.attribute("name");
-    let names = name.text().split(',').map(str::trim);
-    names.map(|name| format!("{kind}://{name}")).collect()
+    let (names, options) = name.text().split_once('?').unwrap_or((name.text(), ""));
+    for (option, value) in options.split('&').filter_map(|it| it.split_once('=')) {
+        if option.trim() == "forceDurable" && value.trim().eq_ignore_ascii_case("true") {
+            let reason = "a bridge keeps a topic's messages only for durable subscriptions";
+            out.blocking(&name.option(option), reason);
+        } else {
+            out.no_effect(&name.option(option), "it is not part of the name");
+        }
+    }
+    let qualified = |name: &str| match name.split_once("://") {
+        Some(("queue" | "topic", _)) => name.to_owned(),
+        _ => format!("{kind}://{name}"),
+    };
+    names.split(',').map(str::trim).map(qualified).collect()
 }
 
 /// The URI without the options that a connector refuses. Each of those is reported.

@@ -213,10 +213,21 @@ impl Output {
         self.report(outcome, Effect::Stops, node, &text);
     }
 
-    /// Like `undefined`, but it does not quote a placeholder that is only a part of a password.
+    /// Reports what remains unresolved in an attribute.
+    pub(crate) fn placeholders(&mut self, attribute: &Attribute) {
+        for placeholder in &attribute.unresolved {
+            self.undefined_in(attribute.text(), attribute, placeholder);
+        }
+    }
+
+    /// Like `undefined`, but it does not quote a placeholder that is only a part of a password or token.
     pub(crate) fn undefined_in(&mut self, value: &str, node: &impl Node, placeholder: &str) {
-        let name = node.source().attribute.unwrap_or_default();
-        if name.to_ascii_lowercase().contains("password") && value != placeholder {
+        let name = node
+            .source()
+            .attribute
+            .unwrap_or_default()
+            .to_ascii_lowercase();
+        if (name.contains("password") || name.contains("token")) && value != placeholder {
             self.invalid(node, "the password contains an undefined ${…} or a #{…}");
         } else {
             self.undefined(node, placeholder);

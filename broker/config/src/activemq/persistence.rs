@@ -10,6 +10,7 @@ use super::connectors::first_port;
 use super::database;
 use super::document::Document;
 use super::output::Output;
+use super::spring::ACTIVEMQ_PACKAGE;
 use super::tree::{Attribute, Element, Node};
 use crate::address::{Address, HostName, NODE_NAME_BYTES_MAX, ZkAddress, ZkPath};
 use crate::value::{Interval, Secret, SyncMode};
@@ -270,7 +271,20 @@ pub(super) fn dismiss_tuning(adapter: &Element, out: &mut Output) {
         }
     }
     for child in adapter.children.iter().filter(|it| it.is_unread()) {
-        if child
+        let is_foreign = |it: &&Element| {
+            it.class
+                .as_ref()
+                .is_some_and(|class| !class.starts_with(ACTIVEMQ_PACKAGE))
+        };
+        let custom = child.descendants().find(is_foreign);
+        if let Some(locker) = custom.filter(|_| child.name == "locker" && !out.has_store("sql")) {
+            // Brokers that it keeps apart may have directories of their own, and would all become masters.
+            child.dismiss();
+            out.blocking(
+                locker,
+                "a directory is locked with a file lock, not by Java code",
+            );
+        } else if child
             .descendants()
             .any(|it| it.name.ends_with("database-locker"))
             && !out.has_store("sql")

@@ -112,6 +112,10 @@ impl Properties {
         }
     }
 
+    pub(super) fn system_property(&self, name: &str) -> Option<String> {
+        self.given.get(name).or(self.system.get(name)).cloned()
+    }
+
     pub(super) fn substitute(&self, text: &str) -> Substituted {
         let mut result = Substituted::default();
         result.text = self.expand(text, 0, &mut result);

@@ -41,11 +41,9 @@ fn visit(element: &Element, is_harmless: bool, out: &mut Output) {
 fn visit_attribute(attribute: &Attribute, is_tunable: bool, out: &mut Output) {
     match attribute.state.get() {
         State::Dismissed => {}
-        State::Read => {
-            for placeholder in &attribute.unresolved {
-                out.undefined_in(attribute.text(), attribute, placeholder);
-            }
-        }
+        State::Read => out.placeholders(attribute),
+        // Its value could name a bean, such as a security plugin.
+        State::Unread if is_tunable && !attribute.is_resolved() => out.placeholders(attribute),
         State::Unread if attribute.text().starts_with('#') && attribute.is_resolved() => {
             out.blocking(
                 attribute,

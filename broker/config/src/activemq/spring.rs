@@ -11,7 +11,7 @@
 
 use super::tree::{Attribute, Element};
 
-const ACTIVEMQ_PACKAGE: &str = "org.apache.activemq.";
+pub(super) const ACTIVEMQ_PACKAGE: &str = "org.apache.activemq.";
 
 /// Classes whose xbean name is not the class name with a lower-case initial.
 const XBEAN_NAMES: [(&str, &str); 14] = [

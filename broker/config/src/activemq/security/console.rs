@@ -4,11 +4,13 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use super::jaas::{self, Purpose};
-use super::{items, jetty, jetty_modules, set_path};
+use super::{items, jetty, jetty_modules, set_path, tls};
 use crate::JettyPassword;
 use crate::activemq::document::Document;
 use crate::activemq::output::Output;
 use crate::activemq::tree::Source;
+
+const LOOPBACK: [&str; 3] = ["127.0.0.1", "localhost", "::1"];
 
 pub(super) struct Console {
     /// At least one.
@@ -98,9 +100,13 @@ fn listen(document: &Document, listener: &Listener, filter: Option<&Source>, out
         .as_deref()
         .unwrap_or("0.0.0.0")
         .trim_matches(['[', ']']);
-    if let Some(filter) = filter.filter(|_| !["127.0.0.1", "localhost", "::1"].contains(&host)) {
+    if let Some(filter) = filter.filter(|_| !LOOPBACK.contains(&host)) {
         host = "127.0.0.1";
         out.warning(filter, "client addresses cannot be filtered, so the console listens on 127.0.0.1 only; pass --admin to open it");
+    }
+    if !LOOPBACK.contains(&host) && tls::guards_passwords(out) {
+        host = "127.0.0.1";
+        out.warning(source, "messaging users could use REST there without a client certificate, so the console listens on 127.0.0.1 only; pass --admin to open it");
     }
     let scheme = if listener.tls.is_some() {
         "https"

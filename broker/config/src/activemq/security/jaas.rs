@@ -133,7 +133,12 @@ pub(super) fn translate_modules(
     purpose: Purpose,
     out: &mut Output,
 ) {
-    let required = modules.iter().position(|it| it.flag == Flag::Required);
+    let is_required = |it: &Module| it.flag == Flag::Required;
+    // A custom module stops `serve` in any position, and waiving it must leave ActiveMQ's own in force.
+    let own = modules
+        .iter()
+        .position(|it| is_required(it) && it.class.starts_with(PACKAGE));
+    let required = own.or(modules.iter().position(is_required));
     let mut seen: Vec<&str> = Vec::new();
     let mut is_unreachable = false;
     for (index, module) in modules.iter().enumerate() {

@@ -108,9 +108,7 @@ fn report(document: &Document, element: &Element, out: &mut Output) {
 /// A value that is translated. Its bean is dismissed, so undefined placeholders have to be reported here.
 fn value(attribute: Option<&Attribute>, out: &mut Output) -> Option<String> {
     let attribute = attribute.filter(|it| !it.text().is_empty())?;
-    for placeholder in &attribute.unresolved {
-        out.undefined_in(attribute.text(), attribute, placeholder);
-    }
+    out.placeholders(attribute);
     Some(attribute.text().to_owned())
 }
 
@@ -120,13 +118,16 @@ fn listener(
     defaults: Option<&Element>,
     out: &mut Output,
 ) -> Listener {
-    // ActiveMQ's port bean publishes its values as system properties, which connectors read with an expression.
+    // ActiveMQ's port bean publishes its values as system properties, unless those are set already.
+    // Connectors read them with an expression.
     let mut setting = |name: &str| match connector.peek(name) {
         Some(own)
             if own.text().replace(' ', "") == format!("#{{systemProperties['jetty.{name}']}}") =>
         {
-            let published = value(defaults.and_then(|it| it.peek(name)), out);
-            published.or_else(|| document.property(&format!("jetty.{name}")))
+            let key = format!("jetty.{name}");
+            let published = document.system_property(&key);
+            let published = published.or_else(|| value(defaults.and_then(|it| it.peek(name)), out));
+            published.or_else(|| document.property(&key))
         }
         own => value(own, out),
     };

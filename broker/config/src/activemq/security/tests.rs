@@ -10,6 +10,7 @@ const TLS: &str = r#"<sslContext><sslContext keyStore="file:/ks" keyStorePasswor
 const PROPERTIES: &str = "org.apache.activemq.jaas.PropertiesLoginModule";
 const GUEST: &str = "org.apache.activemq.jaas.GuestLoginModule";
 const LDAP: &str = r#"org.apache.activemq.jaas.LDAPLoginModule sufficient connectionURL="ldap://a:1/dc=x ldap://b:1/dc=x" userBase="ou=people" userSearchMatching="uid={0}""#;
+const REALM_FILE: &str = "security.HashLoginService' p:config='/realm'";
 const JAAS: &str = r#"<plugins><jaasAuthenticationPlugin configuration="a"/></plugins>"#;
 
 #[derive(Default)]
@@ -377,4 +378,82 @@ fn the_modular_jetty_layout_is_read_from_its_properties() {
         "admin = 'tcp://[::1]:9161'\nadmin_groups = 'admins'\nadmin_users_properties = 'CONF/user'",
     )
     .lacks("monitor_groups");
+}
+
+#[test]
+fn the_jetty_system_properties_override_the_port_bean() {
+    let context = Context {
+        variables: |name| (name == "ACTIVEMQ_OPTS").then(|| "-Djetty.host=127.0.0.1".to_owned()),
+        ..Context::isolated(false)
+    };
+    let xml = format!("<beans>{}<broker/></beans>", jetty(REALM_FILE, ""));
+    let conversion = convert_bytes(xml.as_bytes(), "/mq/a.xml".as_ref(), &context);
+    let toml = conversion.unwrap().toml();
+    assert!(toml.contains(r#"admin = "tcp://127.0.0.1:9161""#), "{toml}");
+}
+
+#[test]
+fn the_console_is_no_way_around_client_certificates() {
+    let convert = |uris: &[&str]| {
+        let users = "<users><authenticationUser username='a' password='b'/></users>";
+        let broker = &format!(
+            "{TLS}{}<plugins><simpleAuthenticationPlugin>{users}</simpleAuthenticationPlugin></plugins>",
+            connectors(uris)
+        );
+        Case {
+            broker,
+            beans: &jetty(REALM_FILE, ""),
+            ..Case::default()
+        }
+        .convert()
+    };
+    let strict = "ssl://127.0.0.1:1?needClientAuth=true";
+    convert(&[strict]).has("admin = 'tcp://127.0.0.1:9161'");
+    convert(&[strict, "tcp://127.0.0.1:2"]).has("admin = 'tcp://0.0.0.0:9161'");
+    convert(&[&format!("{strict}&amp;transport.verifyHostName=true")]).stops("verifyHostName");
+}
+
+#[test]
+fn plugins_behind_an_expression_or_an_undefined_placeholder_stop_the_broker() {
+    for value in ["#{T(a.B).plugins()}", "${plugins}"] {
+        let xml = format!("<beans><broker plugins='{value}'/></beans>");
+        let conversion = convert_bytes(
+            xml.as_bytes(),
+            "/mq/a.xml".as_ref(),
+            &Context::isolated(false),
+        );
+        assert_eq!(conversion.unwrap().obstacles(), 1, "{value}");
+    }
+}
+
+#[test]
+fn a_password_that_resembles_a_placeholder_stays_out_of_the_report() {
+    realm(&format!("{LDAP} connectionPassword=\"a${{hunter2}}\"")).stops("the password contains");
+    broker(
+        "<persistenceAdapter><replicatedLevelDB securityToken='a${hunter2}'/></persistenceAdapter>",
+    )
+    .stops("the password contains");
+    let secure = "<bean class='org.eclipse.jetty.server.ssl.SslSocketConnector' p:keystore='/ks' p:password='a#{hunter2}'/>";
+    Case {
+        beans: &jetty(REALM_FILE, secure),
+        ..Case::default()
+    }
+    .convert()
+    .stops("the password contains");
+}
+
+#[test]
+fn waiving_a_custom_module_leaves_the_required_one_after_it_in_force() {
+    let login = format!("a {{ com.example.Otp required; {PROPERTIES} required; }};");
+    let convert = |waive| {
+        Case {
+            broker: JAAS,
+            files: &[("login.config", &login)],
+            waive,
+            beans: "",
+        }
+        .convert()
+    };
+    convert("").stops("--waive Otp");
+    convert("Otp").has("users_properties = 'CONF/user'");
 }

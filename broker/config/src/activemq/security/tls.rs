@@ -50,8 +50,25 @@ pub(super) fn translate(document: &Document, broker: &Element, out: &mut Output)
 
 /// Whether one of the translated connectors uses TLS.
 pub(super) fn has_connector(out: &Output) -> bool {
+    connectors(out).any(is_tls)
+}
+
+/// Whether clients log in with a password or as guests, but reach no connector without a certificate.
+pub(super) fn guards_passwords(out: &Output) -> bool {
+    let is = |key, value: toml::Value| out.get(key) == Some(&value);
+    let has_logins = out.tables.iter().any(|table| table.kind == "user")
+        || out
+            .get("users_properties")
+            .or(out.get("ldap_url"))
+            .is_some()
+        || is("anonymous_access", true.into());
+    has_logins && is("tls_client_auth", "need".into()) && connectors(out).all(is_tls)
+}
+
+fn connectors(out: &Output) -> impl Iterator<Item = &str> {
     let lists = ["openwire", "stomp", "amqp", "mqtt"].map(|key| out.get(key)?.as_str());
-    lists.into_iter().flatten().flat_map(items).any(is_tls)
+    let addresses = lists.into_iter().flatten().flat_map(items);
+    addresses.filter(|address| *address != "none")
 }
 
 fn is_tls(uri: &str) -> bool {

@@ -144,3 +144,16 @@ fn a_bridge_that_would_route_differently_stops_the_broker() {
         assert_eq!(dialing(connector).obstacles(), 1, "{connector}");
     }
 }
+
+#[test]
+fn a_bridged_destination_may_have_options_and_its_own_kind() {
+    let excluding = |name: &str| {
+        dialing(&format!(
+            "<networkConnector uri='static:(tcp://b:1)'><excludedDestinations><topic physicalName='{name}'/></excludedDestinations></networkConnector>"
+        ))
+    };
+    let config = excluding("a,queue://b?consumer.priority=1").config();
+    let excluded = &config.network[0].options.excluded_destinations;
+    assert_eq!(excluded.join(" "), "topic://a queue://b");
+    assert_eq!(excluding("a?forceDurable=true").obstacles(), 1);
+}

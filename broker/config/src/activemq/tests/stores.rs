@@ -55,6 +55,7 @@ fn file_stores_become_a_shared_subdirectory() {
         "<bean class='com.example.Store'/>",
         "<kahaDB/><levelDB/>",
         "<kahaDB><locker><lease-database-locker/></locker></kahaDB>",
+        "<kahaDB><locker><bean class='com.example.ZkLocker'/></locker></kahaDB>",
     ] {
         assert_eq!(with_adapter(adapter, "").obstacles(), 1, "{adapter}");
     }
