@@ -89,7 +89,7 @@ def network(tmp_path):
 
 @pytest.fixture
 def backup(tmp_path):
-    """Format version 1. Since it was taken, the message in `offers` has expired and the job for `due` has fallen due."""
+    """Format version 1. Since then, the message in `offers` has expired and the job for `due` has fallen due."""
     with tarfile.open(FIXTURE) as archive:
         archive.extractall(tmp_path, filter="data")
     return tmp_path / "backup-v1"
@@ -268,7 +268,11 @@ def test_a_backup_needs_the_admin_role(network, tmp_path):
     users, to = tmp_path / "users", tmp_path / "backup"
     add_user(users, "olga", "secret", "--groups", "operators")
     add_user(users, "adam", "secret", "--groups", "admins")
-    node = network.broker("guarded", f'users_file = "{users}"\noperator_groups = ["operators"]\nadmin_groups = ["admins"]').start().node
+    node = (
+        network.broker("guarded", f'users_file = "{users}"\noperator_groups = ["operators"]\nadmin_groups = ["admins"]')
+        .start()
+        .node
+    )
     assert "a login is required" in refusal(node.command("backup", to))
     assert "needs the role admin" in refusal(node.command("backup", to, "--user", "olga", "--password", "secret"))
     assert not to.exists()

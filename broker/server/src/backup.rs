@@ -5,7 +5,6 @@
 //! manifest.json.partial  in its place while the backup is written, and locked by the writer
 //! store/                 the files of a RocksDB checkpoint
 //! ```
-#![expect(clippy::doc_markdown, reason = "these comments are what --help prints")]
 
 mod checksum;
 mod contents;
