@@ -327,6 +327,29 @@ def test_jobs_that_fall_due_during_the_run_are_delivered_once(old, new, jms, que
 
 
 @pytest.mark.long
+@pytest.mark.parametrize("selects", [False, True])
+def test_jobs_with_one_id_are_told_apart(network, shell, selects):
+    old, new = activemq(network), network.broker("new")
+    network.start()
+    # ActiveMQ numbers a producer's jobs from 1 after each start.
+    with closing(Jms(shell, f"failover:({url(old)})?maxReconnectDelay=500")) as producer:
+        for queue, ttl_ms in (("a", 0), ("b", 0), ("a", 9 * HOUR_MS)):
+            producer("send-delayed", f"/queue/{queue}", "text", str(HOUR_MS), str(ttl_ms))
+        old.stop()
+        old.start()
+        for ttl_ms in (0, 0, 9 * HOUR_MS):
+            producer("send-delayed", "/queue/a", "text", str(2 * HOUR_MS), str(ttl_ms))
+
+    if selects:
+        first = Migration(old, new, "--destination", "a").finish(1)
+        assert first.column("moved")["scheduled"] == 4
+        assert "has the same id as another job" in first.column("problem")["scheduled"]
+    Migration(old, new).finish()
+
+    assert [len(jobs(new, queue)) for queue in ("/queue/a", "/queue/b")] == [5, 1]
+
+
+@pytest.mark.long
 def test_kills_of_the_migration_and_of_both_brokers(network, jms):
     old, new = activemq(network), network.group("new")
     network.start()

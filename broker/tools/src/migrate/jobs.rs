@@ -5,6 +5,7 @@
 //! on the target until the end of the migration, and identifies the message that the source made of it.
 
 use std::collections::BTreeSet;
+use std::hash::{DefaultHasher, Hasher};
 use std::mem::take;
 use std::time::Duration;
 
@@ -19,7 +20,7 @@ use super::inventory::Selection;
 use super::report::Row;
 use super::scheduler::{Copy, Scheduler};
 use super::sweep::{SLOT_MS, Sweep, Window};
-use super::target::{self, BATCH_BYTES, BATCH_MESSAGES, job_key};
+use super::target::{self, BATCH_BYTES, BATCH_MESSAGES, job_identity, job_key};
 
 /// A single delivery that is due within this time is left to the source.
 const IMMINENT_MS: u64 = 2_000;
@@ -59,9 +60,10 @@ impl Firings {
             return Firing::Unrelated;
         };
         let arrival_ms = u64::try_from(message.broker_in_time).unwrap_or(0);
-        if self.doubtful.contains(&job_key(&id, false)) {
+        let identity = job_identity(&id, message);
+        if self.doubtful.contains(&job_key(&identity, false)) {
             Firing::Imported
-        } else if self.doubtful.contains(&job_key(&id, true))
+        } else if self.doubtful.contains(&job_key(&identity, true))
             || self.since_ms.is_some_and(|since_ms| arrival_ms >= since_ms)
         {
             Firing::Due
@@ -106,6 +108,19 @@ pub(super) struct JobMover<'a, 'p> {
     may_leave_imminent: bool,
     /// The latest due time of the jobs that were left to fire.
     left_until_ms: Option<u64>,
+    /// The hashed ids of the jobs that this sweep leaves on the source. ActiveMQ removes the earliest job
+    /// with an id, so a later one with the same id must stay too.
+    staying: BTreeSet<u64>,
+    /// The hashed keys of the jobs that await their removal. The target would skip another job with one.
+    keys: BTreeSet<u64>,
+    /// The last job that this sweep left for one of these reasons.
+    held_back: Option<String>,
+}
+
+fn hashed(id: &str) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    hasher.write(id.as_bytes());
+    hasher.finish()
 }
 
 impl<'a, 'p> JobMover<'a, 'p> {
@@ -130,6 +145,9 @@ impl<'a, 'p> JobMover<'a, 'p> {
             has_failed_removal: false,
             may_leave_imminent: true,
             left_until_ms: None,
+            staying: BTreeSet::new(),
+            keys: BTreeSet::new(),
+            held_back: None,
         }
     }
 
@@ -137,7 +155,7 @@ impl<'a, 'p> JobMover<'a, 'p> {
     pub(super) async fn run(mut self) -> anyhow::Result<u64> {
         self.remover.client.open_producer()?;
         self.sweep().await?;
-        if self.left_until_ms.is_some() || self.has_failed_removal {
+        if self.left_until_ms.is_some() || self.has_failed_removal || self.held_back.is_some() {
             let until_ms = self.left_until_ms.unwrap_or(0);
             let wait_ms = (until_ms + SLOT_MS).saturating_sub(self.scheduler.now_ms());
             sleep(Duration::from_millis(wait_ms)).await;
@@ -147,7 +165,10 @@ impl<'a, 'p> JobMover<'a, 'p> {
         let census = self.scheduler.census(self.selection).await?;
         self.scheduler.remove_markers(true).await?;
         if census.selected > 0 {
-            let cause = self.row.problem.take();
+            let held_back = self.held_back.map(|id| {
+                format!("job {id} has the same id as another job, so run again with both selected")
+            });
+            let cause = self.row.problem.take().or(held_back);
             let cause =
                 cause.unwrap_or_else(|| "they are new, or it failed to remove them".to_owned());
             self.row.problem = Some(format!("{} remain on ActiveMQ: {cause}", census.selected));
@@ -156,6 +177,9 @@ impl<'a, 'p> JobMover<'a, 'p> {
     }
 
     async fn sweep(&mut self) -> anyhow::Result<()> {
+        self.staying.clear();
+        self.keys.clear();
+        self.held_back = None;
         let mut sweep = Sweep::new(self.scheduler.now_ms());
         while let Some(window) = sweep.window() {
             match self.visit(window).await? {
@@ -174,11 +198,17 @@ impl<'a, 'p> JobMover<'a, 'p> {
     async fn visit(&mut self, window: Window) -> anyhow::Result<Option<Guess>> {
         // A repeating job that fires while it is in the batch shows up again in a later window.
         let repeating = self.batch.iter().filter(|job| job.is_repeated);
-        let taken: BTreeSet<String> = repeating.map(|job| job.id.clone()).collect();
+        let taken: BTreeSet<String> = repeating.map(|job| job.entry.key.clone()).collect();
         let browse = self.scheduler.browse(window)?;
         let mut first = None;
         while let Some(copy) = self.scheduler.next(browse).await? {
-            if !copy.is_selected(self.selection) || taken.contains(&copy.job_id) {
+            if !copy.is_selected(self.selection) {
+                self.staying.insert(hashed(&copy.job_id));
+                continue;
+            }
+            if !taken.is_empty()
+                && taken.contains(&job_key(&job_identity(&copy.job_id, &copy.message), true))
+            {
                 continue;
             }
             first.get_or_insert_with(|| Guess(copy.first_due_ms()));
@@ -191,17 +221,21 @@ impl<'a, 'p> JobMover<'a, 'p> {
 
     async fn add(&mut self, copy: Copy, due_ms: u64) -> anyhow::Result<()> {
         let (id, bytes) = (copy.job_id, target::size(&copy.message));
+        let identity = job_identity(&id, &copy.message);
         match BrowsedJob::new(&id, copy.message) {
             Ok(job) => {
                 self.batch_bytes += bytes;
                 self.batch.push(Pending {
                     is_repeated: job.is_repeated(),
-                    entry: target::job_entry(&id, job, due_ms),
+                    entry: target::job_entry(&identity, job, due_ms),
                     id,
                     due_ms,
                 });
             }
-            Err(unfit) => self.row.problem = Some(format!("job {id}: {unfit}")),
+            Err(unfit) => {
+                self.staying.insert(hashed(&id));
+                self.row.problem = Some(format!("job {id}: {unfit}"));
+            }
         }
         if self.batch.len() >= BATCH_MESSAGES || self.batch_bytes >= BATCH_BYTES {
             self.import_batch().await?;
@@ -221,6 +255,7 @@ impl<'a, 'p> JobMover<'a, 'p> {
         let owns_slots = self.scheduler.has_shown_all().await?
             && self.selection.is_everything()
             && !self.selection.allows_clients
+            && self.held_back.is_none()
             && self.row.problem.is_none();
         self.remove(owns_slots).await
     }
@@ -230,9 +265,17 @@ impl<'a, 'p> JobMover<'a, 'p> {
         self.batch_bytes = 0;
         if self.may_leave_imminent {
             let soon_ms = self.scheduler.now_ms() + IMMINENT_MS;
-            let left = batch.extract_if(.., |job| !job.is_repeated && job.due_ms <= soon_ms);
-            self.left_until_ms = left.map(|job| job.due_ms).max().max(self.left_until_ms);
+            for job in batch.extract_if(.., |job| !job.is_repeated && job.due_ms <= soon_ms) {
+                self.staying.insert(hashed(&job.id));
+                self.left_until_ms = self.left_until_ms.max(Some(job.due_ms));
+            }
         }
+        batch.retain(|job| {
+            if !self.keys.insert(hashed(&job.entry.key)) {
+                self.staying.insert(hashed(&job.id));
+            }
+            self.may_remove(job)
+        });
         if batch.is_empty() {
             return Ok(());
         }
@@ -242,14 +285,26 @@ impl<'a, 'p> JobMover<'a, 'p> {
         }
         // One unacceptable job must not hold back the others.
         for job in batch.chunks(1) {
+            if !self.may_remove(&job[0]) {
+                continue;
+            }
             match self.import(job).await {
                 Err(error) if target::is_refusal(&error) => {
+                    self.staying.insert(hashed(&job[0].id));
                     self.row.problem = Some(format!("job {}: {error:#}", job[0].id));
                 }
                 imported => imported?,
             }
         }
         Ok(())
+    }
+
+    fn may_remove(&mut self, job: &Pending) -> bool {
+        let is_ambiguous = self.staying.contains(&hashed(&job.id));
+        if is_ambiguous {
+            self.held_back = Some(job.id.clone());
+        }
+        !is_ambiguous
     }
 
     async fn import(&mut self, jobs: &[Pending]) -> anyhow::Result<()> {
@@ -275,6 +330,7 @@ impl<'a, 'p> JobMover<'a, 'p> {
     /// `owns_slots` says that they hold only imported jobs, unless a job could leave its slot by firing.
     async fn remove(&mut self, owns_slots: bool) -> anyhow::Result<()> {
         let jobs = take(&mut self.imported);
+        self.keys.clear();
         let soon_ms = self.scheduler.now_ms() + IMMINENT_MS;
         let client = &mut self.remover.client;
         for slot in jobs.chunk_by(|one, next| one.due_ms == next.due_ms).rev() {

@@ -17,7 +17,7 @@ const KEY_BYTES: usize = 16;
 pub(super) const BATCH_MESSAGES: usize = 500;
 pub(super) const BATCH_BYTES: usize = 2 << 20;
 
-fn key(identity: &str) -> String {
+fn key(identity: impl AsRef<[u8]>) -> String {
     BASE64_URL_SAFE_NO_PAD.encode(&Sha256::digest(identity)[..KEY_BYTES])
 }
 
@@ -27,11 +27,20 @@ pub(super) fn message_key(message: &Message, destination: &Destination) -> Strin
     let id = message.message_id.clone().unwrap_or_default();
     let producer = id.producer_id.unwrap_or_default();
     let (sequence, arrival_ms) = (id.producer_sequence_id, message.broker_in_time);
-    key(&format!("{arrival_ms} {producer}:{sequence} {destination}"))
+    key(format!("{arrival_ms} {producer}:{sequence} {destination}"))
 }
 
-pub(super) fn job_key(id: &str, is_repeated: bool) -> String {
-    key(&format!("{is_repeated} {id}"))
+/// Identifies a job by its browsed copy, or by a message that it has delivered. Its id alone would not:
+/// ActiveMQ numbers jobs from 1 after each start, so a producer that reconnects gets the same ids again.
+pub(super) fn job_identity(id: &str, message: &Message) -> String {
+    // ActiveMQ renews the timestamp of a message with a time to live when it delivers it.
+    let sent_ms = (message.expiration == 0).then_some(message.timestamp);
+    let body = key(message.content.as_deref().unwrap_or_default());
+    format!("{} {body} {id}", sent_ms.unwrap_or(0))
+}
+
+pub(super) fn job_key(identity: &str, is_repeated: bool) -> String {
+    key(format!("{is_repeated} {identity}"))
 }
 
 /// The memory that a message holds, roughly.
@@ -67,9 +76,9 @@ pub(super) fn of_jobs() -> Target {
     }
 }
 
-pub(super) fn job_entry(id: &str, job: BrowsedJob, due_ms: u64) -> Entry {
+pub(super) fn job_entry(identity: &str, job: BrowsedJob, due_ms: u64) -> Entry {
     let (due_ms, left) = job.next_delivery(due_ms);
-    let key = job_key(id, job.is_repeated());
+    let key = job_key(identity, job.is_repeated());
     let BrowsedJob {
         message, schedule, ..
     } = job;

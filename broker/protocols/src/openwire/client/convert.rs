@@ -69,8 +69,10 @@ impl BrowsedJob {
         copy.marshalled_properties = Some(without(&properties, |name| name.is_in_java(JOB_ID)));
         let user = copy.user_id.take();
         let (mut message, schedule) = copy.into_stored()?;
-        // A job id has the form of a message id of its producer, and may equal a real one.
-        message.id = format!("ID:job-{}", id.strip_prefix("ID:").unwrap_or(id));
+        // A job id has the form of a message id of its producer, and may equal a real one. It also
+        // recurs after a restart of ActiveMQ, and a failover client would discard the second message.
+        let bare_id = id.strip_prefix("ID:").unwrap_or(id);
+        message.id = format!("ID:job-{}-{bare_id}", message.timestamp_ms);
         message.headers.extend(user.map(|value| Header {
             name: USER_ID.to_owned(),
             value,

@@ -54,7 +54,7 @@ fn a_job_loses_what_browsing_added() {
     let BrowsedJob {
         message, schedule, ..
     } = BrowsedJob::new(CLIENT_JOB, copy).unwrap();
-    assert_eq!(message.id, "ID:job-host-1-2-1:1:1:1:7");
+    assert_eq!(message.id, "ID:job-1800000000000-host-1-2-1:1:1:1:7");
     assert_eq!(message.destination, "/queue/orders");
     assert!(message.persistent && message.headers.is_empty() && message.properties.is_empty());
     assert_eq!(schedule.delay_ms, 5_000);

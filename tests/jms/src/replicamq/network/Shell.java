@@ -83,6 +83,11 @@ public final class Shell {
                 return receiveNumbers(Integer.parseInt(arguments[0]));
             }
             case "send" -> send(destination(arguments[0]), arguments[1], replyTo);
+            case "send-delayed" -> {
+                Message message = session.createTextMessage(arguments[1]);
+                message.setLongProperty("AMQ_SCHEDULED_DELAY", Long.parseLong(arguments[2]));
+                producer.send(destination(arguments[0]), message, DeliveryMode.PERSISTENT, 4, Long.parseLong(arguments[3]));
+            }
             case "receive" -> {
                 return ((TextMessage) receive()).getText();
             }
