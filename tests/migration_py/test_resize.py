@@ -98,9 +98,14 @@ def test_two_nodes_with_the_old_replicas_value_are_no_quorum_of_five_even_withou
     assert "2 of 5" in status["no_master"]
     cluster.join("n5")
     assert kept(cluster.master(5)) == 50
-    cluster.join("n3", "n4")
+    cluster.join("n3")
     assert sorted(name for name, node in cluster.view().items() if node["votes"]) == ["n1", "n2", "n3", "n4", "n5"]
     assert "is not a member" in cluster.nodes["n6"].configure(cluster.zookeeper).refusal()
+    # ZooKeeper has never seen n4.
+    cluster.master(5)
+    cluster.command("replace", "n4", "n6")
+    cluster.join("n6")
+    until("n6 votes", lambda: cluster.view()["n6"]["votes"])
 
 
 @pytest.mark.long
@@ -141,6 +146,25 @@ def test_a_standalone_directory_is_unchanged_if_its_path_has_a_cluster(cluster):
     alone.configuration.write_text(alone.own_keys)
     with alone:
         assert kept(alone) == 7
+
+
+@pytest.mark.long
+def test_a_copy_of_the_founding_directory_founds_another_cluster(cluster):
+    founder = cluster.nodes["n1"]
+    with founder:
+        founder.send(7)
+    shutil.copytree(founder.folder / "data", founder.folder / "copy")
+    cluster.join("n1")
+    cluster.add("n2")
+    for node in cluster.running():
+        node.kill()
+    shutil.rmtree(founder.folder / "data")
+    (founder.folder / "copy").rename(founder.folder / "data")
+    assert "already has a cluster" in founder.refusal()
+    cluster.erase_zookeeper()
+    founder.join()
+    assert kept(cluster.master(1)) == 7
+    assert "this data directory belongs to cluster" in cluster.nodes["n2"].refusal()
 
 
 @pytest.mark.long

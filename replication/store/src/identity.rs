@@ -55,7 +55,7 @@ impl Identity {
     }
 }
 
-fn random_id() -> Result<String, DiskError> {
+pub(crate) fn random_id() -> Result<String, DiskError> {
     let path = Path::new("/dev/urandom");
     let mut bytes = [0_u8; 16];
     File::open(path)

@@ -45,7 +45,7 @@ pub type Notify = Arc<dyn Fn(StoreEvent) + Send + Sync>;
 pub struct Store {
     pub(crate) directory: Arc<Directory>,
     pub(crate) table: Arc<Table>,
-    index: Arc<Index>,
+    pub(crate) index: Arc<Index>,
     progress: Arc<Progress>,
     notify: Notify,
     /// `None` only while it is dropped.
@@ -53,7 +53,7 @@ pub struct Store {
     threads: Vec<JoinHandle<()>>,
     /// Ended after the others, whose last flush must not be cancelled with its compaction.
     reclaimer: Option<(SyncSender<Infallible>, JoinHandle<()>)>,
-    options: Options,
+    pub(crate) options: Options,
 }
 
 struct Queues {

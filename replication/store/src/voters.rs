@@ -1,13 +1,18 @@
 //! The voter sets of a resized cluster: the applied one is in RocksDB, and later ones are in the log.
 
-use replicamq_log::{Fill, Log};
+use replicamq_log::sealed::{self, Fields, Loaded};
+use replicamq_log::{DiskError, Fill, Index, Log, RealDisk};
 use replicamq_quorum::VoterSet;
 
 use crate::directory::Directory;
 use crate::options::APPLY_BYTES_MAX;
 use crate::store::store_error;
 use crate::table::{Table, TableError};
-use crate::{FatalError, OpenError, Options, Store};
+use crate::{FatalError, OpenError, Options, Store, files, identity};
+
+/// Holds the id of the cluster that a standalone directory is founding.
+const FOUNDING: &str = "FOUNDING";
+const FOUNDING_KIND: &str = "founding";
 
 /// The sets of a store that was just opened, oldest first. A standalone broker has no use for them, and neither has a
 /// store that a snapshot will replace.
@@ -20,12 +25,12 @@ pub(crate) fn recover(
     if !options.adopts || directory.notes().fill() == Fill::Unfilled {
         return Ok(Vec::new());
     }
-    read(table, log).map_err(|error| store_error(directory, error))
+    read(table, &log.index()).map_err(|error| store_error(directory, error))
 }
 
-fn read(table: &Table, log: &Log) -> Result<Vec<VoterSet>, TableError> {
+fn read(table: &Table, index: &Index) -> Result<Vec<VoterSet>, TableError> {
     let mut sets = Vec::from_iter(table.voters()?);
-    let (index, mut after, mut cursor) = (log.index(), table.floor()?.applied.sequence, None);
+    let (mut after, mut cursor) = (table.floor()?.applied.sequence, None);
     loop {
         let read = index.read(after, APPLY_BYTES_MAX, cursor);
         let (entries, next) = read.map_err(|error| TableError::Failed(error.to_string()))?;
@@ -38,11 +43,43 @@ fn read(table: &Table, log: &Log) -> Result<Vec<VoterSet>, TableError> {
 }
 
 impl Store {
+    /// The last voter set in the store or its log, also if it is not in sync.
+    #[doc(hidden)]
+    pub fn voters(&self) -> Result<Option<VoterSet>, OpenError> {
+        let sets = read(&self.table, &self.index);
+        Ok(sets
+            .map_err(|error| store_error(&self.directory, error))?
+            .pop())
+    }
+
+    /// A random id for the cluster that this directory is to found. It stays the same until [`Store::end_founding`],
+    /// so that an interrupted attempt finds its own znodes, and differs between copies of the directory.
+    #[doc(hidden)]
+    pub fn founding_id(&self) -> Result<String, DiskError> {
+        let path = self.options.directory.join(FOUNDING);
+        if let Loaded::Fields(fields) = sealed::load(&RealDisk, &path, FOUNDING_KIND)?
+            && let Some(cluster) = fields.text("cluster")
+        {
+            return Ok(cluster.to_owned());
+        }
+        let cluster = identity::random_id()?;
+        let fields = Fields::default().with("cluster", &cluster);
+        sealed::store(&RealDisk, &path, FOUNDING_KIND, &fields)?;
+        Ok(cluster)
+    }
+
+    /// Discards that id.
+    #[doc(hidden)]
+    pub fn end_founding(&self) -> Result<(), DiskError> {
+        files::remove(&self.options.directory.join(FOUNDING))
+    }
+
     /// Makes a standalone broker's directory that of `cluster`, with these voters. After a crash it is either still a
     /// standalone directory, or has both.
     #[doc(hidden)]
     pub fn found_cluster(&self, cluster: &str, voters: &VoterSet) -> Result<(), FatalError> {
         self.table.store_voters(voters)?;
-        Ok(self.directory.replace_cluster(cluster)?)
+        self.directory.replace_cluster(cluster)?;
+        Ok(self.end_founding()?)
     }
 }

@@ -25,7 +25,7 @@ pub struct ResizeFigures {
     pub removed: u64,
     /// Requests to remove the master.
     pub masters_removed: u64,
-    /// Additions that the operator withdrew.
+    /// Requests that the operator withdrew.
     pub cancelled: u64,
     /// Crashes by the step of the change, in the order of [`crate::faults::RESIZE_STEPS`].
     pub crashes: [u64; crate::faults::RESIZE_STEPS.len()],
@@ -70,6 +70,15 @@ impl World {
                 Some(Resizing {
                     add: None,
                     remove,
+                    ..record
+                })
+            }
+            (_, Some(_)) if self.random.chance(50_000) => {
+                self.figures.resizes.cancelled += 1;
+                let add = record.remove.clone();
+                Some(Resizing {
+                    add,
+                    remove: None,
                     ..record
                 })
             }

@@ -66,7 +66,10 @@ impl Others {
 impl Engine {
     /// Takes note of the disk usage that the members advertise.
     pub(super) fn update_member_disks(&mut self, members: &BTreeMap<NodeId, MemberInfo>) {
-        self.disk.others = Others::of(members, self.board.node(), self.board.replicas());
+        let quorum = self.node.quorum();
+        let mut members = members.clone();
+        members.retain(|node, _| !quorum.is_resized() || quorum.voters().any(|one| one == node));
+        self.disk.others = Others::of(&members, self.board.node(), self.board.replicas());
         self.pass_on_shortage();
     }
 

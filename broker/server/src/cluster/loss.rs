@@ -97,6 +97,11 @@ async fn accept_in_directory(args: &AcceptLossArgs, config: &Config) -> anyhow::
             "this directory belongs to a node of cluster {cluster}: pass its configuration with --config, so that ZooKeeper is updated too"
         );
     }
+    if config.cluster.is_some() && whose == Some(ALONE) {
+        bail!(
+            "this directory belongs to a standalone broker: pass --directory instead of --config"
+        );
+    }
     print(&report(&seen, directory, &node))?;
     let past = match &config.cluster {
         Some(cluster) => past(cluster, &node).await?,
@@ -130,7 +135,14 @@ async fn accept_in_directory(args: &AcceptLossArgs, config: &Config) -> anyhow::
         // ZooKeeper may forget that it was told to.
         store.record_join(past.joins)?;
         operator.adopt(&node, &store.identity().store).await?;
-        let size = operator.view().await?.replicas;
+        let voters = store.voters()?;
+        let size = match &voters {
+            Some(voters) => voters.nodes.len(),
+            None => operator.view().await?.replicas,
+        };
+        said.extend(voters.map(|voters| {
+            format!("This directory lists the members {voters}. If it becomes master, other nodes are removed.")
+        }));
         said.push(format!(
             "{} of {size} nodes must be in sync before a master can be elected.",
             majority(size)

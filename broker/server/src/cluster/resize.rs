@@ -6,7 +6,7 @@ use anyhow::bail;
 use clap::Args;
 use replicamq_cluster::{Change, ClusterView, OperateError, Operator};
 use replicamq_config::Interval;
-use replicamq_quorum::{NodeId, Resizing, majority};
+use replicamq_quorum::{NodeId, Position, Resizing, majority};
 use replicamq_tools::terminal::{print, remark};
 use replicamq_transport::clock;
 
@@ -39,6 +39,8 @@ pub(super) struct AddArgs {
 ///
 /// The node may be running or dead. A master first hands its role to another node. A running node exits once it is removed;
 /// its directory is left as it is. The command fails if the remaining nodes would have no quorum.
+///
+/// `replicamq cluster add` cancels a removal that is not complete.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -92,7 +94,7 @@ async fn resize(args: &ResizeArgs, change: fn(NodeId) -> Change) -> anyhow::Resu
             "Nothing was changed: --dry-run.".to_owned(),
         ]);
     }
-    if is_added {
+    if is_added && !record.voters.nodes.contains(&node) {
         print(&[start_hint(&node)])?;
     }
     if args.no_wait {
@@ -155,9 +157,11 @@ async fn wait(
     loop {
         let stage = match operator.view().await {
             Ok(view) => match &view.resizing {
-                Some(record) if pending(&view, node).is_none() => return Ok(record.clone()),
-                Some(_) => stage(&view, node),
-                None => bail!("ZooKeeper has lost the request: run the command again"),
+                Some(_) if pending(&view, node).is_some() => stage(&view, node),
+                Some(record) if record.voters.position != Position::default() => {
+                    return Ok(record.clone());
+                }
+                Some(_) | None => bail!("ZooKeeper has lost the request: run the command again"),
             },
             Err(error) => {
                 // The session may have ended.

@@ -338,13 +338,26 @@ impl Operator {
                 role: members().next().map(|member| member.role.clone()),
             });
         }
+        // After ZooKeeper has lost its data, a dead voter has no registration.
+        let resizing = size.resizing();
+        for node in resizing.iter().flat_map(|record| &record.voters.nodes) {
+            if places.iter().all(|place| place.node != *node) {
+                places.push(Place {
+                    node: node.clone(),
+                    replication_address: String::new(),
+                    filled: false,
+                    past: Past::default(),
+                    role: None,
+                });
+            }
+        }
         places.sort_by(|a, b| a.node.cmp(&b.node));
         let format =
             |member: &MemberNode| Some((NodeId::new(&member.node), member.keyspace_format?));
         Ok(ClusterView {
             cluster,
             replicas: size.replicas,
-            resizing: size.resizing(),
+            resizing,
             keyspace_formats: live.iter().filter_map(format).collect(),
             epoch: Epoch(epoch),
             master: master.as_deref().map(NodeId::new),

@@ -18,6 +18,7 @@ const KEYSPACE_FORMAT_MIN: u32 = 6;
 #[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Change {
+    /// Also cancels the removal of that node.
     Add(NodeId),
     /// Also cancels the addition of that node.
     Remove(NodeId),
@@ -48,13 +49,15 @@ impl ClusterView {
             remove,
             ..now.clone()
         };
-        let is_cancellation = wanted.add.is_none() && wanted.remove == now.add;
-        if wanted == now || (is_cancellation && now.remove.is_none()) {
+        let cancels_addition =
+            wanted.add.is_none() && now.remove.is_none() && wanted.remove == now.add;
+        let cancels_removal = wanted.remove.is_none() && wanted.add == now.remove;
+        if wanted == now || cancels_addition || cancels_removal {
             return Ok(wanted);
         }
         if let Some(node) = &now.remove {
             return refused(format!(
-                "{node} is being removed, and nodes change one at a time: wait until `replicamq cluster nodes` no longer lists it"
+                "{node} is being removed, and nodes change one at a time: wait until `replicamq cluster nodes` no longer lists it, or cancel with `replicamq cluster add {node}`"
             ));
         }
         if let Some(node) = &now.add {
@@ -154,7 +157,8 @@ impl Operator {
         let cluster = (parse(&paths.cluster, &cluster)?, cluster_stat.version);
         let mut writer = client.new_multi_writer();
         write_record(&mut writer, paths, cluster, places, &record).map_err(OperateError::Keeper)?;
-        let is_registered = |node: &&NodeId| view.places.iter().any(|place| place.node == **node);
+        let registered = self.during(client.list_children(&paths.nodes)).await?;
+        let is_registered = |node: &&NodeId| registered.iter().any(|name| name == node.as_str());
         if let Some(node) = record.add.as_ref().filter(|node| !is_registered(node)) {
             let acls = access_list(self.access.password.as_deref());
             let options = zk::CreateMode::Persistent.with_acls(acls);
@@ -236,5 +240,10 @@ mod tests {
         assert_eq!(said(&view, "-d"), "accepted");
         assert!(said(&view, "+e").contains("d is being added"));
         assert!(said(&view, "-a").contains("d is being added"));
+        view.resizing = self::view("ABC")
+            .plan(&Change::Remove(NodeId::new("b")))
+            .ok();
+        assert_eq!(said(&view, "+b"), "accepted");
+        assert!(said(&view, "-c").contains("cancel with `replicamq cluster add b`"));
     }
 }

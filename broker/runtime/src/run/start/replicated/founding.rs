@@ -17,20 +17,23 @@ pub(super) struct Founding {
 }
 
 impl Founding {
-    /// Prepares `config` for a standalone directory; `None` for any other. The cluster takes the id of the directory,
-    /// so that an interrupted attempt finds its own znodes.
-    pub(super) fn begin(config: &mut MembershipConfig, recovered: &Recovered) -> Option<Self> {
+    /// Prepares `config` for a standalone directory; `None` for any other.
+    pub(super) fn begin(
+        config: &mut MembershipConfig,
+        store: &Store,
+        recovered: &Recovered,
+    ) -> anyhow::Result<Option<Self>> {
         if config.cluster.as_deref() != Some(ALONE) {
-            return None;
+            return Ok(None);
         }
         let voters = VoterSet {
             position: recovered.last,
             nodes: [config.node.clone()].into(),
         };
-        let cluster = config.store.clone();
+        let cluster = store.founding_id()?;
         config.cluster = Some(cluster.clone());
         config.voters = Some(voters.clone());
-        Some(Self { cluster, voters })
+        Ok(Some(Self { cluster, voters }))
     }
 
     pub(super) fn explain(refused: RefusedMembership, directory: &Path) -> anyhow::Error {

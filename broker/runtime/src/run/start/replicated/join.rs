@@ -55,7 +55,7 @@ impl Process {
     ) -> anyhow::Result<Joined> {
         let (sender, mut membership_events) = mpsc::channel(MEMBERSHIP_EVENTS_MAX);
         let mut config = self.membership_config(cluster, store, recovered);
-        let founding = Founding::begin(&mut config, recovered);
+        let founding = Founding::begin(&mut config, store, recovered)?;
         let membership = Membership::start(config, sender);
         let waiting = format!("waiting for ZooKeeper at {}", zk_address(cluster));
         self.progress.status(&waiting);
@@ -71,6 +71,7 @@ impl Process {
                 event = membership_events.recv() => match event {
                     Some(MembershipEvent::Joined { cluster, standing }) => break (cluster, standing),
                     Some(MembershipEvent::Refused(refused)) if founding.is_some() => {
+                        store.end_founding()?;
                         return Err(Founding::explain(refused, &self.config.directory));
                     }
                     Some(MembershipEvent::Refused(refused)) => return Err(anyhow!(refused)),
