@@ -135,20 +135,27 @@ async fn accept_in_directory(args: &AcceptLossArgs, config: &Config) -> anyhow::
         // ZooKeeper may forget that it was told to.
         store.record_join(past.joins)?;
         operator.adopt(&node, &store.identity().store).await?;
-        let voters = store.voters()?;
-        let size = match &voters {
-            Some(voters) => voters.nodes.len(),
-            None => operator.view().await?.replicas,
-        };
-        said.extend(voters.map(|voters| {
-            format!("This directory lists the members {voters}. If it becomes master, other nodes are removed.")
-        }));
-        said.push(format!(
-            "{} of {size} nodes must be in sync before a master can be elected.",
-            majority(size)
-        ));
+        said.extend(describe_quorum(&store, &operator).await?);
     }
     print(&said)
+}
+
+/// The directory's own voter set overrides ZooKeeper's at the next start.
+async fn describe_quorum(store: &Store, operator: &Operator) -> anyhow::Result<Vec<String>> {
+    let mut said = Vec::new();
+    let voters = store.voters()?;
+    let size = match &voters {
+        Some(voters) => voters.nodes.len(),
+        None => operator.view().await?.replicas,
+    };
+    said.extend(voters.map(|voters| {
+            format!("This directory lists the members {voters}. If it becomes master, other nodes are removed.")
+        }));
+    said.push(format!(
+        "{} of {size} nodes must be in sync before a master can be elected.",
+        majority(size)
+    ));
+    Ok(said)
 }
 
 fn node_config(args: &AcceptLossArgs) -> anyhow::Result<Config> {
