@@ -254,7 +254,7 @@ keys! {
         zk_sasl_password_file: PathBuf, "REPLICAMQ_ZK_SASL_PASSWORD_FILE", "FILE";
         /// Time after which ZooKeeper expires the session of an unresponsive node; failover does not wait for it [default: 6s]
         zk_session_timeout: Interval, "REPLICAMQ_ZK_SESSION_TIMEOUT", "TIME";
-        /// Number of nodes in the cluster, 1 to 9, the same on every node; a majority of them is a quorum [default: 3]
+        /// Number of nodes in the cluster, 1 to 9, the same on every node; a majority of them is a quorum; `replicamq cluster add` and `remove` override it [default: 3]
         replicas: u32, "REPLICAMQ_REPLICAS", "COUNT";
         /// Listen address for replication between nodes; port 0 selects a free port, which the other nodes learn from ZooKeeper [default: tcp://0.0.0.0:61619, or `tcp://[::]:61619` if the advertised address is IPv6 only]
         bind: Address, "REPLICAMQ_BIND", "URI";
