@@ -88,7 +88,9 @@ class Resizable:
     def spawn(self, *arguments: str) -> subprocess.Popen[str]:
         """Starts `replicamq cluster` with these arguments."""
         command = [str(binary()), "cluster", *arguments, "--zk-address", self.zookeeper, "--zk-path", "/resized"]
-        return subprocess.Popen(command, env=clean_environment(), stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+        return subprocess.Popen(
+            command, env=clean_environment(), stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
+        )
 
     def command(self, *arguments: str, status: int = 0) -> str:
         return finish(self.spawn(*arguments), status)

@@ -24,7 +24,7 @@ def cluster(tmp_path):
 
 @contextlib.contextmanager
 def load(cluster):
-    """Yields a function that waits for more traffic. At the end, every confirmed message has arrived once and in order."""
+    """Yields a wait for more traffic. At the end, every confirmed message has arrived once and in order."""
     receiver = Receiver(cluster, "/queue/flowing")
     sender = Sender(cluster, "/queue/flowing", receiver)
     try:

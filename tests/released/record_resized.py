@@ -3,8 +3,9 @@
 
     REPLICAMQ_BIN=BINARY tests/released/record_resized.py tests/released/VERSION
 
-The result is VERSION/resized.tar.gz, which tests/migration_py/test_resize.py opens with the current binary. The tables of
-n1 and n2 list both nodes as voters. Only the log of n1 has the entry that removes n2. The queue `kept` has 50 messages.
+The result is VERSION/resized.tar.gz, which tests/migration_py/test_resize.py opens with the current binary.
+The tables of n1 and n2 list both nodes as voters. Only the log of n1 has the entry that removes n2.
+The queue `kept` has 50 messages.
 """
 
 import argparse
