@@ -210,10 +210,7 @@ impl Quorum {
     /// or those further on had their time: they may have a disk that hangs, or
     /// be heard without hearing.
     fn stand(&mut self, effects: &mut Vec<Effect>) {
-        if !self.may_promise() || !self.log.written_out() {
-            return;
-        }
-        if self.is_resized() && !self.is_voter(&self.config.node) {
+        if !self.may_promise() || !self.log.written_out() || self.is_outside_voter_set() {
             return;
         }
         let is_store_stalled = self.store_stalled().is_some();

@@ -65,5 +65,5 @@ pub struct Keeper {
     pub epoch: EpochRecord,
     /// Set once the cluster has been resized. `voters` then lists registrations, which need not vote.
     #[doc(hidden)]
-    pub resizing: Option<Resizing>,
+    pub resizing: Option<Box<Resizing>>,
 }

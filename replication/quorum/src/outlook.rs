@@ -79,7 +79,7 @@ impl Quorum {
 
     /// Why this node would not vote itself.
     fn unfit(&self) -> Option<String> {
-        if self.is_resized() && !self.is_voter(&self.config.node) {
+        if self.is_outside_voter_set() {
             Some("this node is not a voting member yet".to_owned())
         } else if !self.is_filled() {
             Some(UNFILLED.to_owned())

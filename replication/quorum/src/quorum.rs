@@ -284,7 +284,7 @@ impl Quorum {
         let higher = keeper.epoch.epoch;
         let first = self.keeper.is_none();
         self.resize.registered = Some(keeper.voters.clone());
-        self.resize.record.clone_from(&keeper.resizing);
+        self.resize.record = keeper.resizing.as_deref().cloned();
         self.select_voters();
         self.keeper = Some(keeper);
         self.dismiss_replaced(effects);

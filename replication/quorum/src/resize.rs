@@ -81,6 +81,10 @@ impl Quorum {
         }
     }
 
+    pub(crate) fn is_outside_voter_set(&self) -> bool {
+        self.is_resized() && !self.is_voter(&self.config.node)
+    }
+
     /// A candidate may be a voter by an entry that this node lacks, and may need this node's vote.
     pub(crate) fn may_vote_for(&self, node: &NodeId) -> bool {
         let mut registered = self.resize.registered.iter().flatten();

@@ -1,6 +1,6 @@
 //! Carrying out what a state machine wants done.
 
-use replicamq_quorum::{Effect, Event, Message, NodeId, Role, VoterSet};
+use replicamq_quorum::{Effect, Entry, Event, Message, NodeId, Position, Role, VoterSet};
 
 use crate::disk::{Checkpoint, End, LogOperation};
 use crate::ground::Trouble;
@@ -19,27 +19,8 @@ impl World {
     pub fn effect(&mut self, node: usize, effect: Effect) {
         let life = self.life(node).expect("the caller saw it alive");
         match effect {
-            Effect::Append(entries) => {
-                self.checkers.appends(node, &self.nodes[node], &entries);
-                for set in entries.iter().filter_map(VoterSet::of) {
-                    self.appends_voters(node, set);
-                }
-                let given = &mut self.nodes[node].process_mut().given;
-                for entry in &entries {
-                    given.append(entry.clone());
-                }
-                self.write(node, LogOperation::Append(entries));
-            }
-            Effect::Truncate { keep } => {
-                self.checkers.truncates(node, &self.nodes[node], keep);
-                let process = self.nodes[node].process_mut();
-                process.given.truncate(keep);
-                process
-                    .voter_sets
-                    .retain(|set| set.position.sequence <= keep.sequence);
-                self.write(node, LogOperation::Truncate(keep));
-                self.end_interlude(node);
-            }
+            Effect::Append(entries) => self.append(node, entries),
+            Effect::Truncate { keep } => self.truncate(node, keep),
             Effect::StorePromise { epoch } => self.write(node, LogOperation::Promise(epoch)),
             Effect::Apply(entries) => self.apply(node, ApplyJob::Entries(entries)),
             Effect::Replay { to } => self.apply(node, ApplyJob::Replay(to)),
@@ -96,6 +77,29 @@ impl World {
             Effect::Diverged(found) => self.checkers.fail("matching", &found),
             Effect::Lease { .. } | Effect::Note(_) => {}
         }
+    }
+
+    fn append(&mut self, node: usize, entries: Vec<Entry>) {
+        self.checkers.appends(node, &self.nodes[node], &entries);
+        for set in entries.iter().filter_map(VoterSet::of) {
+            self.appends_voters(node, set);
+        }
+        let given = &mut self.nodes[node].process_mut().given;
+        for entry in &entries {
+            given.append(entry.clone());
+        }
+        self.write(node, LogOperation::Append(entries));
+    }
+
+    fn truncate(&mut self, node: usize, keep: Position) {
+        self.checkers.truncates(node, &self.nodes[node], keep);
+        let process = self.nodes[node].process_mut();
+        process.given.truncate(keep);
+        process
+            .voter_sets
+            .retain(|set| set.position.sequence <= keep.sequence);
+        self.write(node, LogOperation::Truncate(keep));
+        self.end_interlude(node);
     }
 
     fn send(&mut self, from: usize, to: usize, message: Message) {

@@ -321,7 +321,7 @@ impl World {
                 .map(|&node| self.nodes[node].name.clone())
                 .collect(),
             epoch: self.keeper.epoch.clone(),
-            resizing: self.keeper.resizing.clone(),
+            resizing: self.keeper.resizing.clone().map(Box::new),
         });
         let client = &mut self.nodes[node].process_mut().keeper;
         client.reads += 1;

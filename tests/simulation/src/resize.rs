@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use replicamq_quorum::{Epoch, NodeId, Resizing, VoterSet, majority};
 
 use crate::disk::{Disk, Filled};
+use crate::node::Node;
 use crate::world::{Happening, Phase, World};
 
 /// The machines of a run that resizes its cluster.
@@ -63,7 +64,7 @@ impl World {
             return self.readmit(record);
         }
         let record = match (&record.add, &record.remove) {
-            (None, None) => self.draw_request(record),
+            (None, None) => self.draw_request(&record),
             (Some(_), None) if self.random.chance(50_000) => {
                 self.figures.resizes.cancelled += 1;
                 let remove = record.add.clone();
@@ -101,7 +102,7 @@ impl World {
         is_complete.then(|| Resizing::unpublished(names.collect()))
     }
 
-    fn draw_request(&mut self, record: Resizing) -> Option<Resizing> {
+    fn draw_request(&mut self, record: &Resizing) -> Option<Resizing> {
         let voters = &record.voters.nodes;
         let is_free =
             |node: &usize| self.nodes[*node].process.is_none() && !self.is_listed_anywhere(*node);
@@ -124,7 +125,7 @@ impl World {
             ..record.clone()
         };
         let mut steps = steps(&wanted).into_iter();
-        if wanted == record || !steps.all(|set| self.has_intact_quorum(&set, None, add)) {
+        if wanted == *record || !steps.all(|set| self.has_intact_quorum(&set, None, add)) {
             return None;
         }
         self.figures.resizes.masters_removed +=
@@ -151,7 +152,7 @@ impl World {
     fn readmit(&mut self, record: Resizing) {
         let is_refused = |node: &usize| {
             let name = &self.nodes[*node].name;
-            let mut logs = self.nodes.iter().filter_map(|one| one.voters());
+            let mut logs = self.nodes.iter().filter_map(Node::voters);
             !record.includes(name)
                 && logs.any(|set| set.position > record.voters.position && set.nodes.contains(name))
         };
@@ -235,7 +236,7 @@ impl World {
             || original.map(|node| node.name.clone()).collect(),
             |set| set.nodes.clone(),
         ));
-        let logged = self.nodes.iter().filter_map(|node| node.voters());
+        let logged = self.nodes.iter().filter_map(Node::voters);
         let later = logged.filter(|set| committed.is_none_or(|old| set.position > old.position));
         sets.extend(later.map(|set| set.nodes));
         sets

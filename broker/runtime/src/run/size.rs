@@ -1,5 +1,7 @@
 //! Applies a change in the number of voting members to everything that depends on it outside the quorum.
 
+use replicamq_quorum::NodeId;
+
 use super::engine::Engine;
 
 impl Engine {
@@ -9,7 +11,7 @@ impl Engine {
         if size == before {
             return;
         }
-        let voters: Vec<&str> = quorum.voters().map(|node| node.as_str()).collect();
+        let voters: Vec<&str> = quorum.voters().map(NodeId::as_str).collect();
         tracing::info!(
             "the cluster has {size} voting member(s) instead of {before}: {}; `replicamq cluster add` and `remove` set its size, which overrides the replicas key",
             voters.join(", ")

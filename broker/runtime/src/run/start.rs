@@ -185,7 +185,7 @@ impl Process {
             }
             anyhow::Ok(())
         };
-        let lived = lives.await;
+        let lived = Box::pin(lives).await;
         let left = group.leave().await;
         lived.and(left)
     }

@@ -232,7 +232,7 @@ impl Runner {
             members: Vec::with_capacity(newest.len()),
             voters: places,
             epoch: view.epoch,
-            resizing: view.resizing,
+            resizing: view.resizing.map(Box::new),
         };
         let mut members = BTreeMap::new();
         for (node, (rank, member)) in newest {

@@ -36,7 +36,15 @@ impl Founding {
         Ok(Some(Self { cluster, voters }))
     }
 
-    pub(super) fn explain(refused: RefusedMembership, directory: &Path) -> anyhow::Error {
+    /// Leaves the directory as it was, and explains the refusal.
+    pub(super) fn abandon(
+        refused: RefusedMembership,
+        store: &Store,
+        directory: &Path,
+    ) -> anyhow::Error {
+        if let Err(error) = store.end_founding() {
+            return error.into();
+        }
         match refused {
             RefusedMembership::OtherCluster { path, .. } => anyhow!(
                 "directory {} belongs to a standalone broker and may hold the only copy of its messages, but {path} already has a cluster: keep the directory. To found a cluster with it, choose an unused zk_path and start this node first. To join the existing cluster, give this node an empty directory, and move the messages with `replicamq export` and `replicamq import`",

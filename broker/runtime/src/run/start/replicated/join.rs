@@ -71,8 +71,7 @@ impl Process {
                 event = membership_events.recv() => match event {
                     Some(MembershipEvent::Joined { cluster, standing }) => break (cluster, standing),
                     Some(MembershipEvent::Refused(refused)) if founding.is_some() => {
-                        store.end_founding()?;
-                        return Err(Founding::explain(refused, &self.config.directory));
+                        return Err(Founding::abandon(refused, store, &self.config.directory));
                     }
                     Some(MembershipEvent::Refused(refused)) => return Err(anyhow!(refused)),
                     Some(_) => {}
@@ -85,11 +84,7 @@ impl Process {
         }
         settle(standing, (store, &self.config.directory), recovered)?;
         store.set_cluster(&id)?;
-        let earlier = match standing {
-            Standing::Outdated(past) => past.joins,
-            Standing::New | Standing::Known | Standing::Unfilled => 0,
-        };
-        membership.confirm_joins(store.record_join(earlier)?);
+        membership.confirm_joins(store.record_join(earlier_joins(standing))?);
         if !(recovered.unfilled || recovered.filling) {
             membership.confirm_filled();
         }
@@ -163,6 +158,14 @@ impl Process {
             replication_tls: cluster.tls.as_ref().map(|tls| tls.mode.to_string()),
             admin_tls: config.admin_tls,
         }
+    }
+}
+
+/// The joins that ZooKeeper has recorded beyond those of an outdated directory.
+fn earlier_joins(standing: Standing) -> u64 {
+    match standing {
+        Standing::Outdated(past) => past.joins,
+        Standing::New | Standing::Known | Standing::Unfilled => 0,
     }
 }
 
