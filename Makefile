@@ -99,7 +99,11 @@ test-rust: build-dev ## unit tests, the simulator and cluster tests with real pr
 	$(CARGO) test --locked --workspace
 
 .PHONY: test-long
-test-long: deps test-upgrade test-memory test-network-long test-stores-long test-protocols-long test-migration-long test-install ## slow tests: mixed-version clusters, networks, stores, protocols and migration under many faults, and installation
+test-long: deps test-drills test-upgrade test-memory test-network-long test-stores-long test-protocols-long test-migration-long test-install ## slow tests: mixed-version clusters, networks, stores, protocols and migration under many faults, and installation
+
+.PHONY: test-drills
+test-drills: build-dev ## the simulator's failover drills, with five times as many seeds as in `make test`
+	DRILLS=40 $(CARGO) test --locked --workspace --test simulation -- --skip every_seed
 
 .PHONY: test-upgrade
 test-upgrade: build-dev ## upgrade a running cluster from the previous release, and downgrade it again

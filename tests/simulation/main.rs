@@ -19,6 +19,8 @@ use replicamq_simulation::world::Figures;
 const SEEDS: u64 = 400;
 const NETWORK_SEEDS: u64 = 200;
 const RESIZING_SEEDS: u64 = 100;
+/// Runs of each drill, unless `DRILLS` is set.
+const DRILLS: u64 = 8;
 /// Failures that are told before a batch gives up; `FAILURES=1` stops at the first.
 const FAILURES_MAX: u64 = 20;
 /// Lines of history that a failure shows.
@@ -48,9 +50,13 @@ fn assert_deterministic(Suite { simulate, .. }: Suite, seeds: u64) {
     }
 }
 
+fn drills() -> u64 {
+    number("DRILLS").unwrap_or(DRILLS).max(2)
+}
+
 #[test]
 fn a_healthy_master_is_not_disturbed() {
-    for seed in 0..20 {
+    for seed in 0..drills() / 2 {
         for fault in [None, Some(Fault::KillReplica), Some(Fault::CutReplica)] {
             let outcome = drill(seed, fault);
             assert_eq!(outcome.violation, None, "drill {seed} of {fault:?}");
@@ -70,7 +76,7 @@ fn a_report_says_how_to_see_the_seed_again() {
 
 /// Of drills on ordinary machines, several faults each: the longest outages.
 fn outages_ms(fault: Fault) -> Vec<u64> {
-    let mut worst: Vec<u64> = (0..40)
+    let mut worst: Vec<u64> = (0..drills())
         .map(|seed| {
             let outcome = drill(seed, Some(fault));
             assert_eq!(outcome.violation, None, "drill {seed} of {fault:?}");
