@@ -33,7 +33,8 @@ def test_the_sample_is_accepted(replicamq, sample, tmp_path):
 
 
 def test_every_key_is_explained_and_no_other(replicamq, sample):
-    flags = set(re.findall(r"^\s+--([a-z-]+) <", replicamq("serve", "--help").stdout, re.MULTILINE)) - {"config"}
+    flags = set(re.findall(r"^\s+--([a-z-]+) <", replicamq("serve", "--help").stdout, re.MULTILINE))
+    flags -= {"config", "waive"}
     explained = set(defaults(sample)) | set(tomllib.loads(sample))
     assert explained == {flag.replace("-", "_") for flag in flags}
 
@@ -49,6 +50,9 @@ def test_the_defaults_are_those_of_the_binary(replicamq, sample, tmp_path):
     examples |= {key for key in shown if key.startswith("ldap_")}
     examples |= {key for key in shown if key.startswith(("zk_tls_", "zk_sasl_", "replication_tls_", "secondary_token"))}
     examples |= {"admin_tls_ca", "admin_groups", "operator_groups", "monitor_groups", "admin_hosts", "admin_origins"}
+    examples |= {key for key in shown if key.startswith(("tls_key", "tls_truststore", "jasypt_", "anonymous_"))}
+    examples |= {"admin_realm", "admin_users_properties", "admin_groups_properties"}
+    examples |= {"client_login", "certificate_groups", "certificate_fallback"}
     wrong = {
         key: (value, effective.get(key))
         for key, value in shown.items()
