@@ -117,7 +117,7 @@ impl Conversion {
         format!("{}{}", self.preamble, self.settings.text())
     }
 
-    /// What was applied, what has no effect and what is unsupported. It contains no secrets.
+    /// The applied, ineffective and unsupported settings. It contains no secrets.
     pub fn report(&self) -> String {
         report::render(&self.entries)
     }

@@ -62,6 +62,7 @@ impl World {
             Effect::Install { master, epoch: _ } => self.install(node, &master),
             Effect::Filled => {
                 self.checkers.fills(node, &self.nodes[node]);
+                self.nodes[node].has_caught_up = true;
                 let at = self.plan.keeper.draw(&mut self.random);
                 let fillings = self.nodes[node].disk.fillings;
                 self.after(at, Happening::StoreFilled { node, fillings });

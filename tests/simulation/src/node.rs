@@ -23,6 +23,8 @@ pub struct Node {
     pub place: bool,
     /// In a run that resizes its cluster: whether it is one of the first members.
     pub is_original: Option<bool>,
+    /// It has resynchronized since it was last added. Its store may be lost again before a master notices.
+    pub has_caught_up: bool,
     /// What survives.
     pub disk: Disk,
     /// What does not.

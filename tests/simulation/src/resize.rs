@@ -146,6 +146,7 @@ impl World {
         let noted = self.nodes[node].disk.set_filled(Filled::No);
         self.done(node, noted);
         self.nodes[node].disk.lost = true;
+        self.nodes[node].has_caught_up = false;
     }
 
     /// After ZooKeeper was restored from a backup, a node that the next election needs may have to be added again.
@@ -168,7 +169,8 @@ impl World {
         self.trace
             .line(self.now_us, || format!("the operator requests {record:?}"));
         self.silent = false;
-        if let Some(name) = &record.add {
+        let is_new = |name: &&NodeId| !record.voters.nodes.contains(*name);
+        if let Some(name) = record.add.as_ref().filter(is_new) {
             let node = self.index(name);
             self.keeper.reserve(node);
             self.nodes[node].place = true;

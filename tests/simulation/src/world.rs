@@ -215,7 +215,7 @@ pub struct Figures {
     pub outage_us_max: u64,
     /// What bridges did, in a network.
     pub bridges: BridgeFigures,
-    /// What changes of size came to.
+    /// Counts of the changes of size.
     pub resizes: ResizeFigures,
 }
 
@@ -368,6 +368,7 @@ impl World {
             name,
             weight,
             place: node < self.plan.replicas,
+            has_caught_up: false,
             is_original: self.plan.resizes.then_some(node < self.plan.replicas),
             disk: Disk::new(store_id, seed, self.plan.setup()),
             process: None,

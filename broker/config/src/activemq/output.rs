@@ -1,4 +1,4 @@
-//! What translators produce: TOML keys and tables, each with its source, and report entries.
+//! The output of the translators: TOML keys and tables, each with its source, and report entries.
 //!
 //! Every key that is set is reported as applied, without its value. Report texts must not contain secrets.
 

@@ -30,7 +30,7 @@ impl Outcome {
     }
 }
 
-/// What an entry means for `serve`.
+/// The effect of an entry on `serve`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Effect {
     Starts,

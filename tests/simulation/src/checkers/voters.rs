@@ -58,7 +58,7 @@ pub(super) fn proposes(nodes: &[Node], machine: &Node, set: &VoterSet) -> Verdic
     let mut added = nodes
         .iter()
         .filter(|node| set.nodes.contains(&node.name) && !names.contains(&node.name));
-    match added.find(|node| node.disk.durable.log.last().epoch < epoch) {
+    match added.find(|node| !node.has_caught_up && node.disk.durable.log.last().epoch < epoch) {
         Some(node) => violation(NAME, format!("{} votes before it has caught up", node.name)),
         None => Ok(()),
     }

@@ -158,8 +158,12 @@ impl Operator {
         let mut writer = client.new_multi_writer();
         write_record(&mut writer, paths, cluster, places, &record).map_err(OperateError::Keeper)?;
         let registered = self.during(client.list_children(&paths.nodes)).await?;
-        let is_registered = |node: &&NodeId| registered.iter().any(|name| name == node.as_str());
-        if let Some(node) = record.add.as_ref().filter(|node| !is_registered(node)) {
+        // An empty registration would mark a voter as out of sync, if this request cancels its removal.
+        let is_new = |node: &&NodeId| {
+            !record.voters.nodes.contains(*node)
+                && registered.iter().all(|name| name != node.as_str())
+        };
+        if let Some(node) = record.add.as_ref().filter(is_new) {
             let acls = access_list(self.access.password.as_deref());
             let options = zk::CreateMode::Persistent.with_acls(acls);
             let (path, data) = (paths.checked_node(node)?, to_json(&VoterNode::default()));
