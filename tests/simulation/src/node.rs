@@ -14,6 +14,10 @@ use crate::network::StreamId;
 
 /// A machine.
 #[derive(Debug)]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "independent facts about a machine"
+)]
 pub struct Node {
     /// Its name.
     pub name: NodeId,
