@@ -233,7 +233,7 @@ pub struct Logins {
     pub anonymous: bool,
 }
 
-/// What the ports with TLS prove, and what they ask for. The files are PEM, unless `stores` says otherwise.
+/// The server certificate and client authentication of the TLS ports. The files are PEM, unless `stores` says otherwise.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Tls {
     pub certificate: PathBuf,

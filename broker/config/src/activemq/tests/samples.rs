@@ -33,14 +33,15 @@ fn is_java_or_transport(entry: &Entry) -> bool {
     reasons.iter().any(|reason| entry.text.contains(reason))
 }
 
-/// The collection belongs to its authors and is not in the repository, so this test is empty without it.
+/// `ACTIVEMQ_XML_SAMPLES` names another directory of files, such as a collection that may not be redistributed.
 #[test]
 fn real_files_convert_except_for_java_code_and_missing_transports() {
     let mut problems = Vec::new();
-    for path in files("../shared/activemq-xml")
-        .iter()
-        .filter(|it| it.extension() == Some("xml".as_ref()))
-    {
+    let directory = std::env::var("ACTIVEMQ_XML_SAMPLES");
+    let mut samples = files(directory.as_deref().unwrap_or("tests/activemq-xml"));
+    samples.retain(|it| it.extension() == Some("xml".as_ref()));
+    assert!(!samples.is_empty(), "the directory has no XML files");
+    for path in &samples {
         let bytes = fs::read(path).unwrap();
         let conversion = convert_bytes(&bytes, path, &Context::isolated(true)).unwrap();
         let unexpected = conversion
