@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use anyhow::{Context, bail};
 use replicamq_config::KeyStores;
-use tokio_rustls::rustls::crypto::ring;
+use tokio_rustls::rustls::crypto::aws_lc_rs;
 use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 
@@ -62,9 +62,9 @@ impl Trust {
     /// Like [`Self::config`], where some of the files are Java key stores.
     #[doc(hidden)]
     pub fn config_with(&self, stores: &KeyStores) -> anyhow::Result<Arc<ClientConfig>> {
-        let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
+        let builder = ClientConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
             .with_safe_default_protocol_versions()
-            .expect("ring knows them");
+            .expect("aws_lc_rs knows them");
         let builder = match self.ca.as_ref().zip(stores.trust.as_ref()) {
             Some((path, access)) => {
                 let verifier = Arc::new(ServerVerifier::new(&keystore::trusted(path, access)?));

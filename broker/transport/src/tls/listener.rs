@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use tokio::net::TcpStream;
-use tokio_rustls::rustls::crypto::ring;
+use tokio_rustls::rustls::crypto::aws_lc_rs;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::rustls::server::{self, WantsServerCert, WebPkiClientVerifier};
 use tokio_rustls::rustls::{ConfigBuilder, Error, ServerConfig};
@@ -234,10 +234,10 @@ fn asking(
     clients: Option<&TlsClients>,
     trusted: Option<&[CertificateDer<'static>]>,
 ) -> Result<ConfigBuilder<ServerConfig, WantsServerCert>, Unusable> {
-    let provider = Arc::new(ring::default_provider());
+    let provider = Arc::new(aws_lc_rs::default_provider());
     let builder = ServerConfig::builder_with_provider(Arc::clone(&provider))
         .with_safe_default_protocol_versions()
-        .expect("ring knows them");
+        .expect("aws_lc_rs knows them");
     let Some(clients) = clients else {
         return Ok(builder.with_no_client_auth());
     };

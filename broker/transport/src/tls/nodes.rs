@@ -7,7 +7,7 @@ use replicamq_config::{KeyStores, Loaded, Refusal, ReplicationTls, Tls, TlsClien
 use tokio_rustls::rustls::ClientConfig;
 use tokio_rustls::rustls::client::WebPkiServerVerifier;
 use tokio_rustls::rustls::client::danger::ServerCertVerifier;
-use tokio_rustls::rustls::crypto::ring;
+use tokio_rustls::rustls::crypto::aws_lc_rs;
 use tokio_rustls::rustls::pki_types::UnixTime;
 use tokio_rustls::rustls::server::WebPkiClientVerifier;
 
@@ -110,7 +110,7 @@ fn verify_own(files: &ReplicationTls, host: &str) -> anyhow::Result<()> {
     let roots = Arc::new(Pem::read(Role::Authorities, &files.ca)?.authorities()?);
     let chain = Pem::read(Role::Certificate, &files.certificate)?.certificates()?;
     let (own, issuers) = chain.split_first().expect("a chain is never empty");
-    let (provider, now) = (Arc::new(ring::default_provider()), UnixTime::now());
+    let (provider, now) = (Arc::new(aws_lc_rs::default_provider()), UnixTime::now());
     WebPkiServerVerifier::builder_with_provider(Arc::clone(&roots), Arc::clone(&provider))
         .build()?
         .verify_server_cert(own, issuers, &server_name(host)?, &[], now)?;

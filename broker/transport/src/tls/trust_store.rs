@@ -10,7 +10,7 @@ use tokio_rustls::rustls::client::danger::{
 };
 use tokio_rustls::rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use tokio_rustls::rustls::crypto::{
-    WebPkiSupportedAlgorithms, ring, verify_tls12_signature, verify_tls13_signature,
+    WebPkiSupportedAlgorithms, aws_lc_rs, verify_tls12_signature, verify_tls13_signature,
 };
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use tokio_rustls::rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
@@ -41,7 +41,7 @@ impl Trusted {
         Self {
             certificates: certificates.to_vec(),
             authorities: Arc::new(authorities),
-            algorithms: ring::default_provider().signature_verification_algorithms,
+            algorithms: aws_lc_rs::default_provider().signature_verification_algorithms,
         }
     }
 
@@ -133,8 +133,10 @@ impl ClientVerifier {
     pub(super) fn new(certificates: &[CertificateDer<'static>], is_mandatory: bool) -> Self {
         let trusted = Trusted::new(certificates);
         let roots = Arc::clone(&trusted.authorities);
-        let signed =
-            WebPkiClientVerifier::builder_with_provider(roots, Arc::new(ring::default_provider()));
+        let signed = WebPkiClientVerifier::builder_with_provider(
+            roots,
+            Arc::new(aws_lc_rs::default_provider()),
+        );
         let names = certificates.iter().filter_map(|it| fields(it));
         let names = names.map(|it| {
             if is_authority(&it) {

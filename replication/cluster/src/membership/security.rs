@@ -10,7 +10,7 @@ use tokio::io::AsyncBufReadExt;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::rustls::ClientConfig;
-use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
+use tokio_rustls::rustls::crypto::{CryptoProvider, aws_lc_rs};
 use zookeeper_client as zk;
 
 use crate::tls;
@@ -64,7 +64,7 @@ impl KeeperSecurity {
         // The library uses the process's default provider, and panics if there is none to choose.
         if CryptoProvider::get_default().is_none() {
             // Fails only if another thread has just installed one.
-            drop(ring::default_provider().install_default());
+            drop(aws_lc_rs::default_provider().install_default());
         }
         let mut options = zk::TlsOptions::new().with_pem_ca(&certificates.ca);
         if let Some((certificate, key)) = &certificates.identity {

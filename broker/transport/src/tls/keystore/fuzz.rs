@@ -24,7 +24,7 @@ pub fn keystore(data: &[u8]) {
 
 #[cfg(test)]
 mod tests {
-    use tokio_rustls::rustls::crypto::ring;
+    use tokio_rustls::rustls::crypto::aws_lc_rs;
     use tokio_rustls::rustls::sign::CertifiedKey;
 
     use super::super::StoreError;
@@ -51,7 +51,7 @@ mod tests {
     fn the_key_of_each_format_matches_its_certificate() {
         for store in [JKS, PKCS12] {
             let (chain, key) = identity_in(store, &access(PASSWORD, "", "Broker")).unwrap();
-            CertifiedKey::from_der(chain, key, &ring::default_provider()).unwrap();
+            CertifiedKey::from_der(chain, key, &aws_lc_rs::default_provider()).unwrap();
         }
     }
 
