@@ -61,7 +61,7 @@ bench nemesis soak: BIN = $(RELEASE_BIN)
 test-install: BIN = $(DIST_BIN)
 demo cluster-up bench: DEPS = $(or $(filter shared postgres mariadb,$(patsubst journal,postgres,$(LOCAL_STORE))),demo)
 demo-network: DEPS = demo
-test test-long soak test-jms figures-stores: DEPS = tests
+test test-long soak test-jms figures-stores figures-budget: DEPS = tests
 benchmarks figures-jms figures-protocols: DEPS = figures
 check: DEPS = lint
 
@@ -372,6 +372,10 @@ figures-stores: deps dist ## the figures of docs/benchmarks.md for the shared-di
 .PHONY: figures-protocols
 figures-protocols: deps dist ## the AMQP and MQTT figures of docs/benchmarks.md, against RabbitMQ, Mosquitto and ActiveMQ (five minutes)
 	@REPLICAMQ_BIN=$(DIST_BIN) $(PYTHON) tests/benchmarks/protocols
+
+.PHONY: figures-budget
+figures-budget: deps dist ## peak memory during forty large transfers on each port, and the CPU time of refusals (BENCH="stomp": only matching cases)
+	@REPLICAMQ_BIN=$(DIST_BIN) $(PYTHON) tests/benchmarks/budget/run $(BENCH)
 
 .PHONY: figures-moving
 figures-moving: deps dist ## the time and memory of migrate, export, import, backup and restore (needs the package activemq)
