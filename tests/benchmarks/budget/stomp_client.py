@@ -2,12 +2,21 @@
 
 import socket
 from collections.abc import Callable
+from contextlib import AbstractContextManager
 from functools import cache
+from typing import Protocol
 
 from budget.case import TIMEOUT_SECONDS, Load
 from servers import Broker
 
-Dial = Callable[[Broker], socket.socket]
+
+class Stream(Protocol):
+    def sendall(self, data: bytes, /) -> None: ...
+
+    def recv(self, size: int, /) -> bytes: ...
+
+
+Dial = Callable[[Broker], AbstractContextManager[Stream]]
 
 
 @cache
@@ -25,7 +34,7 @@ def plain(broker: Broker) -> socket.socket:
 
 
 class Stomp:
-    def __init__(self, connection: socket.socket) -> None:
+    def __init__(self, connection: Stream) -> None:
         self.connection = connection
         self.pending = b""
         connection.sendall(b"CONNECT\naccept-version:1.2\nhost:budget\n\n\0")
@@ -79,5 +88,16 @@ def drain(broker: Broker, load: Load, dial: Dial = plain) -> None:
     def client(number: int) -> None:
         with dial(broker) as connection:
             assert Stomp(connection).receive(f"/queue/{queue(number)}") == body(load.body_bytes)
+
+    load.concurrently(client)
+
+
+def drain_maps(broker: Broker, load: Load) -> None:
+    """Receives one map message from each client's queue as JSON."""
+
+    def client(number: int) -> None:
+        with plain(broker) as connection:
+            text = Stomp(connection).receive(f"/queue/{queue(number)}", "transformation:jms-map-json\n")
+            assert text.startswith(b'{"map"') and len(text) > load.body_bytes
 
     load.concurrently(client)
