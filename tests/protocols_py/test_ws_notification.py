@@ -204,6 +204,31 @@ def test_bad_requests_end_only_themselves(broker, client, name):
     assert client.texts(point, 1) == ["good"]
 
 
+def with_attributes(count):
+    return "<a" + "".join(f" b{index}=''" for index in range(count)) + "/>"
+
+
+@pytest.mark.parametrize(
+    ("before", "excess", "status", "reason"),
+    [
+        ("</p>", lambda: with_attributes(500_000), 500, "more than 1000 attributes"),
+        ("</p>", lambda: with_attributes(10) * 100_001, 500, "more than 1000000 attributes"),
+        ("</p>", lambda: "<a/>" * 7_000_000, 500, "more than 2000000 elements"),
+        ("</s:Header>", lambda: "<a/>" * 1_001, 500, "more than 1000 blocks"),
+        ("</n:Notify>", lambda: "<a/>" * 20_000, 500, "more than 10000 notifications or other elements"),
+        ("</p>", lambda: " " * (40 << 20), 413, "more than 33554432 bytes"),
+    ],
+    ids=["one-tag", "attributes", "elements", "headers", "extensions", "size"],
+)
+def test_a_request_beyond_a_limit_is_told_the_limit(broker, client, name, before, excess, status, reason):
+    point = client.pull_point(name)
+    request = envelope(f"<n:Notify>{notification(name, '<p>bad</p>')}</n:Notify>")
+    response = post(broker.soap, request.replace(before, excess() + before))
+    assert (response.status, reason in response.text) == (status, True), response.text
+    client.notify(name, "good")
+    assert client.texts(point, 1) == ["good"]
+
+
 def test_a_notify_stores_all_notifications_or_none(broker, client, name):
     point = client.pull_point(name)
     both = notification(name, "<p>lost</p>") + notification("missing.topic", "<p/>")

@@ -29,7 +29,7 @@ const REQUEST_BYTES_MAX: usize = 32 << 20;
 const RATE_MIN: usize = 128 << 10;
 
 /// So much of a refused request is read, so that the client sees the response and not a reset connection.
-const DISCARDED_BYTES_MAX: usize = 4 << 20;
+const DISCARDED_BYTES_MAX: usize = 8 * REQUEST_BYTES_MAX;
 
 const HOST_BYTES_MAX: usize = 300;
 

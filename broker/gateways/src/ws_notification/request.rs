@@ -15,6 +15,10 @@ use super::xml::{self, Element, excerpt};
 
 const NOTIFICATIONS_MAX: usize = 10_000;
 
+/// The children of an operation's element, which are searched once for each parameter. Extensions may follow the
+/// notifications.
+const CHILDREN_MAX: usize = 2 * NOTIFICATIONS_MAX;
+
 /// Each notification of a request is stored with the namespace declarations that it inherits. This bounds their sum.
 const INHERITED_BYTES_MAX: usize = 64 << 20;
 
@@ -59,11 +63,17 @@ pub(super) fn read(
     exchange: &mut Exchange,
     now_ms: u64,
 ) -> Result<(Operation, Request), Fault> {
-    let envelope =
-        xml::parse(text).map_err(|problem| Fault::sender(format!("invalid XML: {problem}")))?;
+    let envelope = xml::parse_request(text)
+        .map_err(|problem| Fault::sender(format!("invalid XML: {problem}")))?;
     let body = exchange.open(&envelope)?;
     let operation = Operation::named(body.local_name()).filter(|_| body.namespace() == WSNT);
     let operation = operation.ok_or_else(|| unsupported(&body))?;
+    if body.children().nth(CHILDREN_MAX).is_some() {
+        let reason = format!(
+            "the operation has more than {NOTIFICATIONS_MAX} notifications or other elements: split it"
+        );
+        return Err(Fault::sender(reason).or_kind(operation.general_fault()));
+    }
     let request = match operation {
         Operation::Notify => notify(&body, resource.is_none()).map(Request::Notify),
         Operation::Subscribe => subscribe(&body, now_ms).map(|it| Request::Subscribe(it.into())),

@@ -14,6 +14,7 @@ const ANONYMOUS: &str = "http://www.w3.org/2005/08/addressing/anonymous";
 const NONE: &str = "http://www.w3.org/2005/08/addressing/none";
 
 const MESSAGE_ID_BYTES_MAX: usize = 2_048;
+const HEADER_BLOCKS_MAX: usize = 1_000;
 
 /// Closes what [`Version::begin`] opens.
 pub(super) const END: &str = "</s:Body></s:Envelope>";
@@ -102,9 +103,14 @@ impl Exchange {
         let namespace = self.version.namespace();
         let mut parts = envelope.children().peekable();
         if let Some(header) = parts.next_if(|part| part.is(namespace, "Header")) {
-            header
-                .children()
-                .try_for_each(|block| self.process(&block))?;
+            for (index, block) in header.children().enumerate() {
+                if index == HEADER_BLOCKS_MAX {
+                    return Err(Fault::sender(format!(
+                        "the Header has more than {HEADER_BLOCKS_MAX} blocks"
+                    )));
+                }
+                self.process(&block)?;
+            }
         }
         let body = parts.next().filter(|part| part.is(namespace, "Body"));
         let mut content = body

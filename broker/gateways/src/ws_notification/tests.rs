@@ -1,6 +1,7 @@
 //! Tests of the modules without I/O.
 
 use std::fmt::Write;
+use std::ops::Range;
 
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
@@ -179,6 +180,38 @@ fn xml_that_a_receiver_would_reject_is_rejected() {
     let root = xml::parse(text).unwrap();
     assert_eq!(root.text().unwrap(), "<é\n\"");
     assert_eq!(root.attribute("", "b").unwrap(), "'");
+}
+
+/// Large elements are found by their recorded end tags, and small or deep ones by parsing.
+#[test]
+fn children_are_found_at_any_size_and_depth() {
+    /// Appends an element, and the positions of it and its descendants in the order of their ends.
+    fn generate(random: &mut StdRng, depth: usize, text: &mut String, all: &mut Vec<Range<usize>>) {
+        let fillers = ["", "\u{feff}é", "<!--<a>-->", "<![CDATA[</a>]]>", "&lt;"];
+        let start = text.len();
+        text.push_str("<a b='>'>");
+        for _ in 0..random.random_range(0..=depth.min(3)) {
+            text.push_str(
+                &fillers
+                    .choose(random)
+                    .unwrap()
+                    .repeat(random.random_range(0..20)),
+            );
+            generate(random, depth - 1, text, all);
+        }
+        text.push_str("</a >");
+        all.push(start..text.len());
+    }
+    fn visit(element: &xml::Element<'_>, all: &mut Vec<Range<usize>>) {
+        element.children().for_each(|child| visit(&child, all));
+        all.push(element.range());
+    }
+    for seed in 0..50 {
+        let (mut text, mut written, mut found) = (" ".to_owned(), Vec::new(), Vec::new());
+        generate(&mut StdRng::seed_from_u64(seed), 9, &mut text, &mut written);
+        visit(&xml::parse(&text).unwrap(), &mut found);
+        assert_eq!(found, written, "seed {seed}");
+    }
 }
 
 #[test]

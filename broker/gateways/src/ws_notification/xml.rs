@@ -14,6 +14,7 @@ use quick_xml::events::Event;
 use quick_xml::events::attributes::Attributes;
 use quick_xml::{Reader, XmlVersion};
 
+use check::{EndTags, Totals};
 pub(super) use check::{is_name, is_text};
 
 const XML: &str = "http://www.w3.org/XML/1998/namespace";
@@ -33,27 +34,39 @@ pub(super) struct Element<'a> {
     /// The part of `source` between the tags.
     content: Range<usize>,
     inherited: Rc<Scope<'a>>,
+    end_tags: Rc<EndTags>,
 }
 
 /// Checks a document and returns its root. The error says what is wrong.
 pub(super) fn parse(text: &str) -> Result<Element<'_>, String> {
-    check::document(text)?;
-    let root = elements(text, 0, Rc::default()).next();
+    parse_within(text, Totals::UNLIMITED)
+}
+
+/// Like [`parse`], with limits on the numbers of elements and attributes. They do not apply to stored messages, which
+/// have been confirmed to their senders.
+pub(super) fn parse_request(text: &str) -> Result<Element<'_>, String> {
+    parse_within(text, Totals::REQUEST)
+}
+
+fn parse_within(text: &str, totals: Totals) -> Result<Element<'_>, String> {
+    let end_tags = Rc::new(check::document(text, totals)?);
+    let root = elements(text, 0, Rc::default(), end_tags).next();
     root.ok_or_else(|| "the document has no element".to_owned())
 }
 
 /// The top-level elements of checked content that starts at `offset` in its document.
 fn elements<'a>(
-    text: &'a str,
-    offset: usize,
+    mut rest: &'a str,
+    mut offset: usize,
     scope: Rc<Scope<'a>>,
+    end_tags: Rc<EndTags>,
 ) -> impl Iterator<Item = Element<'a>> {
-    // The reader would skip a leading U+FEFF without counting it.
-    let skipped = text.find('<').unwrap_or(text.len());
-    let (text, offset) = (&text[skipped..], offset + skipped);
-    let mut reader = Reader::from_str(text);
     let position = |reader: &Reader<&[u8]>| usize::try_from(reader.buffer_position()).ok();
     std::iter::from_fn(move || {
+        // The reader would skip a leading U+FEFF without counting it.
+        let skipped = rest.find('<')?;
+        let (text, base) = (&rest[skipped..], offset + skipped);
+        let mut reader = Reader::from_str(text);
         loop {
             let start = position(&reader)?;
             let (tag, is_empty) = match reader.read_event().ok()? {
@@ -62,21 +75,26 @@ fn elements<'a>(
                 Event::Eof => return None,
                 _ => continue,
             };
-            let content_start = position(&reader)? - start;
-            let mut content_end = content_start;
-            if !is_empty {
-                let span = reader.read_to_end(tag.name()).ok()?;
-                content_end = usize::try_from(span.end).ok()? - start;
-            }
-            let source = text.get(start..position(&reader)?)?;
+            let content_start = position(&reader)?;
+            let end_tag = if is_empty {
+                content_start..content_start
+            } else if let Some(known) = end_tags.get(&(base + start)) {
+                known.start - base..known.end - base
+            } else {
+                let content = reader.read_to_end(tag.name()).ok()?;
+                usize::try_from(content.end).ok()?..position(&reader)?
+            };
+            let source = text.get(start..end_tag.end)?;
+            (rest, offset) = (&text[end_tag.end..], base + end_tag.end);
             let name_end = 1 + tag.name().0.len();
             return Some(Element {
                 source,
-                offset: offset + start,
+                offset: base + start,
                 name: source.get(1..name_end)?,
                 attributes: source.get(name_end..=tag.len())?,
-                content: content_start..content_end,
+                content: content_start - start..end_tag.start - start,
                 inherited: Rc::clone(&scope),
+                end_tags: Rc::clone(&end_tags),
             });
         }
     })
@@ -170,7 +188,8 @@ impl<'a> Element<'a> {
 
     pub(super) fn children(&self) -> impl Iterator<Item = Self> + use<'a> {
         let content = &self.source[self.content.clone()];
-        elements(content, self.offset + self.content.start, self.scope())
+        let offset = self.offset + self.content.start;
+        elements(content, offset, self.scope(), Rc::clone(&self.end_tags))
     }
 
     pub(super) fn child(&self, namespace: &str, local_name: &str) -> Option<Self> {

@@ -4,7 +4,8 @@
 //! As in SOAP, there are no document type declarations and no processing instructions.
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
+use std::ops::Range;
 
 use quick_xml::events::attributes::Attributes;
 use quick_xml::events::{BytesRef, Event};
@@ -22,31 +23,86 @@ const DECLARED_BYTES_MAX: usize = 32 << 10;
 
 const XMLNS: &str = "http://www.w3.org/2000/xmlns/";
 
-pub(super) fn document(text: &str) -> Result<(), String> {
-    if !is_text(text) || text.starts_with('\u{feff}') {
-        return Err("the document contains a character that XML does not allow".to_owned());
+/// The payload of a notification is on this level of a request. Deeper elements are never visited.
+const INDEXED_DEPTH_MAX: usize = 6;
+const INDEXED_BYTES_MIN: usize = 512;
+
+/// The end tags of the large outer elements, by the positions of their start tags. With them, finding an element's
+/// children does not parse their contents again.
+pub(super) type EndTags = BTreeMap<usize, Range<usize>>;
+
+/// Limits on a whole document.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Totals {
+    elements: usize,
+    attributes: usize,
+}
+
+impl Totals {
+    pub(super) const REQUEST: Self = Self {
+        elements: 2_000_000,
+        attributes: 1_000_000,
+    };
+    pub(super) const UNLIMITED: Self = Self {
+        elements: usize::MAX,
+        attributes: usize::MAX,
+    };
+
+    fn check(self, elements: usize, attributes: usize) -> Result<(), String> {
+        let (limit, what) = if elements > self.elements {
+            (self.elements, "elements")
+        } else if attributes > self.attributes {
+            (self.attributes, "attributes")
+        } else {
+            return Ok(());
+        };
+        Err(format!(
+            "the document has more than {limit} {what}: split it"
+        ))
+    }
+}
+
+pub(super) fn document(text: &str, totals: Totals) -> Result<EndTags, String> {
+    const FORBIDDEN: &str = "a character that XML does not allow";
+    if text.starts_with('\u{feff}') {
+        return Err(format!("the document contains {FORBIDDEN}"));
     }
     let mut reader = Reader::from_str(text);
     reader.config_mut().check_comments = true;
-    let (mut open, mut has_root) = (Open::default(), false);
+    let position =
+        |reader: &Reader<_>| usize::try_from(reader.buffer_position()).unwrap_or(usize::MAX);
+    let (mut open, mut elements, mut attributes) = (Open::default(), 0, 0);
+    let (mut starts, mut end_tags) = (Vec::new(), EndTags::new());
     loop {
-        let start = usize::try_from(reader.buffer_position()).unwrap_or(usize::MAX);
+        let start = position(&reader);
         let event = reader.read_event();
         let event = event.map_err(|error| excerpt(&error.to_string()).to_owned())?;
         let is_inside = !open.marks.is_empty();
         let problem = match &event {
-            Event::Start(_) | Event::Empty(_) if has_root && !is_inside => "a second root element",
+            Event::Start(_) | Event::Empty(_) if elements > 0 && !is_inside => {
+                "a second root element"
+            }
             Event::Start(tag) | Event::Empty(tag) => {
-                has_root = true;
+                elements += 1;
                 let source = text.get(start + 1..=start + tag.len());
-                open.enter(source.ok_or("a tag is malformed")?, tag.name().0.len())?;
+                attributes +=
+                    open.enter(source.ok_or("a tag is malformed")?, tag.name().0.len())?;
+                totals.check(elements, attributes)?;
                 if matches!(event, Event::Empty(_)) {
                     open.leave();
+                } else {
+                    starts.push(start);
                 }
                 continue;
             }
             Event::End(_) => {
                 open.leave();
+                if let Some(opened) = starts.pop()
+                    && starts.len() < INDEXED_DEPTH_MAX
+                    && start - opened >= INDEXED_BYTES_MIN
+                {
+                    end_tags.insert(opened, start..position(&reader));
+                }
                 continue;
             }
             Event::Text(part) if is_inside && part.contains("]]>") => "]]> in text",
@@ -63,7 +119,9 @@ pub(super) fn document(text: &str) -> Result<(), String> {
             Event::Decl(_) | Event::PI(_) => "a processing instruction",
             Event::DocType(_) => "a document type declaration",
             Event::Eof if is_inside => "an element without an end tag",
-            Event::Eof => return Ok(()),
+            // This comes last, so that the rest of a document beyond a limit is never read.
+            Event::Eof if !is_text(text) => FORBIDDEN,
+            Event::Eof => return Ok(end_tags),
         };
         return Err(format!("the document contains {problem}"));
     }
@@ -81,8 +139,8 @@ struct Open<'a> {
 }
 
 impl<'a> Open<'a> {
-    /// `tag` is the name and the attributes.
-    fn enter(&mut self, tag: &'a str, name_bytes: usize) -> Result<(), String> {
+    /// `tag` is the name and the attributes. Returns the number of attributes.
+    fn enter(&mut self, tag: &'a str, name_bytes: usize) -> Result<usize, String> {
         if self.marks.len() == DEPTH_MAX {
             return Err(format!("elements are nested more than {DEPTH_MAX} deep"));
         }
@@ -90,20 +148,32 @@ impl<'a> Open<'a> {
         let (name, attributes) = tag
             .split_at_checked(name_bytes)
             .ok_or("a tag is malformed")?;
+        if attributes.is_empty() {
+            return self.check_element_name(name).map(|()| 0);
+        }
         let attributes = read_attributes(attributes)?;
         for (name, value) in &attributes {
             if let Some(prefix) = declared(name) {
                 self.declare(prefix, value.clone())?;
             }
         }
+        self.check_element_name(name)?;
+        let mut names = Vec::with_capacity(attributes.len());
+        for (name, _) in &attributes {
+            let (namespace, local) = self.expand(name)?;
+            // The local part is compared first, because many attributes may share a long namespace.
+            names.push(((local, namespace), name));
+        }
+        names.sort_unstable();
+        match names.windows(2).find(|pair| pair[0].0 == pair[1].0) {
+            Some(pair) => Err(format!("the attribute {} is repeated", excerpt(pair[1].1))),
+            None => Ok(names.len()),
+        }
+    }
+
+    fn check_element_name(&self, name: &'a str) -> Result<(), String> {
         if self.expand(name)?.0 == XMLNS {
             return Err("an element has the prefix xmlns".to_owned());
-        }
-        let mut seen = BTreeSet::new();
-        for (name, _) in &attributes {
-            if !seen.insert(self.expand(name)?) {
-                return Err(format!("the attribute {} is repeated", excerpt(name)));
-            }
         }
         Ok(())
     }
@@ -145,10 +215,11 @@ impl<'a> Open<'a> {
 
     /// The namespace of a name's prefix, and its local part.
     fn expand(&self, name: &'a str) -> Result<(&str, &'a str), String> {
-        if name.len() > NAME_BYTES_MAX || !name.splitn(2, ':').all(is_name) {
+        let (prefix, local) = split(name);
+        let has_prefix = local.len() < name.len();
+        if name.len() > NAME_BYTES_MAX || !is_name(local) || has_prefix && !is_name(prefix) {
             return Err(format!("{:?} is not a valid name", excerpt(name)));
         }
-        let (prefix, local) = split(name);
         let namespace = match prefix {
             "" => "",
             "xml" => XML,
@@ -164,9 +235,6 @@ impl<'a> Open<'a> {
 
 fn read_attributes(text: &str) -> Result<Vec<(&str, Cow<'_, str>)>, String> {
     let malformed = || format!("the attributes {:?} are malformed", excerpt(text));
-    if text.contains('<') || !are_separated(text) {
-        return Err(malformed());
-    }
     let mut all = Vec::new();
     for attribute in Attributes::new(text, 0).with_checks(false) {
         if all.len() == ATTRIBUTES_MAX {
@@ -185,6 +253,9 @@ fn read_attributes(text: &str) -> Result<Vec<(&str, Cow<'_, str>)>, String> {
         }
         let value = attribute.normalized_value(XmlVersion::Implicit1_0);
         all.push((attribute.key.0, value.map_err(|_| malformed())?));
+    }
+    if text.contains('<') || !are_separated(text) {
+        return Err(malformed());
     }
     Ok(all)
 }
