@@ -229,10 +229,50 @@ def test_clients_that_do_not_log_in_time_out(start_broker):
     tunnel = Tunnel(f"http://127.0.0.1:{port}")
     with socket.create_connection(("127.0.0.1", port), WAIT_SECONDS) as silent:
         assert tunnel.request("HEAD").status == 200
-        # A large command waits for the login, without a reservation.
-        assert tunnel.request("POST", tunnel.message("queue", bytes(200_000))).status == 410
+        until("the tunnel ends", lambda: tunnel.request("POST", KEEP_ALIVE).status == 410)
         assert silent.recv(1) == b""
     until("the reason is logged", lambda: "did not log in" in broker.log())
+
+
+def test_a_large_command_without_a_login_is_refused_without_waiting_for_one(start_broker):
+    (port,) = free_ports(1)
+    url = f"http://127.0.0.1:{port}"
+    start_broker(f'openwire = "{url}"\nconnect_timeout = "10m"', users={"shop": "secret"})
+    for password, is_gzip, status in [("secret", False, 200), ("", False, 413), ("", True, 413), ("wrong", False, 413)]:
+        tunnel = Tunnel(url)
+        assert tunnel.request("HEAD").status == 200
+        if password:
+            login = f"<commandId>7</commandId><userName>shop</userName><password>{password}</password>"
+            tunnel.post(command("ConnectionInfo", f"<connectionId><value>{tunnel.id}</value></connectionId>{login}"))
+        xml = tunnel.message("queue", bytes(3_000_000))
+        response = tunnel.request("POST", gzip.compress(xml), GZIP) if is_gzip else tunnel.request("POST", xml)
+        assert response.status == status, response.text
+        assert status == 200 or "65536 bytes of XML, the limit without a login" in response.text
+
+
+@pytest.mark.parametrize(
+    ("item", "count", "reason"),
+    [("<a/>", 1_000_001, "1000000 elements"), ("&lt;", 2_000_001, "2000000 character references")],
+    ids=["elements", "references"],
+)
+def test_markup_that_the_broker_skips_is_limited_too(tunnel, item, count, reason):
+    tunnel.post(command("KeepAliveInfo", f"<map>{item * 50_000}</map>"))
+    response = tunnel.request("POST", command("KeepAliveInfo", f"<map>{item * count}</map>"))
+    assert (response.status, reason in response.text) == (400, True), response.text
+
+
+def test_a_delivery_that_waits_for_memory_is_preceded_by_keep_alives(broker, tunnel, name):
+    tunnel.send(f"{name}.stalled", bytes(12_000_000))
+    tunnel.send(name, bytes(200_000))
+    stalled = Tunnel(broker.urls["http"]).log_in().subscribe(f"{name}.stalled")
+    with closing(stalled.socket()) as reading:
+        reading.request("GET", "/", None, stalled.headers())
+        while (unread := reading.getresponse()).length < 1_000_000:
+            unread.read()
+            reading.request("GET", "/", None, stalled.headers())
+        waiting = Tunnel(broker.urls["http"]).log_in().subscribe(name)
+        assert b"KeepAliveInfo" in waiting.request("GET").body[:100]
+    assert body_of(waiting.receive("MessageDispatch")) == bytes(200_000)
 
 
 def test_a_large_message_may_follow_the_login_without_a_get(broker, name):

@@ -11,6 +11,7 @@ mod from_xml;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
 mod gzip;
+mod login;
 mod malformed;
 mod refusal;
 mod requests;

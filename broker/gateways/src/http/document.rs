@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::iter::successors;
 
 use quick_xml::Reader;
+use quick_xml::errors::{Error, IllFormedError};
 use quick_xml::events::attributes::Attributes;
 use quick_xml::events::{BytesStart, Event};
 
@@ -15,6 +16,12 @@ pub(super) const ELEMENTS_MAX: usize = 1024;
 
 /// Each cause of an exception and each nested map in a property adds levels.
 pub(super) const LEVELS_MAX: usize = 256;
+
+/// The elements inside [`SKIPPED`] ones. A thousand properties have about 10,000.
+const SKIPPED_ELEMENTS_MAX: usize = 1_000_000;
+
+/// Bodies are Base64, so only strings such as properties have these.
+const CHARACTER_REFERENCES_MAX: usize = 2_000_000;
 
 const ATTRIBUTES_MAX: usize = 8;
 const TAG_BYTES_MAX: usize = 4096;
@@ -58,15 +65,22 @@ impl<'a> Document<'a> {
             elements: Vec::with_capacity(64),
             open: Vec::with_capacity(8),
             skipped_levels: 0,
+            skipped_elements: 0,
         };
+        let mut references = 0;
         let position = |reader: &Reader<_>| usize::try_from(reader.buffer_position()).unwrap_or(0);
         loop {
             let before = position(&reader);
             let event = reader.read_event().map_err(|error| {
                 let at = reader.error_position();
-                Malformed::Syntax(format!("{} at byte {at}", quote(&error.to_string())))
+                Malformed::Syntax(format!("{} at byte {at}", describe(&error)))
             })?;
             let after = position(&reader);
+            references += usize::from(matches!(event, Event::GeneralRef(_)));
+            if references > CHARACTER_REFERENCES_MAX {
+                let (what, limit) = ("character references", CHARACTER_REFERENCES_MAX);
+                return Err(Malformed::Limit { what, limit });
+            }
             match event {
                 Event::Start(tag) => builder.start(&tag, before, after)?,
                 Event::Empty(tag) => {
@@ -132,6 +146,16 @@ impl<'a> Document<'a> {
     }
 }
 
+/// The library's text for a wrong end tag repeats its name, which may be as large as the command.
+fn describe(error: &Error) -> String {
+    match error {
+        Error::IllFormed(
+            IllFormedError::MismatchedEndTag { found, .. } | IllFormedError::UnmatchedEndTag(found),
+        ) => format!("unexpected end tag {}", quote(found)),
+        other => quote(&other.to_string()),
+    }
+}
+
 struct Builder<'a> {
     xml: &'a str,
     elements: Vec<Element<'a>>,
@@ -139,6 +163,7 @@ struct Builder<'a> {
     open: Vec<(Id, usize)>,
     /// The number of open elements inside a skipped one.
     skipped_levels: usize,
+    skipped_elements: usize,
 }
 
 impl<'a> Builder<'a> {
@@ -153,6 +178,10 @@ impl<'a> Builder<'a> {
         let parent = self.open.last().map(|(id, _)| *id);
         match parent {
             Some(id) if SKIPPED.contains(&self.elements[id].name) => {
+                if self.skipped_elements == SKIPPED_ELEMENTS_MAX {
+                    return limit("elements in maps and stack traces", SKIPPED_ELEMENTS_MAX);
+                }
+                self.skipped_elements += 1;
                 self.skipped_levels += 1;
                 return Ok(());
             }

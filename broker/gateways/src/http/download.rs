@@ -3,11 +3,13 @@
 use std::convert::Infallible;
 
 use bytes::{Buf, Bytes, BytesMut};
+use futures::FutureExt;
+use futures::future::BoxFuture;
 use http_body_util::{BodyExt, StreamBody};
 use hyper::StatusCode;
 use hyper::body::Frame;
 use hyper::header::{self, HeaderValue};
-use replicamq::gateway::{Context, Pipe};
+use replicamq::gateway::{Context, Pipe, Reservation};
 use replicamq_transport::clock;
 use tokio::sync::{mpsc, oneshot};
 
@@ -48,6 +50,8 @@ pub(super) struct Download<'a> {
     inactivity_ms: u64,
     /// The session's output, starting with a frame.
     output: BytesMut,
+    /// The request for the memory of that frame. It keeps its place in the queue from one GET to the next.
+    reserving: Option<BoxFuture<'a, Reservation>>,
 }
 
 impl<'a> Download<'a> {
@@ -63,6 +67,7 @@ impl<'a> Download<'a> {
             pipe,
             inactivity_ms,
             output: BytesMut::new(),
+            reserving: None,
         }
     }
 
@@ -83,16 +88,23 @@ impl<'a> Download<'a> {
 
     async fn wait_for_poll(&mut self, polls: &mut mpsc::Receiver<Poll>) -> Result<Poll, End> {
         let mut is_open = true;
+        let patience_ms = self
+            .reserving
+            .as_ref()
+            .map(|_| clock::monotonic_ms() + POLL_MS);
         loop {
             let deadline_ms = self.tunnel.active_ms().saturating_add(self.inactivity_ms);
             // A `failover:` client makes no GET while it restores its connection, and its large messages wait for the
             // login. So the result of the login is read ahead.
             let reads_ahead = is_open && !self.is_logged_in() && self.output.len() < SMALL_BYTES;
+            let is_reserving = self.reserving.is_some();
             let (tunnel, inactivity_ms) = (self.tunnel, self.inactivity_ms);
             tokio::select! {
                 biased;
                 Some(poll) = polls.recv() => return Ok(poll),
                 received = self.receive(), if reads_ahead => is_open = received.is_ok(),
+                // A client that has stopped polling must not hold up the queue.
+                () = clock::until(patience_ms), if is_reserving => self.reserving = None,
                 () = clock::until(Some(deadline_ms)) => {
                     if tunnel.active_ms().saturating_add(inactivity_ms) <= deadline_ms {
                         return Err(End::Abandoned(inactivity_ms));
@@ -169,9 +181,19 @@ impl<'a> Download<'a> {
         size: usize,
         encoding: Encoding,
     ) -> Result<(), End> {
+        let (context, bytes) = (self.context, size.saturating_mul(MEMORY_FACTOR));
+        let reserving = self.reserving.take();
+        let mut reserving = reserving.unwrap_or_else(|| context.reserve_outbound(bytes).boxed());
         let memory = tokio::select! {
-            memory = self.context.reserve_outbound(size.saturating_mul(MEMORY_FACTOR)) => memory,
+            memory = &mut reserving => memory,
             () = poll.reply.closed() => return Ok(()),
+            // The client would take a longer silence for a dead broker.
+            () = clock::until(Some(clock::monotonic_ms() + POLL_MS)) => {
+                self.reserving = Some(reserving);
+                context.wait_for_lease().await;
+                drop(poll.reply.send(Ok(encoding.respond(&KEEP_ALIVE)?)));
+                return Ok(());
+            }
         };
         let missing = (SIZE_BYTES + size + SMALL_BYTES).saturating_sub(self.output.len());
         self.output.reserve(missing);
@@ -214,14 +236,12 @@ impl<'a> Download<'a> {
         if self.pipe.receive(&mut self.output).await == 0 {
             return Err(End::Closed);
         }
-        if !self.is_logged_in() && shows_login(&self.output) {
-            self.tunnel.is_logged_in.send_replace(true);
-        }
+        self.tunnel.login.note_output(&self.output);
         Ok(())
     }
 
     fn is_logged_in(&self) -> bool {
-        *self.tunnel.is_logged_in.borrow()
+        self.tunnel.login.is_accepted()
     }
 
     fn has_frame(&self, size: usize) -> bool {
@@ -242,17 +262,6 @@ impl<'a> Download<'a> {
 fn header(output: &[u8]) -> Option<(usize, u8)> {
     let (size, rest) = output.split_first_chunk()?;
     Some((u32::from_be_bytes(*size) as usize, *rest.first()?))
-}
-
-/// The session sends these two commands only to a client that has logged in.
-fn shows_login(mut output: &[u8]) -> bool {
-    while let Some((size, code)) = header(output) {
-        if matches!(code, schema::RESPONSE | schema::CONNECTION_CONTROL) {
-            return true;
-        }
-        output = output.get(SIZE_BYTES + size..).unwrap_or_default();
-    }
-    false
 }
 
 #[derive(Debug, Clone, Copy)]

@@ -37,6 +37,8 @@ pub(super) enum Refusal {
     Incomplete,
     #[error("the command has more than {0} bytes of XML; raise frame_bytes_max")]
     TooLarge(usize),
+    #[error("the command has more than {0} bytes of XML, the limit without a login; log in first")]
+    TooLargeBeforeLogin(usize),
     #[error("{0}")]
     Full(String),
     #[error(transparent)]
@@ -56,7 +58,7 @@ impl Refusal {
             Self::Method => StatusCode::METHOD_NOT_ALLOWED,
             Self::Replaced => StatusCode::CONFLICT,
             Self::Gone | Self::Lost => StatusCode::GONE,
-            Self::TooLarge(_) => StatusCode::PAYLOAD_TOO_LARGE,
+            Self::TooLarge(_) | Self::TooLargeBeforeLogin(_) => StatusCode::PAYLOAD_TOO_LARGE,
             Self::Full(_) => StatusCode::SERVICE_UNAVAILABLE,
         };
         let text = self.to_string();

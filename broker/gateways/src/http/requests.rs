@@ -168,6 +168,7 @@ impl Client<'_> {
         if frame.code == schema::WIRE_FORMAT_INFO {
             return Ok(());
         }
+        tunnel.login.note_command(&frame);
         let post = Post {
             frame,
             memory,

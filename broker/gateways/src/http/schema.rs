@@ -15,9 +15,12 @@ pub(super) const DEPTH_MAX: usize = 24;
 
 pub(super) const WIRE_FORMAT_INFO: u8 = 1;
 pub(super) const BROKER_INFO: u8 = 2;
+pub(super) const CONNECTION_INFO: u8 = 3;
 pub(super) const SHUTDOWN_INFO: u8 = 11;
+pub(super) const CONNECTION_ERROR: u8 = 16;
 pub(super) const CONNECTION_CONTROL: u8 = 18;
 pub(super) const RESPONSE: u8 = 30;
+pub(super) const EXCEPTION_RESPONSE: u8 = 31;
 pub(super) const MESSAGES: RangeInclusive<u8> = 23..=29;
 pub(super) const DESTINATIONS: RangeInclusive<u8> = 100..=103;
 

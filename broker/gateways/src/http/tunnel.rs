@@ -10,13 +10,14 @@ use bytes::{Bytes, BytesMut};
 use replicamq::gateway::{Context, Pipe, Remote, Slot};
 use replicamq_protocols::openwire::{Encoder, Terms, VERSION};
 use replicamq_transport::clock;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::{sleep, timeout};
 
 use super::cookies::Cookies;
 use super::download::{Download, Poll};
 use super::exceptions::Exceptions;
 use super::from_xml::Frame;
+use super::login::Login;
 use super::sockets::TunnelId;
 use super::upload::Memory;
 use super::{SMALL_BYTES, Shared, milliseconds, schema};
@@ -80,7 +81,7 @@ pub(super) struct Tunnel {
     pub(super) turn: Arc<Semaphore>,
     pub(super) posts: mpsc::Sender<Post>,
     pub(super) polls: mpsc::Sender<Poll>,
-    pub(super) is_logged_in: watch::Sender<bool>,
+    pub(super) login: Login,
     ends: mpsc::Sender<End>,
     active_ms: AtomicU64,
 }
@@ -95,10 +96,6 @@ impl Tunnel {
 
     pub(super) fn active_ms(&self) -> u64 {
         self.active_ms.load(Ordering::Relaxed)
-    }
-
-    pub(super) async fn wait_for_login(&self) {
-        drop(self.is_logged_in.subscribe().wait_for(|is| *is).await);
     }
 
     pub(super) fn end(&self, end: End) {
@@ -156,7 +153,7 @@ impl Task {
             turn: Arc::new(Semaphore::new(1)),
             posts: posts.0,
             polls: polls.0,
-            is_logged_in: watch::Sender::new(false),
+            login: Login::default(),
             ends: ends.0,
             active_ms: AtomicU64::new(clock::monotonic_ms()),
         });
@@ -216,7 +213,7 @@ async fn require_login(tunnel: &Tunnel, limit: Duration) -> End {
     let deadline_ms = clock::monotonic_ms() + milliseconds(limit);
     tokio::select! {
         biased;
-        () = tunnel.wait_for_login() => pending().await,
+        () = tunnel.login.accepted() => pending().await,
         () = clock::until(Some(deadline_ms)) => End::NoLogin,
     }
 }

@@ -75,7 +75,9 @@ impl<'a> Upload<'a> {
         is_complete: bool,
     ) -> Result<(Frame, Option<Memory>), Refusal> {
         // A client that restores its connection sends messages without waiting for the result of its login.
-        self.tunnel.wait_for_login().await;
+        if !self.tunnel.login.outcome().await {
+            return Err(Refusal::TooLargeBeforeLogin(SMALL_BYTES));
+        }
         let mut memory = None;
         if !is_complete {
             let bytes = announced.unwrap_or(self.bytes_max);
