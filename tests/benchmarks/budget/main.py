@@ -48,7 +48,8 @@ def cpu_seconds(broker: Broker) -> float:
 
 @contextmanager
 def new_broker(case: Case) -> Iterator[Broker]:
-    ports = iter(free_ports(case.configuration.count("{port}")))
+    count = case.configuration.count("{port}")
+    ports = iter(free_ports(count) if count else [])
     configuration = re.sub(r"\{port\}", lambda _: str(next(ports)), case.configuration)
     with tempfile.TemporaryDirectory(prefix="budget-") as name:
         certificates = make_certificates(Path(name)) if case.tls else None
