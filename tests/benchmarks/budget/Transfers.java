@@ -7,7 +7,6 @@ import javax.jms.*;
 import org.apache.activemq.ActiveMQConnection;
 import org.apache.activemq.ActiveMQConnectionFactory;
 import org.apache.activemq.command.ActiveMQDestination;
-import org.apache.activemq.transport.reliable.ReliableTransport;
 
 /** Sends or receives one message on each of many connections at once: {@code send|receive URL PREFIX KIND CLIENTS BYTES}. */
 public final class Transfers {
@@ -46,9 +45,10 @@ public final class Transfers {
         System.exit(0);
     }
 
+    @SuppressWarnings("deprecation")
     private void run(boolean sends, String url, Destination destination, CyclicBarrier start) throws Exception {
         ActiveMQConnection connection = (ActiveMQConnection) new ActiveMQConnectionFactory(url).createConnection();
-        ReliableTransport udp = connection.getTransport().narrow(ReliableTransport.class);
+        var udp = connection.getTransport().narrow(org.apache.activemq.transport.reliable.ReliableTransport.class);
         if (udp != null) {
             udp.setRequestTimeout(WAIT_MS);
         }
