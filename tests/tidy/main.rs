@@ -14,6 +14,7 @@ use serde_json::Value;
 const MAY_DEPEND: &[(&str, &[&str], &[&str])] = &[
     ("proto", &[], &["prost", "tonic", "tonic-prost"]),
     ("quorum", &[], &[]),
+    ("panics", &[], &["tracing"]),
     ("log", &["quorum"], &["rustix"]),
     (
         "store",
@@ -23,7 +24,7 @@ const MAY_DEPEND: &[(&str, &[&str], &[&str])] = &[
     ),
     (
         "cluster",
-        &["quorum", "proto"],
+        &["panics", "quorum", "proto"],
         &[
             "prost",
             "rand",
@@ -38,13 +39,18 @@ const MAY_DEPEND: &[(&str, &[&str], &[&str])] = &[
     ("protocols", &["core", "proto"], &[]),
     ("node", &["core", "quorum", "proto"], &["prost"]),
     ("config", &["core", "log", "quorum"], &[]),
-    ("transport", &["config"], &["rustix", "tokio", "tracing"]),
+    (
+        "transport",
+        &["config", "panics"],
+        &["rustix", "tokio", "tracing"],
+    ),
     (
         "storage",
         &[
             "config",
             "core",
             "log",
+            "panics",
             "proto",
             "quorum",
             "store",
@@ -59,12 +65,12 @@ const MAY_DEPEND: &[(&str, &[&str], &[&str])] = &[
     ),
     (
         "http",
-        &["config", "core", "proto", "transport"],
+        &["config", "core", "panics", "proto", "transport"],
         &["prost", "rand", "tokio"],
     ),
     (
         "gateways",
-        &["config", "core", "protocols", "transport"],
+        &["config", "core", "panics", "protocols", "transport"],
         &["rand", "socket2", "tokio", "tracing"],
     ),
     (
@@ -160,6 +166,15 @@ fn the_library_leaves_the_process_to_its_host() {
             !library.contains(name),
             "the library must not depend on {name}"
         );
+    }
+}
+
+#[test]
+fn no_profile_turns_unwinding_off() {
+    for file in ["Cargo.toml", ".cargo/config.toml"] {
+        let text = fs::read_to_string(root().join(file)).expect("a manifest is text");
+        let aborts = |line: &&str| line.contains("panic") && line.contains("abort");
+        assert_eq!(text.lines().find(aborts), None, "in {file}");
     }
 }
 

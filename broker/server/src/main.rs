@@ -22,17 +22,11 @@ use std::process::ExitCode;
 use replicamq_config as config;
 use replicamq_tools::terminal;
 
-/// A panic on any thread ends the process, also in profiles that unwind.
-fn abort_on_panic() {
-    let report = std::panic::take_hook();
-    std::panic::set_hook(Box::new(move |panic| {
-        report(panic);
-        std::process::abort();
-    }));
-}
+#[cfg(not(panic = "unwind"))]
+compile_error!("build with panic = \"unwind\", or a panic in one connection would stop the broker");
 
 fn main() -> ExitCode {
-    abort_on_panic();
+    replicamq_panics::abort_unless_contained();
     match cli::dispatch() {
         Ok(code) => code,
         Err(error) if terminal::is_closed(&error) => ExitCode::SUCCESS,

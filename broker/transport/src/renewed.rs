@@ -112,10 +112,10 @@ where
         };
         let files = Arc::clone(&self.files);
         // A disk that hangs holds up this client, and nobody else.
-        let looking = tokio::task::spawn_blocking(move || {
+        let looking = tokio::task::spawn_blocking(replicamq_panics::inherit(move || {
             let stamps = files.stamps();
             (stamps != before).then(|| (stamps, (files.read)()))
-        });
+        }));
         let Ok(Some((stamps, read))) = looking.await else {
             return;
         };
