@@ -3,6 +3,8 @@
 
 #[cfg(feature = "json")]
 mod base64_text;
+#[cfg(feature = "grpc")]
+mod destination_status;
 
 /// Store operations and stored messages: what stays on disk.
 pub mod store {
