@@ -20,13 +20,30 @@ pub const OTHERS: [&str; 10] = [
     "REPLICAMQ_WAIVE",
 ];
 
-/// Refuses what is most likely a key that was misspelt. Anything else, such as what an
-/// orchestrator sets for a service of this name, is warned of.
+/// Whether Kubernetes sets `name` in every pod for a Service, such as `REPLICAMQ_ZK_PORT` for `REPLICAMQ_ZK`.
+fn is_service_link(name: &str, service: &str) -> bool {
+    let Some(suffix) = name.strip_prefix(service) else {
+        return false;
+    };
+    let rests = ["_SERVICE_HOST", "_SERVICE_PORT", "_PORT"].map(|it| suffix.strip_prefix(it));
+    let mut rests = rests.into_iter().flatten();
+    rests.any(|rest| rest.is_empty() || rest.starts_with('_'))
+}
+
+/// Refuses what is most likely a key that was misspelt, ignores the variables of Kubernetes Services, and warns of the rest.
 pub(super) fn check(names: impl Iterator<Item = String>) -> Result<Vec<String>, Refusal> {
     let keys = || KEYS.iter().map(|(_, variable)| *variable);
     let mut warnings = Vec::new();
-    for name in names.filter(|name| name.starts_with(PREFIX)) {
-        if keys().chain(OTHERS).any(|known| known == name) {
+    let names: Vec<String> = names.filter(|name| name.starts_with(PREFIX)).collect();
+    let services = || {
+        names
+            .iter()
+            .filter_map(|it| it.strip_suffix("_SERVICE_HOST"))
+    };
+    for name in &names {
+        if keys().chain(OTHERS).any(|known| known == name)
+            || services().any(|service| is_service_link(name, service))
+        {
             continue;
         }
         // The prefix is always right, and would make everything look near.
@@ -36,7 +53,7 @@ pub(super) fn check(names: impl Iterator<Item = String>) -> Result<Vec<String>, 
             .collect();
         if let Some(near) = closest(&name[PREFIX.len()..], &known) {
             return Err(
-                Refusal::new(name, "unknown environment variable".to_owned())
+                Refusal::new(name.clone(), "unknown environment variable".to_owned())
                     .cure(&format!("did you mean {PREFIX}{near}?")),
             );
         }
@@ -65,15 +82,48 @@ mod tests {
     }
 
     #[test]
+    fn the_variables_of_kubernetes_services_are_ignored() {
+        let suffixes = [
+            "PORT",
+            "PORT_8161_TCP",
+            "PORT_8161_TCP_ADDR",
+            "SERVICE_PORT",
+            "SERVICE_PORT_HTTP",
+            "SERVICE_HOST",
+        ];
+        let services = KEYS.iter().map(|(_, variable)| *variable);
+        for service in services.chain(["REPLICAMQ", "REPLICAMQ_ZK"]) {
+            let names = suffixes.map(|suffix| format!("{service}_{suffix}"));
+            assert_eq!(
+                checked(&names.each_ref().map(String::as_str)),
+                Ok(Vec::new())
+            );
+        }
+        assert!(checked(&["REPLICAMQ_ADMIN_PORT"]).is_err());
+        assert!(checked(&["REPLICAMQ_ZK_SERVICE_HOST", "REPLICAMQ_ZK_ADRESS"]).is_err());
+    }
+
+    /// Kubernetes would set such a key.
+    #[test]
+    fn no_key_has_the_name_of_a_service_variable() {
+        for (_, variable) in KEYS {
+            assert!(
+                !variable.ends_with("_PORT") && !variable.contains("_SERVICE_"),
+                "{variable}"
+            );
+        }
+    }
+
+    #[test]
     fn a_variable_for_something_else_is_warned_of() {
         assert_eq!(
             checked(&["HOME", "REPLICAMQ_BROKER", "REPLICAMQ_SYNC"]),
             Ok(Vec::new())
         );
-        let warnings = checked(&["REPLICAMQ_SERVICE_HOST", "REPLICAMQ_PORT"]).unwrap();
+        let warnings = checked(&["REPLICAMQ_SERVICE_NAME", "REPLICAMQ_PORT"]).unwrap();
         assert_eq!(warnings.len(), 2, "{warnings:?}");
         assert!(
-            warnings[0].starts_with("REPLICAMQ_SERVICE_HOST is set"),
+            warnings[0].starts_with("REPLICAMQ_SERVICE_NAME is set"),
             "{warnings:?}"
         );
     }
