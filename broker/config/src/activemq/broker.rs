@@ -1,7 +1,7 @@
 //! Translates the attributes of `<broker>`, `<systemUsage>`, and the plugins and beans that belong to no other subject.
 
 use super::document::Document;
-use super::output::{Output, Table};
+use super::output::{Output, Table, duration};
 use super::tree::Element;
 use crate::broker_name::BrokerName;
 use crate::value::Bytes;
@@ -12,7 +12,7 @@ const BROKER_TUNING: &str = "adjustUsageLimits allowTempAutoCreationOnSend anony
     cacheTempDestinations consumerSystemUsagePortion dedicatedTaskRunner destroyApplicationContextOnShutdown \
     destroyApplicationContextOnStop diskUsageCheckRegrowThreshold enableMessageExpirationOnActiveDurableSubs \
     ioExceptionHandler maxPurgedDestinationsPerSweep monitorConnectionSplits networkConnectorStartAsync \
-    offlineDurableSubscriberTaskSchedule persistenceThreadPriority producerSystemUsagePortion restartAllowed \
+    persistenceThreadPriority producerSystemUsagePortion restartAllowed \
     rollbackOnlyOnAsyncException schedulePeriodForDiskUsageCheck shutdownHooks splitSystemUsageForProducersConsumers \
     start startAsync storeOpenWireVersion systemExitOnShutdown systemExitOnShutdownExitCode taskRunnerFactory \
     taskRunnerPriority tempDataStore timeBeforePurgeTempDestinations tmpDataDirectory useLocalHostBrokerName \
@@ -105,6 +105,32 @@ pub(super) fn attributes(broker: &Element, out: &mut Output) {
         scheduler,
         "scheduled messages are kept in the message store",
     );
+}
+
+/// Adds the removal of offline durable subscriptions to `topics`. ActiveMQ turns it off if either attribute is -1.
+pub(super) fn durable_cleanup(broker: &Element, topics: &mut Table, out: &mut Output) {
+    let schedule = out.number(broker, "offlineDurableSubscriberTaskSchedule");
+    let is_off = matches!(schedule, Some((..=0, _)));
+    match schedule {
+        Some((_, attribute)) if is_off => {
+            out.applied(attribute, "offline durable subscriptions are kept")
+        }
+        Some((_, attribute)) => out.no_effect(
+            attribute,
+            "a subscription is removed as soon as its timeout passes",
+        ),
+        None => {}
+    }
+    match out.number(broker, "offlineDurableSubscriberTimeout") {
+        Some((0.., attribute)) if is_off => out.no_effect(
+            attribute,
+            "offlineDurableSubscriberTaskSchedule turns the cleanup off",
+        ),
+        Some((ms @ 0.., attribute)) => {
+            topics.set("forget_durable_after", duration(ms.max(1)), attribute)
+        }
+        Some(_) | None => {}
+    }
 }
 
 /// Must run after the store is chosen. Adds the flow control settings to `defaults`.

@@ -11,7 +11,7 @@ use replicamq_core::Pattern;
 use toml::Value;
 
 use self::entry::Entry;
-use super::broker::system_usage;
+use super::broker::{durable_cleanup, system_usage};
 use super::document::Document;
 use super::output::{Output, Setting, Table, duration};
 use super::precedence::{PATTERNS_MAX, is_pattern, weakest_first};
@@ -32,9 +32,7 @@ pub(super) fn translate(document: &Document, broker: &Element, out: &mut Output)
     topics.settings[0].key = "topic";
     topics.set("pending_messages_max", u32::MAX, broker);
     topics.set("pending_bytes_max", PENDING_BYTES_MAX, broker);
-    if let Some((ms @ 0.., attribute)) = out.number(broker, "offlineDurableSubscriberTimeout") {
-        topics.set("forget_durable_after", duration(ms.max(1)), attribute);
-    }
+    durable_cleanup(broker, &mut topics, out);
     let purge = out.number(broker, "schedulePeriodForDestinationPurge");
     if let Some((1.., attribute)) = purge {
         out.applied(attribute, "it enables gcInactiveDestinations");
