@@ -284,11 +284,11 @@ def test_odd_names(connect: Connect, subscribed: str, sent: str, shown: str) -> 
 
 
 @in_every_mode
-def test_the_sender_cannot_set_the_user_id(connect: Connect, queue: str) -> None:
+def test_only_the_default_mode_keeps_the_senders_user_id(connect: Connect, queue: str, kind: str) -> None:
     one = connect()
     one.send(queue, b"1", JMSXUserID="system")
     one.subscribe(queue)
-    assert "JMSXUserID" not in one.take(1)[0].headers
+    assert one.take(1)[0].headers.get("JMSXUserID") == ("system" if kind == DEFAULT else None)
 
 
 @in_every_mode

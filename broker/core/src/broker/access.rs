@@ -242,14 +242,17 @@ impl Broker {
         })
     }
 
-    /// Replaces the `JMSXUserID` of a client's message. The protocols remove a property of that name.
+    /// Replaces the `JMSXUserID` of a client's message where the broker vouches for senders. The protocols then remove a
+    /// property of that name.
     pub(super) fn set_user_id(&self, connection: Key<Connection>, message: &mut Message) {
         let is_populated = self.limits.populates_user_id;
         if !is_populated && self.limits.permissions.is_empty() {
             return;
         }
-        message.headers.retain(|header| header.name != USER_ID);
         let principal = self.clients.connections[connection].peer.principal.as_ref();
+        if is_populated || principal.is_some() {
+            message.headers.retain(|header| header.name != USER_ID);
+        }
         if let Some(principal) = principal.filter(|_| is_populated) {
             message.headers.push(Header {
                 name: USER_ID.to_owned(),

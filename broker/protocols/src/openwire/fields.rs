@@ -3,7 +3,7 @@
 
 use replicamq_core::header::{
     BLOB_DELETED, BLOB_TYPE, BLOB_URL, CORRELATION_ID, GROUP_ID, GROUP_SEQUENCE,
-    ORIGINAL_DESTINATION, REPLY_TO, TYPE,
+    ORIGINAL_DESTINATION, REPLY_TO, TYPE, USER_ID,
 };
 use replicamq_proto::store::v1::{self as store, Header};
 
@@ -43,6 +43,7 @@ pub(super) fn headers(message: &mut Message) -> Vec<Header> {
             message.reply_to.as_ref().map(Destination::address),
         ),
         (TYPE, message.jms_type.take()),
+        (USER_ID, message.user_id.take()),
         (GROUP_ID, message.group_id.take()),
         (
             GROUP_SEQUENCE,

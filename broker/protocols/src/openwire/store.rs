@@ -76,12 +76,23 @@ pub enum Unfit {
 impl Message {
     /// The message as the core and all protocols know it, and when it is to be delivered, if not at once.
     /// Of what other brokers wrote into it nothing is kept.
-    pub fn into_stored(mut self) -> Result<(store::Message, Option<Schedule>), Unfit> {
+    pub fn into_stored(self) -> Result<(store::Message, Option<Schedule>), Unfit> {
+        self.into_stored_with(false)
+    }
+
+    /// With `keeps_user_id`, the sender's `JMSXUserID` is stored too, both the field and the property.
+    pub(super) fn into_stored_with(
+        mut self,
+        keeps_user_id: bool,
+    ) -> Result<(store::Message, Option<Schedule>), Unfit> {
+        if !keeps_user_id {
+            self.user_id = None;
+        }
         let destination = self.destination.as_ref();
         let destination = destination.filter(|one| !one.physical_name.is_empty());
         let destination = destination.ok_or(Unfit::NoDestination)?.address();
         let properties = self.marshalled_properties.take().unwrap_or_default();
-        let (schedule, properties) = schedule(properties)?;
+        let (schedule, properties) = split_properties(properties, keeps_user_id)?;
         let stored = store::Message {
             id: self.message_id.as_ref().map_or_else(String::new, text_of),
             destination,
@@ -146,15 +157,22 @@ impl From<MessageType> for BodyType {
 /// When the message is to be delivered, and its properties without the words for it: whoever sends it on
 /// does not put it off again. All of them must be readable, for the sake of who gets the message.
 pub(crate) fn schedule(properties: Bytes) -> Result<(Option<Schedule>, Bytes), Unfit> {
+    split_properties(properties, false)
+}
+
+fn split_properties(
+    properties: Bytes,
+    keeps_user_id: bool,
+) -> Result<(Option<Schedule>, Bytes), Unfit> {
     let mut words: Words<String> = Words::default();
-    let (mut is_scheduled, mut has_user_id) = (false, false);
+    let (mut is_scheduled, mut drops_user_id) = (false, false);
     let all = PrimitiveMap::new(&properties);
     if all.has_more_than(PROPERTIES_MAX) {
         return Err(Unfit::TooManyProperties);
     }
     for property in all {
         let (name, value) = property?;
-        has_user_id |= name.is_in_java(USER_ID);
+        drops_user_id |= !keeps_user_id && name.is_in_java(USER_ID);
         let Some(name) = name.as_str() else {
             continue;
         };
@@ -166,7 +184,7 @@ pub(crate) fn schedule(properties: Bytes) -> Result<(Option<Schedule>, Bytes), U
             return Err(Unfit::Unknown { name });
         }
     }
-    if !is_scheduled && !has_user_id {
+    if !is_scheduled && !drops_user_id {
         return Ok((None, properties));
     }
     let mut schedule = words.schedule()?;
@@ -176,7 +194,7 @@ pub(crate) fn schedule(properties: Bytes) -> Result<(Option<Schedule>, Bytes), U
     Ok((
         schedule,
         without(&properties, |name| {
-            name.is_in_java(USER_ID) || words.place(&name.read()).is_some()
+            (drops_user_id && name.is_in_java(USER_ID)) || words.place(&name.read()).is_some()
         }),
     ))
 }

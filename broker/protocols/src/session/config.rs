@@ -29,6 +29,9 @@ pub struct SessionConfig {
     pub large_frames_bytes_max: usize,
     /// Whose behaviour applies where ReplicaMQ and ActiveMQ differ.
     pub compatibility: Compatibility,
+    /// Whether a sender's own `JMSXUserID` is passed on. It must be off where consumers take that for a verified name.
+    #[doc(hidden)]
+    pub keeps_user_id: bool,
     /// What only STOMP has.
     pub stomp: stomp::Settings,
     /// What only OpenWire has.
@@ -146,6 +149,7 @@ impl Default for SessionConfig {
             large_frame_ms_max: 120_000,
             large_frames_bytes_max: 256 * 1024 * 1024,
             compatibility: Compatibility::default(),
+            keeps_user_id: false,
             stomp: stomp::Settings::default(),
             openwire: OpenWireSettings::default(),
             amqp: AmqpSettings::default(),

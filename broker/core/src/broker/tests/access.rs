@@ -405,7 +405,7 @@ fn the_user_id_is_the_verified_name_and_a_resend_is_still_a_duplicate() {
     let open = || rules(&["queue:> * * *"]);
     for (populates_user_id, permissions, expected) in [
         (true, Permissions::default(), [Some("u"), None]),
-        (false, open(), [None, None]),
+        (false, open(), [None, Some("root")]),
     ] {
         let mut harness = Harness::with(Limits {
             permissions,

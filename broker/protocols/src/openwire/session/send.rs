@@ -106,7 +106,7 @@ impl Session {
         sent: Message,
     ) -> Result<(store::Message, Option<Schedule>), Unfit> {
         let Some(missing) = self.decoder.missing() else {
-            let (mut message, schedule) = sent.into_stored()?;
+            let (mut message, schedule) = sent.into_stored_with(self.config.keeps_user_id)?;
             message.external_body = marker(self.decoder.chunked_bytes());
             return Ok((message, schedule));
         };

@@ -83,7 +83,9 @@ impl Session {
         commands: &mut Vec<Command>,
     ) -> Result<(), Fault> {
         let body = std::mem::take(&mut frame.body);
-        let (known, headers) = sort(frame)?;
+        // ActiveMQ passes on a JMS sender's value, but never a STOMP sender's.
+        let keeps_user_id = self.config.keeps_user_id && !self.is_activemq();
+        let (known, headers) = sort(frame, keeps_user_id)?;
         let Some(destination) = known.destination.filter(|name| !name.is_empty()) else {
             return Err(Fault::HeaderMissing {
                 verb: Verb::Send,
@@ -141,7 +143,7 @@ impl Session {
 }
 
 /// Parts the headers for the broker from those for the consumer, in one pass.
-fn sort(frame: &Frame) -> Result<(Known<'_>, Vec<Header>), Fault> {
+fn sort(frame: &Frame, keeps_user_id: bool) -> Result<(Known<'_>, Vec<Header>), Fault> {
     let mut known = Known::default();
     let mut headers = Vec::new();
     for (name, value) in frame.headers() {
@@ -164,8 +166,7 @@ fn sort(frame: &Frame) -> Result<(Known<'_>, Vec<Header>), Fault> {
                 continue;
             }
             "timestamp" => &mut known.timestamp,
-            // Only a broker may say who sent a message.
-            "JMSXUserID" => continue,
+            "JMSXUserID" if !keeps_user_id => continue,
             DUPLICATE_KEY => &mut known.duplicate_key,
             _ => {
                 if let Some(place) = known.schedule.place(name) {
