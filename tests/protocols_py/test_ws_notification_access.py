@@ -37,7 +37,7 @@ admin = ["*"]
 topic = "ActiveMQ.Advisory.>"
 read = ["*"]
 """
-USERS = {"root:admins": "secret", "ann:readers": "secret", "bob": "secret", "system": "secret"}
+USERS = {"root:admins": "secret", "ann:readers": "secret", "bob": "secret", "(gateway)": "secret"}
 
 
 @pytest.fixture
@@ -138,8 +138,8 @@ def test_a_user_can_neither_forge_nor_alter_a_record(broker, receiver):
     real = path_of(root.subscribe("private", f"{receiver.url}/root"))
     (record,) = (one for one in listed(broker, "durable") if one["name"] == real)
     selector, forged = record["selector"].replace("/root", "/bob"), "subscriptions/" + "0" * 32
-    # In-process connections have this user name too.
-    bob = Stomp(broker.stomp, headers={"client-id": "ws-notification"}, username="system", passcode="secret")
+    # The gateway's own connections have this user name too.
+    bob = Stomp(broker.stomp, headers={"client-id": "ws-notification"}, username="(gateway)", passcode="secret")
     bob.subscribe(record["topics"], selector=selector, durable_subscription_name=forged)
     bob.subscribe("/topic/open.a", id="2", durable_subscription_name="messages/" + "1" * 32)
     with pytest.raises(AssertionError, match="not authorized"):

@@ -3,3 +3,4 @@
 mod principal;
 
 pub use principal::Principal;
+pub(crate) use principal::owner_name;

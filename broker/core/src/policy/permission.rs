@@ -169,6 +169,8 @@ impl Rights {
     /// Whether the user may use a subscription or branch of `owner`. An empty owner is unknown.
     pub(crate) fn may_act_for(&self, owner: &str) -> bool {
         let is_for_others = |rule: &Permission| rule.scope == Scope::OtherUsers;
-        owner.is_empty() || owner == self.user() || self.granting(Right::Admin).any(is_for_others)
+        owner.is_empty()
+            || owner == self.principal.owner_name()
+            || self.granting(Right::Admin).any(is_for_others)
     }
 }

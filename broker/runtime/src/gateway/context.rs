@@ -52,7 +52,7 @@ pub struct Durable {
 
 /// The user name of [`Context::connect_system`]. An account of this name could forge a gateway's records, and many ActiveMQ
 /// installations have one named `system`.
-pub(crate) const SYSTEM: &str = "(gateway)";
+pub(crate) const SYSTEM: &str = Principal::GATEWAY;
 
 /// The other end of a client's socket.
 #[derive(Debug, Clone)]

@@ -3,6 +3,8 @@
 //! Owners are recorded only while there are permission rules. A durable subscription without an owner
 //! belongs to the first user who attaches to it.
 
+use std::borrow::Cow;
+
 use super::{denied, may_subscribe, url};
 use crate::api::address::Address;
 use crate::api::audit::{Actor, ClientAction};
@@ -12,7 +14,7 @@ use crate::api::ids::ConnectionId;
 use crate::api::refusal::Refusal;
 use crate::broker::Broker;
 use crate::message::xid::Xid;
-use crate::policy::permission::Rights;
+use crate::policy::permission::{ANONYMOUS, Rights};
 use crate::state::connection::{Connection, Source, Subscription};
 use crate::state::outbox::Safe;
 use crate::state::queue::feed::Owner;
@@ -22,6 +24,13 @@ use crate::util::slab::Key;
 /// The client id of a subscription, if it is not the connection's, and its name.
 type Name<'a> = (Option<&'a str>, &'a str);
 
+impl Peer {
+    fn owner_name(&self) -> Cow<'_, str> {
+        let principal = self.principal.as_ref();
+        principal.map_or(ANONYMOUS.into(), |principal| principal.owner_name())
+    }
+}
+
 impl Broker {
     /// The owner to record for something that this connection creates.
     pub(in crate::broker) fn new_owner(&self, connection: Key<Connection>) -> String {
@@ -29,7 +38,7 @@ impl Broker {
             return String::new();
         }
         let peer = &self.clients.connections[connection].peer;
-        peer.verified_name().to_owned()
+        peer.owner_name().into_owned()
     }
 
     pub(super) fn authorize_branch(&self, rights: &Rights, xid: &Xid) -> Result<(), Refusal> {
@@ -52,7 +61,7 @@ impl Broker {
         rights: &Rights,
         effects: &mut Vec<Effect>,
     ) -> Result<(), Refusal> {
-        if self.clients.connections[before].peer.verified_name() == rights.user() {
+        if self.clients.connections[before].peer.owner_name() == peer.owner_name() {
             return Ok(());
         }
         let name = self.connection_name(before);
@@ -176,16 +185,24 @@ impl Broker {
         if user.is_empty() {
             return;
         }
+        // Release 0.2.0 recorded a system principal under its plain name, which a user can have too.
+        let peer = &self.clients.connections[subscription.connection].peer;
+        let system = peer
+            .principal
+            .clone()
+            .filter(|it| it.is_system && it.name != user);
+        let is_claimable =
+            |owner: &str| owner.is_empty() || system.as_ref().is_some_and(|it| it.name == owner);
         if let Some(key) = subscription.collection() {
             let owner = &mut self.collections[key].record.owner;
-            if owner.is_empty() {
+            if is_claimable(owner) {
                 *owner = user;
                 self.put_collection(key);
             }
         } else if let Source::Feed(key) = subscription.source {
             let feed = &mut self.feeds[key];
             match &mut feed.owner {
-                Owner::Durable(durable) if durable.record.owner.is_empty() => {
+                Owner::Durable(durable) if is_claimable(&durable.record.owner) => {
                     durable.record.owner = user;
                     self.outbox.touch_feed(key, feed);
                 }

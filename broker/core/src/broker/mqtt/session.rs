@@ -3,6 +3,7 @@
 use prost::Message as _;
 
 use super::subscribe::topic;
+use crate::access::owner_name;
 use crate::api::audit::ClientAction;
 use crate::api::effect::Effect;
 use crate::api::mqtt::{NEVER_EXPIRES, Open, Opened, Will};
@@ -137,7 +138,7 @@ impl Broker {
         };
         if let Some(record) = known
             && let Some(owner) = &record.user
-            && !rights.may_act_for(&owner.name)
+            && !rights.may_act_for(&owner_name(&owner.name, owner.is_system))
         {
             let target = format!("MQTT session {}", record.client_id);
             return Err(denied(rights, ClientAction::UseSubscription, target));
