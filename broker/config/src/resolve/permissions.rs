@@ -28,6 +28,12 @@ impl Resolver {
                 self.warnings.push("populate_jmsx_user_id is set, but no users are configured: clients' messages get no JMSXUserID (set users_file)".to_owned());
             }
         }
+        let authentication = &config.authentication;
+        let roles_are_for_clients =
+            authentication.is_required() && authentication.console.is_empty();
+        if roles_are_for_clients && !has_rules && !config.admin_access.roles.is_empty() {
+            self.warnings.push("there are roles, but no [[permission]] rules: every user, even a monitor, can send to and consume from every destination (add rules, or move the operators to admin_realm)".to_owned());
+        }
         let mut ports = config.clients.iter();
         let has_openwire = ports.any(|port| port.language == Language::OpenWire);
         let is_unreadable = |topic: &&str| !config.permissions.has_readers(topic);
