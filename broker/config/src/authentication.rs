@@ -13,6 +13,7 @@ pub(crate) const LOGIN_FAILURES_MAX: u32 = 10;
 
 /// How clients and operators are authenticated.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[expect(clippy::struct_excessive_bools, reason = "each is an independent key")]
 pub struct Authentication {
     /// Clients must log in even if there is no source of users.
     pub is_forced: bool,
@@ -24,6 +25,8 @@ pub struct Authentication {
     pub users_properties: Option<PathBuf>,
     /// ActiveMQ's `group=user,user` lines. They apply to the users of every source.
     pub groups_properties: Option<PathBuf>,
+    /// Properties files admit only the names, passwords and subjects that they admit in ActiveMQ.
+    pub strict_properties: bool,
     /// Decrypts the `ENC(…)` passwords of properties files.
     pub jasypt: Option<Jasypt>,
     pub certificates: Option<CertificateLogin>,
@@ -67,6 +70,7 @@ pub enum CertificateLogin {
 
 /// A directory that verifies passwords by search and bind.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[expect(clippy::struct_excessive_bools, reason = "each is an independent key")]
 pub struct Ldap {
     /// `ldap://host:port` or `ldaps://host:port`, in order of preference. Never empty.
     pub urls: Vec<String>,
@@ -82,6 +86,9 @@ pub struct Ldap {
     pub user_filter: String,
     /// An attribute of the user's entry that lists groups.
     pub user_group_attribute: Option<String>,
+    /// A DN in that attribute stands for its first value. Otherwise it gives no group.
+    #[doc(hidden)]
+    pub dn_groups: bool,
     /// `None`: groups are not searched.
     pub group_base: Option<String>,
     pub group_subtree: bool,
@@ -114,6 +121,7 @@ impl Default for Authentication {
             users_file: None,
             users_properties: None,
             groups_properties: None,
+            strict_properties: false,
             jasypt: None,
             certificates: None,
             certificate_groups: None,

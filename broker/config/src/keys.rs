@@ -177,6 +177,8 @@ keys! {
         certificate_groups: PathBuf, "REPLICAMQ_CERTIFICATE_GROUPS", "FILE";
         /// Whether a client whose certificate identifies no user may log in with a password or anonymously: true or false [default: true]
         certificate_fallback: bool, "REPLICAMQ_CERTIFICATE_FALLBACK", "BOOL";
+        /// Whether properties files are read exactly as ActiveMQ reads them, as ISO 8859-1 and with blanks as part of names and subjects: true or false [default: false]
+        strict_properties: bool, "REPLICAMQ_STRICT_PROPERTIES", "BOOL";
         /// Number of different wrong passwords per minute for one user from one address, after which further logins are refused; 0 means no limit [default: 10]
         login_failures_max: u32, "REPLICAMQ_LOGIN_FAILURES_MAX", "COUNT";
         /// LDAP servers that verify passwords, comma-separated, as ldaps://HOST:PORT or ldap://HOST:PORT
@@ -199,6 +201,8 @@ keys! {
         ldap_user_filter: String, "REPLICAMQ_LDAP_USER_FILTER", "FILTER";
         /// Attribute of a user's entry that lists groups, such as memberOf
         ldap_user_group_attribute: String, "REPLICAMQ_LDAP_USER_GROUP_ATTRIBUTE", "NAME";
+        /// Whether a DN in ldap_user_group_attribute stands for the group named by its first value, instead of for no group: true or false [default: true]
+        ldap_dn_groups: bool, "REPLICAMQ_LDAP_DN_GROUPS", "BOOL";
         /// Entry below which groups are searched; if unset, there is no group search
         ldap_group_base: String, "REPLICAMQ_LDAP_GROUP_BASE", "DN";
         /// Whether groups are searched at any depth below ldap_group_base, instead of one level: true or false [default: true]

@@ -91,7 +91,7 @@ pub use store::StoreKind;
 pub use text::{
     BOM, decode_text, has_utf16_bom, is_utf16, read_text, split_option, text_lines, trim_text,
 };
-pub use text::{TextError, read_java_text, utf8_or_latin1};
+pub use text::{TextError, read_java_text, read_latin1, utf8_or_latin1};
 pub use user_table::{ListedPassword, ListedUser};
 pub use value::Bytes;
 pub use value::{Durability, Interval, LogFormat, Secret, Share, SyncMode, closest};

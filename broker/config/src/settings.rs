@@ -31,6 +31,7 @@ const RELOADABLE: &[&str] = &[
     "operator_groups",
     "permission",
     "policy",
+    "strict_properties",
     "user",
     "users_file",
     "users_properties",

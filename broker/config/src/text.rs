@@ -58,6 +58,15 @@ pub fn read_java_text(path: &Path, bytes_max: u64) -> Result<String, TextError> 
     Ok(text.ok_or(TextError::Utf16)?.replace(BOM, ""))
 }
 
+/// Reads a file as ISO 8859-1, like Java's `Properties.load`.
+#[doc(hidden)]
+pub fn read_latin1(path: &Path, bytes_max: u64) -> Result<String, TextError> {
+    Ok(read_bytes(path, bytes_max)?
+        .into_iter()
+        .map(char::from)
+        .collect())
+}
+
 /// Decodes UTF-8, or ISO 8859-1 if the bytes are not UTF-8.
 pub fn utf8_or_latin1(bytes: &[u8]) -> String {
     let latin1 = |_| bytes.iter().copied().map(char::from).collect();

@@ -24,7 +24,8 @@ pub(super) use self::encryption::decrypt_properties;
 pub(super) use self::tls::needs_certificate;
 use super::document::Document;
 use super::output::Output;
-use super::tree::{Element, Node};
+use super::tree::{Attribute, Element, Node};
+use crate::text::trim_text;
 
 /// Runs after the connectors and the `[[network]]` tables are in `out`.
 pub(super) fn translate(document: &Document, broker: &Element, out: &mut Output) {
@@ -56,4 +57,18 @@ fn set_path(
 fn items(text: &str) -> Vec<&str> {
     let items = text.split(',').map(str::trim);
     items.filter(|item| !item.is_empty()).collect()
+}
+
+/// The groups in an attribute. Java trims only ASCII blanks, so a name beside another blank is not the group that it resembles.
+fn group_names<'a>(attribute: &'a Attribute, out: &mut Output) -> Vec<&'a str> {
+    let names = attribute.value.split(',').map(str::trim_ascii);
+    let names = names.filter(|name| !name.is_empty());
+    let (plain, padded): (Vec<_>, Vec<_>) = names.partition(|name| trim_text(name) == *name);
+    for name in padded {
+        let text = format!(
+            "the group {name:?} is left out, because it begins or ends with an invisible character"
+        );
+        out.warning(attribute, &text);
+    }
+    plain
 }

@@ -24,30 +24,47 @@ pub(super) enum Subjects {
 
 impl Subjects {
     /// Reads `user=DN` and `user=/regular expression/` lines.
-    pub(super) fn read(path: &Path, warnings: &mut Vec<String>) -> Result<Self, Invalid> {
+    pub(super) fn read(
+        path: &Path,
+        is_strict: bool,
+        warnings: &mut Vec<String>,
+    ) -> Result<Self, Invalid> {
         let key = "certificate_users";
         let file = NamedFile { key, path };
-        let mut lines: Vec<_> = properties::read(file, warnings)?.into_iter().collect();
+        let mut lines: Vec<_> = properties::read(file, is_strict, warnings)?
+            .into_iter()
+            .collect();
         lines.sort_by_key(|(_, (_, number))| *number);
         let (mut exact, mut patterns) = (BTreeMap::new(), Vec::new());
-        for (user, (value, number)) in lines {
+        for (user, (written, number)) in lines {
             let invalid =
                 |problem: &str, hint| file.invalid(&format!("line {number} {problem}"), hint);
-            let value = trim_text(&value);
+            let value = trim_text(&written);
+            let mut is_ignored_unless = |expected: &str| {
+                let is_ignored = is_strict && written != expected;
+                if is_ignored {
+                    warnings.push(file.describe(&format!(
+                        "line {number} is ignored, as in ActiveMQ, because its subject is not written exactly as {expected:?}"
+                    )));
+                }
+                is_ignored
+            };
             if let Some(pattern) = value.strip_prefix('/').and_then(|it| it.strip_suffix('/')) {
                 let whole =
                     Regex::new(pattern).and_then(|_| Regex::new(&format!("^(?:{pattern})$")));
                 let hint = "correct it; look-around and backreferences are not supported";
                 let whole =
                     whole.map_err(|_| invalid("has an invalid regular expression", hint))?;
-                patterns.push((whole, user));
+                if !is_ignored_unless(value) {
+                    patterns.push((whole, user));
+                }
                 continue;
             }
-            let subject = value.parse().map_err(|problem| {
+            let subject: Dn = value.parse().map_err(|problem| {
                 let hint = "write USER=DN, with the subject that `keytool -printcert` or `openssl x509 -subject -nameopt RFC2253` prints";
                 invalid(&format!("has no valid subject: {problem}"), hint)
             })?;
-            if exact.insert(subject, user).is_some() {
+            if !is_ignored_unless(&subject.to_string()) && exact.insert(subject, user).is_some() {
                 return Err(invalid(
                     "repeats a subject",
                     "give each subject to one user",

@@ -8,7 +8,7 @@ use password_auth::{is_hash_obsolete, verify_password};
 use replicamq_config::users::{self, FILE_BYTES_MAX};
 use replicamq_config::{
     Authentication, CertificateLogin, Dn, Jasypt, JettyPassword, ListedPassword, ListedUser,
-    read_text, trim_text,
+    read_text, trim_text, utf8_or_latin1,
 };
 use replicamq_core::Principal;
 use subtle::ConstantTimeEq;
@@ -70,14 +70,15 @@ impl Files {
         }
         files.add_listed(&config.users, warnings)?;
         if let Some(file) = named("users_properties", config.users_properties.as_deref()) {
-            files.read_passwords(file, config.jasypt.as_ref(), warnings)?;
+            files.read_passwords(file, config, warnings)?;
         }
         if let Some(file) = named("groups_properties", config.groups_properties.as_deref()) {
-            read_groups(file, &mut files.groups, warnings)?;
+            read_groups(file, config.strict_properties, &mut files.groups, warnings)?;
         }
         if let Some(file) = named("certificate_groups", config.certificate_groups.as_deref()) {
             read_groups(
                 file,
+                config.strict_properties,
                 files.certificate_groups.insert(Memberships::new()),
                 warnings,
             )?;
@@ -88,7 +89,9 @@ impl Files {
         files.subjects = match &config.certificates {
             None => None,
             Some(CertificateLogin::CommonName) => Some(Subjects::CommonName),
-            Some(CertificateLogin::Listed(path)) => Some(Subjects::read(path, warnings)?),
+            Some(CertificateLogin::Listed(path)) => {
+                Some(Subjects::read(path, config.strict_properties, warnings)?)
+            }
         };
         if files.accounts.is_empty() && files.subjects.is_none() && config.ldap.is_none() {
             let denied = "has no users, so every login is denied";
@@ -108,16 +111,16 @@ impl Files {
     fn read_console(config: &Authentication, warnings: &mut Vec<String>) -> Result<Self, Invalid> {
         let (paths, mut files) = (&config.console, Self::default());
         if let Some(file) = named("admin_realm", paths.realm.as_deref()) {
-            files.read_realm(file, warnings)?;
+            files.read_realm(file, config.strict_properties, warnings)?;
         }
         if let Some(file) = named("admin_users_properties", paths.users_properties.as_deref()) {
-            files.read_passwords(file, config.jasypt.as_ref(), warnings)?;
+            files.read_passwords(file, config, warnings)?;
         }
         if let Some(file) = named(
             "admin_groups_properties",
             paths.groups_properties.as_deref(),
         ) {
-            read_groups(file, &mut files.groups, warnings)?;
+            read_groups(file, config.strict_properties, &mut files.groups, warnings)?;
         }
         files.summary = files.summarize();
         Ok(files)
@@ -210,10 +213,17 @@ impl Files {
     fn read_realm(
         &mut self,
         file: NamedFile<'_>,
+        is_strict: bool,
         warnings: &mut Vec<String>,
     ) -> Result<(), Invalid> {
-        for (name, (value, line)) in properties::read(file, warnings)? {
-            let mut fields = value.split(',').map(trim_text);
+        for (name, (value, line)) in properties::read(file, is_strict, warnings)? {
+            let [name, value] =
+                [name, value].map(|it| if is_strict { as_sent_to_jetty(it) } else { it });
+            let mut fields = value.split(',').map(if is_strict {
+                str::trim_ascii
+            } else {
+                trim_text
+            });
             let account = match JettyPassword::parse(fields.next().unwrap_or_default()) {
                 Ok(JettyPassword::Plain(text)) => Account::Plain(digest(&[text.as_bytes()])),
                 Ok(JettyPassword::Md5(md5)) => Account::Md5(md5),
@@ -234,10 +244,13 @@ impl Files {
     fn read_passwords(
         &mut self,
         file: NamedFile<'_>,
-        jasypt: Option<&Jasypt>,
+        config: &Authentication,
         warnings: &mut Vec<String>,
     ) -> Result<(), Invalid> {
-        for (name, (mut password, line)) in properties::read(file, warnings)? {
+        let jasypt = config.jasypt.as_ref();
+        for (name, (mut password, line)) in
+            properties::read(file, config.strict_properties, warnings)?
+        {
             if let Some(ciphertext) = Jasypt::ciphertext(&password) {
                 password = jasypt.and_then(|it| it.decrypt(ciphertext)).ok_or_else(|| {
                     let problem = format!("line {line} has a password that Jasypt encrypted");
@@ -330,20 +343,38 @@ fn named<'a>(key: &'static str, path: Option<&'a Path>) -> Option<NamedFile<'a>>
     Some(NamedFile { key, path: path? })
 }
 
+/// Jetty decodes both its realm file and HTTP credentials as ISO 8859-1, so UTF-8 in the file matches a browser's UTF-8.
+fn as_sent_to_jetty(text: String) -> String {
+    let bytes: Result<Vec<u8>, _> = text.chars().map(u8::try_from).collect();
+    bytes.map_or(text, |bytes| utf8_or_latin1(&bytes))
+}
+
 /// Adds the memberships of `group=user,user` lines.
 fn read_groups(
     file: NamedFile<'_>,
+    is_strict: bool,
     groups: &mut Memberships,
     warnings: &mut Vec<String>,
 ) -> Result<(), Invalid> {
-    for (group, (members, _)) in properties::read(file, warnings)? {
-        for member in members.split(',').map(trim_text) {
-            if !member.is_empty() {
-                groups
-                    .entry(member.to_owned())
-                    .or_default()
-                    .insert(group.clone());
-            }
+    for (group, (members, line)) in properties::read(file, is_strict, warnings)? {
+        let members = members.split(',').filter(|it| !trim_text(it).is_empty());
+        if let Some(padded) = members.clone().find(|it| trim_text(it) != *it) {
+            let outcome = if is_strict {
+                "so, as in ActiveMQ, that user is not a member"
+            } else {
+                "who is a member here but not in ActiveMQ"
+            };
+            warnings.push(file.describe(&format!(
+                "line {line} has a blank beside {:?}, {outcome}: remove the blank or the name",
+                trim_text(padded)
+            )));
+        }
+        for member in members {
+            let member = if is_strict { member } else { trim_text(member) };
+            groups
+                .entry(member.to_owned())
+                .or_default()
+                .insert(group.clone());
         }
     }
     Ok(())

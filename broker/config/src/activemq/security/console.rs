@@ -72,6 +72,7 @@ pub(super) fn translate(document: &Document, client_realm: Option<&str>, out: &m
     let has_users = match login {
         Login::RealmFile(path) => {
             set_path(document, "admin_realm", path, source, out);
+            out.set("strict_properties", true, source);
             true
         }
         Login::Jaas(realm) if Some(realm.as_str()) == client_realm => true,

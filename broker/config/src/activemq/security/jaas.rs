@@ -249,6 +249,7 @@ fn properties(
         let (file, source) = given.unwrap_or_else(|| (name.to_owned(), options.module.clone()));
         set_path(document, key, &directory.join(file), &source, out);
     }
+    out.set("strict_properties", true, &options.module);
     options.skip("reload", "changed files are always reloaded", out);
     let algorithm = options.take("algorithm").map(|(name, _)| name);
     if options.is_true("decrypt") {

@@ -28,7 +28,10 @@ pub(super) fn translate(options: &mut Options, out: &mut Output) {
         Some((name, source)) if name.to_ascii_lowercase().ends_with("memberof") => {
             out.no_effect(&source, "ActiveMQ uses each whole DN as a group name, which no rule can name; to use these groups, set ldap_user_group_attribute");
         }
-        Some((name, source)) => out.set("ldap_user_group_attribute", name, &source),
+        Some((name, source)) => {
+            out.set("ldap_user_group_attribute", name, &source);
+            out.set("ldap_dn_groups", false, &source);
+        }
         None => {}
     }
     if let Some((name, source)) = options.take("roleName") {

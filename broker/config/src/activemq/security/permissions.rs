@@ -1,6 +1,6 @@
 //! Translates `authorizationPlugin` to `[[permission]]` tables.
 
-use super::items;
+use super::{group_names, items};
 use crate::activemq::document::Document;
 use crate::activemq::output::{Output, Table};
 use crate::activemq::tree::Element;
@@ -135,7 +135,8 @@ fn add(map: &Element, entry: &Element, scopes: &[(&'static str, toml::Value)], o
     // A waived entry still yields a table without rights, because that is what restricts temporary destinations.
     for right in ["read", "write", "admin"] {
         let groups = entry.attribute(right).filter(|_| names_groups);
-        table.set(right, items(groups.map_or("", |it| &it.value)), entry);
+        let groups = groups.map(|it| group_names(it, out));
+        table.set(right, groups.unwrap_or_default(), entry);
     }
     out.push(table);
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::jaas::{self, Purpose};
-use super::{items, tls};
+use super::{group_names, tls};
 use crate::activemq::document::Document;
 use crate::activemq::output::{Output, Table};
 use crate::activemq::tree::{Attribute, Element};
@@ -119,7 +119,7 @@ fn add_user(user: &Element, out: &mut Output) {
     table.set("name", name.value.as_str(), user);
     table.set("password", password.value.as_str(), user);
     if let Some(groups) = user.attribute("groups") {
-        table.set("groups", items(&groups.value), user);
+        table.set("groups", group_names(groups, out), user);
     }
     out.push(table);
 }

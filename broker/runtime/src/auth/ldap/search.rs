@@ -150,7 +150,7 @@ fn listed_groups(config: &Ldap, entry: &SearchEntry) -> BTreeSet<String> {
             let Ok(dn) = value.parse::<Dn>() else {
                 return Some(value.clone());
             };
-            let is_wanted = base.as_ref().is_none_or(|base| dn.is_within(base));
+            let is_wanted = config.dn_groups && base.as_ref().is_none_or(|base| dn.is_within(base));
             is_wanted.then(|| dn.first_value().to_owned())
         });
     names.collect()
