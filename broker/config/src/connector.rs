@@ -13,6 +13,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use super::endpoint::{Endpoint, List};
 use super::network::DiscoveryUri;
 use super::text::split_option;
+use super::tls_version::TlsVersion;
 use super::value::{closest, reads_like_a_flag};
 
 const CONNECTIONS: &str = "maximumConnections";
@@ -23,7 +24,9 @@ const AMQP_FRAME: &str = "wireFormat.maxAmqpFrameSize";
 const AMQP_IDLE: &str = "wireFormat.idleTimeout";
 const MQTT_KEEP_ALIVE: &str = "transport.defaultKeepAlive";
 const NEED_CERTIFICATE: &str = "needClientAuth";
-const KNOWN: [&str; 8] = [
+const TLS_VERSION: &str = "enabledProtocols";
+const KNOWN: [&str; 9] = [
+    TLS_VERSION,
     NEED_CERTIFICATE,
     CONNECTIONS,
     FRAME,
@@ -91,7 +94,7 @@ pub struct ConnectorOptions {
     pub protocols: ProtocolOptions,
 }
 
-/// The options of a connector that apply to its AMQP and MQTT clients.
+/// The options of a connector that apply to its AMQP, MQTT and TLS clients.
 #[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct ProtocolOptions {
@@ -100,6 +103,8 @@ pub struct ProtocolOptions {
     pub amqp_idle_timeout_ms: Option<u64>,
     /// For clients that ask for no keep-alive.
     pub mqtt_keep_alive_ms: Option<u64>,
+    /// The only version that is offered. `None` offers all.
+    pub tls_version: Option<TlsVersion>,
 }
 
 impl ConnectorOptions {
@@ -115,6 +120,7 @@ impl ConnectorOptions {
             AMQP_IDLE => self.protocols.amqp_idle_timeout_ms = Some(number(name, value, 0)?),
             MQTT_KEEP_ALIVE => self.protocols.mqtt_keep_alive_ms = Some(number(name, value, 0)?),
             NEED_CERTIFICATE if value == "true" => self.needs_certificate = true,
+            TLS_VERSION => self.protocols.tls_version = Some(value.parse()?),
             _ => check_fixed(name, value)?,
         }
         Ok(())
@@ -201,6 +207,10 @@ impl fmt::Display for ConnectorOptions {
             write!(f, "{before}{NEED_CERTIFICATE}=true")?;
             before = '&';
         }
+        if let Some(version) = self.protocols.tls_version {
+            write!(f, "{before}{TLS_VERSION}={version}")?;
+            before = '&';
+        }
         if let Some(discovery) = &self.discovery {
             write!(f, "{before}{DISCOVERY}={discovery}")?;
         }
@@ -223,9 +233,16 @@ impl FromStr for ClientConnector {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let (address, options) = text.trim().split_once('?').unwrap_or((text, ""));
+        let endpoint: Endpoint = address.trim_end_matches('/').parse()?;
+        let options: ConnectorOptions = options.parse()?;
+        if options.protocols.tls_version.is_some() && !endpoint.transport.is_tls() {
+            return Err(format!(
+                "the option {TLS_VERSION} requires TLS: use ssl://, wss:// or https://"
+            ));
+        }
         Ok(Self {
-            endpoint: address.trim_end_matches('/').parse()?,
-            options: options.parse()?,
+            endpoint,
+            options,
             has_xmpp_scheme: matches!(
                 address.trim().split_once("://"),
                 Some(("xmpp" | "xmpps", _))
@@ -281,6 +298,7 @@ mod tests {
             amqp_frame_bytes_max: Some(4_096),
             amqp_idle_timeout_ms: Some(0),
             mqtt_keep_alive_ms: Some(60_000),
+            tls_version: None,
         };
         assert_eq!(connector.options.protocols, expected);
         assert_eq!(connector.to_string(), format!("tcp://a:1?{options}"));
@@ -306,6 +324,8 @@ mod tests {
                 "a:1?wireFormat.connectAttemptTimeout=1",
                 "set connect_timeout",
             ),
+            ("ssl://a:1?enabledProtocols=TLSv1.1", "use TLSv1.2"),
+            ("a:1?enabledProtocols=TLSv1.3", "requires TLS"),
             ("a:1?maximumConnections=many", "must be 1 or more"),
             ("a?maximumConnections=1", "the port is missing"),
         ] {

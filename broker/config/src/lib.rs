@@ -41,6 +41,7 @@ mod show;
 mod sql;
 mod store;
 mod text;
+mod tls_version;
 #[cfg(test)]
 mod typed_test;
 mod user_table;
@@ -92,6 +93,7 @@ pub use text::{
     BOM, decode_text, has_utf16_bom, is_utf16, read_text, split_option, text_lines, trim_text,
 };
 pub use text::{TextError, read_java_text, read_latin1, utf8_or_latin1};
+pub use tls_version::TlsVersion;
 pub use user_table::{ListedPassword, ListedUser};
 pub use value::Bytes;
 pub use value::{Durability, Interval, LogFormat, Secret, Share, SyncMode, closest};
@@ -233,7 +235,7 @@ pub struct ClientPort {
     pub discovery: Option<DiscoveryUri>,
     /// TLS clients must present a certificate here, even if that is optional on other ports.
     pub needs_certificate: bool,
-    /// The connector's options for AMQP and MQTT clients.
+    /// The connector's options for AMQP, MQTT and TLS.
     #[doc(hidden)]
     pub protocols: ProtocolOptions,
 }

@@ -3,7 +3,7 @@
 use super::broker::JVM_TUNING;
 use super::document::Document;
 use super::output::{Output, duration};
-use super::security::needs_certificate;
+use super::security::{needs_certificate, only_version};
 use super::tree::{Attribute, Element};
 use crate::Language;
 use crate::connector::{ClientConnector, ConnectorOptions};
@@ -119,6 +119,7 @@ fn connector<'d>(element: &'d Element, out: &mut Output) -> Option<Connector<'d>
     let given = query.split('&').map(str::trim).filter(|it| !it.is_empty());
     let mut options: Vec<String> = given.filter_map(|it| option(it, uri, out)).collect();
     options.extend(needs_certificate(uri).then(|| "needClientAuth=true".to_owned()));
+    options.extend(only_version(uri).map(|it| format!("enabledProtocols={it}")));
     match format!("{endpoint}?{}", options.join("&")).parse::<ClientConnector>() {
         Ok(parsed) => Some(Connector {
             language,

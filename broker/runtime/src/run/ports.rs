@@ -50,11 +50,13 @@ pub(super) async fn reserve(
     for port in &config.clients {
         let address = resolve(&port.listen.bind).await?;
         let mut own = settings.clone();
-        if let Some(mut files) = config.tls.clone().filter(|_| port.needs_certificate)
-            && let Some(clients) = files.clients.as_mut().filter(|it| !it.are_needed)
-        {
-            clients.are_needed = true;
-            own = own.with_acceptor(Acceptor::new(&files)?);
+        let version = port.protocols.tls_version;
+        let has_own_tls = port.needs_certificate || version.is_some();
+        if let Some(mut files) = config.tls.clone().filter(|_| has_own_tls) {
+            if let Some(clients) = &mut files.clients {
+                clients.are_needed |= port.needs_certificate;
+            }
+            own = own.with_acceptor(Acceptor::with_version(&files, version)?);
         }
         let setup = |serve| Setup {
             serve,

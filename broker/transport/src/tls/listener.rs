@@ -9,7 +9,8 @@ use tokio::net::TcpStream;
 use tokio_rustls::rustls::crypto::aws_lc_rs;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::rustls::server::{self, WantsServerCert, WebPkiClientVerifier};
-use tokio_rustls::rustls::{ConfigBuilder, Error, ServerConfig};
+use tokio_rustls::rustls::version::{TLS12, TLS13};
+use tokio_rustls::rustls::{ConfigBuilder, DEFAULT_VERSIONS, Error, ServerConfig};
 use tokio_rustls::server::TlsStream;
 use tokio_rustls::{LazyConfigAcceptor, TlsAcceptor};
 use x509_cert::Certificate;
@@ -21,7 +22,7 @@ use super::keystore;
 use super::trust_store::ClientVerifier;
 use crate::clock;
 use crate::renewed::Renewed;
-use replicamq_config::{Loaded, Refusal, Tls, TlsClients, Transport};
+use replicamq_config::{Loaded, Refusal, Tls, TlsClients, TlsVersion, Transport};
 
 /// How often the log says that a certificate is too old, or will be soon.
 const TELL_AGE_EVERY_MS: u64 = 24 * 3_600_000;
@@ -123,7 +124,7 @@ pub(super) fn check_files(
     [certificate, key, authorities]: [&str; 3],
 ) -> Result<Option<String>, Refusal> {
     let warning = |acceptors: Acceptors| acceptors.certificate.complaint(clock::unix_ms());
-    read(files).map(warning).map_err(|unusable| {
+    read(files, None).map(warning).map_err(|unusable| {
         let key = match unusable.role {
             Role::Certificate => certificate,
             Role::Key => key,
@@ -135,11 +136,17 @@ pub(super) fn check_files(
 
 impl Acceptor {
     pub fn new(files: &Tls) -> Result<Self, Unusable> {
+        Self::with_version(files, None)
+    }
+
+    /// Offers only `version`, if there is one.
+    #[doc(hidden)]
+    pub fn with_version(files: &Tls, version: Option<TlsVersion>) -> Result<Self, Unusable> {
         let files = files.clone();
         let authorities = files.clients.as_ref().map(|clients| &clients.ca);
         let paths = [&files.certificate, &files.key].into_iter();
         let paths = paths.chain(authorities).cloned().collect();
-        let read = move || read(&files);
+        let read = move || read(&files, version);
         Ok(Self {
             acceptors: Renewed::new("the TLS certificate", paths, read)?,
             age_told_ms: AtomicU64::new(clock::unix_ms()),
@@ -204,14 +211,14 @@ impl Acceptor {
     }
 }
 
-fn read(files: &Tls) -> Result<Acceptors, Unusable> {
+fn read(files: &Tls, version: Option<TlsVersion>) -> Result<Acceptors, Unusable> {
     let store = files.stores.identity.as_ref();
     let (certificates, key) = keystore::identity(&files.certificate, &files.key, store)?;
     let trusted = files.clients.as_ref().zip(files.stores.trust.as_ref());
     let trusted = trusted.map(|(clients, access)| keystore::trusted(&clients.ca, access));
     let trusted = trusted.transpose()?;
     let with = |clients: Option<&TlsClients>, protocols: &[&[u8]]| {
-        let builder = asking(clients, trusted.as_deref())?;
+        let builder = asking(clients, trusted.as_deref(), version)?;
         let config = builder.with_single_cert(certificates.clone(), key.clone_key());
         let mut config = config.map_err(|error| mismatched(files, &error))?;
         config.alpn_protocols = protocols.iter().map(|name| name.to_vec()).collect();
@@ -233,10 +240,16 @@ fn read(files: &Tls) -> Result<Acceptors, Unusable> {
 fn asking(
     clients: Option<&TlsClients>,
     trusted: Option<&[CertificateDer<'static>]>,
+    version: Option<TlsVersion>,
 ) -> Result<ConfigBuilder<ServerConfig, WantsServerCert>, Unusable> {
     let provider = Arc::new(aws_lc_rs::default_provider());
+    let versions = match version {
+        None => DEFAULT_VERSIONS.to_vec(),
+        Some(TlsVersion::V1_2) => vec![&TLS12],
+        Some(TlsVersion::V1_3) => vec![&TLS13],
+    };
     let builder = ServerConfig::builder_with_provider(Arc::clone(&provider))
-        .with_safe_default_protocol_versions()
+        .with_protocol_versions(&versions)
         .expect("aws_lc_rs knows them");
     let Some(clients) = clients else {
         return Ok(builder.with_no_client_auth());

@@ -253,7 +253,14 @@ fn each_connector_keeps_its_tls_options() {
     ])
     .has("tls_client_auth = 'want'\nopenwire = 'ssl://127.0.0.1:1'\nstomp = 'ssl://127.0.0.1:2?needClientAuth=true'");
     convert(&["ssl://127.0.0.1:1?needClientAuth=true"]).has("tls_client_auth = 'need'");
-    convert(&["ssl://127.0.0.1:1?transport.enabledProtocols=TLSv1.3"]).stops("TLS 1.2");
+    let listing = |list| {
+        convert(&[&format!(
+            "ssl://127.0.0.1:1?transport.enabledProtocols={list}"
+        )])
+    };
+    listing("TLSv1.3,TLSv1.1").has("openwire = 'ssl://127.0.0.1:1?enabledProtocols=TLSv1.3'");
+    listing("TLSv1.2%2CTLSv1.3").has("openwire = 'ssl://127.0.0.1:1'");
+    listing("TLSv1,TLSv1.1").stops("neither TLSv1.2 nor TLSv1.3");
     broker(&TLS.replace("trustStore=", "crlPath='crl' trustStore=")).stops("revocation");
 }
 

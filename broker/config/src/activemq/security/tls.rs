@@ -1,10 +1,13 @@
 //! Translates `sslContext`, Java's `javax.net.ssl` properties and the TLS options of connectors.
 
+use percent_encoding::percent_decode_str;
+
 use super::{items, set_path};
 use crate::activemq::document::Document;
 use crate::activemq::output::Output;
 use crate::activemq::tree::{Attribute, Element};
 use crate::text::split_option;
+use crate::tls_version::TlsVersion;
 
 /// A store, by its attribute and its key, with the same for each of its passwords.
 type Store = (
@@ -122,7 +125,11 @@ fn from_context(document: &Document, context: &Element, out: &mut Output) {
     }
     let java = "keyStoreAlgorithm trustStoreAlgorithm secureRandomAlgorithm provider";
     out.skip(context, java, "it selects a part of Java's TLS library");
-    out.skip(context, "protocol", "TLS 1.2 and 1.3 are always offered");
+    out.skip(
+        context,
+        "protocol",
+        "each connector's enabledProtocols decides the TLS versions",
+    );
 }
 
 fn from_system_properties(document: &Document, broker: &Element, out: &mut Output) {
@@ -149,19 +156,33 @@ fn option<'u>(uri: &'u Attribute, wanted: &str) -> Option<&'u str> {
     found.next_back().map(|(_, value)| value)
 }
 
+/// The supported versions among those that a TLS connector lists, or `None` if it has no list.
+fn listed_versions(uri: &Attribute) -> Option<Vec<TlsVersion>> {
+    let list = option(uri, "enabledProtocols").filter(|_| is_tls(uri.text()))?;
+    let list = percent_decode_str(list).decode_utf8_lossy();
+    let versions = items(&list).into_iter().filter_map(|it| it.parse().ok());
+    let mut versions: Vec<TlsVersion> = versions.collect();
+    versions.dedup();
+    Some(versions)
+}
+
+/// The version to which a connector's URI limits TLS.
+pub(in crate::activemq) fn only_version(uri: &Attribute) -> Option<TlsVersion> {
+    let [version] = listed_versions(uri)?[..] else {
+        return None;
+    };
+    Some(version)
+}
+
 fn check_protocols(uri: &Attribute, out: &mut Output) {
     let source = uri.option("enabledProtocols");
-    match option(uri, "enabledProtocols").map(items) {
-        Some(protocols) if protocols == ["TLSv1.3"] => {
-            out.blocking(
-                &source,
-                "it allows only TLS 1.3, but TLS 1.2 cannot be turned off",
-            );
-        }
-        Some(_) => out.no_effect(
+    match listed_versions(uri).as_deref() {
+        Some([]) => out.blocking(
             &source,
-            "TLS 1.2 and 1.3 are always offered, and older versions never",
+            "it lists neither TLSv1.2 nor TLSv1.3, and older versions are not supported",
         ),
+        Some([version]) => out.applied(&source, &format!("only {version} is offered")),
+        Some(_) => out.applied(&source, "TLSv1.2 and TLSv1.3 are offered"),
         None => {}
     }
     if option(uri, "enabledCipherSuites").is_some() {
