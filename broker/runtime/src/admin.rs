@@ -64,6 +64,7 @@ pub(crate) enum Asked {
     Transfer {
         to: Option<NodeId>,
         dry_run: bool,
+        force: bool,
         answer: Reply<wire::TransferResponse>,
     },
     Operate {

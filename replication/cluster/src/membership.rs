@@ -3,6 +3,7 @@
 //! One task owns the session. It registers, watches and reads everything anew
 //! after each disconnection and in each new session; it never decides who leads.
 
+mod admission;
 mod advice;
 mod founding;
 #[cfg(any(test, fuzzing))]
@@ -185,6 +186,10 @@ pub struct AccessDigest {
     pub rules: String,
     /// Destination policies.
     pub policies: String,
+    /// Whether clients must log in. Release 0.2.0 does not say.
+    pub requires_login: Option<bool>,
+    /// Whether there are permission rules. Release 0.2.0 does not say.
+    pub has_rules: Option<bool>,
 }
 
 /// What a node advertises about its disk.
@@ -468,7 +473,7 @@ impl Membership {
             .send_if_modified(|advert| std::mem::replace(&mut advert.disk, disk) != disk);
     }
 
-    /// Publishes the digest of this node's users and rules, within a second.
+    /// Publishes the digest of this node's users and rules.
     #[doc(hidden)]
     pub fn advertise_access(&self, access: AccessDigest) {
         self.advert

@@ -207,7 +207,7 @@ impl<'a> Prompt<'a> {
                 let request = wire::TransferRequest {
                     to: cx.here.get("to").to_owned(),
                     dry_run: true,
-                    local: false,
+                    ..Default::default()
                 };
                 let plan = cx.admin.transfer(request).await?;
                 self.facts = vec![("From", plan.from), ("To", plan.to)];

@@ -202,6 +202,11 @@ impl Board {
         }
     }
 
+    /// The protection that this node enforces and `node` does not share.
+    pub(crate) fn missing_protection(&self, node: &NodeId) -> Option<&'static str> {
+        super::drift::missing(self.members.get(&self.node)?, self.members.get(node)?)
+    }
+
     /// What is told of a handover that has begun.
     pub(crate) fn handover(&self, node: &Node, to: &NodeId) -> wire::TransferResponse {
         wire::TransferResponse {

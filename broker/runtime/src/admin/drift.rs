@@ -30,12 +30,13 @@ const LOGINS: [&str; 8] = [
 ];
 
 /// These count only if they are set, so that the digest equals that of a release without them.
-const OPTIONAL_LOGINS: [&str; 5] = [
+const OPTIONAL_LOGINS: [&str; 6] = [
     "anonymous_user",
     "anonymous_group",
     "certificate_fallback",
     "ldap_user_subtree",
     "ldap_group_subtree",
+    "ldap_dn_groups",
 ];
 
 pub(super) fn digest(config: &Config, users: UsersSummary) -> AccessDigest {
@@ -52,10 +53,32 @@ pub(super) fn digest(config: &Config, users: UsersSummary) -> AccessDigest {
         user_count: users.count,
         rules: of(&RULES, &[]),
         policies: of(&["policy"], &[]),
+        requires_login: Some(config.authentication.is_required()),
+        has_rules: Some(!config.permissions.is_empty()),
     }
 }
 
-/// Compares each member with the master, or with the first member. Release 0.1.0 advertises no digest and is left out.
+/// The protection that `master` enforces and `successor` does not share.
+pub(super) fn missing(master: &MemberInfo, successor: &MemberInfo) -> Option<&'static str> {
+    let enforced = master.access.as_ref()?;
+    // Release 0.1.0 has no rules, and its users cannot be compared.
+    if successor.keyspace_format.is_none() && enforced.has_rules != Some(true) {
+        return None;
+    }
+    enforced.missing_from(successor.access.as_ref())
+}
+
+/// Whether `node` has no logins or no rules although `other` has them.
+fn is_more_open(node: &AccessDigest, other: &AccessDigest) -> bool {
+    let pairs = [
+        (node.requires_login, other.requires_login),
+        (node.has_rules, other.has_rules),
+    ];
+    pairs.contains(&(Some(false), Some(true)))
+}
+
+/// Compares each member with the master, or with the first member, unless another has the logins or rules that this one
+/// lacks. Release 0.1.0 advertises no digest and is left out.
 pub(super) fn problems(
     members: &BTreeMap<NodeId, MemberInfo>,
     master: Option<&NodeId>,
@@ -65,20 +88,38 @@ pub(super) fn problems(
         .filter_map(|(node, info)| Some((node, info.access.as_ref()?)))
         .collect();
     let masters = master.and_then(|master| digests.get_key_value(master));
-    let Some((reference, expected)) = masters.or(digests.first_key_value()) else {
+    let Some(usual) = masters.or(digests.first_key_value()) else {
         return Vec::new();
     };
+    let secured = digests.iter().find(|(_, it)| is_more_open(usual.1, it));
+    let (reference, expected) = secured.unwrap_or(usual);
     let mut problems = Vec::new();
     for (node, own) in &digests {
+        let when = if Some(*node) == master {
+            "While it is master"
+        } else {
+            "After a failover"
+        };
+        let lacks_logins =
+            (own.requires_login, expected.requires_login) == (Some(false), Some(true));
+        let remedy = if is_more_open(own, expected) {
+            format!(
+                "Copy the users, rules and policies of {reference} to {node}, and restart {node}."
+            )
+        } else {
+            "Copy the same files to every node, and run `replicamq reload`.".to_owned()
+        };
         let mut add = |code: &str, subject: &str, consequence: &str| {
             problems.push(wire::Problem {
                 code: code.to_owned(),
                 severity: "warning".to_owned(),
-                summary: format!("The {subject} of {node} differ from those of {reference}. After a failover, {consequence}."),
-                remedy: "Copy the same files to every node, and run `replicamq reload`.".to_owned(),
+                summary: format!("The {subject} of {node} differ from those of {reference}. {when}, {consequence}."),
+                remedy: remedy.clone(),
             });
         };
-        if own.users != expected.users {
+        if lacks_logins {
+            add("users_differ", "users", "clients need no login");
+        } else if own.users != expected.users {
             let (count, masters) = (own.user_count, expected.user_count);
             let consequence = if count > masters {
                 format!(

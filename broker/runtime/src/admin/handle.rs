@@ -265,6 +265,7 @@ impl AdminHandle {
         let asked = |answer| Asked::Transfer {
             to: (!request.to.is_empty()).then(|| NodeId::new(&request.to)),
             dry_run: request.dry_run,
+            force: request.force,
             answer,
         };
         match self.ask(asked).await {

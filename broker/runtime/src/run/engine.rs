@@ -166,7 +166,8 @@ impl Engine {
         self.drain()?;
         let finished = async {
             // Its successor tells that it has everything by taking its place.
-            let begun = self.node.transfer(None, now(), &mut self.effects);
+            let to = self.protected_successor();
+            let begun = self.node.transfer(to.as_ref(), now(), &mut self.effects);
             let hands_over = matches!(begun, Ok(_) | Err(TransferError::UnderWay(_)));
             self.carry_out().await?;
             while self.node.has_uncommitted() || (hands_over && !self.follows()) {

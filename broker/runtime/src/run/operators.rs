@@ -3,7 +3,7 @@
 use replicamq_core::admin::{Request, Response};
 use replicamq_core::{Operation, Progress};
 use replicamq_proto::admin::v1::TransferResponse;
-use replicamq_quorum::NodeId;
+use replicamq_quorum::{NodeId, TransferError};
 use tokio::sync::oneshot;
 
 use crate::admin::{AdminError, Asked, Reply};
@@ -26,8 +26,9 @@ impl Engine {
             Asked::Transfer {
                 to,
                 dry_run,
+                force,
                 answer,
-            } => drop(answer.send(self.hand_over(to.as_ref(), dry_run))),
+            } => drop(answer.send(self.hand_over(to, dry_run, force))),
             Asked::Operate { operation, answer } => self.operate(operation, answer),
             Asked::Transactions { decided, answer } => {
                 let (node, effects) = (&mut self.node, &mut self.effects);
@@ -83,21 +84,37 @@ impl Engine {
         }
     }
 
+    /// A replica that can take over and has this node's users and rules, if possible the most up-to-date one.
+    pub(super) fn protected_successor(&self) -> Option<NodeId> {
+        let quorum = self.node.quorum();
+        let choices = std::iter::once(None).chain(quorum.voters().map(Some));
+        let mut ready = choices.filter_map(|to| quorum.successor(to).ok());
+        ready.find(|node| self.board.missing_protection(node).is_none())
+    }
+
     fn hand_over(
         &mut self,
-        to: Option<&NodeId>,
+        to: Option<NodeId>,
         dry_run: bool,
+        force: bool,
     ) -> Result<TransferResponse, AdminError> {
         if self.seat.is_some() {
             let refusal = "the master of a shared directory or a SQL database cannot choose its successor: if there is a standby, stop the master, and the standby takes over at once";
             return Err(AdminError::Refused(refusal.to_owned()));
         }
-        let begun = if dry_run {
-            self.node.quorum().successor(to)
-        } else {
-            self.node.transfer(to, now(), &mut self.effects)
-        };
-        let to = begun.map_err(|refused| AdminError::Refused(refused.to_string()))?;
+        let refused = |error: TransferError| AdminError::Refused(error.to_string());
+        let to = to.or_else(|| self.protected_successor());
+        let to = self.node.quorum().successor(to.as_ref()).map_err(refused)?;
+        if let Some(missing) = self.board.missing_protection(&to).filter(|_| !force) {
+            return Err(AdminError::Refused(format!(
+                "{to} lacks the master's {missing}, so it could admit clients that are refused now: copy them to it, or use `replicamq cluster transfer {to} --force`"
+            )));
+        }
+        if !dry_run {
+            self.node
+                .transfer(Some(&to), now(), &mut self.effects)
+                .map_err(refused)?;
+        }
         Ok(self.board.handover(&self.node, &to))
     }
 }

@@ -99,6 +99,11 @@ pub(super) fn init(args: &InitArgs) -> anyhow::Result<()> {
     if !new.is_empty() {
         write_nodes(&plan, &new, output)?;
     }
+    if !old.is_empty() && !new.is_empty() {
+        terminal::remark(
+            "The new nodes have no users, permission rules or policies. Copy those of the cluster to them before `replicamq cluster add`.",
+        );
+    }
     if plan.nodes.len().is_multiple_of(2) {
         let count = plan.nodes.len();
         terminal::remark(&format!(

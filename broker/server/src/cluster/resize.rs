@@ -33,6 +33,10 @@ Examples:
 pub(super) struct AddArgs {
     #[command(flatten)]
     common: ResizeArgs,
+
+    /// Add the node even if it lacks the cluster's users or permission rules
+    #[arg(long)]
+    force: bool,
 }
 
 /// Remove a node from a running cluster.
@@ -73,7 +77,12 @@ struct ResizeArgs {
 }
 
 pub(super) async fn add(args: &AddArgs) -> anyhow::Result<()> {
-    resize(&args.common, Change::Add).await
+    let change = if args.force {
+        Change::ForceAdd
+    } else {
+        Change::Add
+    };
+    resize(&args.common, change).await
 }
 
 pub(super) async fn remove(args: &RemoveArgs) -> anyhow::Result<()> {
@@ -171,6 +180,11 @@ async fn wait(
                 format!("waiting for ZooKeeper: {error}")
             }
         };
+        if let Ok(Some(missing)) = operator.missing_protection().await {
+            bail!(
+                "{node} is not added, because it lacks the cluster's {missing}: copy them to it and restart it, which completes the request. To add it as it is, repeat the command with --force; to cancel, run `replicamq cluster remove {node}`"
+            );
+        }
         if args
             .timeout
             .is_some_and(|timeout| since.elapsed() >= timeout.0)

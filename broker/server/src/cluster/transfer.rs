@@ -40,6 +40,10 @@ pub(super) struct TransferArgs {
     /// Show which node would take over, without changing anything
     #[arg(long)]
     dry_run: bool,
+
+    /// Hand over even to a node that lacks the master's users or permission rules
+    #[arg(long)]
+    force: bool,
 }
 
 pub(super) async fn transfer(args: &TransferArgs) -> anyhow::Result<()> {
@@ -48,6 +52,7 @@ pub(super) async fn transfer(args: &TransferArgs) -> anyhow::Result<()> {
         to: args.to.clone().unwrap_or_default(),
         local: false,
         dry_run: args.dry_run,
+        force: args.force,
     };
     let begun = begin(&access, request).await?;
     if args.dry_run {

@@ -102,6 +102,7 @@ impl Runner {
             replicas,
             registered: 0,
             resized: None,
+            forced: None,
             recreated: true,
         };
         let mut writer = client.new_multi_writer();

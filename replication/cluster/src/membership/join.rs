@@ -101,6 +101,7 @@ impl Runner {
             registered: 0,
             recreated: before.is_some(),
             resized: None,
+            forced: None,
         });
         let epoch = to_json(&EpochNode {
             epoch: 0,

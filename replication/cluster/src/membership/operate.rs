@@ -304,14 +304,8 @@ impl Operator {
         parse(path, &data)
     }
 
-    /// The cluster as it is now.
-    pub async fn view(&self) -> Result<ClusterView, OperateError> {
+    async fn live_members(&self) -> Result<Vec<MemberNode>, OperateError> {
         let (client, paths) = (&self.client, &self.paths);
-        self.during(client.sync(&paths.root)).await?;
-        let found: ClusterNode = self.read(&paths.cluster).await?;
-        let ClusterNode { cluster, .. } = found.known(&paths.cluster)?;
-        let size: Places = self.read(&paths.nodes).await?;
-        let EpochNode { epoch, master } = self.read(&paths.epoch).await?;
         let mut live = Vec::new();
         for name in self.during(client.list_children(&paths.members)).await? {
             let path = paths.member(&name);
@@ -320,6 +314,18 @@ impl Operator {
                 live.push(parse::<MemberNode>(&path, &data)?);
             }
         }
+        Ok(live)
+    }
+
+    /// The cluster as it is now.
+    pub async fn view(&self) -> Result<ClusterView, OperateError> {
+        let (client, paths) = (&self.client, &self.paths);
+        self.during(client.sync(&paths.root)).await?;
+        let found: ClusterNode = self.read(&paths.cluster).await?;
+        let ClusterNode { cluster, .. } = found.known(&paths.cluster)?;
+        let size: Places = self.read(&paths.nodes).await?;
+        let EpochNode { epoch, master } = self.read(&paths.epoch).await?;
+        let live = self.live_members().await?;
         let mut places = Vec::new();
         for name in self.during(client.list_children(&paths.nodes)).await? {
             let node = NodeId::new(&name);

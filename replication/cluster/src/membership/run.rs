@@ -352,6 +352,7 @@ impl Runner {
                 Some(written) if advert == *written => None,
                 Some(written)
                     if advert.role == written.role
+                        && advert.access == written.access
                         && advert.disk.is_short == written.disk.is_short =>
                 {
                     Some(write_after)

@@ -116,6 +116,7 @@ struct View {
     voters: Vec<(String, Vec<u8>)>,
     epoch: EpochRecord,
     resizing: Option<Resizing>,
+    applicant: Option<NodeId>,
 }
 
 async fn read(
@@ -161,6 +162,7 @@ async fn read(
         voters: ids.into_iter().zip(voters).filter_map(present).collect(),
         epoch: epoch.record(stat.version),
         resizing: places.resizing(),
+        applicant: places.applicant(),
     }))
 }
 
@@ -228,6 +230,14 @@ impl Runner {
                 newest.insert(node, (rank, member));
             }
         }
+        // Such a node is treated as one that has not started, so it gets no data and never votes.
+        if let Some(node) = &view.applicant
+            && self.holds_back(node, newest.get(node).map(|(_, member)| member))
+        {
+            newest.remove(node);
+            voters.remove(node);
+            processes.remove(node);
+        }
         let mut keeper = Keeper {
             members: Vec::with_capacity(newest.len()),
             voters: places,
@@ -258,6 +268,30 @@ impl Runner {
             processes,
             session_timeout,
         }
+    }
+
+    /// Whether a node that is being added lacks this node's users or rules.
+    fn holds_back(&self, node: &NodeId, member: Option<&MemberNode>) -> bool {
+        let votes = self
+            .own_voters()
+            .is_some_and(|set| set.nodes.contains(node));
+        if votes || *node == self.config.node {
+            return false;
+        }
+        let theirs = member.and_then(|member| member.access.as_ref());
+        let missing = self
+            .advert()
+            .access
+            .and_then(|own| own.missing_from(theirs));
+        if let Some(missing) = missing
+            && theirs.is_some()
+            && self.quiet.allows(node.as_str())
+        {
+            tracing::warn!(
+                "{node} is not added while it lacks this node's {missing}: copy them to it and restart it"
+            );
+        }
+        missing.is_some()
     }
 
     fn strange(&self, name: &str, why: &str) {

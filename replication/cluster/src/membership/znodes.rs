@@ -141,6 +141,9 @@ pub(super) struct Places {
     pub(super) recreated: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) resized: Option<ResizedRecord>,
+    /// The node that may be added without the cluster's users and rules. Earlier releases ignore this field.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) forced: Option<String>,
 }
 
 /// The JSON form of [`Resizing`].

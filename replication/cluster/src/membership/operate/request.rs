@@ -5,7 +5,7 @@ use zookeeper_client as zk;
 
 use super::super::access_list;
 use super::super::resizing::write_record;
-use super::super::znodes::{VoterNode, to_json};
+use super::super::znodes::{Places, VoterNode, to_json};
 use super::{ClusterView, OperateError, Operator, Place, parse};
 
 /// The limit of the `replicas` key.
@@ -20,6 +20,8 @@ const KEYSPACE_FORMAT_MIN: u32 = 6;
 pub enum Change {
     /// Also cancels the removal of that node.
     Add(NodeId),
+    /// Like `Add`, even if the node lacks the cluster's users or permission rules.
+    ForceAdd(NodeId),
     /// Also cancels the addition of that node.
     Remove(NodeId),
     Replace {
@@ -40,7 +42,7 @@ impl ClusterView {
         let now = self.resizing.clone();
         let now = now.unwrap_or_else(|| Resizing::unpublished(nodes.collect()));
         let (add, remove) = match change.clone() {
-            Change::Add(node) => (Some(node), None),
+            Change::Add(node) | Change::ForceAdd(node) => (Some(node), None),
             Change::Remove(node) => (None, Some(node)),
             Change::Replace { old, new } => (Some(new), Some(old)),
         };
@@ -143,6 +145,24 @@ fn check_names(wanted: &Resizing) -> Result<(), OperateError> {
 }
 
 impl Operator {
+    /// The master's protection that the node being added lacks. The master holds the addition back until it has it.
+    #[doc(hidden)]
+    pub async fn missing_protection(&self) -> Result<Option<&'static str>, OperateError> {
+        let places: Places = self.read(&self.paths.nodes).await?;
+        let Some(applicant) = places.applicant() else {
+            return Ok(None);
+        };
+        let live = self.live_members().await?;
+        let master = live.iter().find(|it| it.role == "master");
+        let applicant = live.iter().find(|it| it.node == applicant.as_str());
+        Ok(master.zip(applicant).and_then(|(master, applicant)| {
+            master
+                .access
+                .as_ref()?
+                .missing_from(Some(applicant.access.as_ref()?))
+        }))
+    }
+
     /// Records the request, and registers a new node so that it can start. With `dry_run` it only checks.
     #[doc(hidden)]
     pub async fn request(&self, change: &Change, dry_run: bool) -> Result<Resizing, OperateError> {
@@ -153,7 +173,13 @@ impl Operator {
         let (cluster, cluster_stat) = self.during(client.get_data(&paths.cluster)).await?;
         let view = self.view().await?;
         let record = view.plan(change)?;
-        let places = (parse(&paths.nodes, &places)?, stat.version);
+        let mut places: Places = parse(&paths.nodes, &places)?;
+        if let Change::ForceAdd(node) = change {
+            places.forced = Some(node.to_string());
+        } else if view.resizing.as_ref() != Some(&record) {
+            places.forced = None;
+        }
+        let places = (places, stat.version);
         let cluster = (parse(&paths.cluster, &cluster)?, cluster_stat.version);
         let mut writer = client.new_multi_writer();
         write_record(&mut writer, paths, cluster, places, &record).map_err(OperateError::Keeper)?;
