@@ -269,6 +269,87 @@ def test_ldap_searches_one_level_unless_the_module_says_otherwise(tmp_path):
             assert log_in(node, "carol", "secret") == "carol"
 
 
+def test_a_dn_in_the_users_role_attribute_gives_no_group(tmp_path):
+    (tmp_path / "slapd").mkdir()
+    with closing(Slapd(tmp_path / "slapd")) as slapd:
+        alice = person("alice", "secret") + "description: cn=admins,ou=chessclub,dc=x\ndescription: orders\n"
+        unit = f"dn: ou=people,{BASE}\nobjectClass: organizationalUnit\n"
+        slapd.change(f"dn: {BASE}\nobjectClass: domain\ndc: example\n", unit, alice)
+        login = f"""clients {{ {JAAS}.LDAPLoginModule required connectionURL="{slapd.url}/{BASE}"
+          connectionUsername="{MANAGER}" connectionPassword="{MANAGER_PASSWORD}"
+          userBase="ou=people" userSearchMatching="(uid={{0}})" userRoleName=description; }};"""
+        with FromXml(tmp_path, xml(plugins(REALM_PLUGIN)), {"login.config": login}) as node:
+            assert is_member(node, "orders", "alice", "secret")
+            assert not is_member(node, "admins", "alice", "secret")
+
+
+@pytest.mark.parametrize("broker", ["replicamq", pytest.param("activemq", marks=pytest.mark.long)])
+def test_blanks_and_encodings_grant_nothing_that_activemq_denies(tmp_path, broker):
+    users = ("first", "alice", "bob", "carol", "dave", "erin", "jörg", "zoë")
+    files = {
+        "login.config": f"clients {{ {JAAS}.PropertiesLoginModule required "
+        f'{JAAS}.properties.user="u" {JAAS}.properties.group="g"; }};',
+        "u": "\ufefffirst=x\nalice=x\nbob=x\ncarol=x\ndave\\ =x\nerin=x\njörg=x\nzo\\u00eb=x\n",
+        "g": "# Groups\nadmins = alice, bob,first,dave,jörg,zo\\u00eb,carol \norders=erin\n",
+    }
+    template = xml(plugins(REALM_PLUGIN, '<authorizationEntry queue="only.admins" write="x,&#160;orders"/>'))
+    if broker == "activemq":
+        node = ActiveMQ(tmp_path, template, "128m", "stomp", "openwire")
+        for name, text in files.items():
+            (tmp_path / "conf" / name).write_text(text)
+    else:
+        node = FromXml(tmp_path, template, files)
+    node.start()
+    try:
+        assert [user for user in users if is_member(Port(node.ports["stomp"]), "admins", user, "x")] == ["alice", "zoë"]
+    finally:
+        node.stop()
+    if broker == "replicamq":
+        assert 'line 2 has a blank beside "bob"' in node.log() and "line 1 may not match" in node.log()
+
+
+def test_a_subject_counts_only_in_javas_spelling(tmp_path, stores):
+    module = f"{JAAS}.TextFileCertificateLoginModule required {JAAS}.textfiledn.user=dn {JAAS}.textfiledn.group=g"
+    files = {"login.config": f"activemq-domain {{ {module}; }};", "g": "", "dn": "orders=CN=orders,O=Shop"}
+    content = plugins("<jaasCertificateAuthenticationPlugin/>") + ssl_context(
+        stores / "client.ks", stores / "broker.ts"
+    )
+    connectors = '<transportConnector uri="stomp+ssl://127.0.0.1:{secure}?needClientAuth=true"/>'
+    with FromXml(tmp_path, xml(content, connectors), files) as node:
+        secure, tls = Port(node.ports["secure"]), Tls(stores, "orders", verify=False)
+        assert "no CONNECTED" in log_in(secure, tls=tls)
+        assert 'not written exactly as "CN=orders, O=Shop"' in node.log()
+        (tmp_path / "dn").write_text("orders=CN=orders, O=Shop")
+        node.reload()
+        assert log_in(secure, tls=tls) == "orders"
+
+
+def test_a_connector_offers_only_its_listed_tls_versions(tmp_path, stores):
+    def is_offered(port, version):
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+        context.minimum_version = context.maximum_version = version
+        try:
+            context.wrap_socket(socket.create_connection(node.address(port), WAIT_SECONDS)).close()
+        except ssl.SSLError:
+            return False
+        return True
+
+    connectors = """<transportConnector uri="ssl://127.0.0.1:{strict}?transport.enabledProtocols=TLSv1.3,TLSv1.1"/>
+      <transportConnector uri="wss://127.0.0.1:{secure}?enabledProtocols=TLSv1.2"/>"""
+    with FromXml(tmp_path, xml(ssl_context(stores / "client.ks", stores / "broker.ts"), connectors)) as node:
+        versions = (ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3)
+        assert [is_offered("strict", version) for version in versions] == [False, True]
+        assert [is_offered("secure", version) for version in versions] == [True, False]
+
+
+def test_the_report_warns_of_a_jolokia_policy(tmp_path):
+    node = FromXml(tmp_path, xml(""))
+    assert "jolokia-access.xml" not in replicamq("config", "convert", node.configuration).stderr
+    (tmp_path / "jolokia-access.xml").write_text("<restrict><commands><command>read</command></commands></restrict>")
+    assert "jolokia-access.xml is not applied" in replicamq("config", "convert", node.configuration).stderr
+
+
 @pytest.mark.long
 def test_activemq_allows_the_same_operations_with_the_same_file(tmp_path):
     entries = """<authorizationEntry queue="a.>" read="staff" write="admins" admin="*"/>

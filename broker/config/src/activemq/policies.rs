@@ -13,7 +13,7 @@ use toml::Value;
 use self::entry::Entry;
 use super::broker::{durable_cleanup, system_usage};
 use super::document::Document;
-use super::output::{Output, Setting, Table, duration};
+use super::output::{Output, Setting, Table};
 use super::precedence::{PATTERNS_MAX, is_pattern, weakest_first};
 use super::tree::{Element, Node};
 use crate::policy::{POLICY, default_of};

@@ -141,3 +141,33 @@ fn a_guessed_temporary_name_diverts_no_replies() {
     harness.request(A, "q", &[("reply-to", "/temp-queue/replies")]);
     assert!(matches!(harness.refusals[..], [Refusal::WrongKind { .. }]));
 }
+
+fn visit_in_process(harness: &mut Harness, name: &str) {
+    harness.log_in_with(A, Arc::new(Principal::system(name)), Some("c"), None);
+    attach("/topic/t")(harness);
+    harness.run();
+    harness.step(A, Command::Disconnect);
+    harness.run();
+}
+
+#[test]
+fn no_user_name_gives_access_to_the_subscription_of_an_in_process_client() {
+    for system in ["system", Principal::GATEWAY] {
+        let mut harness = restricted(&OPEN);
+        visit_in_process(&mut harness, system);
+        harness.fail_over(0);
+        for name in ["system", "(system)", Principal::GATEWAY] {
+            assert_eq!(visit(&mut harness, name, delete).len(), 1, "{name}");
+        }
+    }
+}
+
+#[test]
+fn a_subscription_recorded_for_system_stays_the_users_until_an_in_process_client_attaches() {
+    let mut harness = restricted(&OPEN);
+    for _ in 0..2 {
+        assert_eq!(visit(&mut harness, "system", attach("/topic/t")), [""; 0]);
+    }
+    visit_in_process(&mut harness, "system");
+    assert_eq!(visit(&mut harness, "system", delete).len(), 1);
+}
