@@ -1,6 +1,8 @@
 package replicamq;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertNull;
+import static org.junit.jupiter.api.Assumptions.assumeFalse;
 
 import java.util.List;
 import javax.jms.Message;
@@ -25,26 +27,24 @@ class SenderIdentityTest extends BrokerTest {
     }
 
     @Test
-    void only_activemq_removes_the_user_id_of_a_stomp_sender_without_logins() throws Exception {
+    void a_stomp_sender_cannot_set_the_user_id() throws Exception {
         try (Stomp stomp = new Stomp()) {
             stomp.request("SEND", "1", "destination:/queue/" + name, "JMSXUserID:system");
         }
-        String expected = System.getProperty("operator", "").isEmpty() ? null : "system";
-        assertEquals(expected, receive(session().createConsumer(queue)).getStringProperty("JMSXUserID"));
+        assertNull(receive(session().createConsumer(queue)).getStringProperty("JMSXUserID"));
     }
 
     @Test
-    void a_jms_senders_user_id_is_kept_without_logins() throws Exception {
+    void a_jms_sender_cannot_set_the_user_id() throws Exception {
+        assumeFalse(System.getProperty("operator", "").isEmpty(), "ActiveMQ keeps the value unless populateJMSXUserID is set");
         Session session = session();
-        ActiveMQMessage field = (ActiveMQMessage) session.createMessage();
-        field.setUserID("ann");
-        Message property = session.createMessage();
-        property.setStringProperty("JMSXUserID", "bob");
-        session.createProducer(queue).send(field);
-        session.createProducer(queue).send(property);
-        for (String user : List.of("bob", "ann")) {
-            Message received = receive(session.createConsumer(queue, "JMSXUserID = '" + user + "'"));
-            assertEquals(user, received.getStringProperty("JMSXUserID"));
-        }
+        ActiveMQMessage sent = (ActiveMQMessage) session.createMessage();
+        sent.setUserID("system");
+        sent.setStringProperty("JMSXUserID", "system");
+        sent.setStringProperty("colour", "red");
+        session.createProducer(queue).send(sent);
+        Message received = receive(session.createConsumer(queue));
+        assertNull(received.getStringProperty("JMSXUserID"));
+        assertEquals("red", received.getStringProperty("colour"));
     }
 }
