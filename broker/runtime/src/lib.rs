@@ -57,6 +57,8 @@ mod error;
 pub mod gateway;
 #[doc(hidden)]
 pub mod host;
+#[doc(hidden)]
+pub mod http;
 mod listener;
 mod local;
 mod network;
