@@ -83,6 +83,7 @@ struct Accepted {
     version: Version,
     charset: Option<String>,
     origin: String,
+    query: String,
     resource: Option<Resource>,
     identity: Identity,
 }
@@ -179,6 +180,7 @@ impl Endpoint {
             charset,
             origin,
             resource,
+            query: head.uri.query().unwrap_or_default().to_owned(),
             identity: self.log_in(head).await?,
         };
         let (bytes, reservation) = self.read(body).await?;
@@ -274,6 +276,7 @@ impl Endpoint {
             charset,
             origin,
             resource,
+            query,
             identity,
         } = accepted;
         let length = bytes.len();
@@ -293,6 +296,7 @@ impl Endpoint {
                 context: &self.context,
                 identity: &identity,
                 origin: &origin,
+                query: &query,
                 resource,
                 exchange: &exchange,
                 operation,

@@ -1,10 +1,9 @@
 //! A pull point: a queue that the gateway reads for its owner.
 
-use std::sync::Arc;
-
 use replicamq::gateway::{Context, Reader, Reservation, Stored};
+use replicamq::http::{AckError, AckMode, PendingAcks};
 use replicamq::{Connection, Error, Subscription};
-use tokio::sync::{Mutex, OwnedMutexGuard};
+use tokio::sync::Mutex;
 
 use super::fault::Fault;
 use super::memory;
@@ -23,8 +22,9 @@ pub(super) struct PullPoint {
     pub(super) queue: String,
     /// Its own connection, so that a full queue blocks no other. `None` once the pull point is destroyed.
     system: Mutex<Option<System>>,
-    /// Held from the first message of a batch until its acknowledgement, which keeps the order.
-    reading: Arc<Mutex<()>>,
+    /// Held while a batch is taken, so that its messages are consecutive.
+    reading: Mutex<()>,
+    pub(super) acks: PendingAcks<Batch>,
     /// Held while a large message is sent to the queue, so that at most one waits for space.
     pub(super) large_send: Mutex<()>,
 }
@@ -34,17 +34,44 @@ pub(super) struct PullPoint {
 pub(super) struct Batch {
     reader: Reader,
     messages: Vec<Stored>,
-    _turn: OwnedMutexGuard<()>,
 }
 
 impl Batch {
-    pub(super) async fn acknowledge(self) {
+    pub(super) fn is_empty(&self) -> bool {
+        self.messages.is_empty()
+    }
+
+    /// Closing the returned reader waits until the acknowledgements are committed.
+    pub(super) fn acknowledge(self) -> Reader {
         for stored in &self.messages {
             self.reader.ack(stored);
         }
-        if let Err(error) = self.reader.close().await {
-            tracing::debug!("messages of a pull point may be returned again: {error}");
-        }
+        self.reader
+    }
+}
+
+/// The parameters in the query of a `GetMessages` request.
+#[derive(Debug)]
+pub(super) struct AckOptions {
+    pub(super) mode: AckMode,
+    /// The id of an earlier response, which this request acknowledges.
+    pub(super) earlier: Option<String>,
+}
+
+impl AckOptions {
+    pub(super) fn parse(query: &str) -> Result<Self, AckError> {
+        let [mode, timeout, earlier] = ["ack", "ackTimeout", "ackId"].map(|wanted| {
+            let mut pairs = url::form_urlencoded::parse(query.as_bytes());
+            pairs.find_map(|(name, value)| (name == wanted).then(|| value.into_owned()))
+        });
+        let mode = AckMode::parse(mode.as_deref(), timeout.as_deref())?;
+        Ok(Self { mode, earlier })
+    }
+}
+
+impl From<AckError> for Fault {
+    fn from(error: AckError) -> Self {
+        Self::sender(error.to_string())
     }
 }
 
@@ -54,7 +81,8 @@ impl PullPoint {
             owner,
             queue: format!("/queue/WsNotification.PullPoint.{id}"),
             system: Mutex::new(Some(System::default())),
-            reading: Arc::default(),
+            reading: Mutex::default(),
+            acks: PendingAcks::default(),
             large_send: Mutex::default(),
         }
     }
@@ -83,7 +111,7 @@ impl PullPoint {
         count_max: usize,
         mut output: String,
     ) -> Result<(String, Batch, Option<Reservation>), Fault> {
-        let turn = Arc::clone(&self.reading).lock_owned().await;
+        let turn = self.reading.lock().await;
         let connection = self.connection(context).await?;
         let mut reader = connection
             .read(Subscription::new(&self.queue), None)
@@ -101,6 +129,7 @@ impl PullPoint {
                 Err(reason) => reader.dead_letter(&stored, reason),
             }
         }
+        drop(turn);
         let reservation = memory::reserve_outbound(context, bytes).await;
         let mut messages = Vec::new();
         for stored in taken {
@@ -120,11 +149,7 @@ impl PullPoint {
             }
             tokio::task::coop::consume_budget().await;
         }
-        let batch = Batch {
-            reader,
-            messages,
-            _turn: turn,
-        };
+        let batch = Batch { reader, messages };
         Ok((output, batch, reservation))
     }
 }

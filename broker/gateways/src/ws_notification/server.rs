@@ -2,9 +2,7 @@
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
-use std::pin::pin;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use http_body_util::Full;
@@ -12,16 +10,13 @@ use hyper::server::conn::http1::Builder;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use replicamq::gateway::{Context, Remote, Reservation};
+use replicamq::http::{ACK_ID_HEADER, Outgoing, Responses, Socket, Transfer, Watched, watch};
 use replicamq_config::Transport;
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
-use tokio::sync::{Semaphore, mpsc, oneshot};
-use tokio::time::timeout;
+use tokio::sync::Semaphore;
 
 use super::endpoint::{self, Endpoint};
 use super::memory::SMALL_BYTES;
-use super::pull_point::Batch;
-use super::service::Reply;
 
 /// The clients beyond the connection limit that are told so at a time. Further ones are disconnected.
 const REFUSALS_MAX: usize = 64;
@@ -36,20 +31,12 @@ pub(super) struct Port {
 struct Unwritten {
     text: String,
     _reservation: Option<Reservation>,
-    _written: oneshot::Sender<()>,
 }
 
 impl AsRef<[u8]> for Unwritten {
     fn as_ref(&self) -> &[u8] {
         self.text.as_bytes()
     }
-}
-
-/// The connection's view of a response that hyper is writing.
-struct Writing {
-    written: oneshot::Receiver<()>,
-    time: Duration,
-    batch: Option<Batch>,
 }
 
 impl Port {
@@ -108,72 +95,37 @@ enum Ended {
     Stalled,
 }
 
-async fn serve(
+async fn serve(context: &Context, socket: impl Socket, endpoint: Endpoint) -> Result<(), Ended> {
+    let serve = |stream, responses| serve_requests(context, stream, responses, endpoint);
+    let served = watch(socket, serve).await.map_err(|_| Ended::Stalled)?;
+    served.map_err(Ended::Http)
+}
+
+async fn serve_requests(
     context: &Context,
-    stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
+    stream: Watched<impl Socket>,
+    responses: Arc<Responses>,
     endpoint: Endpoint,
-) -> Result<(), Ended> {
-    let (started, mut responses) = mpsc::channel(1);
-    let (endpoint, started) = (&endpoint, &started);
+) -> hyper::Result<()> {
+    let (endpoint, responses) = (&endpoint, &responses);
     let service = service_fn(|request| async move {
-        let (head, reply) = Box::pin(endpoint.respond(request)).await.into_parts();
-        let Reply {
-            text,
-            reservation,
-            batch,
-        } = reply;
-        let (sender, written) = oneshot::channel();
-        let time = endpoint::transfer_time(context, text.len());
-        drop(
-            started
-                .send(Writing {
-                    written,
-                    time,
-                    batch,
-                })
-                .await,
-        );
-        let body = Bytes::from_owner(Unwritten {
-            text,
-            _reservation: reservation,
-            _written: sender,
-        });
-        Ok::<_, Infallible>(hyper::Response::from_parts(head, Full::new(body)))
+        let (mut head, reply) = Box::pin(endpoint.respond(request)).await.into_parts();
+        head.headers
+            .extend(reply.ack_id.map(|id| (ACK_ID_HEADER, id)));
+        let time = endpoint::transfer_time(context, reply.text.len());
+        let body = Full::new(Bytes::from_owner(Unwritten {
+            text: reply.text,
+            _reservation: reply.reservation,
+        }));
+        let body = Outgoing::new(body, responses, Transfer::new(time, reply.settlement));
+        Ok::<_, Infallible>(hyper::Response::from_parts(head, body))
     });
     let mut builder = Builder::new();
-    // Without vectored writes, hyper would copy the body and drop it at once.
-    builder
-        .writev(true)
-        .max_buf_size(SMALL_BYTES)
-        .title_case_headers(true);
+    builder.max_buf_size(SMALL_BYTES).title_case_headers(true);
     builder
         .timer(TokioTimer::new())
         .header_read_timeout(context.connect_timeout());
-    let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), service));
-    let mut ended = None;
-    loop {
-        // The arms only wait. When the connection has ended, its last response may still be in the channel.
-        let mut writing = tokio::select! {
-            biased;
-            Some(writing) = responses.recv() => writing,
-            outcome = &mut connection, if ended.is_none() => {
-                ended = Some(outcome);
-                continue;
-            }
-            () = async {}, if ended.is_some() => break,
-        };
-        if ended.is_none() {
-            tokio::select! {
-                biased;
-                outcome = &mut connection => ended = Some(outcome),
-                written = timeout(writing.time, &mut writing.written) => drop(written.map_err(|_| Ended::Stalled)?),
-            }
-        }
-        let is_written = !matches!(ended, Some(Err(_)))
-            && writing.written.try_recv() == Err(oneshot::error::TryRecvError::Closed);
-        if let Some(batch) = writing.batch.filter(|_| is_written) {
-            batch.acknowledge().await;
-        }
-    }
-    ended.unwrap_or(Ok(())).map_err(Ended::Http)
+    builder
+        .serve_connection(TokioIo::new(stream), service)
+        .await
 }

@@ -3,13 +3,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use hyper::header::HeaderValue;
 use replicamq::gateway::{Context, Identity, Reservation};
+use replicamq::http::Settlement;
 use replicamq::{Connection, Message};
 use replicamq_transport::clock;
 
 use super::fault::Fault;
 use super::operation::Operation;
-use super::pull_point::{Batch, PullPoint};
+use super::pull_point::{AckOptions, Batch, PullPoint};
 use super::record::{Consumer, Id, Owner, Resource, Subscription};
 use super::registry::{self, Command, Outcome};
 use super::request::{Notify, Request, Subscribe};
@@ -20,21 +22,26 @@ use super::{topic, xml};
 /// How long a request waits for the quorum, or for space in a full destination.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
+/// The same for `GetMessages`, which also waits while the large responses of other clients take the memory.
+const PULL_TIMEOUT: Duration = Duration::from_mins(10);
+
 /// The body of a response, which is empty for a one-way operation.
 pub(super) struct Reply {
     pub(super) text: String,
     pub(super) reservation: Option<Reservation>,
-    /// To be acknowledged when the response has been written.
-    pub(super) batch: Option<Batch>,
+    /// Acknowledges the notifications in the response.
+    pub(super) settlement: Option<Settlement>,
+    /// Set if the client must acknowledge them.
+    pub(super) ack_id: Option<HeaderValue>,
 }
 
 impl Reply {
     pub(super) fn of(text: String) -> Self {
-        let (reservation, batch) = (None, None);
         Self {
             text,
-            reservation,
-            batch,
+            reservation: None,
+            settlement: None,
+            ack_id: None,
         }
     }
 }
@@ -67,6 +74,7 @@ pub(super) struct Call<'a> {
     pub(super) context: &'a Context,
     pub(super) identity: &'a Identity,
     pub(super) origin: &'a str,
+    pub(super) query: &'a str,
     /// The address of the request, unless that is the broker's.
     pub(super) resource: Option<Resource>,
     pub(super) exchange: &'a Exchange,
@@ -81,17 +89,22 @@ impl Call<'_> {
         request: Request,
         text: String,
     ) -> Result<Reply, Fault> {
+        let limit = if matches!(request, Request::GetMessages(_)) {
+            PULL_TIMEOUT
+        } else {
+            TIMEOUT
+        };
         let perform = async {
             // Also for operations that do not use it, so that the console lists the client.
             let connection = session.connection(self.context, self.identity).await?;
             self.dispatch(&connection, request, text).await
         };
-        let outcome = tokio::time::timeout(TIMEOUT, perform).await.unwrap_or_else(|_| {
+        let outcome = tokio::time::timeout(limit, perform).await.unwrap_or_else(|_| {
             // Closing rolls back a commit that still waits for space.
             session.0 = None;
             Err(Fault::receiver(format!(
                 "the request was not confirmed within {} s, because a destination is full or the broker has no quorum; it may or may not have taken effect",
-                TIMEOUT.as_secs()
+                limit.as_secs()
             )))
         });
         outcome.map_err(|fault| fault.or_kind(self.operation.general_fault()))
@@ -247,14 +260,28 @@ impl Call<'_> {
         let pull_point = self
             .find(Command::FindPullPoint(self.pull_point()?))
             .await?;
+        let (options, user) = (AckOptions::parse(self.query)?, &pull_point.owner.user);
+        if let Some(id) = &options.earlier {
+            pull_point
+                .acks
+                .take(user, id)?
+                .acknowledge()
+                .close()
+                .await?;
+        }
         let (text, batch, reservation) = pull_point
             .take(self.context, count_max, self.begin_reply())
             .await?;
-        Ok(Reply {
-            text: text + &self.end_reply(),
-            reservation,
-            batch: Some(batch),
-        })
+        let mut reply = Reply::of(text + &self.end_reply());
+        reply.reservation = reservation;
+        if !batch.is_empty() {
+            let acknowledge = |batch: Batch| drop(batch.acknowledge());
+            let (settlement, id) = pull_point
+                .acks
+                .hold(user, options.mode, batch, acknowledge)?;
+            (reply.settlement, reply.ack_id) = (Some(settlement), id);
+        }
+        Ok(reply)
     }
 }
 
