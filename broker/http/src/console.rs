@@ -29,20 +29,25 @@ mod topology;
 
 use axum::Router;
 use axum::extract::{Request, State};
-use axum::http::{Method, StatusCode};
+use axum::http::{HeaderMap, Method, StatusCode};
 use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::{any, get, post};
+use replicamq::host::budget::{Upload, UploadError};
 use replicamq::host::{AdminHandle, Role};
 
 use self::link::Link;
 use self::outcome::Outcome;
 use self::page::{Page, Reply, Section};
 use crate::App;
+use crate::body::check_form;
 use crate::error::HttpError;
 use crate::guard::{Auth, Visit};
 
 /// The limit for a submitted form, which may hold a message.
 const FORM_BYTES_MAX: usize = 8 << 20;
+
+/// The response repeats the values of a form.
+const FORM_WEIGHT: usize = 2;
 
 /// Marks the requests of the console's script.
 const BACKGROUND: &str = "x-console-background";
@@ -98,7 +103,7 @@ async fn serve(
     let cx = Context { admin, here };
     let reply = match parts.method {
         Method::GET | Method::HEAD => Box::pin(show(&cx)).await,
-        Method::POST => Box::pin(submit(&cx, body)).await,
+        Method::POST => Box::pin(submit(&cx, &parts.headers, body)).await,
         _ => Err(not_allowed()),
     };
     let mut page = match reply {
@@ -141,13 +146,26 @@ async fn show(cx: &Context) -> Result<Reply, HttpError> {
     page.map(Reply::Page)
 }
 
-async fn submit(cx: &Context, body: axum::body::Body) -> Result<Reply, HttpError> {
-    let body = axum::body::to_bytes(body, FORM_BYTES_MAX).await;
-    let body = body.map_err(|_| {
-        let message = "the form is larger than 8 MiB: send large messages with a messaging client";
-        HttpError::new(StatusCode::PAYLOAD_TOO_LARGE, message)
+async fn submit(
+    cx: &Context,
+    headers: &HeaderMap,
+    body: axum::body::Body,
+) -> Result<Reply, HttpError> {
+    let body = Upload::up_to(FORM_BYTES_MAX)
+        .weighted(FORM_WEIGHT)
+        .read(headers, body)
+        .await;
+    let body = body.map_err(|error| match error {
+        UploadError::TooLarge(_) => {
+            let message =
+                "the form is larger than 8 MiB: send large messages with a messaging client";
+            HttpError::new(StatusCode::PAYLOAD_TOO_LARGE, message)
+        }
+        error => error.into(),
     })?;
+    check_form(&body)?;
     let form = link::Params::parse(&body);
+    drop(body);
     match cx.here.page() {
         "action" => action::submit(cx, &form).await,
         "send" => send::submit(cx, &form).await.map(Reply::Page),

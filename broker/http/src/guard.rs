@@ -10,6 +10,7 @@ use axum::extract::{Request, State};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
+use replicamq::host::budget;
 
 pub(crate) use self::auth::{Auth, Messaging};
 pub(crate) use self::session::{Sessions, cookie_mac, cookie_value};
@@ -45,8 +46,8 @@ pub(crate) async fn protect(State(app): State<App>, request: Request, next: Next
         Ok(()) => {
             parts.extensions.insert(visit.clone());
             let handled = next.run(Request::from_parts(parts, body));
-            let handled = tokio::time::timeout(REQUEST_TIMEOUT, handled).await;
-            handled.unwrap_or_else(|_| {
+            let handled = budget::timeout(REQUEST_TIMEOUT, handled).await;
+            handled.unwrap_or_else(|| {
                 let message =
                     "the request took longer than 60 s; an operation that has begun continues";
                 HttpError::new(StatusCode::REQUEST_TIMEOUT, message).into_response()

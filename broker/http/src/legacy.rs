@@ -1,7 +1,9 @@
 //! ActiveMQ's routes: Jolokia, the XML pages, REST messaging and Ajax.
 
+mod acks;
 mod ajax;
 mod clients;
+mod feed;
 mod form;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;

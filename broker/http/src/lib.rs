@@ -4,6 +4,7 @@
 //! handle checks roles, writes the audit log and forwards to the master.
 
 mod api;
+mod body;
 mod console;
 mod error;
 mod guard;
@@ -25,6 +26,9 @@ pub use crate::legacy::fuzz;
 /// The default limit for a request body. Routes that take a message have their own.
 const BODY_BYTES_MAX: usize = 1 << 20;
 
+/// The limit for a body that is read outside the memory budget, as the login form is.
+const UNRESERVED_BODY_BYTES_MAX: usize = 64 << 10;
+
 /// The state that all routes share.
 #[derive(Debug, Clone)]
 struct App {
@@ -45,7 +49,7 @@ pub fn routes(admin: AdminHandle) -> Router {
         .merge(legacy::routes())
         .merge(monitoring::routes())
         .fallback(async || HttpError::not_found("no such path: the console is at /admin/"))
-        .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
+        .layer(DefaultBodyLimit::max(UNRESERVED_BODY_BYTES_MAX))
         .layer(middleware::from_fn_with_state(app.clone(), guard::protect))
         .with_state(app)
 }

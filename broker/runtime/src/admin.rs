@@ -7,6 +7,7 @@ mod addresses;
 mod audit;
 mod backup;
 mod board;
+pub mod budget;
 mod caller;
 mod calls;
 mod convert;

@@ -16,7 +16,7 @@ mod transaction;
 
 pub(crate) use accept::{Connector, InProcess, start};
 pub use connection::Connection;
-pub use consumer::{Consumer, Delivery};
+pub use consumer::{Consumer, Delivery, Pulled};
 pub use message::Message;
 pub use reader::{Reader, Stored};
 pub use subscription::Subscription;

@@ -10,8 +10,9 @@ use replicamq_transport::tls;
 pub use crate::admin::{
     AdminError, AdminHandle, Caller, Host, HttpRoutes, PeerInfo, Role, Source, parse_authorization,
 };
-pub use crate::admin::{DiskSpace, HistogramSnapshot, NodeMetrics, increase};
+pub use crate::admin::{DiskSpace, HistogramSnapshot, NodeMetrics, budget, increase};
 pub use crate::auth::{LoginError, LoginFailures};
+pub use crate::client::Pulled;
 #[cfg(feature = "rocksdb")]
 pub use crate::run::start::replicated::{ALONE, keeper_access, keeper_security};
 use crate::{Broker, Error, Gateways, auth};

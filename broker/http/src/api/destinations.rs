@@ -1,7 +1,7 @@
 //! The operations that queues and topics have in common.
 
-use axum::Json;
-use axum::extract::DefaultBodyLimit;
+use axum::{Extension, Json};
+use replicamq::host::budget::Upload;
 use replicamq_proto::admin::v1::{
     Affected, DestinationDetail, DestinationRequest, HistoryRequest, HistoryResponse,
     ListDestinationsRequest, ListDestinationsResponse, SendRequest, SendResponse,
@@ -45,7 +45,7 @@ macro_rules! kind {
             pub(in crate::api) fn routes() -> OpenApiRouter<App> {
                 OpenApiRouter::new()
                     .routes(routes!($send))
-                    .layer(DefaultBodyLimit::max(SEND_BYTES_MAX))
+                    .layer(Extension(Upload::up_to(SEND_BYTES_MAX)))
                     .routes(routes!($list))
                     .routes(routes!($get, $create, $delete))
                     .routes(routes!($samples))

@@ -3,16 +3,20 @@
 use axum::extract::{FromRequest, FromRequestParts, Path, Query, Request};
 use axum::http::header;
 use axum::http::request::Parts;
-use bytes::Bytes;
+use replicamq::host::budget::Upload;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use utoipa::IntoParams;
 
-use crate::App;
+use crate::body::check_json;
 use crate::error::HttpError;
+use crate::{App, BODY_BYTES_MAX};
 
 /// The largest page of a list.
 const PAGE_MAX: u32 = 10_000;
+
+/// The objects and arrays of a body. Each property and map entry of a message is one.
+const CONTAINERS_MAX: usize = 250_000;
 
 /// The variable segments of the path.
 pub(super) struct Segments<T>(pub(super) T);
@@ -21,6 +25,7 @@ pub(super) struct Segments<T>(pub(super) T);
 pub(super) struct Params<T>(pub(super) T);
 
 /// A JSON body, whatever its content type. An empty body is an empty object. The request must have no query string.
+/// An [`Upload`] in the extensions replaces the default size limit.
 pub(super) struct Payload<T>(pub(super) T);
 
 /// The payload of a change that takes no options, so that one such as `dry_run` is refused instead of ignored.
@@ -59,14 +64,20 @@ impl<T: DeserializeOwned> FromRequestParts<App> for Params<T> {
 impl<T: DeserializeOwned> FromRequest<App> for Payload<T> {
     type Rejection = HttpError;
 
-    async fn from_request(request: Request, app: &App) -> Result<Self, HttpError> {
+    async fn from_request(request: Request, _: &App) -> Result<Self, HttpError> {
         if request.uri().query().is_some_and(|query| !query.is_empty()) {
             return Err(HttpError::bad_request(
                 "this request takes no query string: its options, if any, go in a JSON body",
             ));
         }
-        let body = Bytes::from_request(request, app).await;
-        let body = body.map_err(|error| HttpError::new(error.status(), error.body_text()))?;
+        let (parts, body) = request.into_parts();
+        let upload = parts
+            .extensions
+            .get()
+            .copied()
+            .unwrap_or(Upload::up_to(BODY_BYTES_MAX));
+        let body = upload.read(&parts.headers, body).await?;
+        check_json(&body, CONTAINERS_MAX)?;
         // PowerShell and Windows editors write a byte order mark.
         let json = match body
             .strip_prefix(b"\xef\xbb\xbf")

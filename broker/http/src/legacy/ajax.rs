@@ -1,11 +1,12 @@
 //! The endpoint of ActiveMQ's `amq.js`.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Extension;
 use axum::extract::Request;
-use axum::http::{HeaderMap, HeaderValue, Method, header};
+use axum::http::{Method, header};
 use axum::response::{IntoResponse, Response};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
@@ -14,7 +15,7 @@ use replicamq::{Body, Message};
 use super::clients::{Api, Clients, Identity};
 use super::form::Form;
 use super::headers::SANDBOX;
-use super::poll::{Client, Demand, Interest};
+use super::poll::{Batch, Client, Demand, Interest};
 use super::rest;
 use super::xml::{self, Document};
 use crate::error::HttpError;
@@ -36,17 +37,30 @@ pub(super) async fn handle(
     if !matches!(*request.method(), Method::GET | Method::POST) {
         return Ok(rest::not_allowed("GET, POST"));
     }
-    let form = Form::read(&admin, request, "/amq").await?;
+    let mut form = Form::read(&admin, request, "/amq").await?;
+    if let Some(id) = form.ack_id() {
+        return clients.acks.acknowledge(&admin, id).await;
+    }
     let identity = Identity::of(&admin, &visit, &form, Api::Ajax)?;
+    let is_poll = form.method == Method::GET || form.is_true("poll");
+    let mode = is_poll.then(|| form.take_ack_mode()).transpose()?;
     let client = clients.get(&admin, &identity).await?;
     let answer = async {
-        if form.method == Method::POST {
-            let ids = perform(&client, &form).await?;
-            if !form.is_true("poll") {
-                return Ok(ids.into_response());
-            }
-        }
-        poll(&clients, &client, &form).await
+        let ids = match form.method {
+            Method::POST => perform(&client, &mut form).await?,
+            _ => String::new(),
+        };
+        let Some(mode) = mode else {
+            return Ok(ids.into_response());
+        };
+        let demand = Demand {
+            only: None,
+            count: MESSAGES_MAX,
+            timeout: form.timeout("timeout", POLL_TIMEOUT)?,
+        };
+        let batch = client.poll(demand).await?;
+        let response = response(&batch);
+        clients.acks.attach(&admin, mode, batch.leases, response)
     };
     // A failed request may have added listeners, so it gets the cookie too.
     let mut response = answer.await.into_response();
@@ -56,7 +70,9 @@ pub(super) async fn handle(
 }
 
 /// Performs the commands of a POST in order, up to the first that fails. Returns a line with the id of each sent message.
-async fn perform(client: &Client, form: &Form) -> Result<String, HttpError> {
+async fn perform(client: &Client, form: &mut Form) -> Result<String, HttpError> {
+    let content = (!form.content.is_empty()).then(|| form.take_body());
+    let form = &*form;
     let mut ids = String::new();
     let mut send = async |address: &str, body| {
         let message = form.message(body, is_control)?;
@@ -91,8 +107,8 @@ async fn perform(client: &Client, form: &Form) -> Result<String, HttpError> {
             }
         }
     }
-    if !form.content.is_empty() {
-        send(&form.destination()?, form.body()).await?;
+    if let Some(body) = content {
+        send(&form.destination()?, body).await?;
     }
     Ok(ids)
 }
@@ -125,13 +141,7 @@ fn is_control(name: &str) -> bool {
         || matches!(name, "message" | "clientId" | "poll" | "timeout")
 }
 
-async fn poll(clients: &Clients, client: &Client, form: &Form) -> Result<Response, HttpError> {
-    let demand = Demand {
-        only: None,
-        count: MESSAGES_MAX,
-        timeout: form.timeout("timeout", POLL_TIMEOUT)?,
-    };
-    let batch = client.poll(demand).await?;
+fn response(batch: &Batch) -> Response {
     let mut document = Document::new(xml::AJAX_ROOT);
     for (interest, delivery) in batch.deliveries() {
         let attributes = [("id", &*interest.id), ("destination", &interest.written)];
@@ -143,17 +153,16 @@ async fn poll(clients: &Clients, client: &Client, form: &Form) -> Result<Respons
         (header::CONTENT_TYPE, xml::CONTENT_TYPE),
         (header::CONTENT_SECURITY_POLICY, SANDBOX),
     ];
-    let headers = headers.map(|(name, value)| (name, HeaderValue::from_static(value)));
-    Ok(batch.respond(
-        clients,
-        HeaderMap::from_iter(headers),
-        document.finish().into(),
-    ))
+    (headers, document.finish()).into_response()
 }
 
 /// A body that is not UTF-8 becomes Base64.
-fn text_of(message: &Message) -> String {
+fn text_of(message: &Message) -> Cow<'_, str> {
+    if let Some(Ok(text)) = message.as_bytes().map(str::from_utf8) {
+        return text.into();
+    }
     let (_, content) = rest::content(message);
-    String::from_utf8(content.into())
-        .unwrap_or_else(|error| BASE64_STANDARD.encode(error.as_bytes()))
+    str::from_utf8(&content)
+        .map_or_else(|_| BASE64_STANDARD.encode(&content), str::to_owned)
+        .into()
 }

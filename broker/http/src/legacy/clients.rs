@@ -12,6 +12,7 @@ use replicamq_core::Principal;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
+use super::acks::Acks;
 use super::form::Form;
 use super::poll::Client;
 use crate::error::HttpError;
@@ -127,6 +128,7 @@ impl Entry {
 
 #[derive(Debug, Default)]
 pub(super) struct Clients {
+    pub(super) acks: Acks,
     entries: Mutex<BTreeMap<Key, Entry>>,
     tasks: Mutex<JoinSet<()>>,
 }
@@ -139,7 +141,7 @@ impl Clients {
     }
 
     /// Runs a task until it ends or the admin port closes.
-    pub(super) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+    fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         let mut tasks = self.tasks.lock().unwrap_or_else(PoisonError::into_inner);
         while tasks.try_join_next().is_some() {}
         tasks.spawn(task);

@@ -5,26 +5,34 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use axum::extract::Request;
-use axum::http::{HeaderMap, Method, StatusCode, header};
+use axum::http::{HeaderMap, Method, header};
 use bytes::Bytes;
 use percent_encoding::{percent_decode, percent_decode_str};
 use replicamq::host::AdminHandle;
+use replicamq::host::budget::Upload;
+use replicamq::http::AckMode;
 use replicamq::{Body, Message};
 use replicamq_config::utf8_or_latin1;
 
+use crate::body::{PARAMETERS_MAX, check_form, too_many_parameters};
 use crate::error::HttpError;
 
 /// The limit for a request body. ActiveMQ's is 100,000 bytes.
 const BODY_BYTES_MAX: usize = 16 << 20;
 
-/// The limit for the parameters of a request. ActiveMQ's is 1,000.
-const PARAMETERS_MAX: usize = 10_000;
-
 /// ActiveMQ's default for messages that are sent over HTTP.
 const PRIORITY: u8 = 5;
 
 /// A form without one of these, or a `JMS` header field, is a message body that `curl -d` has mislabeled.
-const CONTROLS: [&str; 6] = ["body", "destination", "type", "action", "clientId", "poll"];
+const CONTROLS: [&str; 7] = [
+    "body",
+    "destination",
+    "type",
+    "action",
+    "clientId",
+    "poll",
+    "ackId",
+];
 
 #[derive(Debug)]
 pub(super) struct Form {
@@ -47,18 +55,13 @@ impl Form {
     ) -> Result<Self, HttpError> {
         let (parts, body) = request.into_parts();
         let limit = BODY_BYTES_MAX.min(admin.config().limits.frame_bytes_max);
-        let mut content = axum::body::to_bytes(body, limit).await.map_err(|_| {
-            let message = format!(
-                "the request body is incomplete or exceeds {limit} bytes: send larger messages with STOMP or OpenWire"
-            );
-            HttpError::new(StatusCode::PAYLOAD_TOO_LARGE, message)
-        })?;
+        let mut content = Upload::up_to(limit).read(&parts.headers, body).await?;
         let mut parameters = BTreeMap::new();
         add(&mut parameters, parts.uri.query().unwrap_or("").as_bytes())?;
         let media_type = parts.headers.get(header::CONTENT_TYPE);
         let media_type = media_type.map(|value| value.as_bytes().to_ascii_lowercase());
         if media_type.is_some_and(|one| one.starts_with(b"application/x-www-form-urlencoded"))
-            && (parameters.contains_key("body") || is_form(&content))
+            && (parameters.contains_key("body") || is_form(&content)?)
         {
             add(&mut parameters, &std::mem::take(&mut content))?;
         }
@@ -115,11 +118,27 @@ impl Form {
         Ok(address(written, kind.eq_ignore_ascii_case("topic")))
     }
 
-    /// The parameter `body`, or else the request body.
-    pub(super) fn body(&self) -> Body {
-        match (self.get("body"), str::from_utf8(&self.content)) {
-            (Some(text), _) | (None, Ok(text)) => Body::Text(text.to_owned()),
-            (None, Err(_)) => Body::Bytes(self.content.clone()),
+    /// Removes the parameters that choose how a response is acknowledged.
+    pub(super) fn take_ack_mode(&mut self) -> Result<AckMode, HttpError> {
+        let [mode, timeout] = ["ack", "ackTimeout"].map(|name| self.parameters.remove(name));
+        Ok(AckMode::parse(mode.as_deref(), timeout.as_deref())?)
+    }
+
+    /// The id that the request acknowledges. In a request with a body, `action` and `ackId` are properties.
+    pub(super) fn ack_id(&self) -> Option<&str> {
+        let has_body =
+            !self.content.is_empty() || self.get("body").or(self.get("message")).is_some();
+        let is_ack = self.method == Method::POST && self.get("action") == Some("ack") && !has_body;
+        self.get("ackId").filter(|_| is_ack)
+    }
+
+    /// Removes the parameter `body`, or else the request body.
+    pub(super) fn take_body(&mut self) -> Body {
+        let content = std::mem::take(&mut self.content);
+        let text = self.parameters.remove("body");
+        match text.map_or_else(|| String::from_utf8(content.into()), Ok) {
+            Ok(text) => Body::Text(text),
+            Err(error) => Body::Bytes(error.into_bytes().into()),
         }
     }
 
@@ -157,39 +176,52 @@ impl Form {
 }
 
 /// Unlike `form_urlencoded::parse`, this keeps characters that were not encoded as UTF-8.
-fn pairs(encoded: &[u8]) -> impl Iterator<Item = (String, String)> {
-    let decode = |part: Option<&[u8]>| {
-        let spaced = part
-            .unwrap_or_default()
-            .iter()
-            .map(|byte| if *byte == b'+' { b' ' } else { *byte });
-        utf8_or_latin1(&percent_decode(&spaced.collect::<Vec<u8>>()).collect::<Vec<u8>>())
-    };
+fn decode(encoded: &[u8]) -> String {
+    let mut decoded = Vec::with_capacity(encoded.len());
+    let mut rest = encoded;
+    while let Some(at) = memchr::memchr(b'+', rest) {
+        decoded.extend(percent_decode(&rest[..at]));
+        decoded.push(b' ');
+        rest = &rest[at + 1..];
+    }
+    decoded.extend(percent_decode(rest));
+    String::from_utf8(decoded).unwrap_or_else(|error| utf8_or_latin1(error.as_bytes()))
+}
+
+/// The encoded names and values.
+fn pairs(encoded: &[u8]) -> Result<impl Iterator<Item = (&[u8], &[u8])>, HttpError> {
+    check_form(encoded)?;
     let pairs = encoded
         .split(|byte| *byte == b'&')
         .filter(|pair| !pair.is_empty());
-    pairs.map(move |pair| {
+    Ok(pairs.map(|pair| {
         let mut parts = pair.splitn(2, |byte| *byte == b'=');
-        (decode(parts.next()), decode(parts.next()))
-    })
+        (
+            parts.next().unwrap_or_default(),
+            parts.next().unwrap_or_default(),
+        )
+    }))
 }
 
 /// JSON, XML or prose may contain a URL with a parameter such as `type`, but does not begin with a parameter's name.
-fn is_form(content: &[u8]) -> bool {
+fn is_form(content: &[u8]) -> Result<bool, HttpError> {
     let mut first_name = content.iter().take_while(|byte| !b"=&".contains(byte));
-    first_name.all(|byte| byte.is_ascii_alphanumeric() || b"_-.$%+".contains(byte))
-        && pairs(content)
-            .any(|(name, _)| CONTROLS.contains(&name.as_str()) || name.starts_with("JMS"))
+    Ok(
+        first_name.all(|byte| byte.is_ascii_alphanumeric() || b"_-.$%+".contains(byte))
+            && pairs(content)?
+                .map(|(name, _)| decode(name))
+                .any(|name| CONTROLS.contains(&name.as_str()) || name.starts_with("JMS")),
+    )
 }
 
 fn add(parameters: &mut BTreeMap<String, String>, encoded: &[u8]) -> Result<(), HttpError> {
-    for (name, value) in pairs(encoded) {
-        parameters.entry(name).or_insert(value);
-        if parameters.len() > PARAMETERS_MAX {
-            let message =
-                format!("the request has more than {PARAMETERS_MAX} parameters: split it");
-            return Err(HttpError::bad_request(message));
-        }
+    for (name, value) in pairs(encoded)? {
+        parameters
+            .entry(decode(name))
+            .or_insert_with(|| decode(value));
+    }
+    if parameters.len() > PARAMETERS_MAX {
+        return Err(too_many_parameters());
     }
     Ok(())
 }

@@ -2,12 +2,14 @@
 
 use quick_xml::Reader;
 use quick_xml::events::Event;
+use serde_json::Value;
 
 use super::headers;
 use super::jolokia::name::ObjectName;
 use super::jolokia::path;
 use super::jolokia::request::{Options, Request};
 use super::xml::{AJAX_ROOT, Document};
+use crate::body::check_json;
 
 /// Reads the input as an object name, as a path, and as both forms of a request.
 pub fn jolokia(data: &[u8]) {
@@ -35,7 +37,19 @@ pub fn jolokia(data: &[u8]) {
         let again = Request::of_json(&request.echo(), &options).expect("an echo is a request");
         assert_eq!(again.echo()["type"], request.echo()["type"]);
     }
+    let (written, count) = (json.to_string(), containers(&json));
+    assert!(check_json(data, data.len()).is_ok() && check_json(written.as_bytes(), count).is_ok());
+    assert!(count == 0 || check_json(written.as_bytes(), count - 1).is_err());
+    assert!(check_json(Value::from(&*text).to_string().as_bytes(), 0).is_ok());
     drop(path::select(json, &segments));
+}
+
+fn containers(json: &Value) -> usize {
+    match json {
+        Value::Array(values) => 1 + values.iter().map(containers).sum::<usize>(),
+        Value::Object(entries) => 1 + entries.values().map(containers).sum::<usize>(),
+        _ => 0,
+    }
 }
 
 /// Uses the input as the body of an Ajax response, and as a property of a REST response.

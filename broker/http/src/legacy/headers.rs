@@ -23,7 +23,7 @@ const ENCODED: &str = "property-";
 
 /// Headers that HTTP clients, browsers, caches or proxies act on, and those that this module sets. An entry also covers
 /// the names that continue it after a hyphen.
-const RESERVED: &str = "accept access-control activate-storage-access age allow alt-svc alt-used \
+const RESERVED: &str = "accept access-control ack-id activate-storage-access age allow alt-svc alt-used \
     attribution-reporting authentication-info authorization cache-control cache-status cdn clear-site-data \
     close connection content cookie critical-ch cross-origin date destination digest document-isolation-policy \
     document-policy edge-control etag expect expires feature-policy grpc host http2-settings id integrity-policy \

@@ -16,23 +16,36 @@ pub(super) mod path;
 mod read;
 pub(super) mod request;
 
-use axum::extract::{FromRequest, Request as HttpRequest};
+use axum::extract::Request as HttpRequest;
 use axum::http::{Method, header};
 use axum::response::{IntoResponse, Response};
-use bytes::Bytes;
 use replicamq::host::AdminHandle;
+use replicamq::host::budget::{self, Upload};
 use replicamq_transport::clock;
 use serde_json::{Value, json};
 
 use self::failure::Failure;
 use self::request::{Command, Options, Request};
 use super::rest;
+use crate::BODY_BYTES_MAX;
+use crate::body::check_json;
+use crate::error::HttpError;
 use crate::guard::Auth;
 
 pub(super) const PATH: &str = "/api/jolokia";
 
 /// Once a bulk response has this size, its remaining requests fail.
-const RESPONSE_BYTES_MAX: usize = 256 << 20;
+const RESPONSE_BYTES_MAX: usize = 64 << 20;
+
+/// The requests of a bulk, and those among them that list more than one bean.
+const BULK_REQUESTS_MAX: usize = 10_000;
+const BULK_LISTS_MAX: usize = 100;
+
+/// The JSON objects and arrays of a request body.
+const CONTAINERS_MAX: usize = 100_000;
+
+/// Parsed JSON takes many times the memory of its text.
+const UPLOAD: Upload = Upload::up_to(BODY_BYTES_MAX).weighted(16);
 
 /// The release of Jolokia whose behavior this follows, and its protocol.
 const AGENT: &str = "1.7.1";
@@ -40,16 +53,17 @@ const PROTOCOL: &str = "7.2";
 
 /// As in Jolokia, the HTTP status is 200 also for a failure, whose status is in the body.
 pub(super) async fn handle(Auth(admin): Auth, request: HttpRequest) -> Response {
-    let (method, uri) = (request.method().clone(), request.uri().clone());
+    let (parts, body) = request.into_parts();
+    let (method, uri) = (parts.method, parts.uri);
     let options = Options::of_query(uri.query().unwrap_or(""));
     let body = match method {
         Method::GET => {
             let path = uri.path().strip_prefix(PATH).unwrap_or("");
             answer(&admin, Request::of_path(path, &options)).await
         }
-        Method::POST => match Bytes::from_request(request, &()).await {
+        Method::POST => match UPLOAD.read(&parts.headers, body).await {
             Ok(body) => post(&admin, &body, &options).await,
-            Err(rejection) => return rejection.into_response(),
+            Err(error) => return HttpError::from(error).into_response(),
         },
         _ => return rest::not_allowed("GET, POST"),
     };
@@ -63,6 +77,9 @@ pub(super) async fn handle(Auth(admin): Auth, request: HttpRequest) -> Response 
 /// One malformed request fails a whole bulk, before any of it is performed.
 async fn post(admin: &AdminHandle, body: &[u8], options: &Options) -> String {
     let body = body.strip_prefix(b"\xef\xbb\xbf").unwrap_or(body);
+    if let Err(error) = check_json(body, CONTAINERS_MAX) {
+        return Failure::invalid(error.message).response().to_string();
+    }
     let bulk = match serde_json::from_slice(body) {
         Ok(Value::Array(bulk)) => bulk,
         Ok(single) => return answer(admin, Request::of_json(&single, options)).await,
@@ -71,8 +88,7 @@ async fn post(admin: &AdminHandle, body: &[u8], options: &Options) -> String {
             return failure.response().to_string();
         }
     };
-    let requests = bulk.iter().map(|one| Request::of_json(one, options));
-    let requests: Vec<Request> = match requests.collect() {
+    let requests = match parse_bulk(bulk, options) {
         Ok(requests) => requests,
         Err(failure) => return failure.response().to_string(),
     };
@@ -80,6 +96,9 @@ async fn post(admin: &AdminHandle, body: &[u8], options: &Options) -> String {
     for request in requests {
         if out.len() > 1 {
             out.push(',');
+        }
+        if out.len() > budget::SMALL_RESPONSE_BYTES {
+            budget::reserve_response(RESPONSE_BYTES_MAX).await;
         }
         if out.len() > RESPONSE_BYTES_MAX {
             let failure = Failure::invalid("the response is too large: split the bulk request");
@@ -91,6 +110,23 @@ async fn post(admin: &AdminHandle, body: &[u8], options: &Options) -> String {
         tokio::task::yield_now().await;
     }
     out + "]"
+}
+
+fn parse_bulk(bulk: Vec<Value>, options: &Options) -> Result<Vec<Request>, Failure> {
+    let too_many =
+        |limit, kind| Failure::invalid(format!("the bulk has more than {limit} {kind}: split it"));
+    if bulk.len() > BULK_REQUESTS_MAX {
+        return Err(too_many(BULK_REQUESTS_MAX, "requests"));
+    }
+    let requests = bulk.into_iter().map(|one| Request::of_json(&one, options));
+    let requests: Vec<Request> = requests.collect::<Result<_, _>>()?;
+    let lists = requests
+        .iter()
+        .filter(|one| matches!(one.command, Command::List) && one.path.len() < 2);
+    if lists.count() > BULK_LISTS_MAX {
+        return Err(too_many(BULK_LISTS_MAX, "list requests that name no MBean"));
+    }
+    Ok(requests)
 }
 
 async fn answer(admin: &AdminHandle, request: Result<Request, Failure>) -> String {

@@ -1,23 +1,20 @@
-//! Receives messages for an HTTP client, and acknowledges them once the response has been written.
+//! Receives the messages for a response to an HTTP client.
 //!
-//! A queue has a consumer only while a request is in progress, so an idle client holds neither messages nor message
+//! A queue has a consumer only until the response is acknowledged, so an idle client holds neither messages nor message
 //! groups. A topic's subscription lasts, and its messages wait in the broker until a request asks for them.
 
-use std::collections::{BTreeMap, VecDeque};
-use std::convert::Infallible;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::http::{HeaderMap, header};
-use axum::response::{IntoResponse, Response};
-use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::select_all;
-use replicamq::{Connection, Consumer, Delivery, Error, Subscription};
-use tokio::sync::{Mutex, OwnedMutexGuard, oneshot, watch};
-use tokio::time::{Instant, sleep_until, timeout, timeout_at};
+use replicamq::host::budget;
+use replicamq::{Connection, Delivery, Error, Subscription};
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep_until, timeout_at};
 
-use super::clients::Clients;
+use super::feed::{Feed, FeedReader, Lease};
 use crate::error::HttpError;
 
 /// The destinations to which one client may listen.
@@ -26,14 +23,8 @@ const LISTENERS_MAX: usize = 1_000;
 /// A response takes no further message once its bodies have this size.
 const BATCH_BYTES: usize = 4 << 20;
 
-/// The server buffers about this much, so taking the last chunk means that the others have reached the socket.
-const CHUNK_BYTES: usize = 64 << 10;
-
-/// The messages of a response that is not written by then are delivered again.
-const WRITE_TIMEOUT: Duration = Duration::from_mins(5);
-
-/// How long even a request without a timeout waits for the client's previous response to be settled.
-const SETTLE_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long even a request without a timeout waits while another request of its client reads a subscription.
+const OPEN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A client's interest in a destination.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -57,15 +48,11 @@ impl Interest {
         self.address.split(',').any(is_topic)
     }
 
-    async fn subscribe(&self, connection: &Connection) -> Result<Arc<Mutex<Feed>>, Error> {
+    async fn subscribe(&self, connection: &Connection) -> Result<Arc<Feed>, Error> {
         let subscription = Subscription::new(&self.address).on_demand();
         let selector = self.selector.as_deref().unwrap_or("");
-        Ok(Arc::new(Mutex::new(Feed {
-            consumer: connection
-                .subscribe(subscription.selector(selector))
-                .await?,
-            held: VecDeque::new(),
-        })))
+        let consumer = connection.subscribe(subscription.selector(selector));
+        Ok(Feed::new(consumer.await?))
     }
 }
 
@@ -73,44 +60,7 @@ impl Interest {
 struct Listener {
     interest: Interest,
     /// The lasting subscription to a topic.
-    feed: Option<Arc<Mutex<Feed>>>,
-}
-
-#[derive(Debug)]
-struct Feed {
-    consumer: Consumer,
-    /// Received and not acknowledged. They stay here if a response is abandoned, until the feed is dropped.
-    held: VecDeque<Delivery>,
-}
-
-impl Feed {
-    /// An unreadable message has gone to the dead-letter queue, and is skipped.
-    fn hold(&mut self, received: Result<Delivery, Error>) -> Result<(), Error> {
-        match received {
-            Ok(delivery) => self.held.push_back(delivery),
-            Err(Error::Unreadable(_)) => {}
-            Err(error) => return Err(error),
-        }
-        Ok(())
-    }
-
-    /// Takes available messages until it holds `count`, or has used up `bytes`.
-    async fn fill(&mut self, count: usize, bytes: &mut usize) -> Result<(), Error> {
-        while self.held.len() < count
-            && *bytes > 0
-            && let Some(received) = self.consumer.try_pull().await.transpose()
-        {
-            let body = received.as_ref().ok().and_then(|one| one.as_bytes());
-            *bytes = bytes.saturating_sub(body.map_or(0, <[u8]>::len));
-            self.hold(received)?;
-        }
-        Ok(())
-    }
-
-    async fn wait(&mut self) -> Result<(), Error> {
-        let received = self.consumer.pull().await;
-        self.hold(received)
-    }
+    feed: Option<Arc<Feed>>,
 }
 
 /// A connection, and its listeners by address.
@@ -200,23 +150,28 @@ impl Client {
                 (all, Some(address)) => all.get(address).cloned().into_iter().collect(),
                 (all, None) => all.values().cloned().collect(),
             };
-            let Some(mut batch) = self.open(listeners, deadline).await? else {
+            let Some(mut readers) = self.open(listeners, deadline).await? else {
                 return Ok(Batch::default());
             };
-            let share = (demand.count / batch.0.len().max(1)).max(1);
+            let share = (demand.count / readers.0.len().max(1)).max(1);
             loop {
-                let mut bytes = BATCH_BYTES;
-                for (listener, feed) in &mut batch.0 {
-                    self.check(listener, feed.fill(share, &mut bytes).await)?;
+                let mut bytes = BATCH_BYTES.saturating_sub(readers.bytes());
+                for (listener, reader) in &mut readers.0 {
+                    self.check(listener, reader.fill(share, &mut bytes).await)?;
                 }
-                if batch.deliveries().next().is_some() || Instant::now() >= deadline {
-                    batch.0.retain(|(_, feed)| !feed.held.is_empty());
-                    return Ok(batch);
+                if readers.0.iter().any(|(_, reader)| !reader.lease.is_empty()) {
+                    match readers.load().await? {
+                        Some(batch) => return Ok(batch),
+                        None => break,
+                    }
+                }
+                if Instant::now() >= deadline {
+                    return Ok(Batch::default());
                 }
                 tokio::select! {
                     biased;
                     _ = changes.changed() => break,
-                    (outcome, listener) = batch.wait() => self.check(&listener, outcome)?,
+                    (outcome, listener) = readers.wait() => self.check(&listener, outcome)?,
                     () = sleep_until(deadline) => return Ok(Batch::default()),
                 }
             }
@@ -228,9 +183,9 @@ impl Client {
         &self,
         listeners: Vec<Arc<Listener>>,
         deadline: Instant,
-    ) -> Result<Option<Batch>, Error> {
-        let deadline = deadline.max(Instant::now() + SETTLE_TIMEOUT);
-        let mut batch = Batch::default();
+    ) -> Result<Option<Readers>, Error> {
+        let deadline = deadline.max(Instant::now() + OPEN_TIMEOUT);
+        let mut readers = Vec::new();
         for listener in listeners {
             let feed = match &listener.feed {
                 Some(feed) => Arc::clone(feed),
@@ -239,12 +194,12 @@ impl Client {
                     listener.interest.subscribe(&self.connection).await,
                 )?,
             };
-            match timeout_at(deadline, feed.lock_owned()).await {
-                Ok(feed) => batch.0.push((listener, feed)),
+            match timeout_at(deadline, feed.open()).await {
+                Ok(reader) => readers.push((listener, reader)),
                 Err(_) => return Ok(None),
             }
         }
-        Ok(Some(batch))
+        Ok(Some(Readers(readers)))
     }
 
     /// Removes a listener that has failed, so that it does not keep the others from being served.
@@ -253,73 +208,60 @@ impl Client {
     }
 }
 
-/// The messages for one response. If it is dropped, they are delivered again.
-#[derive(Debug, Default)]
-pub(super) struct Batch(Vec<(Arc<Listener>, OwnedMutexGuard<Feed>)>);
+/// The feeds that one poll reads.
+struct Readers(Vec<(Arc<Listener>, FeedReader)>);
 
-impl Batch {
-    pub(super) fn deliveries(&self) -> impl Iterator<Item = (&Interest, &Delivery)> {
-        self.0.iter().flat_map(|(listener, feed)| {
-            feed.held
-                .iter()
-                .map(|delivery| (&listener.interest, delivery))
-        })
+impl Readers {
+    fn bytes(&self) -> usize {
+        self.0.iter().map(|(_, reader)| reader.lease.bytes()).sum()
     }
 
-    /// Waits until one of the feeds has received a message, or has failed.
+    /// Waits until one of the feeds has a message, or has failed.
     async fn wait(&mut self) -> (Result<(), Error>, Arc<Listener>) {
         if self.0.is_empty() {
             return std::future::pending().await;
         }
-        let waits = self.0.iter_mut().map(|(_, feed)| feed.wait().boxed());
+        let waits = self.0.iter_mut().map(|(_, reader)| reader.wait().boxed());
         let (outcome, index, others) = select_all(waits).await;
         drop(others);
         (outcome, Arc::clone(&self.0[index].0))
     }
 
-    /// A response that acknowledges the messages when the server has taken the last of `content` for writing.
-    pub(super) fn respond(
-        self,
-        clients: &Clients,
-        mut headers: HeaderMap,
-        content: Bytes,
-    ) -> Response {
-        headers.insert(header::CONTENT_LENGTH, content.len().into());
-        let (written, is_written) = oneshot::channel();
-        clients.spawn(async move {
-            if let Ok(Ok(())) = timeout(WRITE_TIMEOUT, is_written).await {
-                for (_, mut feed) in self.0 {
-                    feed.held.drain(..).for_each(Delivery::ack_nowait);
-                }
+    /// Frees the feeds for other requests, waits for memory and reads the bodies. `None` if all are unreadable.
+    async fn load(self) -> Result<Option<Batch>, Error> {
+        let bytes = self.bytes();
+        let leases = self
+            .0
+            .into_iter()
+            .map(|(listener, reader)| (listener, reader.lease));
+        let leases: Vec<_> = leases.filter(|(_, lease)| !lease.is_empty()).collect();
+        budget::reserve_response(bytes).await;
+        let mut batch = Batch::default();
+        for (listener, mut lease) in leases {
+            for delivery in lease.load().await? {
+                batch.deliveries.push((Arc::clone(&listener), delivery));
             }
-        });
-        let chunks = futures::stream::iter(Chunks {
-            content,
-            written: Some(written),
-        });
-        (headers, axum::body::Body::from_stream(chunks)).into_response()
-    }
-}
-
-struct Chunks {
-    content: Bytes,
-    written: Option<oneshot::Sender<()>>,
-}
-
-impl Iterator for Chunks {
-    type Item = Result<Bytes, Infallible>;
-
-    fn next(&mut self) -> Option<Self::Item> {
-        let length = self.content.len().min(CHUNK_BYTES);
-        (length > 0).then(|| Ok(self.content.split_to(length)))
-    }
-}
-
-/// The server drops a body as soon as it has `Content-Length` bytes, without polling for the end.
-impl Drop for Chunks {
-    fn drop(&mut self) {
-        if let Some(written) = self.written.take().filter(|_| self.content.is_empty()) {
-            written.send(()).unwrap_or_default();
+            batch.leases.push(lease);
         }
+        if batch.deliveries.is_empty() {
+            budget::release_response();
+            return Ok(None);
+        }
+        Ok(Some(batch))
+    }
+}
+
+/// The messages for one response. If the leases are dropped, they are delivered again.
+#[derive(Debug, Default)]
+pub(super) struct Batch {
+    deliveries: Vec<(Arc<Listener>, Delivery)>,
+    pub(super) leases: Vec<Lease>,
+}
+
+impl Batch {
+    pub(super) fn deliveries(&self) -> impl Iterator<Item = (&Interest, &Delivery)> {
+        self.deliveries
+            .iter()
+            .map(|(listener, delivery)| (&listener.interest, delivery))
     }
 }

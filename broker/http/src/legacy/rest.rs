@@ -29,7 +29,10 @@ pub(super) async fn handle(
     visit: Visit,
     request: Request,
 ) -> Result<Response, HttpError> {
-    let form = Form::read(&admin, request, PATH).await?;
+    let mut form = Form::read(&admin, request, PATH).await?;
+    if let Some(id) = form.ack_id() {
+        return clients.acks.acknowledge(&admin, id).await;
+    }
     let identity = Identity::of(&admin, &visit, &form, Api::Rest)?;
     match form.method {
         Method::POST if form.get("action") == Some("unsubscribe") => {
@@ -37,13 +40,14 @@ pub(super) async fn handle(
             Ok(StatusCode::OK.into_response())
         }
         Method::POST => {
-            let message = form.message(form.body(), |name| name == "clientId")?;
+            let body = form.take_body();
+            let message = form.message(body, |name| name == "clientId")?;
             let id = message.id().unwrap_or_default().to_owned();
             let destination = form.destination()?;
             connect(&admin).await?.send(&destination, message).await?;
             Ok(([("messageID", id)], "Message sent").into_response())
         }
-        Method::GET | Method::DELETE => receive(&admin, &clients, &form, identity).await,
+        Method::GET | Method::DELETE => receive(&admin, &clients, form, identity).await,
         _ => Ok(not_allowed("GET, POST, DELETE")),
     }
 }
@@ -60,9 +64,14 @@ pub(super) fn not_allowed(methods: &'static str) -> Response {
 async fn receive(
     admin: &AdminHandle,
     clients: &Clients,
-    form: &Form,
+    mut form: Form,
     identity: Identity,
 ) -> Result<Response, HttpError> {
+    let mode = form.take_ack_mode()?;
+    let respond = |batch: Batch| {
+        let response = response(&form, &batch);
+        clients.acks.attach(admin, mode, batch.leases, response)
+    };
     let address = form.destination()?;
     let demand = Demand {
         only: Some(&address),
@@ -76,7 +85,7 @@ async fn receive(
     };
     if !interest.has_topic() {
         let client = Client::of_queue(connect(admin).await?, interest);
-        return Ok(response(clients, form, client.poll(demand).await?));
+        return respond(client.poll(demand).await?);
     }
     let client = clients.get(admin, &identity).await?;
     let polled = match client.listen(interest).await {
@@ -88,13 +97,13 @@ async fn receive(
     }
     drop(client);
     clients.remove_if_unused(&identity);
-    let mut response = response(clients, form, polled?);
+    let mut response = respond(polled?)?;
     let cookie = identity.new_cookie.map(|value| (header::SET_COOKIE, value));
     response.headers_mut().extend(cookie);
     Ok(response)
 }
 
-fn response(clients: &Clients, form: &Form, batch: Batch) -> Response {
+fn response(form: &Form, batch: &Batch) -> Response {
     let Some((_, delivery)) = batch.deliveries().next() else {
         return StatusCode::NO_CONTENT.into_response();
     };
@@ -110,7 +119,7 @@ fn response(clients: &Clients, form: &Form, batch: Batch) -> Response {
         header::CONTENT_SECURITY_POLICY,
         HeaderValue::from_static(SANDBOX),
     );
-    batch.respond(clients, headers, content)
+    (headers, content).into_response()
 }
 
 const XML: &str = "application/xml;charset=utf-8";

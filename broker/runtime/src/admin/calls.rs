@@ -6,7 +6,8 @@ use replicamq_proto::admin::v1 as wire;
 
 use super::audit::Change;
 use super::handle::forwarded;
-use super::{AdminError, AdminHandle, Role};
+use super::inspect::browsed_bytes_max;
+use super::{AdminError, AdminHandle, Role, budget};
 
 /// Passes the table to the macro `$then`. A row is the method, the method that answers on the master, the request, the
 /// response, and for a change its role, action, target and count.
@@ -88,6 +89,8 @@ impl AdminHandle {
         if !self.caller.has(Role::Operator) {
             request.body_bytes_max = 0;
         }
+        // A replica needs the memory too, for the answer of the master.
+        budget::reserve_response(browsed_bytes_max(&request)).await;
         self.own_browse(&request).await
     }
 

@@ -1,5 +1,6 @@
 //! The gRPC service on the admin port.
 
+mod limits;
 mod login;
 
 use axum::{Router, middleware};
@@ -101,5 +102,6 @@ pub(super) fn routes(admin: AdminHandle) -> Router {
     let service = AdminServer::new(Service).max_decoding_message_size(REQUEST_BYTES_MAX);
     Routes::new(service)
         .into_axum_router()
+        .layer(middleware::from_fn(limits::enforce))
         .layer(middleware::from_fn_with_state(admin, login::authenticate))
 }

@@ -23,6 +23,7 @@ use replicamq_core::{Broker, DestinationKind, Refusal};
 use replicamq_proto::admin::v1 as wire;
 use tokio::sync::oneshot;
 
+pub(super) use self::browse::browsed_bytes_max;
 use super::query::PAGE_MAX as TURN_ENTRIES_MAX;
 use super::{AdminError, AdminHandle};
 

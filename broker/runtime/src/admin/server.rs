@@ -17,14 +17,15 @@ use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
 use replicamq_transport::clock;
 use replicamq_transport::tls::{Acceptor, is_refusal, reason};
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tower::ServiceExt;
 
+use super::budget::Budget;
 use super::{AdminHandle, grpc, tls};
+use crate::http::{Responses, Socket, Watched, watch};
 
 /// A connection without an authenticated request is closed after this time, to free its slot.
 const ADMISSION_TIMEOUT: Duration = Duration::from_secs(5);
@@ -40,6 +41,10 @@ const HEAD_BYTES_MAX: u32 = 128 << 10;
 
 /// Concurrent requests on one HTTP/2 connection.
 const STREAMS_MAX: u32 = 64;
+
+/// The flow-control window of an HTTP/2 request. That of the connection exceeds their sum, so that requests that wait for
+/// memory cannot block the one that holds it.
+const STREAM_WINDOW_BYTES: u32 = 256 << 10;
 
 /// The pause after `accept` fails, which it does while no file can be opened.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
@@ -127,6 +132,7 @@ pub(crate) fn listen(
 struct Services {
     grpc: Router,
     http: Router,
+    budget: Arc<Budget>,
 }
 
 async fn accept(
@@ -142,6 +148,7 @@ async fn accept(
     let services = Services {
         grpc: grpc::routes(admin.clone()),
         http: http.map_or_else(Router::new, |routes| routes(admin.clone())),
+        budget: Budget::new(admin.config().limits.connection_bytes_max),
     };
     let limit = admin.config().admin_access.connections_max;
     let slots = Arc::new(Semaphore::new(limit));
@@ -195,10 +202,20 @@ async fn serve_tls(acceptor: &Acceptor, stream: TcpStream, peer: PeerInfo, servi
     }
 }
 
-async fn serve<S>(stream: S, peer: PeerInfo, services: Services)
-where
-    S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
-{
+async fn serve(socket: impl Socket, peer: PeerInfo, services: Services) {
+    let from = peer.address;
+    let serve = |stream, responses| Box::pin(serve_requests(stream, responses, peer, services));
+    if watch(socket, serve).await.is_err() {
+        tracing::warn!(%from, "closed an admin connection that did not read its response");
+    }
+}
+
+async fn serve_requests(
+    stream: Watched<impl Socket>,
+    responses: Arc<Responses>,
+    peer: PeerInfo,
+    services: Services,
+) {
     let is_admitted = Arc::clone(&peer.is_admitted);
     let service = service_fn(move |request: Request<Incoming>| {
         let mut request = request.map(Body::new);
@@ -213,7 +230,9 @@ where
             &services.http
         };
         let response = router.clone().oneshot(request);
-        async move { Ok::<_, Infallible>(response.await.unwrap_or_else(|never| match never {})) }
+        let response = async move { response.await.unwrap_or_else(|never| match never {}) };
+        let response = Arc::clone(&services.budget).serve(Arc::clone(&responses), response);
+        async move { Ok::<_, Infallible>(response.await) }
     });
     let mut builder = auto::Builder::new(TokioExecutor::new());
     builder
@@ -226,6 +245,8 @@ where
         .timer(TokioTimer::new())
         .keep_alive_interval(IDLE_TIMEOUT)
         .max_concurrent_streams(STREAMS_MAX)
+        .initial_stream_window_size(STREAM_WINDOW_BYTES)
+        .initial_connection_window_size((STREAMS_MAX + 1) * STREAM_WINDOW_BYTES)
         .max_header_list_size(HEAD_BYTES_MAX);
     let mut connection = std::pin::pin!(builder.serve_connection(TokioIo::new(stream), service));
     if timeout(ADMISSION_TIMEOUT, &mut connection).await.is_ok() {

@@ -1,5 +1,7 @@
 //! The application's handles of a consumer and of its deliveries.
 
+mod pulled;
+
 use std::fmt;
 use std::ops::Deref;
 use std::pin::Pin;
@@ -16,6 +18,7 @@ use replicamq_protocols::local;
 use replicamq_transport::clock;
 use tokio::sync::{mpsc, oneshot};
 
+pub use self::pulled::Pulled;
 use super::mailbox::{NOTHING_TAKEN, Request, Route, Session};
 use super::{Message, Subscription};
 use crate::Error;
@@ -61,8 +64,6 @@ pub struct Consumer {
     deliveries: mpsc::Receiver<Result<core::Delivery, Error>>,
     taken: Arc<AtomicU64>,
     reading: Option<(core::Delivery, BodyRead)>,
-    /// The next delivery, if [`Self::pull`] has taken it from the channel.
-    pulled: Option<core::Delivery>,
     has_ended: bool,
 }
 
@@ -78,7 +79,6 @@ impl Consumer {
             deliveries,
             taken: Arc::new(AtomicU64::new(NOTHING_TAKEN)),
             reading: None,
-            pulled: None,
             has_ended: false,
         };
         let route = Route {
@@ -97,39 +97,6 @@ impl Consumer {
     /// Waits for the next delivery. Cancelling the call, for example with a timeout, loses no message.
     pub async fn receive(&mut self) -> Result<Delivery, Error> {
         self.next().await.unwrap_or(Err(Error::Closed))
-    }
-
-    /// Asks for one message of an [on-demand](Subscription::on_demand) subscription, and waits for it. If the call is
-    /// cancelled, that message may still arrive, and the next call returns it.
-    #[doc(hidden)]
-    pub async fn pull(&mut self) -> Result<Delivery, Error> {
-        loop {
-            if self.is_drained() {
-                self.session.tell(self.demand(None));
-                let next = self.deliveries.recv().await;
-                self.pulled = Some(next.ok_or(Error::Closed)??);
-            }
-            if let Some(delivery) = self.take_arrived().await {
-                return delivery;
-            }
-        }
-    }
-
-    /// Like [`Self::pull`], but returns `None` if the broker has no message for this consumer at present.
-    #[doc(hidden)]
-    pub async fn try_pull(&mut self) -> Result<Option<Delivery>, Error> {
-        loop {
-            if self.is_drained() {
-                let demand = |receipt| self.demand(Some(receipt));
-                self.session.call(demand).await?;
-                if self.is_drained() {
-                    return Ok(None);
-                }
-            }
-            if let Some(delivery) = self.take_arrived().await {
-                return delivery.map(Some);
-            }
-        }
     }
 
     /// Waits for the next delivery without reading or decoding its body, so that the caller can reserve memory first.
@@ -173,19 +140,6 @@ impl Consumer {
         }
     }
 
-    fn is_drained(&self) -> bool {
-        self.reading.is_none() && self.pulled.is_none() && self.deliveries.is_empty()
-    }
-
-    /// `None` if the messages that have arrived are all expired.
-    async fn take_arrived(&mut self) -> Option<Result<Delivery, Error>> {
-        let poll = |context: &mut Context<'_>| match self.poll_delivery(context) {
-            Poll::Pending if self.is_drained() => Poll::Ready(None),
-            polled => polled.map(Some),
-        };
-        std::future::poll_fn(poll).await
-    }
-
     /// Ends the subscription, and waits until its unacknowledged messages are requeued. A durable subscription remains.
     pub async fn close(self) -> Result<(), Error> {
         let request = |receipt, confirm| Request::Unsubscribe(self.id, Some((receipt, confirm)));
@@ -201,17 +155,14 @@ impl Consumer {
             if let Some((_, read)) = &mut self.reading {
                 let body = ready!(read.poll_unpin(context)).map_err(|_| Error::Closed)?;
                 let (delivery, _) = self.reading.take().expect("it was just polled");
-                return Poll::Ready(self.decode(&delivery, body));
+                return Poll::Ready(decode(&self.session, &self.taken, &delivery, body));
             }
-            let delivery = match self.pulled.take() {
-                Some(delivery) => delivery,
-                None => ready!(self.deliveries.poll_recv(context)).ok_or(Error::Closed)??,
-            };
+            let delivery = ready!(self.deliveries.poll_recv(context)).ok_or(Error::Closed)??;
             if self.discard_if_expired(&delivery) {
                 continue;
             }
             let Some(body) = delivery.message.external_body.clone() else {
-                return Poll::Ready(self.decode(&delivery, None));
+                return Poll::Ready(decode(&self.session, &self.taken, &delivery, None));
             };
             self.reading = Some((delivery, self.session.read_body(body)));
         }
@@ -225,27 +176,36 @@ impl Consumer {
         }
         is_expired
     }
+}
 
-    /// Decodes a delivery for the application. One that cannot be decoded goes to the dead-letter queue.
-    fn decode(&self, delivery: &core::Delivery, body: Option<Bytes>) -> Result<Delivery, Error> {
-        self.taken.store(delivery.delivery.0, Ordering::Release);
-        let acknowledge = Acknowledge::plain(self.id, delivery.delivery, Disposition::Accepted);
-        match local::read(&delivery.message, body) {
-            Ok(parts) => Ok(Delivery {
-                message: Message::received(parts),
-                session: Arc::clone(&self.session),
-                acknowledge,
-                is_redelivered: delivery.redelivered,
-                redeliveries: delivery.redeliveries,
-            }),
-            Err(error) => {
-                self.session.tell(Command::Acknowledge(Acknowledge {
-                    disposition: Disposition::Poisoned,
-                    cause: Some(error.to_string()),
-                    ..acknowledge
-                }));
-                Err(Error::Unreadable(error.to_string()))
-            }
+/// Decodes a delivery for the application. One that cannot be decoded goes to the dead-letter queue.
+fn decode(
+    session: &Arc<Session>,
+    taken: &AtomicU64,
+    delivery: &core::Delivery,
+    body: Option<Bytes>,
+) -> Result<Delivery, Error> {
+    taken.store(delivery.delivery.0, Ordering::Release);
+    let acknowledge = Acknowledge::plain(
+        delivery.subscription,
+        delivery.delivery,
+        Disposition::Accepted,
+    );
+    match local::read(&delivery.message, body) {
+        Ok(parts) => Ok(Delivery {
+            message: Message::received(parts),
+            session: Arc::clone(session),
+            acknowledge,
+            is_redelivered: delivery.redelivered,
+            redeliveries: delivery.redeliveries,
+        }),
+        Err(error) => {
+            session.tell(Command::Acknowledge(Acknowledge {
+                disposition: Disposition::Poisoned,
+                cause: Some(error.to_string()),
+                ..acknowledge
+            }));
+            Err(Error::Unreadable(error.to_string()))
         }
     }
 }

@@ -34,7 +34,7 @@ pub struct Reader {
 /// A message that a [`Reader`] has taken.
 #[doc(hidden)]
 #[derive(Debug)]
-pub struct Stored(core::Delivery);
+pub struct Stored(pub(super) core::Delivery);
 
 impl Stored {
     /// The size of the body as it is stored.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use replicamq::host::AdminHandle;
+use replicamq::host::{AdminHandle, budget};
 use serde_json::{Map, Value, json};
 
 use super::beans::{self, Class, DOMAIN};
@@ -50,12 +50,15 @@ async fn domain(
 ) -> Result<String, Failure> {
     let found = beans::find(admin, pattern).await?;
     let classes: BTreeMap<_, _> = found
-        .iter()
+        .into_iter()
         .map(|bean| (options.spell(&bean.name), bean.class))
         .collect();
     let mut descriptions = BTreeMap::new();
     let mut out = String::from("{");
     for (name, class) in classes {
+        if out.len() > budget::SMALL_RESPONSE_BYTES {
+            budget::reserve_response(usize::MAX).await;
+        }
         let description = descriptions.entry(class);
         let description =
             description.or_insert_with(|| truncate(describe(class), depth - 1).to_string());

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use replicamq::host::AdminHandle;
+use replicamq::host::{AdminHandle, budget};
 use serde_json::{Map, Value};
 
 use super::attributes::{self, Attribute};
@@ -11,6 +11,9 @@ use super::facts::Facts;
 use super::failure::Failure;
 use super::name::ObjectName;
 use super::request::{Options, Wanted};
+
+/// A pattern that yields more values reserves memory for its response.
+const SMALL_VALUES_MAX: usize = 20_000;
 
 pub(super) async fn read(
     admin: &AdminHandle,
@@ -54,6 +57,13 @@ async fn read_pattern(
         return Err(Failure::no_bean(format!(
             "No MBean with pattern {pattern} found for reading attributes"
         )));
+    }
+    let count: usize = beans
+        .iter()
+        .map(|bean| selected(bean, wanted).count())
+        .sum();
+    if count > SMALL_VALUES_MAX {
+        budget::reserve_response(usize::MAX).await;
     }
     let facts = facts(admin, &beans, wanted).await?;
     let mut all = Map::new();

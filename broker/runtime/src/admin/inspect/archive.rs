@@ -7,10 +7,13 @@ use replicamq_proto::archive::v1 as wire;
 
 use super::mismatched;
 use crate::admin::handle::forwarded;
-use crate::admin::{AdminError, AdminHandle, Role};
+use crate::admin::{AdminError, AdminHandle, Role, budget};
 
 /// Chunks in one response.
 const CHUNKS_MAX: u64 = 8;
+
+/// The memory that is reserved for a page of an export, or for its chunks.
+const EXPORT_BYTES: usize = 4 << 20;
 
 /// Evaluates `$own` on the master, and forwards the call `$name` from a replica.
 macro_rules! on_master {
@@ -93,6 +96,7 @@ impl AdminHandle {
         request: wire::ExportRequest,
     ) -> Result<wire::ExportResponse, AdminError> {
         let change = self.authorize(Role::Admin, "export", described(request.target.as_ref()))?;
+        budget::reserve_response(EXPORT_BYTES).await;
         let answer = on_master!(self.export(request), async {
             match self.request(Request::Export(Box::new(request))).await? {
                 Response::Exported(response) => Ok(response),
@@ -110,6 +114,7 @@ impl AdminHandle {
         request: wire::ExportBodyRequest,
     ) -> Result<wire::ExportBodyResponse, AdminError> {
         self.require(Role::Admin, "export", "a message body")?;
+        budget::reserve_response(EXPORT_BYTES).await;
         on_master!(self.export_body(request), self.read_body(request))
     }
 

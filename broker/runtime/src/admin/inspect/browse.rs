@@ -13,7 +13,7 @@ use replicamq_protocols::local::Preview;
 
 use super::causes::CAUSE;
 use super::{STORED_PAGE_MAX, mismatched, page_size, property, required};
-use crate::admin::{AdminError, AdminHandle};
+use crate::admin::{AdminError, AdminHandle, budget};
 
 const BODY_BYTES_MAX: usize = 16 << 20;
 
@@ -84,6 +84,12 @@ impl<'a> Scan<'a> {
     }
 }
 
+/// An upper bound for the size of the bodies in the response.
+pub(in crate::admin) fn browsed_bytes_max(request: &wire::BrowseRequest) -> usize {
+    let each = BODY_BYTES_MAX.min(request.body_bytes_max as usize);
+    each.saturating_mul(page_size(request.limit, STORED_PAGE_MAX))
+}
+
 impl AdminHandle {
     pub(in crate::admin) async fn own_browse(
         &self,
@@ -110,6 +116,10 @@ impl AdminHandle {
                 if messages.len() >= limit || bytes >= RESPONSE_BYTES_MAX {
                     scan.stop_at(queued);
                     break 'scan;
+                }
+                // The reservation for the bodies does not cover large properties.
+                if bytes > browsed_bytes_max(request).saturating_add(budget::SMALL_RESPONSE_BYTES) {
+                    budget::reserve_response(usize::MAX).await;
                 }
                 let stored = self.stored_body(&queued.message, body_bytes_max).await?;
                 let preview = Preview::of(&queued.message, &stored, body_bytes_max);
