@@ -62,6 +62,8 @@ impl fmt::Display for At {
 fn cure(error: &io::Error) -> String {
     let kind = error.kind();
     match remedy(kind) {
+        // The node reopens its store by itself.
+        Some(remedy) if matches!(kind, io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded) => remedy.to_owned(),
         Some(remedy) => format!("{remedy}, then start the node again"),
         None if kind == io::ErrorKind::NotFound => {
             "if the disk is mounted, the file was removed: restore it. If the other nodes of a cluster are in sync, you can instead move the directory aside and start with an empty directory".to_owned()
@@ -115,7 +117,7 @@ impl<T> Context<T> for io::Result<T> {
     }
 }
 
-/// The log is unsafe: the process must stop, and nothing is tried again,
+/// The log is unsafe: it must be closed, and nothing is tried again,
 /// because after a failed write or sync the page cache cannot be trusted.
 #[derive(Debug, Error)]
 pub enum LogError {

@@ -58,6 +58,14 @@ impl Aside {
     }
 }
 
+/// The size of the tables that the store shares with outgoing checkpoints.
+pub(crate) fn pinned_bytes(directory: &Path) -> io::Result<u64> {
+    let mut files = Files::new();
+    walk(&directory.join(OUTGOING), &mut files)?;
+    let shared = files.values().filter(|(met, _, names)| met < names);
+    Ok(shared.map(|(_, bytes, _)| bytes).sum())
+}
+
 /// What would be free if the directory went: a file that has a name elsewhere would stay.
 fn own_bytes(directory: &Path) -> io::Result<u64> {
     let mut files = Files::new();

@@ -41,8 +41,8 @@ impl DiskBudget {
         self.fraction(1)
     }
 
-    /// Producers are blocked below this much free space. It covers the writes that are under way,
-    /// a flush and a compaction.
+    /// Producers are blocked below this much free space. It covers the writes that are under way.
+    /// The space for flushes and for the next compaction does not count as free.
     pub fn block_below_bytes(self) -> u64 {
         8 * self.unit_bytes
     }

@@ -8,9 +8,11 @@ use replicamq_quorum::Sequence;
 use thiserror::Error;
 
 /// RocksDB hands on the system's words, not its numbers.
-const SYSTEM_WORDS: [(&str, io::ErrorKind); 7] = [
+const SYSTEM_WORDS: [(&str, io::ErrorKind); 8] = [
     ("No space left on device", io::ErrorKind::StorageFull),
     ("Disk quota exceeded", io::ErrorKind::QuotaExceeded),
+    // The wording of musl.
+    ("Quota exceeded", io::ErrorKind::QuotaExceeded),
     ("File too large", io::ErrorKind::FileTooLarge),
     ("Permission denied", io::ErrorKind::PermissionDenied),
     ("Operation not permitted", io::ErrorKind::PermissionDenied),
@@ -24,6 +26,43 @@ fn remedy_in(reason: &str) -> Option<&'static str> {
         .iter()
         .find(|(words, _)| reason.contains(words));
     said.and_then(|(_, kind)| remedy(*kind))
+}
+
+fn reports_full_volume(reason: &str) -> bool {
+    SYSTEM_WORDS.iter().any(|(words, kind)| {
+        matches!(
+            kind,
+            io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded
+        ) && reason.contains(words)
+    })
+}
+
+/// The remedy for an error of RocksDB that closes the store. A full volume needs no restart.
+fn advice(reason: &str, fallback: &'static str) -> String {
+    let remedy = remedy_in(reason).unwrap_or(fallback);
+    if reports_full_volume(reason) {
+        remedy.to_owned()
+    } else {
+        format!("{remedy}, then start the node again")
+    }
+}
+
+/// Whether this is an error of this crate that a full volume or an exceeded quota has caused.
+pub fn is_volume_full(error: &(dyn std::error::Error + 'static)) -> bool {
+    if let Some(InstallError::Open(error)) = error.downcast_ref() {
+        return is_volume_full(error);
+    }
+    if let Some(ClusterError::Disk(error)) = error.downcast_ref() {
+        return error.is_lack_of_room();
+    }
+    match (error.downcast_ref(), error.downcast_ref()) {
+        (Some(FatalError::Disk(disk)), _) | (_, Some(OpenError::Disk(disk))) => {
+            disk.is_lack_of_room()
+        }
+        (Some(FatalError::Store { reason, .. }), _)
+        | (_, Some(OpenError::Store { reason, .. })) => reports_full_volume(reason),
+        _ => error.downcast_ref().is_some_and(DiskError::is_lack_of_room),
+    }
 }
 
 /// What a disk says of a sector that it cannot read, in the words of RocksDB.
@@ -43,7 +82,7 @@ pub(crate) fn is_unreadable(operation: &str, reason: &str) -> bool {
     was_reading && reason.contains(UNREADABLE_WORDS)
 }
 
-/// The node is unsafe: the process must stop, and nothing is tried again,
+/// The store is unsafe: it must be closed, and nothing is tried again,
 /// because after a failed write or sync the page cache cannot be trusted.
 #[derive(Debug, Error)]
 pub enum FatalError {
@@ -54,7 +93,7 @@ pub enum FatalError {
     #[error(transparent)]
     Log(LogError),
     /// RocksDB failed.
-    #[error("cannot {operation} the store in {}: {reason}; {}, then start the node again", .path.display(), remedy_in(.reason).unwrap_or("check the disk (dmesg, smartctl)"))]
+    #[error("cannot {operation} the store in {}: {reason}; {}", .path.display(), advice(.reason, "check the disk (dmesg, smartctl)"))]
     Store {
         /// What was tried, as a verb.
         operation: &'static str,
@@ -189,7 +228,7 @@ pub enum OpenError {
         path: PathBuf,
     },
     /// RocksDB does not open, for a reason other than damage.
-    #[error("cannot open the store in {}: {reason}; {}, then start the node again", .path.display(), remedy_in(.reason).unwrap_or("fix the cause"))]
+    #[error("cannot open the store in {}: {reason}; {}", .path.display(), advice(.reason, "fix the cause"))]
     Store {
         /// Its directory.
         path: PathBuf,
@@ -265,8 +304,8 @@ pub enum CheckpointError {
         /// What RocksDB said.
         reason: String,
     },
-    /// The store is damaged, or could not be flushed: the node stops.
-    #[error("this node is stopping: {0}")]
+    /// The store is damaged, or could not be flushed: the node closes it.
+    #[error("this node is closing its store: {0}")]
     Fatal(String),
 }
 
@@ -303,6 +342,44 @@ impl From<DiskError> for InstallError {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_lack_of_space_or_quota_counts_as_a_full_volume() {
+        use rustix::io::Errno;
+        for errno in [
+            Errno::NOSPC,
+            Errno::DQUOT,
+            Errno::IO,
+            Errno::FBIG,
+            Errno::ROFS,
+        ] {
+            let disk = || DiskError {
+                operation: "sync",
+                path: PathBuf::new(),
+                offset: None,
+                error: errno.into(),
+            };
+            let errors: [&dyn std::error::Error; 6] = [
+                &disk(),
+                &FatalError::from(disk()),
+                &ClusterError::from(disk()),
+                &InstallError::from(disk()),
+                &OpenError::Store {
+                    path: PathBuf::new(),
+                    reason: errno.to_string(),
+                },
+                &FatalError::Store {
+                    operation: "flush",
+                    path: PathBuf::new(),
+                    reason: errno.to_string(),
+                },
+            ];
+            for error in errors {
+                let expected = matches!(errno, Errno::NOSPC | Errno::DQUOT);
+                assert_eq!(is_volume_full(error), expected, "{error}");
+            }
+        }
+    }
 
     #[test]
     fn a_sector_that_cannot_be_read_is_damage_and_one_that_cannot_be_written_is_not() {
@@ -377,10 +454,9 @@ mod tests {
             assert!(refused.to_string().contains(cure), "{refused}");
             assert!(!refused.to_string().contains("damaged"), "{refused}");
             for text in [fatal.to_string(), open.to_string()] {
-                assert!(
-                    text.contains(cure) && text.ends_with(", then start the node again"),
-                    "{text}"
-                );
+                assert!(text.contains(cure), "{text}");
+                let needs_restart = text.ends_with(", then start the node again");
+                assert_eq!(needs_restart, !cure.contains("free space"), "{text}");
             }
         }
     }

@@ -87,7 +87,7 @@ pub enum StoreEvent {
         /// The first sequence it still holds.
         first: Sequence,
     },
-    /// The disk cannot be trusted any more. The process must stop; the thread
+    /// The disk cannot be trusted any more. The store must be closed; the thread
     /// that says this has stopped already.
     Fatal(FatalError),
 }

@@ -47,6 +47,8 @@ pub use backup::{BackupCheckpoint, UnreadableCheckpoint, VerifiedCheckpoint};
 pub use budget::DiskBudget;
 pub use damage::Damage;
 pub use directory::{outgoing_directory, owner, staging_directory};
+#[doc(hidden)]
+pub use error::is_volume_full;
 pub use error::{CheckpointError, ClusterError, FatalError, InstallError, OpenError};
 pub use event::{Load, ReadLog, StoreEvent};
 pub use holds::LogHold;
@@ -60,5 +62,5 @@ pub use replicamq_log::{BATCH_BYTES_MAX, DiskError, Fill, LogError};
 pub use restore::{Restore, RestoreError};
 pub use salvage::{check_tables, salvage};
 #[doc(hidden)]
-pub use space::{Pressure, SpaceReport};
+pub use space::{Pressure, SpaceReport, release_space};
 pub use store::{CheckpointInfo, Notify, Opened, Sizes, Store};

@@ -14,7 +14,7 @@ use replicamq_log::pace::{self, Pace};
 
 use crate::store::Progress;
 use crate::table::Table;
-use crate::{Aside, DiskBudget, Pressure};
+use crate::{Aside, Pressure, aside};
 
 const MEASURE_EVERY: Duration = Duration::from_millis(200);
 const SIZES_EVERY: Duration = Duration::from_secs(1);
@@ -26,7 +26,6 @@ pub(crate) struct Reclaimer {
     table: Arc<Table>,
     progress: Arc<Progress>,
     directory: PathBuf,
-    budget: DiskBudget,
     /// Whether RocksDB's automatic compactions are off for lack of space.
     is_paused: bool,
     /// The flushed sequence at the last attempt, and whether that attempt had space for any compaction.
@@ -35,17 +34,11 @@ pub(crate) struct Reclaimer {
 }
 
 impl Reclaimer {
-    pub(crate) fn new(
-        table: Arc<Table>,
-        progress: Arc<Progress>,
-        directory: PathBuf,
-        budget: DiskBudget,
-    ) -> Self {
+    pub(crate) fn new(table: Arc<Table>, progress: Arc<Progress>, directory: PathBuf) -> Self {
         Self {
             table,
             progress,
             directory,
-            budget,
             is_paused: false,
             attempted: None,
             next_attempt: pace::now(),
@@ -86,16 +79,22 @@ impl Reclaimer {
             return;
         }
         let is_low = space.pressure() >= Pressure::Low;
-        let has_space =
-            !is_low || free >= self.table.level_zero_bytes() + self.budget.compaction_bytes();
+        let free = free.saturating_sub(self.table.unflushed_bytes());
+        let has_space = !is_low || free >= space.compaction_bytes();
         if self.is_paused == has_space {
             self.is_paused = !has_space;
             // RocksDB applies the option even if it cannot save it.
             drop(self.table.set_compacting(has_space));
         }
+        if !is_low {
+            return;
+        }
+        // Rewriting a table frees nothing while a backup or a snapshot still links to it.
+        let pinned = aside::pinned_bytes(&self.directory).unwrap_or(0);
+        let has_space = free >= pinned + space.compaction_bytes();
         let state = Some((self.progress.flushed.load(Ordering::Acquire), has_space));
         let began = pace::now();
-        if !is_low || self.attempted == state || began < self.next_attempt {
+        if self.attempted == state || began < self.next_attempt {
             return;
         }
         self.attempted = state;

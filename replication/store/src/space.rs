@@ -1,6 +1,7 @@
 //! Measures the free space of the volume for the store's threads, and manages the reserve file.
 
 use std::fs::{self, File};
+use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::sync::{Mutex, Weak};
@@ -8,9 +9,10 @@ use std::sync::{Mutex, Weak};
 use replicamq_log::drop_applied;
 use rustix::fs::FallocateFlags;
 
-use crate::directory::{Directory, outgoing_directory};
+use crate::directory::{Directory, Locked, outgoing_directory};
 use crate::table::Table;
-use crate::{DiskBudget, Options, files};
+use crate::table::compaction::CompactionEstimate;
+use crate::{DiskBudget, Options, files, lock};
 
 /// Allocated and never written. Deleting it lets a node start and log acknowledgements on a full volume.
 pub(crate) const RESERVE: &str = "RESERVE";
@@ -55,6 +57,7 @@ pub(crate) struct Space {
     table: Weak<Table>,
     /// Whether this process has allocated the reserve. Held during a measurement.
     has_reserve: Mutex<bool>,
+    compaction: Mutex<CompactionEstimate>,
     pressure: AtomicU8,
     /// The node needs more space than is free, for a snapshot.
     pub(crate) is_wanted: AtomicBool,
@@ -82,6 +85,13 @@ impl Space {
             2 => Pressure::Short,
             _ => Pressure::Exhausted,
         }
+    }
+
+    /// The free space that is reserved for RocksDB's next compaction.
+    pub(crate) fn compaction_bytes(&self) -> u64 {
+        let mut estimate = self.compaction.lock().expect("no panic while it is held");
+        let watched = self.table.upgrade().zip(self.budget);
+        watched.map_or(0, |(table, budget)| estimate.bytes(&table, budget))
     }
 
     /// Updates the pressure before a write of `needed` bytes, and returns the free space.
@@ -117,7 +127,9 @@ impl Space {
         } else {
             Pressure::None
         };
-        let pressure = next_pressure(budget, self.pressure(), free.saturating_sub(needed));
+        // A store that cannot compact cannot free the space of consumed messages either.
+        let unreserved = free.saturating_sub(needed + self.compaction_bytes());
+        let pressure = next_pressure(budget, self.pressure(), unreserved);
         self.pressure
             .store(pressure.max(floor) as u8, Ordering::Release);
         free
@@ -167,9 +179,42 @@ pub(crate) fn release_reserve_if_full(options: &Options) {
 /// On a full volume, deletes what a start does not need: snapshots in transit, and the log that the
 /// tables already contain. Errors are left to the start, which meets and reports them.
 pub(crate) fn free_if_full(directory: &Directory, options: &Options) {
-    if !is_full(options) {
-        return;
+    if is_full(options) {
+        delete_dispensable(directory, options);
     }
+}
+
+/// Deletes the reserve and the other dispensable files of a closed store, however much space its volume reports: a
+/// quota may be exceeded. Does nothing while the directory is in use. Errors are left to the next start.
+pub fn release_space(options: &Options) {
+    let path = &options.directory;
+    let Ok(Some(held)) = lock::look(path) else {
+        return;
+    };
+    drop(fs::remove_file(path.join(RESERVE)));
+    drop(held);
+    if let Ok(directory) = Locked::take_to_serve(path).and_then(Locked::read)
+        && rewrite_manifests(&directory.table_path()).is_ok()
+    {
+        delete_dispensable(&directory, options);
+    }
+}
+
+/// After a failed sync, RocksDB's list of tables may be only in the page cache. It must be durable before the log
+/// that those tables replace is deleted.
+fn rewrite_manifests(store: &Path) -> io::Result<()> {
+    for entry in fs::read_dir(store)? {
+        let entry = entry?;
+        if entry.file_name().to_string_lossy().starts_with("MANIFEST-") {
+            let mut file = File::options().write(true).open(entry.path())?;
+            file.write_all(&fs::read(entry.path())?)?;
+            file.sync_data()?;
+        }
+    }
+    File::open(store)?.sync_all()
+}
+
+fn delete_dispensable(directory: &Directory, options: &Options) {
     drop(directory.empty_staging());
     drop(files::remove_tree(&outgoing_directory(&options.directory)));
     if let Ok(floor) = Table::inspect(&directory.table_path()) {
@@ -188,7 +233,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn unflushed_writes_count_as_used_space() {
+    fn unflushed_writes_and_the_next_compaction_count_as_used_space() {
         let directory = tempfile::tempdir().unwrap();
         let options = Options {
             budget: DiskBudget::of_volume(64 << 20),
@@ -213,6 +258,16 @@ mod tests {
         assert_eq!(with_six_mib_free(), Pressure::Exhausted);
         table.flush(true).unwrap();
         assert_eq!(with_six_mib_free(), Pressure::Short);
+
+        let mut changes = WriteBatch::new();
+        let incompressible: Vec<u8> = rand::random_iter().take(5 << 20).collect();
+        changes.put(b"chunk", incompressible);
+        table.write(changes, &floor).unwrap();
+        table.flush(true).unwrap();
+        assert_eq!(with_six_mib_free(), Pressure::Exhausted);
+        assert_eq!(space.compaction_bytes() >> 20, 5, "all of level 0");
+        table.compact();
+        assert_eq!(space.compaction_bytes() >> 20, 4, "the budget");
     }
 
     #[test]

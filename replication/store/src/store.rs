@@ -239,13 +239,13 @@ impl Store {
     }
 
     fn start_reclaimer(&mut self) -> Result<(), DiskError> {
-        let Some(budget) = self.options.budget else {
+        if self.options.budget.is_none() {
             return Ok(());
-        };
+        }
         // The first report must already be right.
         self.progress.space.measure(0);
         let (table, progress) = (Arc::clone(&self.table), Arc::clone(&self.progress));
-        let reclaimer = Reclaimer::new(table, progress, self.options.directory.clone(), budget);
+        let reclaimer = Reclaimer::new(table, progress, self.options.directory.clone());
         let stop = self.spawn("replicamq-space", |stop| reclaimer.run(&stop))?;
         self.reclaimer = self.threads.pop().map(|thread| (stop, thread));
         Ok(())

@@ -3,6 +3,7 @@
 //! column families are flushed together, so that what is on the disk is always
 //! the state after exactly that position.
 
+pub(crate) mod compaction;
 pub(crate) mod offline;
 
 use std::path::{Path, PathBuf};
@@ -294,13 +295,6 @@ impl Table {
     /// Ends running compactions. The store can only be closed afterwards.
     pub(crate) fn cancel_compactions(&self) {
         self.db.cancel_all_background_work(false);
-    }
-
-    /// The size of the tables in level 0, which a compaction takes all at once.
-    pub(crate) fn level_zero_bytes(&self) -> u64 {
-        let files = self.db.live_files().unwrap_or_default();
-        let files = files.iter().filter(|file| file.level == 0);
-        files.map(|file| file.size as u64).sum()
     }
 
     /// The pairs of a range with what is pending, and whether there are more.
