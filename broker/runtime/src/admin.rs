@@ -55,6 +55,9 @@ pub(crate) const ASKED_MAX: usize = 64;
 /// The role of a node that is not there.
 const ABSENT: &str = "absent";
 
+/// The code of the problem that a node reports while its store is closed for lack of space.
+const VOLUME_FULL: &str = "volume_full";
+
 /// The node loop's way to answer a request. The requester may have gone away.
 pub(crate) type Reply<T> = oneshot::Sender<Result<T, AdminError>>;
 

@@ -163,7 +163,7 @@ impl Broker {
         found.map(|(_, address)| *address)
     }
 
-    /// Whether this node serves clients. A standalone broker does until it stops.
+    /// Whether this node serves clients. A standalone broker does until it stops, except while its volume is full.
     pub fn is_master(&self) -> bool {
         self.state.borrow().connector.is_some()
     }
@@ -175,6 +175,19 @@ impl Broker {
     pub async fn wait_until_master(&self) -> Result<(), Error> {
         self.wait_for(|state| state.connector.as_ref().map(drop))
             .await
+    }
+
+    /// Waits until `is_started`. If a full volume prevents that, this stops the broker instead of waiting for space.
+    pub(crate) async fn started(self, is_started: fn(&State) -> bool) -> Result<Self, Error> {
+        let outcome = self.wait_for(|state| {
+            let failure = || state.volume_full.clone().map(Err);
+            is_started(state).then_some(Ok(())).or_else(failure)
+        });
+        let Err(reason) = outcome.await? else {
+            return Ok(self);
+        };
+        self.shutdown().await?;
+        Err(Error::Failed(reason))
     }
 
     /// Waits until `select` returns a value, or the broker has stopped.

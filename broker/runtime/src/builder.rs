@@ -158,12 +158,9 @@ impl Builder {
             Arc::new(self.sources),
         )?;
         if is_standalone {
-            broker.wait_until_master().await?;
+            broker.started(|state| state.connector.is_some()).await
         } else {
-            broker
-                .wait_for(|state| state.is_opened.then_some(()))
-                .await?;
+            broker.started(|state| state.is_opened).await
         }
-        Ok(broker)
     }
 }

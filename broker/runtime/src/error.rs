@@ -20,7 +20,7 @@ pub enum Error {
     /// The broker has been shut down.
     #[error("the broker has stopped")]
     Stopped,
-    /// This node does not serve clients, because it is a replica or an election is in progress.
+    /// This node does not serve clients, because it is a replica, an election is in progress or its volume is full.
     #[error(
         "this node is not the master: connect to the master, or wait for it with wait_until_master"
     )]

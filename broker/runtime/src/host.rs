@@ -80,8 +80,7 @@ pub async fn start_frozen(sources: Embedded) -> Result<Broker, Error> {
         Gateways::default(),
         Arc::new(sources),
     )?;
-    broker.wait_until_master().await?;
-    Ok(broker)
+    broker.started(|state| state.connector.is_some()).await
 }
 
 /// Reloads this node's configuration, and logs the outcome. `user` names the cause in the audit log.

@@ -15,6 +15,7 @@ pub(crate) mod engine;
 pub(crate) mod formats;
 pub(crate) mod free_ports;
 pub(crate) mod frozen;
+mod full_volume;
 pub(crate) mod group;
 mod group_commit;
 pub(crate) mod identity;
@@ -154,7 +155,7 @@ pub(crate) async fn serve(
     // The node is cancelled only if another task has panicked.
     tokio::select! {
         biased;
-        lived = process.live_all(&mut ports) => lived?,
+        lived = process.supervise(&mut ports) => lived?,
         Some(Err(panic)) = tasks.join_next() => return Err(panic.into()),
     }
     tasks.shutdown().await;

@@ -68,6 +68,10 @@ impl Fault {
         }
     }
 
+    pub(crate) fn inner(&self) -> &(dyn Error + 'static) {
+        &*self.error
+    }
+
     pub fn is_corruption(&self) -> bool {
         matches!(self.kind, Kind::Corruption)
     }

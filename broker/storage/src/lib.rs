@@ -15,6 +15,7 @@ mod replicated;
 pub mod shared;
 #[cfg(feature = "sql")]
 pub mod sql;
+mod volume;
 
 use std::fmt::Debug;
 use std::task::{Context, Poll};
@@ -31,6 +32,7 @@ pub use group::Roster;
 pub use memory::Memory;
 #[cfg(feature = "rocksdb")]
 pub use replicated::Replicated;
+pub use volume::is_volume_full;
 
 /// How often the holder of a lock renews its lease within the lease's duration.
 pub const RENEWALS_PER_LEASE: u32 = 6;

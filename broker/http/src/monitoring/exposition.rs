@@ -57,6 +57,7 @@ const NODE: &[Column<StatusResponse>] = &[
     ("start_time_seconds", Gauge, "When the process started, since the Unix epoch.", |node| Milliseconds(node.started_ms)),
     ("epoch", Gauge, "The highest epoch that the node knows.", |node| Count(node.epoch)),
     ("cluster_nodes", Gauge, "The configured number of nodes.", |node| Count(node.replicas.into())),
+    ("volume_full", Gauge, "Whether the store is closed because its volume is full.", |node| flag(node.problems.iter().any(|one| one.code == "volume_full"))),
 ];
 
 #[rustfmt::skip]
@@ -240,7 +241,7 @@ impl Writer<'_> {
         if !store::is_locked(status) {
             self.table(LOG, &[([], own)])?;
         }
-        if store::has_files(status) {
+        if store::has_files(status) || own.is_short_of_space {
             self.table(FILES, &[([], own)])?;
         }
         Ok(())

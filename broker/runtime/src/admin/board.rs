@@ -3,13 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use replicamq_cluster::MemberInfo;
+use replicamq_config::Config;
 use replicamq_node::Node;
 use replicamq_proto::admin::v1 as wire;
 use replicamq_quorum::{NodeId, Quorum, Role};
 use replicamq_storage::Usage;
 
 use super::convert::{self, absent, fill_own, fill_replica, name, waiting};
-use super::{ABSENT, AdminError, Answer, Asked};
+use super::{ABSENT, AdminError, Answer, Asked, VOLUME_FULL};
 use crate::run::group::{GroupView, STANDBY};
 use crate::run::network::Network;
 use crate::run::{formats, without_master};
@@ -227,6 +228,31 @@ impl Board {
                 asked.fail(AdminError::no_master());
             }
         }
+    }
+
+    /// Answers while the store is closed for lack of space.
+    pub(crate) fn answer_volume_full(&self, asked: Asked, reason: &str, config: &Config) {
+        let Asked::Status(reply) = asked else {
+            return asked.fail(AdminError::Unavailable(reason.to_owned()));
+        };
+        let mut answer = self.waiting("this node's store is closed, because its volume is full");
+        let status = &mut answer.status;
+        if config.sql.is_some() || config.has_standbys() {
+            "unused".clone_into(&mut status.zookeeper);
+        } else if config.cluster.is_none() {
+            "standalone".clone_into(&mut status.zookeeper);
+        }
+        for own in &mut status.members {
+            own.is_short_of_space = true;
+            own.client_addresses.clone_from(&self.client_addresses);
+        }
+        status.problems.push(wire::Problem {
+            code: VOLUME_FULL.to_owned(),
+            severity: "critical".to_owned(),
+            summary: format!("{} has closed its store, because {reason}.", self.node),
+            remedy: "Free space or inodes, enlarge the volume, or raise the quota. The node then continues by itself. Never delete files in the data directory.".to_owned(),
+        });
+        drop(reply.send(Ok(answer)));
     }
 
     fn waiting(&self, reason: &str) -> Answer {

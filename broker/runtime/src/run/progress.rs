@@ -26,6 +26,8 @@ pub(crate) struct State {
     pub(crate) is_opened: bool,
     /// Set while the node is master and accepts clients.
     pub(crate) connector: Option<Connector>,
+    /// The error, if a full volume has closed the store or kept it from opening at any time.
+    pub(crate) volume_full: Option<String>,
     /// Set after the node has released its ports, its store and its runtime.
     pub(crate) outcome: Option<Result<(), Error>>,
 }
@@ -52,6 +54,12 @@ impl Progress {
 
     pub(super) fn opened(&self) {
         self.state.send_modify(|state| state.is_opened = true);
+    }
+
+    pub(super) fn volume_full(&self, reason: &str) {
+        self.status(reason);
+        let reason = Some(reason.to_owned());
+        self.state.send_modify(|state| state.volume_full = reason);
     }
 
     pub(crate) fn serving(&self, connector: Option<Connector>) {

@@ -157,9 +157,9 @@ impl Process {
         let repairable = self.config.cluster.is_some() && engine.node.quorum().is_filled();
         let (retired, closed) = take_down(engine, closing).await;
         closed.await?;
+        let retired = retired.map(|retired| *ports = retired);
         let ended = outcome(ended, repairable)?;
-        *ports = retired?;
-        Ok(ended)
+        retired.map(|()| ended)
     }
 
     /// All lives of a broker whose store has a lock.
@@ -177,11 +177,12 @@ impl Process {
                 }
                 let (retired, closed) = take_down(engine, closing).await;
                 group.close(closed);
+                let retired = retired.map(|retired| *ports = retired);
                 match lost {
                     Ok(_) => break,
                     Err(lost) => drop(lost?),
                 }
-                *ports = retired?;
+                retired?;
             }
             anyhow::Ok(())
         };
@@ -265,7 +266,7 @@ impl Process {
         Ok((engine, [backend.released, backend.closed]))
     }
 
-    fn board(&self, node: &NodeId) -> Board {
+    pub(super) fn board(&self, node: &NodeId) -> Board {
         let replicas = self.config.cluster.as_ref().map_or(1, |c| c.replicas);
         let mut board = Board::new(node.clone(), replicas, self.config.sync.to_string());
         board.client_addresses(self.config.client_addresses());

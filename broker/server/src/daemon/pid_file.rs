@@ -35,7 +35,7 @@ pub(super) struct Running {
 
 #[derive(Debug)]
 pub(super) enum Claim {
-    /// The file is empty, and locked until every copy of this handle is closed.
+    /// The file is blank, and locked until every copy of this handle is closed.
     Locked(File),
     Running(Running),
 }
@@ -51,6 +51,8 @@ pub(super) async fn claim(path: &Path) -> anyhow::Result<Claim> {
                 Claim::Locked(file) if !is_at(&file, path) => {}
                 Claim::Locked(file) => {
                     file.set_len(0)?;
+                    // A full volume must show here: the collector could report it only to a log on that volume.
+                    file.write_all_at(b"\n", 0)?;
                     return anyhow::Ok(Claim::Locked(file));
                 }
                 running @ Claim::Running(_) => return Ok(running),

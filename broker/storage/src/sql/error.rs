@@ -21,6 +21,8 @@ pub enum ErrorKind {
     Configuration,
     /// The stored data is not this broker's to use. The broker exits.
     Refusal,
+    /// The journal's volume is full. The broker waits for free space.
+    VolumeFull,
     /// A statement names a table that does not exist.
     NoTable,
     /// A statement names a column that does not exist.

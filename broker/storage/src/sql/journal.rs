@@ -25,9 +25,9 @@ use replicamq_quorum::{Entry, Epoch, Event as LogEvent, Position, Sequence};
 use tokio::sync::{mpsc, oneshot};
 
 use super::QUEUE_MAX;
-use super::error::SqlError;
+use super::error::{ErrorKind, SqlError};
 use crate::fault::Defect;
-use crate::{Event, Fault};
+use crate::{Event, Fault, is_volume_full};
 
 const KIND: &str = "journal";
 const SEGMENT_BYTES: u64 = 16 << 20;
@@ -84,8 +84,7 @@ impl JournalDirectory {
     pub(super) fn lock(directory: &Path) -> Result<Self, SqlError> {
         let path = directory.join("journal");
         let shown = path.display().to_string();
-        let failed = |error| SqlError::refusal(format!("cannot use the journal {shown}: {error}"));
-        Self::lock_at(path).map_err(failed)
+        Self::lock_at(path).map_err(|error| unusable(&shown, &error))
     }
 
     fn lock_at(path: PathBuf) -> Result<Self, Failure> {
@@ -143,6 +142,9 @@ impl JournalDirectory {
     ) -> Result<(JournalWriter, Checkpoints), SqlError> {
         let shown = self.path.display().to_string();
         let log = self.open_log(last_entry).map_err(|error| {
+            if is_volume_full(&*error) {
+                return unusable(&shown, &error);
+            }
             SqlError::refusal(format!(
                 "cannot continue the database from the journal {shown}: {error}. Restore the one that is older, or give up the changes that only the journal has: see `replicamq cluster accept-loss --help`"
             ))
@@ -211,6 +213,15 @@ impl JournalDirectory {
     }
 }
 
+fn unusable(journal: &str, error: &Failure) -> SqlError {
+    let kind = if is_volume_full(&**error) {
+        ErrorKind::VolumeFull
+    } else {
+        ErrorKind::Refusal
+    };
+    SqlError::new(kind, format!("cannot use the journal {journal}: {error}"))
+}
+
 /// Makes the entries of new directories durable.
 fn sync_ancestors(path: &Path) -> io::Result<()> {
     // A directory that this user cannot read is not one that it has just created.
@@ -271,6 +282,9 @@ impl Writer {
     }
 
     fn serve(&mut self, requests: &Receiver<Vec<Entry>>) -> Result<(), LogError> {
+        // On a full volume, the first append needs the space of these segments.
+        let written = Sequence(self.written.load(Ordering::Acquire));
+        while self.log.trim(written, None)?.is_some() {}
         loop {
             match requests.recv_timeout(UPKEEP_INTERVAL) {
                 Ok(entries) => self.append(entries, requests)?,

@@ -6,7 +6,7 @@ use replicamq_proto::admin::v1 as wire;
 use replicamq_quorum::majority;
 use replicamq_transport::clock;
 
-use crate::admin::{ABSENT, AdminHandle};
+use crate::admin::{ABSENT, AdminHandle, VOLUME_FULL};
 use crate::run::identity::broker_name;
 
 /// A replica that is behind for longer is reported as lagging.
@@ -69,6 +69,10 @@ impl AdminHandle {
         totals: Option<&wire::BrokerTotals>,
         masters: Option<Vec<wire::Problem>>,
     ) {
+        // Such a node has left its cluster, so it would wrongly report ZooKeeper and the master as missing.
+        if status.problems.iter().any(|one| one.code == VOLUME_FULL) {
+            return;
+        }
         let mut problems = Problems(std::mem::take(&mut status.problems));
         problems.of_cluster(status, masters.is_some() || status.master == status.node);
         if self.config().has_standbys() && !status.master.is_empty() && status.members.len() == 1 {

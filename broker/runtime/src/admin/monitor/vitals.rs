@@ -16,6 +16,8 @@ const STUCK_MS: u64 = 10_000;
 pub(crate) enum Readiness {
     /// There is no node loop.
     Starting,
+    /// There is no node loop, because the store is closed for lack of space.
+    VolumeFull,
     Resynchronizing,
     NoMaster,
     /// Elected, and not yet accepting clients.
@@ -47,7 +49,7 @@ impl Vitals {
 
     /// Has no effect while a node loop runs, so that it cannot hide a loop that waits forever.
     pub(super) fn pulse(&mut self, now_ms: u64) {
-        if self.readiness == Readiness::Starting {
+        if matches!(self.readiness, Readiness::Starting | Readiness::VolumeFull) {
             self.reported_ms = now_ms;
         }
     }
@@ -58,6 +60,7 @@ impl Vitals {
         let reason = match self.readiness {
             _ if age_ms >= FRESH_MS => "the node's thread is not responding",
             Readiness::Starting => "the node is opening its store or waiting for ZooKeeper",
+            Readiness::VolumeFull => "the volume is full, so the store is closed",
             Readiness::Resynchronizing => "the node is resynchronizing",
             Readiness::NoMaster => "there is no master",
             Readiness::Recovering => "the node is loading the broker's state",

@@ -93,6 +93,7 @@ impl Lock for DatabaseLock {
             let reason = format!("{}: {error}", self.location);
             match error.kind() {
                 ErrorKind::Transient => {}
+                ErrorKind::VolumeFull => return Err(error.into()),
                 ErrorKind::Refusal => return Err(anyhow!(reason)),
                 // A failover of the database passes through such states.
                 _ if self.is_usable() => sleep(MISCONFIGURED_PAUSE).await,

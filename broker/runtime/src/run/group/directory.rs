@@ -8,8 +8,8 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use replicamq_config::Config;
 use replicamq_quorum::NodeId;
-use replicamq_storage::Roster;
 use replicamq_storage::shared::{self, MasterLock, Shared};
+use replicamq_storage::{Roster, is_volume_full};
 use replicamq_store::{OpenError, Options, Store};
 use tokio::task::spawn_blocking;
 
@@ -66,6 +66,10 @@ impl Lock for DirectoryLock {
             let directory = self.contender.config.directory.display();
             let lock = match spawn_blocking(take).await? {
                 Ok(lock) => lock,
+                Err(error) if is_volume_full(&error) => {
+                    let text = format!("cannot lock {directory}: {error}");
+                    return Err(std::io::Error::new(error.kind(), text).into());
+                }
                 Err(error) if self.is_usable => {
                     return Ok(Attempt::Obstructed(format!("cannot lock {directory}: {error}")));
                 }
