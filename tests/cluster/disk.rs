@@ -9,15 +9,15 @@ use replicamq_harness::load::{self, Load};
 use replicamq_harness::process::{self, Node};
 use replicamq_harness::wait;
 
-use crate::small_volume::incompressible;
+use crate::small_volume::{STORE_CLOSED, incompressible};
 
 #[test]
-fn a_replica_whose_disk_is_full_stops_and_the_cluster_goes_on() {
+fn a_replica_whose_disk_is_full_waits_and_the_cluster_goes_on() {
     full(false, SmallDisk::make);
 }
 
 #[test]
-fn a_master_whose_disk_is_full_stops_and_another_one_leads() {
+fn a_master_whose_disk_is_full_waits_and_another_one_leads() {
     full(true, SmallDisk::make);
 }
 
@@ -49,14 +49,20 @@ fn full(leads: bool, disk: fn(&Node) -> SmallDisk) {
     let filler = incompressible(256 << 10);
     let mut client = load::connect(&cluster.addresses());
     let name = cluster.nodes[chosen].name.clone();
-    let ended = wait::until(&format!("{name} ends"), || {
+    let ended = wait::until(&format!("{name} leaves the cluster"), || {
         if client.send("/queue/filler", &filler).is_err() {
             client = load::connect(&cluster.addresses());
         }
-        cluster.nodes[chosen].has_ended()
+        let ended = cluster.nodes[chosen].has_ended();
+        (ended.is_some() || cluster.nodes[chosen].log().contains(STORE_CLOSED)).then_some(ended)
     });
-    assert_eq!(ended.code(), Some(1), "{ended}");
-    let said = cluster.nodes[chosen].says("fatal storage error");
+    // A file size limit is not a full volume, so it stops the process.
+    let (code, line) = match disk.mounted {
+        Some(_) => (None, STORE_CLOSED),
+        None => (Some(1), "fatal storage error"),
+    };
+    assert_eq!(ended.and_then(|status| status.code()), code);
+    let said = cluster.nodes[chosen].says(line);
     assert!(
         said.contains("cannot ") && said.contains(disk.cure()),
         "{said}"

@@ -3,7 +3,7 @@
 
 use std::fs::{self, File};
 use std::io::Write as _;
-use std::net::SocketAddr;
+use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
 
@@ -18,6 +18,9 @@ use tempfile::TempDir;
 const QUEUE: &str = "/queue/small";
 const VOLUME_BYTES: usize = 32 << 20;
 const BODY_BYTES: usize = 64 << 10;
+
+/// A node logs this when its volume is full.
+pub(crate) const STORE_CLOSED: &str = "The store is closed";
 
 /// Text that RocksDB cannot compress.
 pub(crate) fn incompressible(bytes: usize) -> String {
@@ -267,6 +270,38 @@ fn producers_wait_while_no_quorum_has_space() {
     consume_numbered(master.stomp, 20);
     volumes[cluster.replicas()[0]].free();
     assert_eq!(producer.read().unwrap().command, "RECEIPT");
+}
+
+#[test]
+fn a_node_without_space_to_install_a_snapshot_tries_again() {
+    let folder = tempfile::tempdir().unwrap();
+    let Some(volume) = Volume::mount(folder.path()) else {
+        return;
+    };
+    volume.fill();
+    let mut cluster = Cluster::start_with("");
+    send_numbered(&mut connect(cluster.nodes[cluster.master()].stomp), 20);
+    let [wiped, _] = cluster.replicas();
+    let node = &mut cluster.nodes[wiped];
+    node.terminate();
+    fs::remove_dir_all(&node.directory).unwrap();
+    // A ZooKeeper that never answers lets the node create its directory, and no more.
+    let silent = TcpListener::bind("127.0.0.1:0").unwrap();
+    node.start(&["--zk-address", &silent.local_addr().unwrap().to_string()]);
+    node.says("store opened");
+    node.kill();
+    // The last step of an installation writes this file.
+    let switch = node.directory.join("CURRENT.tmp");
+    std::os::unix::fs::symlink(volume.0.join("current"), &switch).unwrap();
+    node.start(&["--weight", "9"]);
+    assert!(node.says(STORE_CLOSED).contains("CURRENT.tmp"));
+    assert!(node.log().contains("downloading a snapshot"));
+    fs::remove_file(switch).unwrap();
+    node.says("snapshot installed");
+    cluster.complete();
+    let master = cluster.master();
+    cluster.nodes[master].terminate();
+    consume_numbered(cluster.nodes[cluster.master()].stomp, 20);
 }
 
 #[test]

@@ -3,6 +3,7 @@
 mod client;
 mod cluster;
 mod flow;
+mod full_volume;
 mod interop;
 mod lifecycle;
 mod transactions;

@@ -26,6 +26,8 @@ enum Syncs {
     Work,
     /// With `EIO`. As on Linux, the pages count as clean afterwards: no later sync writes them.
     Fail,
+    /// The same with `EDQUOT`.
+    ExceedQuota,
     /// Not at all, until it is healed.
     Hang,
 }
@@ -64,6 +66,11 @@ impl FailingDisk {
     /// Syncs fail from now on.
     pub fn fail_syncs(&self) {
         self.files().set_syncs(Syncs::Fail);
+    }
+
+    /// Syncs fail for an exceeded quota from now on, as on NFS. The reported free space does not change.
+    pub fn exceed_quota(&self) {
+        self.files().set_syncs(Syncs::ExceedQuota);
     }
 
     /// Syncs do not end.

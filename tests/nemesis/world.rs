@@ -387,16 +387,17 @@ impl World {
         let body = Alphanumeric.sample_string(&mut rand::rng(), 256 << 10);
         let mut client = connect(&self.cluster.addresses());
         let name = self.cluster.nodes[index].name.clone();
-        let ended = wait::until(&format!("{name} ends with a full disk"), || {
+        let closings = |node: &Node| node.log().matches("The store is closed").count();
+        let before = closings(&self.cluster.nodes[index]);
+        wait::until(&format!("{name} closes its store on a full disk"), || {
             if client.send(BALLAST, &body).is_ok() {
                 self.ballast += 1;
             } else {
                 client = connect(&self.cluster.addresses());
             }
-            self.cluster.nodes[index].has_ended()
+            assert_eq!(self.cluster.nodes[index].has_ended(), None, "{name}");
+            (closings(&self.cluster.nodes[index]) > before).then_some(())
         });
-        assert_eq!(ended.code(), Some(1), "{name}: {ended}");
-        self.cluster.nodes[index].says("fatal storage error");
     }
 
     fn damage(&mut self, index: usize, choice: Choice) {

@@ -255,12 +255,13 @@ impl Files {
                     Err(error) => reply.error(error.into()),
                 }
             }
-            Syncs::Fail => {
+            Syncs::Fail | Syncs::ExceedQuota => {
                 self.troubled_syncs += 1;
                 if let Some(unsynced) = self.unsynced.get_mut(&number) {
                     unsynced.doomed.append(&mut unsynced.fresh);
                 }
-                reply.error(Errno::EIO);
+                let is_quota = self.syncs == Syncs::ExceedQuota;
+                reply.error(if is_quota { Errno::EDQUOT } else { Errno::EIO });
             }
             Syncs::Hang => {
                 self.troubled_syncs += 1;
