@@ -66,6 +66,8 @@ pub use keyspace::format::RELEASE_0_2 as CHUNKS_FORMAT;
 pub use keyspace::restore::DISCARDED_ON_RESTORE;
 #[doc(hidden)]
 pub use keyspace::summary;
+#[doc(hidden)]
+pub use limits::identity::AMQP_CONNECTION_PREFIX;
 pub use limits::identity::Identity;
 pub use limits::{Limits, MESSAGE_BYTES_MAX, TRANSACTION_BYTES_MAX};
 #[doc(hidden)]

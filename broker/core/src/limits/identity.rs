@@ -3,6 +3,9 @@
 /// The start of every broker id that ReplicaMQ generates.
 pub(crate) const ID_PREFIX: &str = "ID:replicamq-";
 
+/// The start of the name that the broker gives an AMQP connection and its temporary destinations.
+pub const AMQP_CONNECTION_PREFIX: &str = "ID:amqp-";
+
 /// The configured part of a broker's identity.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[doc(hidden)]

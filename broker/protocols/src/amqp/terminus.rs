@@ -62,7 +62,7 @@ pub(super) struct Source<'a> {
     pub(super) is_copy: bool,
     pub(super) selector: Option<(&'a str, Filter<'a>)>,
     pub(super) no_local: Option<Filter<'a>>,
-    pub(super) default_outcome: Outcome,
+    pub(super) default_outcome: Option<Outcome>,
     /// False only if the source lists its outcomes and `rejected` is not among them.
     pub(super) supports_rejected: bool,
 }
@@ -85,7 +85,7 @@ impl<'a> Source<'a> {
             is_copy,
             selector: None,
             no_local: None,
-            default_outcome: default_outcome.unwrap_or(Outcome::FAILED),
+            default_outcome,
             supports_rejected: outcomes.is_empty() || outcomes.contains(REJECTED),
         };
         source.read_filters(filters)?;

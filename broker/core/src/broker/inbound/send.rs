@@ -11,8 +11,9 @@ use crate::api::refusal::Refusal;
 use crate::broker::Broker;
 use crate::broker::inbound::route::Route;
 use crate::broker::inbound::schedule::is_errand;
+use crate::compatibility::Compatibility;
 use crate::keyspace::format;
-use crate::message::view::MessageView;
+use crate::message::view::{MessageView, StoredFormat};
 use crate::state::body::external_bytes;
 use crate::state::connection::Connection;
 use crate::state::discard::DiscardReason;
@@ -46,7 +47,7 @@ impl Broker {
         self.check_retained(&send.message)?;
         let transaction = send.transaction;
         let Some(named) = self.route(connection, &send.message.destination)? else {
-            let safe = gone(&send.message)?;
+            let safe = gone(&send.message, self.limits.compatibility)?;
             self.count_discard(DiscardReason::TemporaryGone, &send.message);
             return Ok(packet.map_or(safe, |packet| self.record_packet(packet)));
         };
@@ -261,9 +262,19 @@ impl Broker {
     }
 }
 
-/// A temporary destination is no more: nobody waits for an answer. Programs for JMS want to know.
-fn gone(message: &Message) -> Result<Safe, Refusal> {
-    if MessageView::new(message).is_from_jms() {
+/// Answers a send to a temporary destination that does not exist. The send is refused unless that would
+/// close the sender's connection, as in MQTT 3 and by default in STOMP: the sender would repeat it for ever.
+fn gone(message: &Message, compatibility: Compatibility) -> Result<Safe, Refusal> {
+    let view = MessageView::new(message);
+    let is_refused = match view.format() {
+        StoredFormat::Amqp => true,
+        StoredFormat::Mqtt => false,
+        StoredFormat::OpenWire
+        | StoredFormat::Stomp
+        | StoredFormat::Unspecified
+        | StoredFormat::Unknown => view.is_from_jms() || compatibility.is_activemq(),
+    };
+    if is_refused {
         let address = message.destination.clone();
         return Err(Refusal::DestinationGone { address });
     }

@@ -44,7 +44,8 @@ enum Grant {
 pub(super) struct Consumer {
     pub(super) place: Place,
     pub(super) durable: Option<Durable>,
-    pub(super) default_outcome: Outcome,
+    /// The `default-outcome` of the source, if the client set one.
+    pub(super) requested_outcome: Option<Outcome>,
     pub(super) is_presettled: bool,
     pub(super) is_browser: bool,
     pub(super) is_topic: bool,
@@ -66,11 +67,19 @@ pub(super) struct Consumer {
 }
 
 impl Consumer {
-    pub(super) fn new(place: Place, subscribe: &Subscribe, default_outcome: Outcome) -> Self {
+    pub(super) fn default_outcome(&self) -> Outcome {
+        self.requested_outcome.unwrap_or(Outcome::FAILED)
+    }
+
+    pub(super) fn new(
+        place: Place,
+        subscribe: &Subscribe,
+        requested_outcome: Option<Outcome>,
+    ) -> Self {
         Self {
             place,
             durable: None,
-            default_outcome,
+            requested_outcome,
             is_presettled: subscribe.mode == AcknowledgeMode::Auto,
             is_browser: subscribe.browse,
             is_topic: is_topic(&subscribe.destination),

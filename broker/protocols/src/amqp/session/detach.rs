@@ -12,6 +12,7 @@ use super::producer::Route;
 use super::settle::Span;
 use super::{Answer, Failure, LinkId, Session};
 use crate::amqp::error::Error;
+use crate::amqp::outcome::Outcome;
 use crate::amqp::performative::Detach;
 use crate::amqp::{descriptor, frame};
 
@@ -34,6 +35,7 @@ impl Session {
             .consumers
             .get_mut(&link)
             .and_then(|it| it.durable.take());
+        self.release_prefetched(link);
         let Some(place) = self.remove_link(link) else {
             // The client answers the broker's detach.
             return Ok(());
@@ -59,6 +61,18 @@ impl Session {
             None => self.flush(answer),
         }
         Ok(())
+    }
+
+    /// JMS clients ask for the default outcome `modified` with `delivery-failed`, and settle the messages that
+    /// their application saw before they detach. The remaining deliveries were only prefetched, and must not
+    /// count towards the client's redelivery limit. ActiveMQ treats every link in this way.
+    fn release_prefetched(&mut self, link: LinkId) {
+        if let Some(consumer) = self.consumers.get_mut(&link)
+            && consumer.default_outcome() == Outcome::FAILED
+            && (consumer.requested_outcome.is_some() || self.config.compatibility.is_activemq())
+        {
+            consumer.requested_outcome = Some(Outcome::Released);
+        }
     }
 
     pub(super) fn detached(
@@ -166,7 +180,7 @@ impl Session {
         if let Some(last) = self.unreported.remove(&subscription) {
             self.commands.push(Command::Written { subscription, last });
         }
-        let disposition = consumer.default_outcome.disposition();
+        let disposition = consumer.default_outcome().disposition();
         let seen = consumer.last_sent.filter(|_| disposition != Released);
         if let Some(last) = seen
             && matches!(disposition, Accepted | Poisoned)

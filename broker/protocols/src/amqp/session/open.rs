@@ -1,7 +1,7 @@
 //! Opens and closes the connection (OASIS AMQP 1.0, section 2.4).
 
 use bytes::BytesMut;
-use replicamq_core::{Command, Peer, Refusal};
+use replicamq_core::{AMQP_CONNECTION_PREFIX, Command, Peer, Refusal};
 
 use super::{Answer, Failure, Phase, Session, sasl};
 use crate::amqp::descriptor;
@@ -65,7 +65,7 @@ impl Session {
         if self.user.is_none() {
             self.login = Some(Login::new(None, None));
         }
-        self.name = format!("ID:amqp-{:x}-{}", self.unix_ms, self.name);
+        self.name = format!("{AMQP_CONNECTION_PREFIX}{:x}-{}", self.unix_ms, self.name);
         self.connect(Some(open.container_id.to_owned()).filter(|id| !id.is_empty()));
         self.phase = Phase::Connecting;
         Ok(())

@@ -146,7 +146,7 @@ impl Session {
         delivery: Unsettled,
         Disposition { settled, state, .. }: &Disposition<'_>,
     ) -> Option<Confirmed> {
-        let default = || Some(self.consumers.get(&delivery.link)?.default_outcome);
+        let default = || Some(self.consumers.get(&delivery.link)?.default_outcome());
         let outcome = state.outcome.or_else(default)?;
         let previous = self.acknowledge(&delivery, outcome, state);
         let Some(transaction_id) = state.transaction else {

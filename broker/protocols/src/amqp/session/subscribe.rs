@@ -10,7 +10,7 @@ use crate::amqp::descriptor;
 use crate::amqp::error::{Error, condition};
 use crate::amqp::fields::Symbols;
 use crate::amqp::message::{address, amqp_address};
-use crate::amqp::outcome::{OUTCOMES, Outcome};
+use crate::amqp::outcome::OUTCOMES;
 use crate::amqp::performative::{Attach, SENDS_SETTLED};
 use crate::amqp::terminus::Source;
 use crate::amqp::types::{Value, Writer};
@@ -67,7 +67,7 @@ impl Session {
             name,
             may_be_in_use: is_shared && source.is_some(),
         });
-        let default_outcome = source.map_or(Outcome::FAILED, |it| it.default_outcome);
+        let default_outcome = source.and_then(|it| it.default_outcome);
         let mut consumer = Consumer::new(attaching.place.clone(), &subscribe, default_outcome);
         consumer.durable = durable;
         consumer.message_bytes_max = attach.message_bytes_max;
@@ -193,7 +193,7 @@ impl Consumer {
                     }
                 })
             });
-            self.default_outcome.put(fields);
+            self.default_outcome().put(fields);
             fields.symbols(&OUTCOMES);
             match (asked, resumed) {
                 (Some(asked), _) => put_capabilities(&asked.node, fields),

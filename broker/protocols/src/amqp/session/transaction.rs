@@ -162,7 +162,7 @@ impl Session {
             let Some(consumer) = self.consumers.get(&span.link) else {
                 continue;
             };
-            let disposition = match consumer.default_outcome.disposition() {
+            let disposition = match consumer.default_outcome().disposition() {
                 Disposition::Released => Disposition::Released,
                 _ => Disposition::Rejected,
             };

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use super::{Temporary, Written};
 use crate::broker::Broker;
 use crate::broker::admin::advisory::Change;
+use crate::limits::identity::{AMQP_CONNECTION_PREFIX, ID_PREFIX};
 use crate::state::network::destination::Destination;
 
 /// How long a new master waits for them: clients of `ActiveMQ` try again after this time at the latest
@@ -28,7 +29,12 @@ impl Broker {
     pub(super) fn await_owner(&mut self, name: Written<'_>, address: &str) {
         let awaited = self.temporaries.awaited.as_ref();
         let may_come = awaited.is_some_and(|awaited| !awaited.gone.contains(address));
-        if may_come && self.parse(name.name).is_ok() {
+        // A name that a broker generated ends with its connection, but in a network that may be a remote one.
+        let is_generated = [ID_PREFIX, AMQP_CONNECTION_PREFIX]
+            .iter()
+            .any(|prefix| name.name.starts_with(prefix));
+        if may_come && !(is_generated && self.network.is_unused()) && self.parse(name.name).is_ok()
+        {
             self.make_ownerless(&name.destination());
         }
     }

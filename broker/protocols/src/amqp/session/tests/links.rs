@@ -152,6 +152,7 @@ fn deliveries_whose_credit_is_taken_back_go_to_other_consumers_uncounted() {
 fn the_default_outcome_applies_to_a_bare_settlement_and_at_detach() {
     for (default, expected) in [
         ("_", &["a1", "b1"][..]),
+        ("modified[true]", &["a1", "b0"]),
         ("released[]", &["a0", "b0"]),
         ("accepted[]", &[]),
     ] {
