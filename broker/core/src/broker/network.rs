@@ -8,6 +8,7 @@
 //! end of each event, when no other code holds the key of a subscription or a destination.
 
 mod announce;
+mod copies;
 mod demand;
 mod operate;
 mod peer;

@@ -53,9 +53,14 @@ impl Broker {
         };
         let delivery_mode = self.policy_of(named.target).delivery_mode;
         delivery_mode.apply(&mut send.message);
-        let Some(mut route) = self.expand_send(connection, named, &send)? else {
+        let arrived_at = named.target;
+        let Some(route) = self.expand_send(connection, named, &send)? else {
             self.count_discard(DiscardReason::Unmatched, &send.message);
             return Ok(packet.map_or(Safe::Now, |packet| self.record_packet(packet)));
+        };
+        let copies = self.bridged_copies(connection, &send, arrived_at, &route);
+        let Some(mut route) = copies.without_duplicates(route) else {
+            return Ok(self.remember_copies(copies));
         };
         let session = self.clients.connections[connection].mqtt;
         self.route_to_sessions(&mut route, &send.message, session);
@@ -74,7 +79,9 @@ impl Broker {
             return self.buffer(connection, transaction, prepared);
         }
         self.check_planned(std::slice::from_ref(&prepared))?;
-        let safe = self.publish(prepared, effects);
+        let safe = self
+            .publish(prepared, effects)
+            .max(self.remember_copies(copies));
         Ok(packet.map_or(safe, |packet| safe.max(self.record_packet(packet))))
     }
 

@@ -16,7 +16,6 @@ use crate::state::discard::DiscardReason;
 use crate::state::network::Link;
 use crate::state::network::accepted::{Accepted, Arrival};
 use crate::state::outbox::Safe;
-use crate::state::transaction::Target;
 use crate::util::slab::Key;
 
 /// A longer broker path loses its oldest repeated entries. Only replay makes it that long.
@@ -119,13 +118,6 @@ impl Broker {
             }
             outcome => outcome,
         }
-    }
-
-    /// A consumer queue that the bridge carries gets its copy on the broker where the message was
-    /// published. The forwarded topic message must not give it a second one.
-    pub(in crate::broker) fn is_bridged(&self, key: Key<Connection>, queue: Target) -> bool {
-        let link = self.network.links.get(&key);
-        link.is_some_and(|link| link.filter.permits(&self.bridged_destination(queue)))
     }
 
     /// Adds the numbers of the accepted transfers to the batch that has their messages.

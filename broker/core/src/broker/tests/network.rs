@@ -1,5 +1,6 @@
 //! Networks of brokers: which messages cross a bridge.
 
+mod copies;
 pub(super) mod net;
 mod random;
 mod transfer;

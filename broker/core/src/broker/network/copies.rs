@@ -1,0 +1,152 @@
+//! Keeps a message that two brokers both copy from reaching a destination twice.
+//!
+//! Virtual topics, forwarding rules and mirrors apply on the sending and on the receiving broker, and the
+//! bridges may carry both the message and its copies. The receiver does not know the sender's rules, so it
+//! drops a copy only when the same message has already reached that destination through another one.
+
+use std::collections::BTreeSet;
+
+use replicamq_proto::store::v1::Message;
+
+use crate::api::command::Send;
+use crate::broker::Broker;
+use crate::broker::inbound::route::Route;
+use crate::message::header::{ORIGINAL_DESTINATION, header};
+use crate::state::body::fingerprint;
+use crate::state::connection::Connection;
+use crate::state::discard::DiscardReason;
+use crate::state::duplicate::digest;
+use crate::state::outbox::Safe;
+use crate::state::transaction::Target;
+use crate::util::slab::Key;
+
+/// The destinations of one message that are checked. Each takes two keys of the duplicate window.
+const DESTINATIONS_MAX: usize = 1_000;
+
+/// The result of checking the destinations of a forwarded message.
+#[derive(Debug, Default)]
+pub(in crate::broker) struct BridgedCopies {
+    /// The destinations that have the message already.
+    duplicates: BTreeSet<Target>,
+    /// New keys for the duplicate windows.
+    stored: Vec<u128>,
+    volatile: Vec<u128>,
+}
+
+impl BridgedCopies {
+    /// Returns `None` if every destination has the message already.
+    pub(in crate::broker) fn without_duplicates(&self, route: Route) -> Option<Route> {
+        if self.duplicates.is_empty() {
+            return Some(route);
+        }
+        let mut remaining = route
+            .destinations()
+            .filter(|it| !self.duplicates.contains(it));
+        let target = remaining.next()?;
+        Some(Route {
+            is_redirected: route.is_redirected || target != route.target,
+            ..Route::to(target, remaining.collect())
+        })
+    }
+}
+
+impl Broker {
+    /// Whether `connection` is a bridge, and any bridge from the same broker carries `target`. A consumer queue
+    /// then gets its copy where the message was published, and none from the forwarded topic message.
+    pub(in crate::broker) fn is_bridged(
+        &self,
+        connection: Key<Connection>,
+        target: Target,
+    ) -> bool {
+        let network = &self.network;
+        let Some(own) = network.links.get(&connection) else {
+            return false;
+        };
+        let destination = self.bridged_destination(target);
+        let mut links = network.peers[own.peer]
+            .links
+            .iter()
+            .map(|key| &network.links[key]);
+        links.any(|link| link.bridge.receives() && link.filter.permits(&destination))
+    }
+
+    /// Checks the expanded route of a send to `arrived_at`. The result is empty unless a bridge sends.
+    pub(in crate::broker) fn bridged_copies(
+        &self,
+        connection: Key<Connection>,
+        send: &Send,
+        arrived_at: Target,
+        route: &Route,
+    ) -> BridgedCopies {
+        let (mut copies, message) = (BridgedCopies::default(), &send.message);
+        if !self.network.links.contains_key(&connection) || route.temporary.is_some() {
+            return copies;
+        }
+        let is_copy = header(message, ORIGINAL_DESTINATION).is_some();
+        let mut targets = route
+            .destinations()
+            .filter(|it| is_copy || *it != arrived_at)
+            .peekable();
+        if targets.peek().is_none() || message.id.is_empty() || self.is_repetition(send) {
+            return copies;
+        }
+        let identity = self.copy_identity(message);
+        let arrival = format!("{identity}\0{}", self.address(arrived_at));
+        for target in targets.take(DESTINATIONS_MAX) {
+            let keys = [&identity, &arrival].map(|key| digest(self.address(target), key));
+            let [is_known, came_this_way] = keys.map(|key| self.duplicates.contains(key));
+            // A second arrival by the same way is a new send, such as a dead letter that is retried.
+            if is_known && !came_this_way {
+                copies.duplicates.insert(target);
+            }
+            // Destinations that no bridge carries must not displace the keys of stored messages.
+            let window = if message.persistent && self.is_bridged(connection, target) {
+                &mut copies.stored
+            } else {
+                &mut copies.volatile
+            };
+            window.extend(
+                keys.into_iter()
+                    .filter(|key| !self.duplicates.contains(*key)),
+            );
+        }
+        copies
+    }
+
+    /// Equal for a message and its copies. It includes the broker path, so that a copy is never dropped in
+    /// favor of one that this broker has forwarded and another may drop in turn.
+    fn copy_identity(&self, message: &Message) -> String {
+        let written = header(message, ORIGINAL_DESTINATION).unwrap_or(&message.destination);
+        let origin = self
+            .parse(written)
+            .map_or_else(|_| written.to_owned(), |it| it.to_string());
+        let (length, checksum) = fingerprint(message);
+        let (id, timestamp, path) = (
+            &message.id,
+            message.timestamp_ms,
+            message.broker_path.join("\0"),
+        );
+        format!("\0copy\0{origin}\0{id}\0{timestamp}\0{length}\0{checksum}\0{path}")
+    }
+
+    /// Records the keys in the batch that publishes the message. A dropped copy is confirmed only when the
+    /// other one is committed.
+    pub(in crate::broker) fn remember_copies(&mut self, copies: BridgedCopies) -> Safe {
+        let must_wait = !copies.duplicates.is_empty() || !copies.stored.is_empty();
+        for target in copies.duplicates {
+            self.count_discards(DiscardReason::Duplicate, 1, target);
+        }
+        for key in copies.stored {
+            self.duplicates
+                .remember_stored(key, &mut self.outbox.encoder);
+        }
+        for key in copies.volatile {
+            self.duplicates.remember_volatile(key);
+        }
+        if must_wait {
+            self.outbox.everything()
+        } else {
+            Safe::Now
+        }
+    }
+}
