@@ -172,6 +172,8 @@ struct Places {
 struct Numbers {
     queue: u32,
     topic: u32,
+    /// The numbers of deleted topics that were never stored. Short-lived topics would exhaust a `u32`.
+    free_topics: Vec<u32>,
     durable: u32,
     collection: u32,
 }

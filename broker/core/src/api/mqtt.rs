@@ -200,7 +200,7 @@ pub struct SubscriptionStatus {
 }
 
 /// A retained message, for operators.
-#[derive(Debug, Clone, Copy, PartialEq)]
+#[derive(Debug, Clone, PartialEq)]
 pub struct RetainedStatus<'a> {
     /// The topic name in the broker's syntax.
     pub topic: &'a str,
@@ -209,5 +209,5 @@ pub struct RetainedStatus<'a> {
     /// The size of its body.
     pub body_bytes: u64,
     /// The message.
-    pub message: &'a Message,
+    pub message: Message,
 }

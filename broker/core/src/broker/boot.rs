@@ -537,6 +537,7 @@ fn damaged(key: &[u8], reason: &impl ToString) -> BootError {
 
 fn free_numbers(records: &Records) -> Numbers {
     Numbers {
+        free_topics: Vec::new(),
         queue: after_last(&records.queues),
         topic: after_last(&records.topics),
         durable: after_last(&records.durables),

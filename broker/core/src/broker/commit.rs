@@ -292,6 +292,7 @@ impl Broker {
             return;
         };
         topic.dirty = false;
+        topic.is_stored = true;
         topic.wants_trim |= is_full;
         if topic.may_trim(&self.limits) {
             self.search_trim(key);

@@ -1,9 +1,9 @@
 //! MQTT sessions, shared subscriptions and retained messages in memory.
 
+pub(crate) mod retained;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
-
-use replicamq_proto::store::v1::Message;
 
 use crate::access::Principal;
 use crate::api::mqtt::Filter;
@@ -13,6 +13,7 @@ use crate::policy::permission::Rights;
 use crate::state::connection::Connection;
 use crate::state::queue::feed::Feed;
 use crate::util::slab::{Key, Slab};
+use retained::Retained;
 
 /// A subscription: its session, and its number there.
 pub(crate) type Member = (Key<Session>, u32);
@@ -172,36 +173,4 @@ pub(crate) struct Group {
     pub(crate) members: VecDeque<Member>,
     /// The members whose sessions are persistent. With any, the queue must survive a failover.
     pub(crate) persistent_members: usize,
-}
-
-/// The last retained message of each topic.
-#[derive(Debug, Default)]
-pub(crate) struct Retained {
-    /// By topic name, each with the bytes that it counts for.
-    pub(crate) by_topic: BTreeMap<Arc<str>, (Box<Message>, usize)>,
-    pub(crate) expiries: BTreeSet<(u64, Arc<str>)>,
-    pub(crate) bytes: usize,
-}
-
-impl Retained {
-    pub(crate) fn insert(&mut self, topic: &str, message: Message, bytes: usize) {
-        self.remove(topic);
-        let topic: Arc<str> = topic.into();
-        if message.expires_ms != 0 {
-            self.expiries
-                .insert((message.expires_ms, Arc::clone(&topic)));
-        }
-        self.bytes += bytes;
-        self.by_topic.insert(topic, (Box::new(message), bytes));
-    }
-
-    /// Returns whether the topic had a message.
-    pub(crate) fn remove(&mut self, topic: &str) -> bool {
-        let Some((topic, (message, bytes))) = self.by_topic.remove_entry(topic) else {
-            return false;
-        };
-        self.bytes -= bytes;
-        self.expiries.remove(&(message.expires_ms, topic));
-        true
-    }
 }

@@ -45,6 +45,7 @@ pub(crate) struct Publication {
 
 /// See the head of this file.
 #[derive(Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 pub(crate) struct Topic {
     pub(crate) number: u32,
     pub(crate) policy: Arc<Policy>,
@@ -67,6 +68,8 @@ pub(crate) struct Topic {
     pub(crate) seen: u64,
     /// Its record goes into the batch being built.
     pub(crate) dirty: bool,
+    /// The store may have records under its number.
+    pub(crate) is_stored: bool,
     /// What durable subscriptions have done with since the last search for messages that all of
     /// them passed.
     pub(crate) settled_messages: u64,
@@ -105,6 +108,7 @@ impl Topic {
             uncommitted: VecDeque::new(),
             unstored_bytes: 0,
             dirty: false,
+            is_stored: true,
             settled_messages: 0,
             settled_bytes: 0,
             wants_trim: false,

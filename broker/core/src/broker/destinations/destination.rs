@@ -95,14 +95,17 @@ impl Broker {
     }
 
     pub(in crate::broker) fn make_topic(&mut self, name: &str) -> Key<Topic> {
-        let number = self.numbers.topic;
-        self.numbers.topic += 1;
+        let number = self.numbers.free_topics.pop().unwrap_or_else(|| {
+            self.numbers.topic += 1;
+            self.numbers.topic - 1
+        });
         let record = topic::Record {
             name: name.to_owned(),
             messages: Some(0),
             ..topic::Record::default()
         };
         let key = self.add_topic(number, record);
+        self.topics[key].is_stored = false;
         self.welcome_topic(key, name);
         self.route_new(Target::Topic(key));
         self.store_lasting_topic(key);

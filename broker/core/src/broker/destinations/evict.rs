@@ -3,11 +3,17 @@
 //! A command may hold the keys of several destinations while it creates another. So creation only
 //! selects a victim, and victims are deleted once the command has finished.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 
 use crate::api::refusal::Refusal;
 use crate::broker::Broker;
+use crate::state::topic::Topic;
 use crate::state::transaction::Target;
+use crate::util::slab::Key;
+
+/// A retained message does not need its topic, which takes several times its memory. Of the unused topics
+/// that began with a retained message, only this many of the newest are kept.
+const RETAINING_TOPICS_MAX: usize = 10_000;
 
 /// The selection for the current command, and where the search for victims continues.
 #[derive(Debug, Default)]
@@ -18,6 +24,14 @@ pub(in crate::broker) struct Eviction {
     next_queue: usize,
     next_topic: usize,
     prefers_queue: bool,
+    /// Topics whose first message was retained, oldest first.
+    retaining: VecDeque<Key<Topic>>,
+}
+
+impl Eviction {
+    pub(in crate::broker) fn note_retaining(&mut self, topic: Key<Topic>) {
+        self.retaining.push_back(topic);
+    }
 }
 
 impl Broker {
@@ -100,6 +114,13 @@ impl Broker {
     /// Deletes victims until the limit holds again. No caller may hold a destination's key.
     pub(in crate::broker) fn evict_destinations(&mut self) {
         self.eviction.named.clear();
+        while self.eviction.retaining.len() > RETAINING_TOPICS_MAX
+            && let Some(key) = self.eviction.retaining.pop_front()
+        {
+            if self.is_evictable(Target::Topic(key)) {
+                self.forget_topic(key);
+            }
+        }
         while let Some(victim) = self.eviction.victims.pop_first() {
             if self.destination_count() > self.limits.destinations_max && self.is_evictable(victim)
             {

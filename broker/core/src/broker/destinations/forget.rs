@@ -165,12 +165,17 @@ impl Broker {
             self.dismiss_members(part);
             self.remove_durable(part);
         }
-        let next = self.topics[key].record.next_sequence;
-        self.trim(key, next);
+        let topic = &self.topics[key];
+        let (number, next) = (topic.number, topic.record.next_sequence);
+        if topic.is_stored || topic.dirty {
+            self.trim(key, next);
+            self.outbox.encoder.delete(&topic::key(number));
+        } else {
+            self.numbers.free_topics.push(number);
+        }
         let topic = self.topics.remove(key).expect("a named topic exists");
         self.topics_by_name.remove(topic.record.name.as_str());
         self.advisories.topic_gone(&topic.record.name);
-        self.outbox.encoder.delete(&topic::key(topic.number));
     }
 
     /// Whether no durable subscription has anything of a topic.

@@ -3,6 +3,7 @@
 use std::ops::Bound::{Excluded, Unbounded};
 
 use super::route::{hides, qos_of};
+use super::subscribe::topic;
 use crate::api::address::ADVISORIES;
 use crate::api::admin::Failure;
 use crate::api::effect::Effect;
@@ -22,8 +23,8 @@ impl Broker {
             sessions: mqtt.sessions.len() as u64,
             persistent_sessions: mqtt.persistent_sessions as u64,
             subscriptions: mqtt.subscriptions as u64,
-            retained_messages: mqtt.retained.by_topic.len() as u64,
-            retained_bytes: mqtt.retained.bytes as u64,
+            retained_messages: mqtt.retained.len() as u64,
+            retained_bytes: mqtt.retained.bytes() as u64,
         }
     }
 
@@ -67,13 +68,19 @@ impl Broker {
         &self,
         last: Option<&str>,
     ) -> impl Iterator<Item = RetainedStatus<'_>> {
-        let range = (last.map_or(Unbounded, Excluded), Unbounded);
-        let retained = self.mqtt.retained.by_topic.range::<str, _>(range);
-        retained.map(|(topic, (message, _))| RetainedStatus {
-            topic,
-            qos: qos_of(message),
-            body_bytes: (message.body.len() + external_bytes(message)) as u64,
-            message,
+        let retained = self
+            .mqtt
+            .retained
+            .starting_at(last.map_or(Unbounded, Excluded));
+        retained.map(|(name, encoded)| {
+            let mut message = encoded.decode();
+            message.destination = topic(name).to_string();
+            RetainedStatus {
+                topic: name,
+                qos: qos_of(&message),
+                body_bytes: (message.body.len() + external_bytes(&message)) as u64,
+                message,
+            }
         })
     }
 

@@ -4,15 +4,14 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use prost::Message as _;
-use replicamq_proto::store::v1::Message;
 
-use super::retained::retained_bytes;
 use crate::broker::Broker;
 use crate::keyspace::message::parse_value;
 use crate::keyspace::mqtt::{self, Part, SessionRecord, SubscriptionRecord, WillRecord};
 use crate::keyspace::{Damage, NUMBER_MAX};
 use crate::pattern::Pattern;
 use crate::state::mqtt::Session;
+use crate::state::mqtt::retained::Retained;
 use crate::state::transaction::Target;
 
 /// A subscription with its number and parsed pattern.
@@ -22,7 +21,7 @@ type Numbered = (u32, SubscriptionRecord, Pattern);
 #[derive(Debug, Default)]
 pub(in crate::broker) struct StoredMqtt {
     sessions: BTreeMap<u64, (Session, Vec<Numbered>)>,
-    retained: Vec<(String, Message)>,
+    retained: Retained,
 }
 
 impl StoredMqtt {
@@ -38,8 +37,8 @@ impl StoredMqtt {
             }
             Some(&mqtt::PART_KIND) => self.add_part(Part::parse(key)?, value),
             _ => {
-                let topic = mqtt::parse_retained(key)?.to_owned();
-                self.retained.push((topic, parse_value(value)?));
+                let topic = mqtt::parse_retained(key)?;
+                self.retained.insert(topic, parse_value(value)?);
                 Ok(())
             }
         }
@@ -73,11 +72,7 @@ impl StoredMqtt {
 impl Broker {
     /// Follows the queues. Returns the key of a record that contradicts an earlier one.
     pub(in crate::broker) fn restore_mqtt(&mut self, stored: StoredMqtt) -> Result<(), [u8; 9]> {
-        for (topic, mut message) in stored.retained {
-            self.outbox.encoder.bodies.pin(&mut message);
-            let bytes = retained_bytes(&message);
-            self.mqtt.retained.insert(&topic, message, bytes);
-        }
+        self.mqtt.retained = stored.retained;
         for (number, (mut session, subscriptions)) in stored.sessions {
             let shared = subscriptions.iter().map(|(_, record, _)| &record.queue);
             let mut queues = shared.chain(std::iter::once(&session.record.queue));

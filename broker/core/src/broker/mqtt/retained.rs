@@ -3,7 +3,7 @@
 //! A new subscription gets them a page at a time, as its queue drains. Each page has the current
 //! messages, so an older one never follows a newer one.
 
-use std::ops::Bound::{Included, Unbounded};
+use std::ops::Bound::Included;
 
 use bytes::Bytes;
 use prost::Message as _;
@@ -18,8 +18,6 @@ use crate::broker::Broker;
 use crate::broker::access::may_read;
 use crate::keyspace::format;
 use crate::keyspace::mqtt::retained_key;
-use crate::state::body::external_bytes;
-use crate::state::entry::cost;
 use crate::state::mqtt::{Member, Session};
 use crate::state::outbox::Safe;
 use crate::state::topic::Topic;
@@ -41,11 +39,6 @@ pub(super) fn compacted(message: &Message) -> Message {
     Message::decode(encoded).expect("it was just encoded")
 }
 
-/// The size of a message as counted against `retained_bytes_max`.
-pub(super) fn retained_bytes(message: &Message) -> usize {
-    cost(message.encoded_len()) + external_bytes(message)
-}
-
 fn is_deletion(message: &Message) -> bool {
     message.body.is_empty() && message.external_body.is_none()
 }
@@ -54,17 +47,14 @@ impl Broker {
     /// Refuses a message that would grow the retained messages beyond their limit.
     pub(in crate::broker) fn check_retained(&self, message: &Message) -> Result<(), Refusal> {
         let (retained, limit) = (&self.mqtt.retained, self.limits.retained_bytes_max);
-        if retained.bytes < limit || !is_retained(message) || is_deletion(message) {
+        if retained.bytes() < limit || !is_retained(message) || is_deletion(message) {
             return Ok(());
         }
-        let address = self.parse(&message.destination);
-        if let Ok(address) = address {
-            let replaced = retained.by_topic.get(address.name);
-            if address.kind == DestinationKind::Queue
-                || replaced.is_some_and(|(_, bytes)| retained_bytes(message) <= *bytes)
-            {
-                return Ok(());
-            }
+        if let Ok(address) = self.parse(&message.destination)
+            && (address.kind == DestinationKind::Queue
+                || !retained.grows_with(address.name, message))
+        {
+            return Ok(());
         }
         Err(Refusal::LimitReached {
             what: "the total size of retained messages",
@@ -82,19 +72,18 @@ impl Broker {
         {
             return Safe::Now;
         }
+        if self.topics[key].enqueued == 0 {
+            self.eviction.note_retaining(key);
+        }
         let name = self.topics[key].record.name.clone();
         // The deletion releases the body of the earlier message.
         self.delete_retained(&name);
         if !is_deletion(message) {
             self.note_format(format::RELEASE_0_2);
-            let mut kept = compacted(message);
             let (key, encoder) = (retained_key(&name), &mut self.outbox.encoder);
-            encoder.bodies.pin(&mut kept);
-            encoder.put_encoded(&key, &kept, kept.encoded_len());
-            encoder.refer(&key, &kept);
-            self.mqtt
-                .retained
-                .insert(&name, kept, retained_bytes(message));
+            encoder.put_encoded(&key, message, message.encoded_len());
+            encoder.refer(&key, message);
+            self.mqtt.retained.insert(&name, message.clone());
         }
         if message.persistent {
             self.outbox.everything()
@@ -114,10 +103,10 @@ impl Broker {
 
     pub(super) fn expire_retained(&mut self) {
         for _ in 0..EXPIRED_MAX {
-            match self.mqtt.retained.expiries.first().cloned() {
-                Some((due_ms, topic)) if due_ms <= self.now_ms => _ = self.delete_retained(&topic),
-                Some(_) | None => return,
-            }
+            let Some(topic) = self.mqtt.retained.first_expired(self.now_ms) else {
+                return;
+            };
+            self.delete_retained(&topic);
         }
     }
 
@@ -155,7 +144,7 @@ impl Broker {
     pub(super) fn replay_page(&mut self, member: Member, effects: &mut Vec<Effect>) {
         // One SUBSCRIBE can have thousands of filters, whose first pages must not all be queued at once.
         let is_deferred = self.is_batch_full() || !self.wants_page(member.0);
-        if is_deferred && !self.mqtt.retained.by_topic.is_empty() {
+        if is_deferred && self.mqtt.retained.len() > 0 {
             self.mqtt.replays.insert(member);
             return;
         }
@@ -184,30 +173,32 @@ impl Broker {
         };
         let prefix = pattern.prefix();
         let is_exact = prefix == record.pattern;
-        let topics = &self.mqtt.retained.by_topic;
-        let topics = topics.range::<str, _>((Included(from.max(&prefix)), Unbounded));
+        let topics = self.mqtt.retained.starting_at(Included(from.max(&prefix)));
         let topics = topics.take_while(|(name, _)| name.starts_with(&prefix));
         let topics = topics.take(if is_exact { 1 } else { usize::MAX });
         let (mut copies, mut bytes) = (Vec::new(), 0);
-        for (examined, (name, (message, _))) in topics.enumerate() {
+        for (examined, (name, encoded)) in topics.enumerate() {
             if examined >= PAGE_TOPICS_MAX
                 || copies.len() >= PAGE_MESSAGES_MAX
                 || bytes >= PAGE_BYTES_MAX
             {
-                return (copies, Some(name.to_string()));
+                return (copies, Some(name.to_owned()));
             }
             let rights = session.rights.as_deref();
             if !pattern.matches(name)
                 || hides(&record.pattern, name)
-                || (1..=self.now_ms).contains(&message.expires_ms)
                 || rights.is_some_and(|rights| !may_read(rights, topic(name)))
             {
                 continue;
             }
-            let mut fields = numbered(record.fields(qos_of(message), false));
+            let mut copy = encoded.decode();
+            if (1..=self.now_ms).contains(&copy.expires_ms) {
+                continue;
+            }
+            self.outbox.encoder.bodies.pin(&mut copy);
+            let mut fields = numbered(record.fields(qos_of(&copy), false));
             fields.retain = true;
-            let is_stored = session.record.is_persistent && fields.qos > 0 && message.persistent;
-            let mut copy = Message::clone(message);
+            let is_stored = session.record.is_persistent && fields.qos > 0 && copy.persistent;
             copy.destination = topic(name).to_string();
             mark_copy(&mut copy, fields, is_stored);
             let copy = Copied::new(Target::Queue(queue), copy);

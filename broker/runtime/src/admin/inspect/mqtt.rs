@@ -42,6 +42,9 @@ impl<T> Page<T> {
     }
 }
 
+/// The bytes of retained messages that one query copies.
+const TURN_BYTES_MAX: usize = 4 << 20;
+
 impl AdminHandle {
     pub(in crate::admin) async fn own_list_mqtt_sessions(
         &self,
@@ -88,11 +91,16 @@ impl AdminHandle {
         let (mut page, mut last) = (Page::new(request.offset, request.limit), None::<String>);
         loop {
             let turn = self.query(move |broker| {
+                let mut bytes = 0;
                 let messages = broker
                     .retained_messages(last.as_deref())
-                    .take(TURN_ENTRIES_MAX);
-                let copies =
-                    messages.map(|one| (one.topic.to_owned(), one.qos, one.message.clone()));
+                    .take(TURN_ENTRIES_MAX)
+                    .take_while(|one| {
+                        let fits = bytes < TURN_BYTES_MAX;
+                        bytes += one.message.body.len() + one.message.envelope.len();
+                        fits
+                    });
+                let copies = messages.map(|one| (one.topic.to_owned(), one.qos, one.message));
                 Ok((
                     copies.collect::<Vec<_>>(),
                     broker.mqtt_totals().retained_messages,

@@ -108,7 +108,7 @@ proptest! {
         let counts = [mqtt.subscriptions, mqtt.queues, mqtt.persistent_sessions, mqtt.groups.len(), mqtt.timers.len(), mqtt.levels, mqtt.will_bytes];
         prop_assert_eq!(counts, [0; 7]);
         prop_assert_eq!(harness.broker.flow.stored_bytes, 0);
-        prop_assert_eq!(harness.stored(b'R'), mqtt.retained.by_topic.len());
+        prop_assert_eq!(harness.stored(b'R'), mqtt.retained.len());
     }
 
     #[test]

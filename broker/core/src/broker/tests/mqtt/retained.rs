@@ -149,3 +149,38 @@ fn a_retained_message_keeps_its_shared_body_until_it_is_replaced() {
         harness.publish(A, retained("t", text));
     }
 }
+
+#[test]
+fn retained_messages_outlive_their_unused_topics() {
+    let mut harness = started(Limits::default());
+    harness.subscribe(A, 1, "/topic/t.1");
+    for number in 0..12_000 {
+        harness.send_with(A, retained(&format!("t.{number}"), "on"), |_| {});
+    }
+    harness.run();
+    assert_eq!(harness.broker.topics.len(), 10_001);
+    assert_eq!(harness.broker.numbers.topic, 10_002, "numbers are reused");
+    harness.open(B, "b", CLEAN);
+    harness.listen(B, "t.0", at(1));
+    harness.publish(A, retained("t.1", "off"));
+    assert_eq!(harness.bodies_of(A), ["on", "off"]);
+    assert_eq!(harness.bodies_of(B), ["on"]);
+}
+
+#[test]
+fn a_store_above_the_limit_keeps_every_retained_message() {
+    let mut harness = started(Limits::default());
+    for topic in ["a", "b", "c"] {
+        harness.publish(A, retained(topic, topic));
+    }
+    let totals = harness.broker.mqtt_totals();
+    harness.limits.retained_bytes_max = 1;
+    harness.fail_over(0);
+    assert_eq!(harness.broker.mqtt_totals(), totals);
+    harness.connect(A, None);
+    harness.publish(A, retained("b", "B"));
+    harness.publish(A, retained("d", "refused"));
+    harness.open(B, "b", CLEAN);
+    harness.listen(B, ">", at(1));
+    assert_eq!(harness.texts(), ["a", "B", "c"]);
+}
