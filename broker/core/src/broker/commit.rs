@@ -299,8 +299,12 @@ impl Broker {
         }
         let topic = &self.topics[key];
         let encoder = &mut self.outbox.encoder;
-        let bytes = topic.record.encoded_len();
-        encoder.put_encoded(&topic::key(topic.number), &topic.record, bytes);
+        let uncounted = self.recounts.has_unstored(key).then(|| topic::Record {
+            messages: None,
+            ..topic.record.clone()
+        });
+        let record = uncounted.as_ref().unwrap_or(&topic.record);
+        encoder.put_encoded(&topic::key(topic.number), record, record.encoded_len());
         self.outbox.note(Touched::Topic(key));
     }
 

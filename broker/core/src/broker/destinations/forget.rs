@@ -175,6 +175,7 @@ impl Broker {
         }
         let topic = self.topics.remove(key).expect("a named topic exists");
         self.topics_by_name.remove(topic.record.name.as_str());
+        self.recounts.remove_topic(key);
         self.advisories.topic_gone(&topic.record.name);
     }
 

@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use prost::Message as _;
 
 use crate::api::effect::{Effect, LoadRequest};
 use crate::broker::commit::read_log;
@@ -14,15 +15,24 @@ use crate::broker::subscriptions::retention::Retained;
 use crate::broker::{Broker, LoadFor};
 use crate::keyspace::message::Log;
 use crate::state::entry::stored_cost;
+use crate::state::outbox::Outbox;
 use crate::state::queue::feed::{Feed, Owner};
 use crate::state::topic::Topic;
 use crate::util::slab::Key;
+
+/// The bytes of subscription records that one batch rewrites only to update their counts.
+const COUNTS_BYTES_MAX: usize = 4 << 20;
 
 /// The topics whose counts are unknown.
 #[derive(Debug, Default)]
 pub(in crate::broker) struct Recounts {
     queued: BTreeSet<Key<Topic>>,
     current: Option<Recount>,
+    /// The last batch that stored counts of subscriptions, and the bytes of their records.
+    counts_batch: u64,
+    counts_bytes: usize,
+    /// Topics with counts that only this master knows. Their stored records ask the next one for a recount.
+    unstored: BTreeSet<Key<Topic>>,
 }
 
 #[derive(Debug)]
@@ -67,6 +77,36 @@ impl Tally {
 }
 
 impl Recounts {
+    /// Stores the changed count of a durable subscription, unless such records already fill the batch. One
+    /// message can change the counts of more subscriptions than a log entry holds.
+    pub(in crate::broker) fn store_count(
+        &mut self,
+        key: Key<Feed>,
+        feed: &mut Feed,
+        outbox: &mut Outbox,
+    ) {
+        let (Owner::Durable(durable), false) = (&feed.owner, feed.dirty) else {
+            return;
+        };
+        if self.counts_batch != outbox.number() {
+            (self.counts_batch, self.counts_bytes) = (outbox.number(), 0);
+        }
+        if self.counts_bytes < COUNTS_BYTES_MAX {
+            self.counts_bytes += durable.record.encoded_len();
+            outbox.touch_feed(key, feed);
+        } else {
+            self.unstored.insert(durable.topic);
+        }
+    }
+
+    pub(in crate::broker) fn has_unstored(&self, topic: Key<Topic>) -> bool {
+        self.unstored.contains(&topic)
+    }
+
+    pub(in crate::broker) fn remove_topic(&mut self, topic: Key<Topic>) {
+        self.unstored.remove(&topic);
+    }
+
     /// The tally that a change to this message must update, if a recount will not read the message.
     pub(in crate::broker) fn covering(
         &mut self,
@@ -218,7 +258,8 @@ impl Broker {
                 && durable.record.pending != pending
             {
                 durable.record.pending = pending;
-                self.outbox.touch_feed(subscription, feed);
+                self.recounts
+                    .store_count(subscription, feed, &mut self.outbox);
             }
         }
         self.outbox.touch_topic(key, &mut self.topics);

@@ -59,8 +59,7 @@ impl Broker {
         if retained.message.expires_ms != 0 {
             topic.expires_first_ms = topic.expires_first_ms.min(retained.message.expires_ms);
         }
-        let mut recount = self.recounts.covering(key, retained.sequence);
-        if let Some(tally) = &mut recount {
+        if let Some(tally) = self.recounts.covering(key, retained.sequence) {
             tally.add(retained.bytes);
         }
         for subscription in topic.durables.selective() {
@@ -73,10 +72,11 @@ impl Broker {
             {
                 *pending += 1;
             }
-            if let Some(tally) = &mut recount {
+            if let Some(tally) = self.recounts.covering(key, retained.sequence) {
                 tally.add_pending(subscription);
             }
-            self.outbox.touch_feed(subscription, feed);
+            self.recounts
+                .store_count(subscription, feed, &mut self.outbox);
         }
         // A message is also written to make its producer wait for the log.
         self.delete_unless_needed(key, retained, None);

@@ -276,3 +276,28 @@ proptest! {
         prop_assert_eq!(harness.refusals, []);
     }
 }
+
+#[test]
+fn the_counts_of_many_selective_subscriptions_fill_no_batch() {
+    const SUBSCRIPTIONS: usize = 6_000;
+    let mut harness = offline(Limits::default(), 0);
+    for number in 0..SUBSCRIPTIONS {
+        harness.subscribe_with(A, 1, T, |subscribe| {
+            subscribe.durable = Some(format!("{number:01000}"));
+            subscribe.selector = Some("kind = 'alarm'".to_owned());
+        });
+        harness.unsubscribe(A, 1);
+    }
+    harness.run();
+    publish(&mut harness, "alarm", "fire");
+    for _ in 0..2 {
+        harness.tick(harness.now_ms + 1_000);
+        while harness.seal() || harness.commit_one() || harness.load_one() {
+            assert!(harness.log.iter().all(|(_, batch)| batch.len() < 5 << 20));
+        }
+        let counted = depths(&harness).into_iter().filter(|depth| *depth == 1);
+        assert_eq!(counted.count(), SUBSCRIPTIONS);
+        assert_stored(&harness, 1);
+        harness.fail_over(0);
+    }
+}
