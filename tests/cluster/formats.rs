@@ -22,14 +22,14 @@ fn a_new_cluster_keeps_its_format_while_a_node_is_down() {
     let mut cluster = Cluster::prepare(&shared_zookeeper(), "");
     cluster.nodes[0].start(&[]);
     cluster.nodes[1].start(&[]);
-    expect_formats(&cluster, [6, 6, 0], 5);
+    expect_formats(&cluster, [7, 7, 0], 5);
     cluster.start_all();
-    expect_formats(&cluster, [6, 6, 6], 6);
+    expect_formats(&cluster, [7, 7, 7], 7);
     let master = cluster.master();
     cluster.nodes[master].terminate();
-    let mut formats = [6; 3];
+    let mut formats = [7; 3];
     formats[master] = 0;
-    expect_formats(&cluster, formats, 6);
+    expect_formats(&cluster, formats, 7);
 }
 
 #[test]
@@ -42,7 +42,7 @@ fn a_used_store_keeps_its_format_until_a_new_record_is_written() {
     client.send("/queue/used", "x").unwrap();
     cluster.nodes[master].terminate();
     cluster.start_all();
-    expect_formats(&cluster, [6, 6, 6], 6);
+    expect_formats(&cluster, [7, 7, 7], 7);
     cluster.nodes[2].terminate();
-    expect_formats(&cluster, [6, 6, 0], 5);
+    expect_formats(&cluster, [7, 7, 0], 5);
 }

@@ -11,7 +11,7 @@ pub(crate) const KIND: u8 = b'V';
 
 /// The newest that this build reads. A store gets its format by what is in it, so that an older
 /// build reads it as long as it can.
-pub const FORMAT: u32 = RELEASE_0_2;
+pub const FORMAT: u32 = RELEASE_0_3;
 
 /// Not noted.
 pub(crate) const FIRST: u32 = 1;
@@ -31,6 +31,9 @@ pub(crate) const COLLECTIONS: u32 = 5;
 
 /// The records that release 0.2.0 adds. `Broker::may_write` tells whether they may be written.
 pub const RELEASE_0_2: u32 = 6;
+
+/// The records that release 0.3.0 adds.
+pub(crate) const RELEASE_0_3: u32 = 7;
 
 /// What a store has at least that holds this message.
 pub(crate) fn of(message: &Message) -> u32 {
