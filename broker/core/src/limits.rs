@@ -64,6 +64,9 @@ pub struct Limits {
     pub transaction_sent_bytes_max: u64,
     /// A transaction whose sends take more memory than this stages them in the store.
     pub staging_bytes: usize,
+    /// A message whose copies take more than this in one batch is copied over several.
+    #[doc(hidden)]
+    pub fan_out_bytes: usize,
     /// By how much incomplete large bodies and staged sends may exceed `store_bytes_max`.
     pub overdraft_bytes_max: u64,
     /// Acknowledgements in one transaction, and sends that are not staged.
@@ -198,6 +201,7 @@ impl Default for Limits {
             transaction_sends_max: 1_000_000,
             transaction_sent_bytes_max: 1 << 30,
             staging_bytes: 4 << 20,
+            fan_out_bytes: 16 << 20,
             overdraft_bytes_max: 256 << 20,
             transaction_operations_max: 131_072,
             transaction_bytes_max: TRANSACTION_BYTES_MAX,

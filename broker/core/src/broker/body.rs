@@ -13,6 +13,7 @@ use crate::api::refusal::Refusal;
 use crate::broker::{Broker, LoadFor};
 use crate::keyspace::body::{CHUNK_BYTES, chunk_key, key};
 use crate::keyspace::format;
+use crate::limits::TRANSACTION_BYTES_MAX;
 use crate::message::survey::{Encoding, Survey};
 use crate::message::view::MessageView;
 use crate::state::body::{self, Orphan};
@@ -22,6 +23,8 @@ use crate::state::outbox::Safe;
 const COPIES_BYTES_MAX: usize = 4 << 20;
 /// A shorter body is not worth a read of its own at each delivery.
 const DETACHED_BYTES_MIN: usize = 4 << 10;
+/// With thousands of copies, a body is shared once it is clearly longer than a reference to it.
+const SHARED_BYTES_MIN: usize = 512;
 /// More unreferenced bodies than this are not examined after every commit.
 const EARLY_ORPHANS_MAX: usize = 64;
 
@@ -162,14 +165,27 @@ impl Broker {
 
     /// Stores the body once, if a message is about to be copied to many destinations.
     pub(super) fn share_body(&mut self, message: &mut Message, copies: usize) {
-        if copies > 1 && message.body.len().saturating_mul(copies) > COPIES_BYTES_MAX {
+        let total = message.body.len().saturating_mul(copies);
+        // Sharing also moves a non-persistent message from memory to the store.
+        let short_total_max = if message.persistent {
+            4 * COPIES_BYTES_MAX
+        } else {
+            TRANSACTION_BYTES_MAX
+        };
+        if copies > 1 && total > short_total_max {
+            self.detach_body_from(message, SHARED_BYTES_MIN);
+        } else if copies > 1 && total > COPIES_BYTES_MAX {
             self.detach_body(message);
         }
     }
 
     /// Moves a body from memory to the store, if that is possible and worthwhile.
     pub(super) fn detach_body(&mut self, message: &mut Message) {
-        if message.body.len() >= DETACHED_BYTES_MIN
+        self.detach_body_from(message, DETACHED_BYTES_MIN);
+    }
+
+    fn detach_body_from(&mut self, message: &mut Message, bytes_min: usize) {
+        if message.body.len() >= bytes_min
             && is_chunkable(message)
             && self.may_write(format::RELEASE_0_2)
         {

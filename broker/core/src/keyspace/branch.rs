@@ -73,6 +73,9 @@ pub(crate) struct Part {
     /// What a send makes for other destinations.
     #[prost(message, repeated, tag = "6")]
     pub(crate) copies: Vec<Message>,
+    /// If set, `copies` hold only their differences from this message. Only in staged transactions; format 7.
+    #[prost(message, optional, boxed, tag = "8")]
+    pub(crate) template: Option<Box<Message>>,
     /// Nothing of a send.
     #[prost(message, optional, tag = "5")]
     pub(crate) acknowledged: Option<Acknowledged>,

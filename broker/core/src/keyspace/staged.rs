@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use prost::Message as _;
+use replicamq_proto::store::v1::Message;
 
 use super::{Damage, NUMBER_MAX, parse_wide, wide_key, wide_pair_key};
 
@@ -21,6 +22,19 @@ pub(crate) struct Record {
     /// Their encoded size, without external bodies.
     #[prost(uint64, tag = "3")]
     pub(crate) bytes: u64,
+    /// Its records are [`Page`]s instead of sends. Format 7.
+    #[prost(bool, tag = "4")]
+    pub(crate) is_fan_out: bool,
+}
+
+/// Copies of one message that have yet to reach their destinations. Format 7.
+#[derive(Clone, PartialEq, prost::Message)]
+pub(crate) struct Page {
+    #[prost(message, required, tag = "1")]
+    pub(crate) template: Message,
+    /// Each has its own persistence, times and MQTT fields, and its destination if that differs.
+    #[prost(message, repeated, tag = "2")]
+    pub(crate) copies: Vec<Message>,
 }
 
 pub(crate) fn key(number: u64) -> [u8; 9] {

@@ -44,6 +44,8 @@ pub(crate) struct Prepared {
     pub(crate) encoded_bytes: usize,
     /// For other destinations, in the same batch.
     pub(crate) copies: Vec<Copied>,
+    /// Set for a staged fan-out: `copies` then hold only their differences from this message.
+    pub(crate) template: Option<Box<Message>>,
     pub(crate) digest: Option<u128>,
     /// Set if the application chose the id of the message.
     pub(crate) chosen_id: Option<ChosenId>,
@@ -58,6 +60,7 @@ impl Prepared {
             encoded_bytes: message.encoded_len(),
             message,
             copies: Vec::new(),
+            template: None,
             digest: None,
             chosen_id: None,
             plan: None,
@@ -140,8 +143,10 @@ pub(crate) struct Staged {
     pub(crate) from: Option<Key<Connection>>,
     /// Their destinations, and whether any message to each is persistent.
     pub(crate) targets: BTreeMap<Target, bool>,
-    /// An earlier master staged them, so `targets` is unknown.
+    /// `targets` is unknown, for example because an earlier master staged them.
     pub(crate) is_restored: bool,
+    /// They are the pages of one message's copies.
+    pub(crate) is_fan_out: bool,
 }
 
 /// An open transaction.

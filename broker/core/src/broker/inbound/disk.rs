@@ -35,12 +35,14 @@ impl Broker {
         if schedule.is_some_and(|one| self.is_for_later(one)) {
             return Some((route.target, place?));
         }
-        self.full_on(route, &send.message).or_else(|| {
-            let place = place?;
-            let mut targets = route.awaited();
-            let target = targets.find(|target| self.goes_to_disk(*target, &send.message))?;
-            Some((target, place))
-        })
+        let full = self.staging.blocking_any(route);
+        full.or_else(|| self.full_on(route, &send.message))
+            .or_else(|| {
+                let place = place?;
+                let mut targets = route.awaited();
+                let target = targets.find(|target| self.goes_to_disk(*target, &send.message))?;
+                Some((target, place))
+            })
     }
 
     /// The destination of a message in the transaction that has to wait for disk space, if any.

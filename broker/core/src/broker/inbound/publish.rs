@@ -61,7 +61,7 @@ impl Broker {
             return Safe::Now;
         }
         self.count_if_unheard(&prepared);
-        let mut safe = Safe::Now;
+        let mut safe = self.stage_fan_out(&mut prepared);
         for part in prepared.into_parts() {
             safe = safe.max(self.publish_to(from, part, effects));
         }

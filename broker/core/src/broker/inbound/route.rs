@@ -1,6 +1,7 @@
 //! Where a send goes: to one destination, or to several at once, each of which gets a message of its own.
 //!
-//! All that one send makes is stored in one batch, so that it is everywhere or nowhere.
+//! All that one send makes is stored in one batch, so that it is everywhere or nowhere. Copies that do not
+//! fit are staged by that batch.
 
 use replicamq_proto::store::v1::{Header, Message};
 
@@ -10,6 +11,7 @@ use crate::broker::Broker;
 use crate::broker::destinations::temporary;
 use crate::broker::mqtt::SessionCopy;
 use crate::broker::outbound::dead_letter::ORIGIN;
+use crate::broker::transactions::staging::fan_out;
 use crate::state::connection::{Connection, Source};
 use crate::state::queue::feed::Owner;
 use crate::state::transaction::{Copied, Prepared, Target};
@@ -46,6 +48,12 @@ impl Route {
 
     pub(in crate::broker) fn copies(&self) -> usize {
         1 + self.others.len() + self.sessions.len()
+    }
+
+    /// All destinations and MQTT queues, starting with `target`.
+    pub(in crate::broker) fn recipients(&self) -> impl Iterator<Item = Target> {
+        self.destinations()
+            .chain(self.sessions.iter().map(SessionCopy::target))
     }
 
     /// The destinations whose limits make the producer wait.
@@ -111,8 +119,13 @@ impl Broker {
 
     /// The message for each destination.
     pub(in crate::broker) fn spread(&self, route: Route, mut message: Message) -> Prepared {
+        let template = self
+            .stages_fan_out(&route, &message)
+            .then(|| Box::new(message.clone()));
+        let outline = template.as_deref().map(fan_out::outline);
+        let source = outline.as_ref().unwrap_or(&message);
         let copy = |target| {
-            let mut message = message.clone();
+            let mut message = source.clone();
             self.readdress(&mut message, target);
             self.set_times(target, &mut message);
             Copied::new(target, message)
@@ -120,8 +133,12 @@ impl Broker {
         let is_renamed = route.is_redirected || is_list(&message.destination);
         let is_direct = route.others.is_empty() && !is_renamed;
         let sessions = route.sessions.into_iter();
-        let sessions = sessions.map(|copy| self.copy_for_session(copy, &message, is_direct));
-        let copies = route.others.into_iter().map(copy).chain(sessions).collect();
+        let sessions = sessions.map(|copy| self.copy_for_session(copy, source, is_direct));
+        let copies = route.others.into_iter().map(copy).chain(sessions);
+        let copies = match &template {
+            Some(template) => copies.map(|copy| self.difference(copy, template)).collect(),
+            None => copies.collect(),
+        };
         if is_renamed {
             self.readdress(&mut message, route.target);
         }
@@ -131,12 +148,13 @@ impl Broker {
         self.set_times(route.target, &mut message);
         Prepared {
             copies,
+            template,
             ..Prepared::new(route.target, message)
         }
     }
 
     /// Its consumers see where it lies, and what its producer wrote.
-    fn readdress(&self, message: &mut Message, target: Target) {
+    pub(in crate::broker) fn readdress(&self, message: &mut Message, target: Target) {
         let address = self.address(target).to_string();
         let written = std::mem::replace(&mut message.destination, address);
         message.headers.retain(|header| header.name != ORIGIN);

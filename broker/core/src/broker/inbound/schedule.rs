@@ -299,7 +299,7 @@ impl Broker {
     /// To its destination, by the batch that takes it out or after it. False if it has no room there.
     fn hand_over(&mut self, message: Message, effects: &mut Vec<Effect>) -> bool {
         let destination = message.destination.clone();
-        let prepared = match self.direct(message) {
+        let mut prepared = match self.direct(message) {
             Ok(Some(prepared)) => prepared,
             Ok(None) => {
                 self.count_unrouted(&destination);
@@ -312,6 +312,7 @@ impl Broker {
             return false;
         }
         self.count_if_unheard(&prepared);
+        self.stage_fan_out(&mut prepared);
         for part in prepared.into_parts() {
             let is_stored = match part.target {
                 Target::Queue(_) => !self.is_temporary(part.target),

@@ -130,7 +130,9 @@ impl Broker {
             Some(schedule) => self.plan(schedule, message.encoded_len())?,
             None => None,
         };
-        if plan.is_some() && !route.others.is_empty() {
+        if plan.is_some() && self.stages_fan_out(&route, &message) {
+            self.check_fan_out_bytes(&message, route.copies())?;
+        } else if plan.is_some() && !route.others.is_empty() {
             let copies = 1 + route.others.len();
             self.check_together(message.encoded_len().saturating_mul(copies))?;
         }
@@ -184,11 +186,12 @@ impl Broker {
         if prepared.copies.is_empty() {
             return Ok(());
         }
-        self.check_together(prepared.targets().map(|(_, bytes)| bytes).sum())
+        self.check_together(prepared.targets().map(|(_, bytes)| bytes).sum())?;
+        self.check_fan_out(prepared)
     }
 
     /// The same of all copies of a message, one for each destination.
-    fn check_together(&self, bytes: usize) -> Result<(), Refusal> {
+    pub(in crate::broker) fn check_together(&self, bytes: usize) -> Result<(), Refusal> {
         let limit = self.limits.transaction_bytes_max;
         if bytes > limit {
             return Err(Refusal::LimitReached {

@@ -36,6 +36,10 @@ pub(in crate::broker) struct SessionCopy {
 }
 
 impl SessionCopy {
+    pub(in crate::broker) fn target(&self) -> Target {
+        Target::Queue(self.queue)
+    }
+
     /// Its queue, if the producer has to wait for space there.
     pub(in crate::broker) fn awaited(&self) -> Option<Target> {
         (self.fields.qos > 0).then_some(Target::Queue(self.queue))

@@ -2,6 +2,7 @@
 
 mod access;
 mod exactly_once;
+mod fan_out;
 mod limits;
 mod network;
 mod random;

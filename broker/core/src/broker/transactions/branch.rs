@@ -462,6 +462,7 @@ pub(in crate::broker) fn sent(prepared: &Prepared) -> Part {
             .iter()
             .map(|copy| copy.message.clone())
             .collect(),
+        template: prepared.template.clone(),
         digest: digest.unwrap_or_default().into(),
         chosen_id: prepared.chosen_id.map(ChosenId::encode).unwrap_or_default(),
         due_ms: plan.map_or(0, |plan| plan.due.at_ms),

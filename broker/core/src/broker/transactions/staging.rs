@@ -3,6 +3,8 @@
 //! The commit is one small record. After it, the sends are published a page at a time, by this master or
 //! the next. Until that has finished, other sends to the same destinations wait, which keeps their order.
 
+pub(in crate::broker) mod fan_out;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
@@ -77,7 +79,7 @@ impl Broker {
         let held = transaction.sends_bytes + bytes;
         // When all transactions together hold a lot, smaller ones are staged too.
         let is_crowded = self.memory.transactions > limit.saturating_mul(8) && held > limit / 64;
-        (transaction.staged.is_some() || held > limit || is_crowded)
+        (transaction.staged.is_some() || send.template.is_some() || held > limit || is_crowded)
             && !self.is_temporary(send.target)
             && self.may_write(format::RELEASE_0_2)
     }
@@ -124,6 +126,9 @@ impl Broker {
     }
 
     fn put_staged(&mut self, staged: &mut Staged, send: &Prepared) {
+        if send.template.is_some() {
+            self.note_format(format::RELEASE_0_3);
+        }
         let (part, key) = (sent(send), staged::send_key(staged.number, staged.sends));
         let bytes = part.encoded_len();
         self.outbox.encoder.insert_encoded(&key, &part, bytes);
@@ -146,6 +151,7 @@ impl Broker {
             is_committed,
             sends: staged.sends,
             bytes: staged.bytes,
+            is_fan_out: staged.is_fan_out,
         };
         let key = staged::key(staged.number);
         self.outbox.encoder.put(&key, &record.encode_to_vec());
@@ -234,14 +240,23 @@ impl Broker {
         self.staging.is_reading = false;
         let release = self.staging.releases.pop_front();
         let mut release = release.expect("a release stays while it is read");
+        let others = self.staging.releases.len();
         for (key, value) in pairs {
-            if self.is_batch_full() {
+            // A send that began a fan-out must not be overtaken by the next one.
+            if self.is_batch_full() || self.staging.releases.len() > others {
                 more = true;
                 break;
             }
             let bytes = release.staged.bytes.min(value.len() as u64);
             release.staged.bytes -= bytes;
             self.staging.bytes -= bytes;
+            if release.staged.is_fan_out {
+                if !self.release_page(&mut release, &key, value, effects) {
+                    more = true;
+                    break;
+                }
+                continue;
+            }
             let (index, mut send) = self.parse_staged(&key, value);
             release.next = index + 1;
             send.from = release.staged.from;
@@ -254,9 +269,11 @@ impl Broker {
         }
         self.hand_out_fresh(effects);
         self.outbox.urge();
-        if more {
+        let begun = self.staging.releases.len() - others;
+        if more || begun > 0 {
             release.batch = self.outbox.number();
             self.staging.releases.push_front(release);
+            self.staging.releases.rotate_right(begun);
             return;
         }
         self.flow.free(Place::Release(release.staged.number));
@@ -295,6 +312,7 @@ impl Broker {
                 sends: record.sends,
                 bytes,
                 is_restored: true,
+                is_fan_out: record.is_fan_out,
                 ..Staged::default()
             };
             if record.is_committed {
@@ -311,6 +329,9 @@ impl Broker {
                 self.discard_staged(Some(staged));
             }
         }
+        // A fan-out precedes the rest of the transaction that began it.
+        let releases = self.staging.releases.make_contiguous();
+        releases.sort_by_key(|release| !release.staged.is_fan_out);
         kept
     }
 }

@@ -81,6 +81,7 @@ fn play(harness: &mut Harness, (kind, client, choice, qos): Operation) {
 fn after(operations: Vec<Operation>, staging_bytes: usize) -> Harness {
     let mut harness = started(Limits {
         staging_bytes,
+        fan_out_bytes: staging_bytes,
         volatile_bytes_max: 2_000,
         ..Limits::default()
     });

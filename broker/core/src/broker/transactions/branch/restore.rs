@@ -118,7 +118,10 @@ impl Broker {
     }
 
     /// It was there when the branch was prepared, and perhaps empty.
-    fn restore_target(&mut self, message: &Message) -> Result<Target, Damage> {
+    pub(in crate::broker) fn restore_target(
+        &mut self,
+        message: &Message,
+    ) -> Result<Target, Damage> {
         if let Some(fields) = message.mqtt.as_ref().filter(|it| !it.queue.is_empty()) {
             return Ok(Target::Queue(self.mqtt_queue(&fields.queue)));
         }
@@ -166,6 +169,7 @@ impl Broker {
         let (target, message) = restore(part.message)?;
         Ok(Prepared {
             copies,
+            template: part.template,
             digest: digest.map(u128::from_be_bytes),
             chosen_id: ChosenId::decode(&part.chosen_id),
             plan,

@@ -1,0 +1,273 @@
+//! Fan-outs that are too large for one batch.
+//!
+//! The batch that publishes such a message stores only a template and a list of the recipients, as a committed
+//! staged transaction. This master or the next then makes the copies, a page at a time. Each page is deleted
+//! in the batch that holds its copies, so every recipient gets exactly one.
+
+use bytes::Bytes;
+use prost::Message as _;
+use replicamq_proto::store::v1::Message;
+
+use super::{PAGE_BYTES_MAX, PAGE_SENDS_MAX, Release, Staging};
+use crate::api::effect::Effect;
+use crate::api::refusal::Refusal;
+use crate::broker::Broker;
+use crate::broker::commit::BATCH_BYTES_ENOUGH;
+use crate::broker::inbound::route::Route;
+use crate::keyspace::staged::{self, Page};
+use crate::keyspace::{format, parse_wide_pair};
+use crate::limits::TRANSACTION_BYTES_MAX;
+use crate::state::connection::flow::Place;
+use crate::state::discard::DiscardReason;
+use crate::state::outbox::Safe;
+use crate::state::transaction::{Copied, Prepared, Staged, Target};
+
+/// The bytes that a copy adds to a batch beyond its message and its destination's name: its key, its
+/// reference to a shared body, and the rest of the destination's record.
+const COPY_BYTES: usize = 128;
+
+/// The log takes 64 MiB, and a batch may be nearly full when a send begins.
+const UNSTAGED_BYTES_MAX: usize = (64 << 20) - BATCH_BYTES_ENOUGH;
+
+/// Beyond this many releases, a fan-out blocks all sends instead of keeping its recipients in memory.
+const TRACKED_RELEASES_MAX: usize = 8;
+
+/// The fields of a message from which the differences between its copies are computed.
+pub(in crate::broker) fn outline(message: &Message) -> Message {
+    Message {
+        destination: message.destination.clone(),
+        timestamp_ms: message.timestamp_ms,
+        expires_ms: message.expires_ms,
+        persistent: message.persistent,
+        broker_path: message.broker_path.clone(),
+        ..Message::default()
+    }
+}
+
+impl Staging {
+    /// The release that a send must wait for. Unlike flow control, this covers QoS 0 copies, to keep their order.
+    pub(in crate::broker) fn blocking_any(&self, route: &Route) -> Option<(Target, Place)> {
+        if self.releases.is_empty() {
+            return None;
+        }
+        route
+            .recipients()
+            .find_map(|target| Some((target, self.blocking(target)?)))
+    }
+
+    fn is_fanning_out(&self, target: Target) -> bool {
+        let mut staged = self.releases.iter().rev().map(|release| &release.staged);
+        staged.any(|it| it.is_fan_out && (it.is_restored || it.targets.contains_key(&target)))
+    }
+}
+
+impl Broker {
+    /// Whether the copies of a message are staged. A will cannot wait for an earlier fan-out from its topic, so
+    /// it is staged behind that one.
+    pub(in crate::broker) fn stages_fan_out(&self, route: &Route, message: &Message) -> bool {
+        // The first batch holds the message three times: in its topic, retained, and as the template.
+        if route.copies() <= 3 || !self.may_write(format::RELEASE_0_3) {
+            return false;
+        }
+        let each = message.encoded_len();
+        let bytes: usize = route.recipients().map(|it| self.copy_bytes(it, each)).sum();
+        bytes > self.limits.fan_out_bytes || self.staging.is_fanning_out(route.target)
+    }
+
+    fn copy_bytes(&self, target: Target, message_bytes: usize) -> usize {
+        message_bytes + self.address(target).name.len() + COPY_BYTES
+    }
+
+    /// Reduces a copy that was made from an [`outline`] to its stored form.
+    pub(in crate::broker) fn difference(&self, mut copy: Copied, template: &Message) -> Copied {
+        let message = &mut copy.message;
+        (message.headers, message.broker_path) = (Vec::new(), Vec::new());
+        if let Some(fields) = &mut message.mqtt {
+            self.address(copy.target).name.clone_into(&mut fields.queue);
+            if message.destination == template.destination {
+                message.destination = String::new();
+            }
+        }
+        Copied::new(copy.target, copy.message)
+    }
+
+    /// The inverse of [`Self::difference`].
+    fn complete_copy(&self, target: Target, difference: Message, template: &Message) -> Copied {
+        let mut message = Message {
+            timestamp_ms: difference.timestamp_ms,
+            expires_ms: difference.expires_ms,
+            persistent: difference.persistent,
+            ..template.clone()
+        };
+        if difference.mqtt.is_some() {
+            message.mqtt = difference.mqtt;
+            if !difference.destination.is_empty() {
+                message.destination = difference.destination;
+            }
+        } else {
+            self.readdress(&mut message, target);
+        }
+        Copied::new(target, message)
+    }
+
+    /// Refuses a message whose first batch would not fit into the log, or whose copies are too large in all.
+    pub(in crate::broker) fn check_fan_out(&self, prepared: &Prepared) -> Result<(), Refusal> {
+        let Some(template) = &prepared.template else {
+            let copies = prepared
+                .targets()
+                .map(|(it, bytes)| self.copy_bytes(it, bytes));
+            if copies.sum::<usize>() > UNSTAGED_BYTES_MAX {
+                self.require_format(format::RELEASE_0_3, "a message with this many recipients")?;
+            }
+            return Ok(());
+        };
+        let listed: usize = prepared.copies.iter().map(|copy| copy.encoded_bytes).sum();
+        self.check_together(listed + 3 * prepared.encoded_bytes)?;
+        self.check_fan_out_bytes(template, prepared.copies.len())
+    }
+
+    /// Flow control does not stop a fan-out once it has begun, so the limits of a transaction apply to it.
+    pub(in crate::broker) fn check_fan_out_bytes(
+        &self,
+        message: &Message,
+        copies: usize,
+    ) -> Result<(), Refusal> {
+        let limits = &self.limits;
+        let free = match limits.store_bytes_max {
+            0 => u64::MAX,
+            most => most.saturating_sub(self.stored_bytes()),
+        };
+        let limit = (free.saturating_add(limits.overdraft_bytes_max))
+            .min(limits.transaction_sent_bytes_max)
+            .max(TRANSACTION_BYTES_MAX as u64);
+        if message.encoded_len().saturating_mul(copies) as u64 <= limit {
+            return Ok(());
+        }
+        Err(Refusal::LimitReached {
+            what: "the total size of a message across its destinations",
+            limit,
+            cure: "use smaller properties or fewer destinations, or raise transaction_bytes_max and store_bytes_max",
+        })
+    }
+
+    /// If the send has a template, moves its copies into the batch being built, as a committed fan-out.
+    pub(in crate::broker) fn stage_fan_out(&mut self, prepared: &mut Prepared) -> Safe {
+        let Some(mut template) = prepared.template.take() else {
+            return Safe::Now;
+        };
+        // The broker may have replaced an id that was in use.
+        template.id.clone_from(&prepared.message.id);
+        self.note_format(format::RELEASE_0_3);
+        let mut staged = Staged {
+            number: self.staging.next,
+            from: prepared.from,
+            is_restored: self.staging.releases.len() >= TRACKED_RELEASES_MAX,
+            is_fan_out: true,
+            ..Staged::default()
+        };
+        self.staging.next += 1;
+        if !staged.is_restored {
+            staged.targets = prepared
+                .targets()
+                .map(|(it, _)| (it, template.persistent))
+                .collect();
+            for target in staged.targets.keys() {
+                self.hold_on(*target);
+            }
+        }
+        // Each page repeats the template, so a large one gets fewer and longer pages.
+        let pages_max = (PAGE_BYTES_MAX / template.encoded_len()).max(1);
+        let page_copies = prepared
+            .copies
+            .len()
+            .div_ceil(pages_max)
+            .max(PAGE_SENDS_MAX);
+        let copies = std::mem::take(&mut prepared.copies).into_iter();
+        let mut copies = copies.map(|copy| Message {
+            id: String::new(),
+            ..copy.message
+        });
+        let mut page = Page {
+            template: *template,
+            copies: Vec::new(),
+        };
+        while copies.len() > 0 {
+            page.copies = copies.by_ref().take(page_copies).collect();
+            let key = staged::send_key(staged.number, staged.sends);
+            staged.sends += 1;
+            self.put_page(&mut staged, &key, &page);
+        }
+        self.put_staged_record(&staged, true);
+        self.outbox.urge();
+        self.staging.releases.push_back(Release {
+            staged,
+            next: 0,
+            batch: self.outbox.number(),
+            is_resumed: false,
+            waiter: None,
+        });
+        if page.template.persistent {
+            self.outbox.this_batch()
+        } else {
+            Safe::Now
+        }
+    }
+
+    fn put_page(&mut self, staged: &mut Staged, key: &[u8], page: &Page) {
+        let bytes = page.encoded_len();
+        self.outbox.encoder.put_encoded(key, page, bytes);
+        self.outbox.encoder.refer(key, &page.template);
+        staged.bytes += bytes as u64;
+        self.staging.bytes += bytes as u64;
+    }
+
+    /// Publishes the copies of a page. If the batch fills up first, stores the rest again and returns false.
+    ///
+    /// Panics on a corrupt record, because skipping it would lose messages silently.
+    pub(super) fn release_page(
+        &mut self,
+        release: &mut Release,
+        key: &[u8],
+        value: Bytes,
+        effects: &mut Vec<Effect>,
+    ) -> bool {
+        let parsed = (parse_wide_pair(staged::SEND_KIND, key), Page::decode(value));
+        let (
+            Ok((_, index)),
+            Ok(Page {
+                mut template,
+                copies,
+            }),
+        ) = parsed
+        else {
+            panic!("the staged copies under key {key:02x?} are corrupt");
+        };
+        self.outbox.encoder.bodies.pin(&mut template);
+        let mut copies = copies.into_iter();
+        while !self.is_batch_full()
+            && let Some(difference) = copies.next()
+        {
+            if release.is_resumed && !difference.persistent {
+                // The earlier master may have delivered it.
+                self.count_discard(DiscardReason::Failover, &template);
+                continue;
+            }
+            let Ok(target) = self.restore_target(&difference) else {
+                panic!("a staged copy under key {key:02x?} has no valid destination");
+            };
+            let copy = self.complete_copy(target, difference, &template);
+            self.publish_to(release.staged.from, copy, effects);
+        }
+        let rest = Page {
+            template,
+            copies: copies.collect(),
+        };
+        if rest.copies.is_empty() {
+            self.outbox.encoder.delete(key);
+            release.next = index + 1;
+        } else {
+            self.put_page(&mut release.staged, key, &rest);
+        }
+        rest.copies.is_empty()
+    }
+}
