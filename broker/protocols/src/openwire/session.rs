@@ -155,7 +155,10 @@ impl Session {
 
     /// Takes the frames at the front of the input, as many as may be taken now.
     pub fn receive(&mut self, input: &mut BytesMut, now_ms: u64, out: &mut Outputs) -> Flow {
-        if self.intake.begin(input.len()) {
+        // After a corrupt length, the remote broker's heartbeats would fill that frame for hours.
+        let input_bytes = input.len();
+        let is_trickle = self.bridging.is_some() && self.intake.is_trickle(input_bytes);
+        if self.intake.begin(input_bytes) && !is_trickle {
             self.pulse.received(now_ms);
         }
         let written = out.write.len();
@@ -185,6 +188,9 @@ impl Session {
                 self.fail(fault, &mut out.write);
             }
         };
+        if is_trickle && input.len() < input_bytes {
+            self.pulse.received(now_ms);
+        }
         if self.phase == Phase::Closing {
             // Nothing that comes now is of interest.
             input.clear();

@@ -5,6 +5,9 @@ use replicamq_core::Effect;
 
 use super::Flow;
 
+/// More than the heartbeats of one inactivity timeout, and less than one TCP segment.
+const PROGRESS_BYTES: usize = 256;
+
 /// What the client sent and the broker has no room for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 enum Line {
@@ -35,6 +38,13 @@ impl Intake {
         let heard = !self.is_read() || input_bytes > self.left_bytes;
         self.roomless = false;
         heard
+    }
+
+    /// Whether the new input only adds a few bytes to an incomplete frame. Call it before [`Self::begin`].
+    pub(crate) fn is_trickle(&self, input_bytes: usize) -> bool {
+        self.is_read()
+            && self.left_bytes > 0
+            && input_bytes / PROGRESS_BYTES == self.left_bytes / PROGRESS_BYTES
     }
 
     /// A frame has come whole, or none will any more.
