@@ -112,6 +112,16 @@ def test_tls_needs_the_right_authority(configure, slapd, start_tls):
     secure = {"ldap_start_tls": "true"} if start_tls else {"ldap_url": slapd.secure_url}
     assert log_in(configure(**secure, ldap_ca=slapd.folder / "ca.pem"), "alice", "secret") == "alice"
     assert UNAVAILABLE in log_in(configure(**secure, ldap_ca=slapd.folder / "orders.pem"), "alice", "secret")
+    assert UNAVAILABLE in log_in(configure(**secure), "alice", "secret")
+    secure["ldap_url"] = secure.get("ldap_url", slapd.url).replace("127.0.0.1", "localhost")
+    node = configure(**secure, ldap_ca=slapd.folder / "ca.pem")
+    assert UNAVAILABLE in log_in(node, "alice", "secret")
+    assert "not valid for name" in node.log()
+
+
+def test_tls_trusts_the_system_authorities_by_default(slapd, shared, start_broker, monkeypatch):
+    monkeypatch.setenv("SSL_CERT_FILE", str(slapd.folder / "ca.pem"))
+    assert log_in(start_broker(keys(slapd, ldap_url=slapd.secure_url)), "alice", "secret") == "alice"
 
 
 def test_an_outage_fails_new_logins_only_and_the_next_server_is_tried(configure, slapd):

@@ -240,6 +240,21 @@ def test_a_snapshot_is_sent_with_a_renewed_certificate(secured, authority):
     rejoined(secured, node.key("node"))
 
 
+def test_a_replica_forwards_admin_requests_only_to_a_trusted_master(tmp_path, authority, foreign):
+    def list_queues():
+        return node.command("queue", "list", "--node", node.key("admin"), "--tls-ca", authority.ca)
+
+    cluster = Cluster(tmp_path, PATIENT)
+    for name, node in cluster.nodes.items():
+        admin = node.key("admin").replace("tcp://", "https://")
+        configure(node, admin=admin, admin_tls_ca=authority.ca, **authority.keys("tls", f"forwarding-{name}"))
+    with cluster:
+        node = cluster.replica_node()
+        until("the replica forwards", lambda: list_queues().returncode == 0)
+        restart(cluster, node.key("node"), admin_tls_ca=foreign.ca)
+        until("the replica rejects the master", lambda: "certificate" in list_queues().stderr)
+
+
 def test_the_admin_port_serves_https_and_explains_mistakes(start_broker, authority, foreign):
     admin, stomp, secure_stomp = free_ports(3)
     keys = {"admin": f"ssl://127.0.0.1:{admin}", "stomp": f"tcp://127.0.0.1:{stomp},ssl://127.0.0.1:{secure_stomp}"}
@@ -354,6 +369,7 @@ def test_a_node_and_the_cluster_commands_use_tls_and_sasl_with_zookeeper(tmp_pat
         (tls | identity | sasl | {"zk_address": f"127.0.0.1:{secure}"}, "not valid for name"),
         (tls | identity | sasl | {"zk_address": f"localhost:{plain}"}, "secureClientPort"),
         (tls | sasl, "certificate"),
+        (tls | sasl | foreign.keys("zk_tls", "zk-client"), "certificate"),
         ({"zk_address": f"localhost:{secure}"} | sasl, "needs zk_tls_ca"),
     ]:
         answer = nodes(keys)

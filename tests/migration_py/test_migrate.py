@@ -433,6 +433,12 @@ def test_tls_and_a_login_without_advisories_or_a_scheduler(network, tmp_path):
     login = [*tls, "--from-user", "mover", "--from-password-file", tmp_path / "password"]
 
     assert "TLS" in Migration(address, new).finish(1).errors
+    foreign = tmp_path / "foreign"
+    foreign.mkdir()
+    doors.certificates(foreign)
+    wrong = [f"--from-tls-{option}={foreign / name}" for option, name in files.items()]
+    assert "certificate" in Migration(address, new, wrong[0], *login[1:]).finish(1).errors
+    assert "--allow-clients" not in Migration(address, new, tls[0], *wrong[1:], *login[3:]).finish(1).errors
     assert "check --from-user" in Migration(address, new, *tls).finish(1).errors
     assert "pass --allow-clients" in Migration(address, new, *login).finish(1).errors
     assert "name each queue" in Migration(address, new, *login, "--allow-clients").finish(1).errors

@@ -11,7 +11,7 @@ import pytest
 
 import doors
 from activemq import ActiveMQ
-from brokers import WAIT_SECONDS, Standalone, replicamq
+from brokers import WAIT_SECONDS, Standalone, replicamq, until
 from cluster_handle import free_ports
 from jms import Jms, java_shell
 from logins import Tls, connect, log_in
@@ -239,6 +239,8 @@ def test_a_bridge_uses_the_stores_of_the_ssl_context(tmp_path, stores):
         consumer.subscribe("/queue/a")
         producer.send("/queue/a", "over the bridge")
         assert consumer.take(1)[0].body == b"over the bridge"
+        with FromXml(tmp_path / "wary", xml(network + ssl_context(stores / "client.ks", stores / "client.ks"))) as wary:
+            until("another trust store rejects the hub", lambda: "invalid peer certificate" in wary.log())
 
 
 def test_a_wrong_store_password_is_named_without_its_value(tmp_path, stores):

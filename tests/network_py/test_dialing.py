@@ -144,16 +144,29 @@ def test_tls_verifies_both_ends(network, tmp_path):
     a.dial(url(b, "ssl"), name="foreign", tls_ca=f"{foreign}/ca.pem", **identity)
     a.dial(url(b, "ssl", "localhost"), name="misnamed", **trust, **identity)
     a.dial(url(b, "ssl"), name="anonymous", **trust)
+    forged = {"tls_certificate": f"{foreign}/orders.pem", "tls_key": f"{foreign}/orders.key"}
+    a.dial(url(b, "ssl"), name="forged", **trust, **forged)
+    a.dial(url(b, "ssl"), name="system", **identity)
     a.dial(url(b), name="plain").start()
     settle(a, b)
     for name, cause in [
         ("foreign", "signed by tls_ca"),
         ("misnamed", "a name in its certificate"),
         ("anonymous", "set tls_certificate"),
+        ("forged", "set tls_certificate"),
+        ("system", "signed by tls_ca"),
         ("plain", "tcp:// against ssl://"),
     ]:
         assert cause in entry(a, connector=name, state="failed")["error"]
     assert [bridge["name"] for bridge in b.peer(a)["bridges"]] == ["good"]
+
+
+def test_tls_trusts_the_system_authorities_by_default(network, tmp_path, monkeypatch):
+    doors.certificates(tmp_path)
+    monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "ca.pem"))
+    keys = f'tls_certificate = "{tmp_path}/broker.pem"\ntls_key = "{tmp_path}/broker.key"'
+    b = network.broker("b", f'openwire = "ssl://127.0.0.1:{free_ports(1)[0]}"\n{keys}').start()
+    settle(network.broker("a").dial(url(b, "ssl")).start(), b)
 
 
 def test_an_unusable_tls_file_is_refused_at_startup(tmp_path):

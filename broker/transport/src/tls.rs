@@ -51,6 +51,7 @@ pub fn reason(error: &io::Error) -> String {
         Error::AlertReceived(
             AlertDescription::UnknownCA
             | AlertDescription::BadCertificate
+            | AlertDescription::DecryptError
             | AlertDescription::CertificateUnknown,
         ) => {
             "the peer does not trust our certificate: configure it with the CA that signed the certificate"

@@ -137,6 +137,10 @@ impl Connection {
         };
         while connection.input.is_empty() {
             connection.exchange().await.map_err(|error| match error {
+                // With TLS 1.3, a broker rejects a client certificate after the handshake.
+                ConnectionError::Broken(error) if tls::is_refusal(&error) => {
+                    ConnectionError::Tls(tls::reason(&error))
+                }
                 ConnectionError::Closed | ConnectionError::Broken(_) => {
                     ConnectionError::ClosedAtOnce
                 }
@@ -223,10 +227,12 @@ impl Connection {
     /// Reads on after a failed write: the broker may have said why it takes no more.
     async fn hear_out(&mut self) -> Result<(), ConnectionError> {
         let readable = timeout(LAST_WORD_TIMEOUT, self.stream.readable());
-        if let Ok(Ok(())) = readable.await
-            && let Ok(None | Some(1..)) = self.stream.read(&mut self.input, READ_BYTES)
-        {
-            return Ok(());
+        if let Ok(ready) = readable.await {
+            match ready.and_then(|()| self.stream.read(&mut self.input, READ_BYTES)) {
+                Ok(None | Some(1..)) => return Ok(()),
+                Err(alert) if tls::is_refusal(&alert) => self.deaf = Some(alert),
+                Ok(Some(0)) | Err(_) => {}
+            }
         }
         let error = self.deaf.take().expect("a write failed before");
         Err(ConnectionError::Broken(error))
