@@ -5,6 +5,7 @@
 
 mod admission;
 mod advice;
+mod driver;
 mod founding;
 #[cfg(any(test, fuzzing))]
 mod fuzz;
@@ -12,6 +13,7 @@ mod join;
 mod operate;
 mod past;
 mod registry;
+mod relay;
 mod resizing;
 mod run;
 mod security;

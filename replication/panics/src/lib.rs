@@ -12,7 +12,7 @@ use std::backtrace::{Backtrace, BacktraceStatus};
 use std::cell::Cell;
 use std::panic::{self, AssertUnwindSafe};
 use std::pin::Pin;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::task::{Context, Poll};
 
 /// A panic's message can quote the input that caused it.
@@ -108,6 +108,8 @@ impl Report {
     }
 }
 
+static HAS_HOOK: AtomicBool = AtomicBool::new(false);
+
 thread_local! {
     static CURRENT: Cell<Option<Scope>> = const { Cell::new(None) };
     /// Passed from the hook to [`catch`]. The hook does not log, because the panic may have interrupted the logger.
@@ -116,6 +118,7 @@ thread_local! {
 
 /// Sets a panic hook that aborts the process on a panic outside a scope. Only a program's `main` may call it.
 pub fn abort_unless_contained() {
+    HAS_HOOK.store(true, Ordering::Relaxed);
     let print = panic::take_hook();
     panic::set_hook(Box::new(move |info| {
         if CURRENT.get().is_none() {
@@ -152,6 +155,13 @@ pub fn catch<T>(scope: Scope, work: impl FnOnce() -> T) -> Result<T, Panicked> {
         _ => {}
     }
     outcome.map_err(|_| Panicked)
+}
+
+/// Logs and counts a panic that a library has caught itself. In a program with the hook, [`catch`] does that instead.
+pub fn report_swallowed(scope: Scope, description: &'static str) {
+    if !HAS_HOOK.load(Ordering::Relaxed) {
+        Report::new(&description).publish(scope);
+    }
 }
 
 /// Carries the caller's scope, if it has one, to a closure for `spawn_blocking`.

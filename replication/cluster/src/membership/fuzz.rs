@@ -24,6 +24,7 @@ pub(crate) fn fuzz_znodes(input: &mut Input<'_>) {
 }
 
 fn contents(data: &[u8]) {
+    super::relay::fuzz_listing(data);
     drop(json::<ClusterNode>(data));
     if let Some(places) = json::<Places>(data)
         && let Some(record) = places.resizing()

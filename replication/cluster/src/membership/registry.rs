@@ -7,11 +7,13 @@ use std::convert::Infallible;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use replicamq_panics::{Scope, contain};
 use tokio::time::sleep;
 use zookeeper_client as zk;
 
 use super::KeeperAccess;
 use super::advice::explain;
+use super::driver::{Connected, is_malformed};
 use super::run::credentials;
 use super::servers::Servers;
 
@@ -61,10 +63,17 @@ impl Registry {
             connector = connector.with_auth("digest", &credentials(password));
         }
         loop {
-            let client = servers.connect(&connector, access.timeout, fail).await;
-            while !client.state().is_terminated() {
-                let Err(error) = self.follow(&client, job, |urls| report(Ok(urls))).await;
-                fail(&format!("{}: {}", access.path, explain(&error)));
+            let Connected { client, state } =
+                servers.connect(&connector, access.timeout, fail).await;
+            let mut is_usable = true;
+            while is_usable && !state.is_terminated() {
+                let following = self.follow(&client, job, |urls| report(Ok(urls)));
+                let problem;
+                (problem, is_usable) = match contain(Scope::ZooKeeper, following).await {
+                    Ok(Err(error)) => (explain(&error), !is_malformed(&error)),
+                    Err(panicked) => (panicked.to_string(), false),
+                };
+                fail(&format!("{}: {problem}", access.path));
                 sleep(RETRY_AFTER).await;
             }
         }

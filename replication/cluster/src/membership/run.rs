@@ -2,12 +2,14 @@
 
 use std::time::Duration;
 
+use replicamq_panics::{Scope, contain};
 use replicamq_quorum::{Epoch, VoterSet};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 use zookeeper_client as zk;
 
 use super::advice::{explain, remedy};
+use super::driver::{Connected, StateWatcher, is_malformed};
 use super::servers::Servers;
 use super::view::Watches;
 use super::znodes::{EpochNode, MemberNode, Paths, VoterNode, to_json};
@@ -81,13 +83,13 @@ pub(super) struct Runner {
     pub(super) member: Option<String>,
     client: Option<zk::Client>,
     /// A new session that was open before the current one had reconnected.
-    replacement: Option<zk::Client>,
+    replacement: Option<Connected>,
 }
 
 /// One session, as its parts need it.
 pub(super) struct Session {
     pub(super) client: zk::Client,
-    pub(super) state: zk::StateWatcher,
+    pub(super) state: StateWatcher,
     pub(super) paths: Paths,
 }
 
@@ -175,7 +177,7 @@ impl Runner {
         };
         let servers = Servers::new(&paths.hosts, self.config.security.clone());
         loop {
-            let client = match self.replacement.take() {
+            let Connected { client, state } = match self.replacement.take() {
                 Some(client) => client,
                 None => self.connect(&servers).await,
             };
@@ -186,19 +188,21 @@ impl Runner {
                 "connected to ZooKeeper at {}", self.config.address
             );
             self.client = Some(client.clone());
-            let state = client.state_watcher();
             let session = Session {
                 client,
                 state,
                 paths: paths.clone(),
             };
-            let refused = self.session(session, &servers).await;
+            let ended = contain(Scope::ZooKeeper, self.session(session, &servers)).await;
             self.member = None;
             self.lost().await;
-            if let Some(refused) = refused {
+            if let Ok(Some(refused)) = ended {
                 return self.tell(MembershipEvent::Refused(refused)).await;
             }
             self.client = None;
+            if ended.is_err() {
+                tokio::time::sleep(BACKOFF.0).await;
+            }
         }
     }
 
@@ -209,10 +213,11 @@ impl Runner {
         servers: &Servers,
     ) -> Option<RefusedMembership> {
         let mut backoff = BACKOFF.0;
+        let mut last_refusal = String::new();
         loop {
             let broken = match self.join(&mut session).await {
                 Ok(()) => {
-                    backoff = BACKOFF.0;
+                    (backoff, last_refusal) = (BACKOFF.0, String::new());
                     self.serve(&mut session).await
                 }
                 Err(broken) => broken,
@@ -245,7 +250,12 @@ impl Runner {
                     tokio::time::sleep(BACKOFF.0).await;
                     return None;
                 }
-                Broken::Refused(refused) => return Some(refused),
+                Broken::Refused(refused) => {
+                    if self.is_final(&refused, &mut last_refusal) {
+                        return Some(refused);
+                    }
+                    tokio::time::sleep(BACKOFF.0).await;
+                }
                 Broken::Rejoin => {
                     if self.quiet.allows("rejoin") {
                         tracing::warn!(
@@ -266,9 +276,31 @@ impl Runner {
                         );
                     }
                     tokio::time::sleep(backoff).await;
+                    if is_malformed(&error) {
+                        return None;
+                    }
                     backoff = (backoff * 2).min(BACKOFF.1);
                 }
             }
+        }
+    }
+
+    /// A refusal stops the node, so a corrupt reply must not cause one. A refusal that rests on the content of a znode
+    /// counts when it equals the `last` one, and an unreadable znode never stops a node that has joined.
+    fn is_final(&self, refused: &RefusedMembership, last: &mut String) -> bool {
+        use RefusedMembership::{Config, OtherCluster, Replicas, Stranger};
+        match refused {
+            Config { .. } if self.joined.is_some() => {
+                if self.quiet.allows("operation") {
+                    tracing::warn!("a ZooKeeper operation failed, retrying: {refused}");
+                }
+                false
+            }
+            Config { .. } | OtherCluster { .. } | Replicas { .. } | Stranger { .. } => {
+                let before = std::mem::replace(last, refused.to_string());
+                before == *last
+            }
+            _ => true,
         }
     }
 
@@ -303,7 +335,7 @@ impl Runner {
     }
 
     /// Tries until ZooKeeper is there.
-    async fn connect(&self, servers: &Servers) -> zk::Client {
+    async fn connect(&self, servers: &Servers) -> Connected {
         let mut connector = zk::Client::connector();
         if let Some(password) = &self.config.password {
             connector = connector.with_auth("digest", &credentials(password));

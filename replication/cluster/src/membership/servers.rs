@@ -4,17 +4,19 @@
 //! doubles its pauses. Here it gets resolved addresses, and attempts overlap, so that neither a
 //! name server nor a silent ZooKeeper server delays an election.
 
-use std::net::SocketAddr;
 use std::time::Duration;
 
 use futures::StreamExt;
 use futures::future::join_all;
 use futures::stream::FuturesUnordered;
+use replicamq_panics::{Scope, contain};
 use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep_until, timeout};
 use zookeeper_client as zk;
 
 use super::advice::explain_connect;
+use super::driver::{self, Connected};
+use super::relay::Relay;
 use super::security::{KeeperSecurity, probe};
 use crate::host::Host;
 use crate::tls::server_name;
@@ -68,9 +70,10 @@ impl Servers {
         &self,
         connector: zk::Connector,
         time_max: Duration,
-    ) -> Result<zk::Client, String> {
+    ) -> Result<Connected, String> {
         let (connector, tls) = self.security.apply(connector).await?;
         let (mut addresses, mut problems) = (Vec::new(), Vec::new());
+        let mut plain = Vec::new();
         for host in &self.hosts {
             match host.known() {
                 // The library verifies a certificate against the host that it connects to, so it
@@ -79,18 +82,34 @@ impl Servers {
                     Ok(_) => addresses.push(format!("tcp+tls://{}", host.authority)),
                     Err(error) => problems.push(error.to_string()),
                 },
-                Ok(known) => addresses.extend(known.iter().map(SocketAddr::to_string)),
+                Ok(known) => plain.extend(known.iter().copied()),
                 Err(problem) => problems.push(problem),
             }
         }
+        let relays = join_all(plain.iter().copied().map(Relay::bind)).await;
+        for (server, relay) in plain.iter().zip(&relays) {
+            // A node without a loopback interface still needs its ensemble.
+            addresses.push(
+                relay
+                    .as_ref()
+                    .map_or(*server, |relay| relay.address)
+                    .to_string(),
+            );
+        }
         if !addresses.is_empty() {
             let addresses = addresses.join(",");
-            let problem =
-                match timeout(time_max, connector.with_fail_eagerly().connect(&addresses)).await {
-                    Ok(Ok(client)) => return Ok(client),
-                    Ok(Err(error)) => explain_connect(&error),
-                    Err(_) => "timed out".to_owned(),
-                };
+            let relays = relays.into_iter().flatten().collect();
+            let connecting = Box::pin(driver::connect(
+                connector.with_fail_eagerly(),
+                &addresses,
+                relays,
+            ));
+            let problem = match timeout(time_max, contain(Scope::ZooKeeper, connecting)).await {
+                Ok(Ok(Ok(connected))) => return Ok(connected),
+                Ok(Ok(Err(error))) => explain_connect(&error),
+                Ok(Err(panicked)) => panicked.to_string(),
+                Err(_) => "timed out".to_owned(),
+            };
             let probes = self.hosts.iter().map(|host| async {
                 probe(tls.clone()?, &host.authority, &host.known().ok()?).await
             });
@@ -112,7 +131,7 @@ impl Servers {
         connector: &zk::Connector,
         session_timeout: Duration,
         report: impl Fn(&str),
-    ) -> zk::Client {
+    ) -> Connected {
         let connector = connector
             .clone()
             .with_session_timeout(session_timeout)

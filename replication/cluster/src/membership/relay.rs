@@ -1,0 +1,202 @@
+//! Checks the lengths in a ZooKeeper server's replies before the client library sees them.
+//!
+//! The library allocates a list of children from the count in the reply, and a failed allocation aborts the process.
+//! It accepts only addresses, so it connects to a loopback port that forwards to one server.
+//!
+//! A relay must add no credentials, because any local process can connect to it. It therefore carries only clear text.
+//! TLS detects corruption by itself.
+
+use std::collections::BTreeSet;
+use std::convert::Infallible;
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use bytes::Buf;
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::time::{sleep, timeout};
+
+use crate::quiet::Quiet;
+
+/// Sixteen times ZooKeeper's default `jute.maxbuffer`.
+const FRAME_BYTES_MAX: u32 = 16 << 20;
+/// The library uses one connection at a time.
+const CONNECTIONS_MAX: usize = 4;
+/// Unanswered requests for children on one connection.
+const LISTINGS_MAX: usize = 1_024;
+/// For a connection over loopback, and for its first request.
+const LOCAL_TIMEOUT: Duration = Duration::from_secs(1);
+const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+
+const LENGTH_BYTES: usize = 4;
+/// The opcodes `getChildren` and `getChildren2`.
+const LISTING_OPCODES: [i32; 2] = [8, 12];
+
+pub(super) struct Relay {
+    listener: TcpListener,
+    server: SocketAddr,
+    /// The address that the library connects to.
+    pub(super) address: SocketAddr,
+}
+
+impl Relay {
+    /// Fails if the process cannot use the loopback interface.
+    pub(super) async fn bind(server: SocketAddr) -> io::Result<Self> {
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
+        let address = listener.local_addr()?;
+        // A stopped local server's port is free, and a relay on it would connect to itself.
+        if address.port() == server.port() {
+            return Err(io::ErrorKind::AddrInUse.into());
+        }
+        timeout(LOCAL_TIMEOUT, TcpStream::connect(address)).await??;
+        Ok(Self {
+            listener,
+            server,
+            address,
+        })
+    }
+
+    /// Forwards connections until it is dropped.
+    pub(super) async fn run(self) -> Infallible {
+        let (mut connections, quiet) = (FuturesUnordered::new(), Quiet::default());
+        loop {
+            // The connections live in their set, and the other arm only waits.
+            tokio::select! {
+                accepted = self.listener.accept(), if connections.len() < CONNECTIONS_MAX => match accepted {
+                    Ok((library, _)) => connections.push(forward(library, self.server)),
+                    Err(_) => sleep(ACCEPT_PAUSE).await,
+                },
+                Some(Err(error)) = connections.next() => {
+                    if io::Error::kind(&error) == io::ErrorKind::InvalidData && quiet.allows("malformed") {
+                        tracing::warn!("closed the connection to ZooKeeper at {}: {error}", self.server);
+                    }
+                }
+            }
+        }
+    }
+}
+
+async fn forward(mut library: TcpStream, server: SocketAddr) -> io::Result<Infallible> {
+    library.set_nodelay(true)?;
+    let handshake = timeout(LOCAL_TIMEOUT, read_frame(&mut library)).await??;
+    let mut early = Vec::new();
+    let mut until_closed = (&mut library).take(FRAME_BYTES_MAX.into());
+    // The library's timeout ends an attempt that hangs. A cancelled `read_to_end` keeps the bytes that it has read.
+    let mut server = tokio::select! {
+        connected = TcpStream::connect(server) => connected?,
+        _ = until_closed.read_to_end(&mut early) => return Err(io::ErrorKind::UnexpectedEof.into()),
+    };
+    server.set_nodelay(true)?;
+    server.write_all(&handshake).await?;
+    let (from_library, mut to_library) = library.split();
+    let (from_server, mut to_server) = server.split();
+    let listings = Mutex::new(Listings::default());
+    let listings = || listings.lock().unwrap_or_else(PoisonError::into_inner);
+    let requests = async {
+        let mut from_library = BufReader::new(AsyncReadExt::chain(&early[..], from_library));
+        loop {
+            let frame = read_frame(&mut from_library).await?;
+            listings()
+                .note_request(&frame[LENGTH_BYTES..])
+                .ok_or(io::ErrorKind::InvalidInput)?;
+            // A server that has closed the connection may have sent the reason first, so the replies end the relay.
+            drop(to_server.write_all(&frame).await);
+        }
+    };
+    let replies = async {
+        let mut from_server = BufReader::new(from_server);
+        let handshake = read_frame(&mut from_server).await?;
+        to_library.write_all(&handshake).await?;
+        loop {
+            let frame = read_frame(&mut from_server).await?;
+            listings()
+                .check_reply(&frame[LENGTH_BYTES..])
+                .ok_or_else(malformed)?;
+            to_library.write_all(&frame).await?;
+        }
+    };
+    // Either end closes both connections.
+    tokio::select! {
+        ended = requests => ended,
+        ended = replies => ended,
+    }
+}
+
+fn malformed() -> io::Error {
+    io::Error::new(
+        io::ErrorKind::InvalidData,
+        "a message has an invalid length",
+    )
+}
+
+/// One message, with its length prefix.
+async fn read_frame(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Vec<u8>> {
+    let length = stream.read_u32().await?;
+    if length > FRAME_BYTES_MAX {
+        return Err(malformed());
+    }
+    let mut frame = length.to_be_bytes().to_vec();
+    if stream.take(length.into()).read_to_end(&mut frame).await? < length as usize {
+        return Err(io::ErrorKind::UnexpectedEof.into());
+    }
+    Ok(frame)
+}
+
+/// The ids of the unanswered requests for children. The methods return `None` for a malformed message.
+#[derive(Default)]
+struct Listings(BTreeSet<i32>);
+
+impl Listings {
+    fn note_request(&mut self, mut request: &[u8]) -> Option<()> {
+        let (xid, opcode) = (request.try_get_i32().ok()?, request.try_get_i32().ok()?);
+        if LISTING_OPCODES.contains(&opcode) {
+            self.0.insert(xid);
+        }
+        (self.0.len() <= LISTINGS_MAX).then_some(())
+    }
+
+    fn check_reply(&mut self, mut reply: &[u8]) -> Option<()> {
+        let (xid, _zxid) = (reply.try_get_i32().ok()?, reply.try_get_i64().ok()?);
+        let error = reply.try_get_i32().ok()?;
+        if self.0.remove(&xid) && error == 0 {
+            for _ in 0..reply.try_get_u32().ok()? {
+                let length = reply.try_get_u32().ok()?;
+                reply = reply.get(length as usize..)?;
+            }
+        }
+        Some(())
+    }
+}
+
+/// An accepted list has no more children than fit into its reply.
+#[cfg(any(test, fuzzing))]
+pub(super) fn fuzz_listing(body: &[u8]) {
+    let reply = [&[0; 16], body].concat();
+    if Listings([0].into()).check_reply(&reply).is_some() {
+        let count = { body }.try_get_u32().expect("a list has a count");
+        assert!(count as usize <= body.len() / LENGTH_BYTES);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_changed_byte_lets_an_impossible_count_through() {
+        let list = *b"\0\0\0\x02\0\0\0\x01a\0\0\0\x02bc";
+        let intact = [&[0; 16][..], &list].concat();
+        assert!(Listings([0].into()).check_reply(&intact).is_some());
+        for at in 0..list.len() {
+            for byte in 0..=u8::MAX {
+                let mut changed = list;
+                changed[at] = byte;
+                fuzz_listing(&changed);
+            }
+        }
+    }
+}
