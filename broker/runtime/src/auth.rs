@@ -15,6 +15,9 @@ mod sources;
 mod tests;
 mod throttle;
 
+#[cfg(fuzzing)]
+pub use ldap::fuzz_ldap_replies;
+
 use std::fmt;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -23,6 +26,7 @@ use std::time::Duration;
 
 use replicamq_config::{Authentication, Config, Dn};
 use replicamq_core::Principal;
+use replicamq_panics::{Scope, contain, inherit};
 use replicamq_transport::clock::monotonic_ms;
 use sha2::{Digest, Sha256};
 use tokio::sync::{Semaphore, watch};
@@ -184,7 +188,13 @@ impl Authenticator {
         let (sources, generation) = self.sources();
         let certificate = credentials.certificate.as_deref();
         let subject = certificate.and_then(certificates::subject);
-        let verified = self.verify(&sources, credentials, subject.as_ref()).await;
+        let verified = contain(
+            Scope::Login,
+            self.verify(&sources, credentials, subject.as_ref()),
+        )
+        .await;
+        let verified =
+            verified.unwrap_or_else(|panicked| Err(LoginError::Unavailable(panicked.to_string())));
         let audit = |error: &LoginError| self.audit(error, credentials, subject.as_ref());
         let (principal, evidence) = verified.inspect_err(audit)?;
         Ok(Grant {
@@ -279,7 +289,8 @@ impl Authenticator {
             self.throttle.admit(attempt)?;
             let (files, user) = (Arc::clone(files), attempt.user.to_owned());
             let password = password.to_owned();
-            let hashing = tokio::task::spawn_blocking(move || files.verify(&user, &password));
+            let hashing =
+                tokio::task::spawn_blocking(inherit(move || files.verify(&user, &password)));
             if !hashing.await.unwrap_or(false) {
                 self.throttle.rejected(attempt);
                 return Err(LoginError::Denied);

@@ -11,6 +11,8 @@ pub use crate::admin::{
     AdminError, AdminHandle, Caller, Host, HttpRoutes, PeerInfo, Role, Source, parse_authorization,
 };
 pub use crate::admin::{DiskSpace, HistogramSnapshot, NodeMetrics, budget, increase};
+#[cfg(fuzzing)]
+pub use crate::auth::fuzz_ldap_replies;
 pub use crate::auth::{LoginError, LoginFailures};
 pub use crate::client::Pulled;
 #[cfg(feature = "rocksdb")]

@@ -3,23 +3,29 @@
 //! A client's text reaches a server only as an escaped filter value or as a password. The DN of a bind is the one that
 //! the server returned.
 
+mod reply;
 mod search;
+mod transport;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 use anyhow::Context;
-use ldap3::{LdapConnAsync, LdapConnSettings};
 use replicamq_config::Ldap;
+use replicamq_panics::{Scope, contain};
 use replicamq_transport::clock::monotonic_ms;
 use replicamq_transport::tls::Trust;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::timeout;
+use tokio_rustls::rustls::ClientConfig;
 
 use super::expiring::Expiring;
 use super::sources::Invalid;
 use super::{Fingerprint, LoginError};
+#[cfg(fuzzing)]
+pub use reply::fuzz_ldap_replies;
 pub(super) use search::Entry;
+use transport::Transport;
 
 /// How long a verified password and a user's groups are used without asking again.
 const CACHE_MS: u64 = 30_000;
@@ -34,7 +40,8 @@ type Found = Option<Arc<Entry>>;
 
 pub(super) struct Directory {
     config: Ldap,
-    settings: LdapConnSettings,
+    /// Set if any server uses TLS.
+    tls: Option<Arc<ClientConfig>>,
     connections: Semaphore,
     /// The server that answered last.
     preferred: AtomicUsize,
@@ -52,13 +59,13 @@ fn unavailable() -> LoginError {
 impl Directory {
     pub(super) fn new(config: &Ldap) -> Result<Self, Invalid> {
         search::check_filters(config)?;
-        let mut settings = LdapConnSettings::new().set_starttls(config.start_tls);
+        let mut tls = None;
         if config.start_tls || config.urls.iter().any(|url| url.starts_with("ldaps:")) {
             let trust = Trust {
                 ca: config.ca.clone(),
                 ..Trust::default()
             };
-            settings = settings.set_config(trust.config().map_err(|error| Invalid {
+            tls = Some(trust.config().map_err(|error| Invalid {
                 key: "ldap_ca",
                 problem: format!("cannot load the CA certificates for LDAP: {error:#}"),
                 hint: "set ldap_ca to the PEM file of the CA that signed the LDAP server's certificate",
@@ -66,7 +73,7 @@ impl Directory {
         }
         Ok(Self {
             config: config.clone(),
-            settings,
+            tls,
             connections: Semaphore::new(CONNECTIONS_MAX),
             preferred: AtomicUsize::new(0),
             logins: Expiring::new(CACHED_MAX),
@@ -141,6 +148,7 @@ impl Directory {
         let servers = urls.iter().enumerate().cycle();
         for (index, url) in servers.skip(self.preferred.load(Relaxed)).take(urls.len()) {
             let asking = Box::pin(self.ask_server(url, name, password));
+            let asking = async { contain(Scope::Login, asking).await? };
             match timeout(self.config.timeout, asking).await {
                 Ok(Ok(entry)) => {
                     self.preferred.store(index, Relaxed);
@@ -159,25 +167,18 @@ impl Directory {
         name: &str,
         password: Option<&str>,
     ) -> anyhow::Result<Option<Entry>> {
-        let connected = LdapConnAsync::with_settings(self.settings.clone(), url).await;
-        let (connection, mut ldap) = connected.context("cannot connect")?;
-        let requests = async {
+        let is_secure = self.config.start_tls || url.starts_with("ldaps:");
+        let connected = Transport::connect(url, self.tls.clone().filter(|_| is_secure)).await;
+        let (transport, mut ldap) = connected.context("cannot connect")?;
+        let requests = async move {
             let entry = search::user(&mut ldap, &self.config, name, password).await;
             // The result is known, whether or not the server takes the notice.
-            drop(ldap.unbind().await);
-            entry
+            let was_open = ldap.unbind().await.is_ok();
+            (entry, was_open)
         };
-        let driver = async {
-            if let Err(error) = connection.drive().await {
-                tracing::debug!("the connection to {url} failed: {error}");
-            }
-            // Pending requests fail when the connection is dropped.
-            std::future::pending().await
-        };
-        // The connection is not needed after the requests.
-        tokio::select! {
-            entry = requests => entry,
-            never = driver => never,
+        match tokio::join!(requests, transport.run()) {
+            ((Err(_), false), Err(cause)) => Err(cause),
+            ((entry, _), _) => entry,
         }
     }
 }
