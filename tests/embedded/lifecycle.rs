@@ -169,11 +169,12 @@ async fn the_host_owns_logging_and_signals_and_survives_a_panic() {
     let mut client = Client::connect(address).unwrap();
     client.write("TRIPWIRE", &[], "");
     client.flush().unwrap();
-    assert_eq!(
-        soon(broker.stopped()).await,
-        Err(Error::Panicked("tripped".to_owned()))
-    );
-    assert!(TcpStream::connect(address).is_err() && connection.is_closed());
+    client.rest();
+    Client::connect(address)
+        .unwrap()
+        .send("/queue/a", "x")
+        .unwrap();
+    assert!(!connection.is_closed());
 
     // The node's own task logs its directory.
     let folder = TempDir::new().unwrap();

@@ -1,10 +1,11 @@
-//! Helpers that pass a task's panic on to its parent, so that it stops the broker like any other panic.
+//! Helpers that pass a task's panic on to its parent.
 
+use replicamq_panics::inherit;
 use tokio::task::JoinError;
 
 /// Runs CPU-heavy work without blocking the thread, which may be the node's.
 pub(crate) async fn off_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
-    match tokio::task::spawn_blocking(work).await {
+    match tokio::task::spawn_blocking(inherit(work)).await {
         Ok(result) => result,
         Err(error) => {
             resume_panic(Err(error));

@@ -25,10 +25,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use replicamq::gateway::{Context, Remote};
+use replicamq_panics::{Scope, catch, contain};
 use replicamq_transport::clock;
 use socket2::SockRef;
 use tokio::net::UdpSocket;
-use tokio::task::JoinSet;
+use tokio::task::{AbortHandle, JoinSet};
 
 use self::gate::{Gate, Verdict};
 use self::link::Link;
@@ -49,7 +50,7 @@ struct Server {
     context: Context,
     gate: Gate,
     /// Each holds a connection slot, which bounds the table.
-    links: BTreeMap<SocketAddr, Arc<Link>>,
+    links: BTreeMap<SocketAddr, (Arc<Link>, AbortHandle)>,
     link_tasks: JoinSet<SocketAddr>,
     sessions: JoinSet<()>,
     next_log_ms: u64,
@@ -74,10 +75,10 @@ pub(crate) async fn serve(socket: UdpSocket, context: Context) {
     loop {
         tokio::select! {
             biased;
-            Some(Ok(address)) = server.link_tasks.join_next() => drop(server.links.remove(&address)),
+            Some(ended) = server.link_tasks.join_next() => drop(ended.map(|address| server.links.remove(&address))),
             Some(_) = server.sessions.join_next() => {}
             received = server.socket.recv_from(&mut buffer) => match received {
-                Ok((count, from)) => server.receive(&buffer[..count], from),
+                Ok((count, from)) => server.receive_or_disconnect(&buffer[..count], from),
                 Err(error) => {
                     tracing::warn!("cannot receive on the UDP port: {error}");
                     tokio::time::sleep(RECEIVE_ERROR_PAUSE).await;
@@ -88,9 +89,18 @@ pub(crate) async fn serve(socket: UdpSocket, context: Context) {
 }
 
 impl Server {
+    /// All clients share this task, so a panic ends only the sender's link.
+    fn receive_or_disconnect(&mut self, bytes: &[u8], from: SocketAddr) {
+        if catch(Scope::Gateway, || self.receive(bytes, from)).is_err()
+            && let Some((_, task)) = self.links.remove(&from)
+        {
+            task.abort();
+        }
+    }
+
     fn receive(&mut self, bytes: &[u8], from: SocketAddr) {
         let now_ms = clock::monotonic_ms();
-        if let Some(link) = self.links.get(&from) {
+        if let Some((link, _)) = self.links.get(&from) {
             return link.receive(bytes, now_ms);
         }
         let replies = match self.gate.check(bytes, from, now_ms) {
@@ -128,12 +138,15 @@ impl Server {
         let socket = Arc::clone(&self.socket);
         let link = Link::new(socket, address, self.context.clone(), credit, now_ms);
         let link = Arc::new(link);
-        self.links.insert(address, Arc::clone(&link));
-        self.link_tasks.spawn(async move {
-            link.run(pipe).await;
+        let running = Arc::clone(&link);
+        let task = self.link_tasks.spawn(async move {
+            contain(Scope::Gateway, running.run(pipe))
+                .await
+                .unwrap_or_default();
             drop(slot);
             address
         });
+        self.links.insert(address, (link, task));
     }
 
     fn log_refusal(&mut self, peer: SocketAddr, reason: &str, now_ms: u64) {

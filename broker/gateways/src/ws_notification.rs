@@ -31,12 +31,15 @@ mod worker;
 mod wsdl;
 mod xml;
 
-use replicamq::gateway::{Context, Listener};
+use replicamq::gateway::{Context, Listener, supervise};
+use replicamq_panics::Scope;
 
 pub(crate) async fn serve(listener: Listener, context: Context) {
     let port = server::Port::new(context.clone());
     let clients = listener.serve(&context, move |stream, address| {
         port.clone().serve(stream, address)
     });
-    tokio::join!(clients, registry::run(&context));
+    // A new registry restores its state from the store.
+    let registry = supervise(Scope::Gateway, || registry::run(&context));
+    tokio::join!(clients, registry);
 }

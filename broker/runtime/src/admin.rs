@@ -10,8 +10,9 @@ mod board;
 pub mod budget;
 mod caller;
 mod calls;
-mod convert;
 #[cfg(feature = "rocksdb")]
+mod containment;
+mod convert;
 mod directory;
 mod drift;
 mod grpc;

@@ -14,6 +14,7 @@ use tokio::net::UdpSocket;
 
 pub use crate::auth::{Login, LoginError};
 pub use crate::client::{Reader, Stored};
+pub use crate::supervise::supervise;
 pub use context::{Context, Durable, Remote, Reservation, Slot};
 pub(crate) use context::{SYSTEM, Setup};
 pub use identity::Identity;

@@ -66,6 +66,7 @@ mod run;
 #[cfg(feature = "sql")]
 #[doc(hidden)]
 pub mod sql;
+mod supervise;
 
 pub use admin::library::{Admin, ClusterStatus, DestinationStatus, DurableStatus, MemberStatus};
 pub use broker::Broker;

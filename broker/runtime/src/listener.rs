@@ -10,7 +10,9 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use futures::FutureExt;
 use replicamq_core::ConnectionId;
+use replicamq_panics::{Scope, contain};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::{JoinError, JoinSet};
@@ -168,7 +170,7 @@ impl Reserved {
 }
 
 impl Open {
-    /// The error of a connection that has panicked.
+    /// The error of an accept loop that has panicked.
     pub(crate) fn take_panic(&mut self) -> Option<JoinError> {
         self.tasks.try_join_next()?.err()
     }
@@ -202,7 +204,9 @@ async fn accept(listener: TcpListener, port: Port, places: Places, inbox: InboxS
                     };
                     let client = Client { connection: next_id(), stream: stream.into_std(), address, transport };
                     let (settings, inbox) = (Arc::clone(&port.settings), inbox.clone());
-                    port.spawner.spawn(&mut connections, || converse(client, place, settings, inbox));
+                    port.spawner.spawn(&mut connections, || {
+                        contain(Scope::Connection, converse(client, place, settings, inbox)).map(drop)
+                    });
                 }
                 Err(error) => {
                     // Out of file descriptors: those of closing connections come back.
@@ -216,7 +220,7 @@ async fn accept(listener: TcpListener, port: Port, places: Places, inbox: InboxS
     }
 }
 
-/// Passes a connection's panic on to the task that accepted it.
+/// Passes a panic that was not contained on to the parent task, and from there to the node.
 pub(crate) fn note(ended: Result<(), JoinError>) {
     if let Err(Ok(panic)) = ended.map_err(JoinError::try_into_panic) {
         std::panic::resume_unwind(panic);

@@ -1,6 +1,6 @@
 //! A connection to the node loop without a socket. Socket sessions and the in-process client are both built on it.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use bytes::{Bytes, BytesMut};
 use replicamq_core::{CHUNK_BYTES, Command, ConnectionId, Effect, body_id};
@@ -18,12 +18,22 @@ pub(crate) type Effects = mpsc::Receiver<Vec<Effect>>;
 ///
 /// The owner must observe two rules. It passes an effect on to its client only while it
 /// [holds the lease](Self::holds_lease). After [`Effect::Hold`], it submits no sends until [`Effect::Resume`].
-#[derive(Debug, Clone)]
+#[derive(Debug)]
 pub(crate) struct LocalConnection {
     id: ConnectionId,
     inbox: InboxSender,
     /// The end of the master's lease, by [`clock::monotonic_ms`].
     lease: watch::Receiver<u64>,
+    is_closed: AtomicBool,
+}
+
+/// The core must also learn of a connection whose task has panicked or was cancelled.
+impl Drop for LocalConnection {
+    fn drop(&mut self) {
+        if !*self.is_closed.get_mut() {
+            self.inbox.close_in_background(self.id);
+        }
+    }
 }
 
 /// An id that no other connection of this process has.
@@ -46,7 +56,13 @@ impl LocalConnection {
     ) -> Result<(Self, Effects), Retired> {
         let (sender, effects) = mpsc::channel(OUTBOX_GROUPS_MAX);
         inbox.opened(id, sender).await?;
-        Ok((Self { id, inbox, lease }, effects))
+        let local = Self {
+            id,
+            inbox,
+            lease,
+            is_closed: AtomicBool::new(false),
+        };
+        Ok((local, effects))
     }
 
     pub(crate) fn id(&self) -> ConnectionId {
@@ -104,5 +120,6 @@ impl LocalConnection {
     pub(crate) async fn close(&self) {
         // A node that is no longer master has dropped the connection already.
         drop(self.inbox.closed(self.id).await);
+        self.is_closed.store(true, Ordering::Relaxed);
     }
 }

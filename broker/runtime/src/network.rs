@@ -18,11 +18,13 @@ mod zookeeper;
 use std::sync::{Arc, Mutex};
 
 use replicamq_config::{Config, DiscoveryUri, Endpoint, NetworkConnector, Peers};
+use replicamq_panics::Scope;
 use tokio::sync::watch;
 use tokio::task::{JoinError, JoinSet};
 
 use crate::connection::Settings;
 use crate::run::inbox::InboxSender;
+use crate::supervise::supervise;
 use board::{DialBoard, DialStatus};
 use bridges::Bridges;
 pub(crate) use dial::explain_tls;
@@ -94,7 +96,8 @@ impl Connectors {
             tracing::info!("announcing {endpoint} to {uri}");
             match uri.clone() {
                 DiscoveryUri::Multicast(group) => {
-                    self.tasks.spawn(multicast::announce(group, endpoint))
+                    let announce = move || multicast::announce(group.clone(), endpoint.clone());
+                    self.tasks.spawn(supervise(Scope::Bridge, announce))
                 }
                 DiscoveryUri::ZooKeeper { servers, path } => {
                     let registry = zookeeper::registry(&self.config, servers, path);

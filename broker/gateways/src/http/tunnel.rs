@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use replicamq::gateway::{Context, Pipe, Remote, Slot};
+use replicamq_panics::{Scope, contain};
 use replicamq_protocols::openwire::{Encoder, Terms, VERSION};
 use replicamq_transport::clock;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
@@ -171,7 +172,7 @@ impl Task {
         let (tunnel, mut ends) = (&*self.tunnel, self.ends);
         let context = &shared.context;
         let (pipe, session) = context.open_session(tunnel.remote.clone());
-        let carry = async {
+        let carry = Box::pin(async {
             let download = Download::new(context, tunnel, &pipe, inactivity_ms(context));
             let end = tokio::select! {
                 biased;
@@ -190,8 +191,13 @@ impl Task {
                 }
                 _ => tracing::warn!(%peer, tunnel = name, "closed an HTTP tunnel: {end}"),
             }
+        });
+        let carry = async {
+            if contain(Scope::Gateway, carry).await.is_err() {
+                tunnel.end(End::Closed);
+            }
             let mut table = shared.table();
-            table.tunnels.remove(name);
+            table.tunnels.remove(&tunnel.name);
             table
                 .sockets
                 .remove_tunnel(tunnel.id, clock::monotonic_ms());

@@ -17,6 +17,7 @@ use hyper::header::{CONTENT_LENGTH, CONTENT_TYPE, HOST};
 use hyper::{Request, StatusCode};
 use hyper_util::rt::TokioIo;
 use replicamq::gateway::{Context, Reservation};
+use replicamq_panics::inherit;
 use replicamq_transport::clock;
 use replicamq_transport::tls::Trust;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -62,7 +63,7 @@ pub(super) struct Tls(Arc<OnceCell<TlsConnector>>);
 impl Tls {
     async fn connector(&self) -> Result<&TlsConnector, String> {
         let load = || async {
-            let config = tokio::task::spawn_blocking(|| Trust::default().config()).await;
+            let config = tokio::task::spawn_blocking(inherit(|| Trust::default().config())).await;
             let config = config.map_err(|error| error.to_string())?;
             config
                 .map(TlsConnector::from)

@@ -7,6 +7,7 @@ use std::time::Duration;
 use replicamq::gateway::{Context, Reader, Reservation, Stored};
 use replicamq::{Connection, Message};
 use replicamq_core::Principal;
+use replicamq_panics::{Scope, contain};
 use replicamq_transport::clock;
 use tokio::sync::{oneshot, watch};
 use tokio::time::timeout;
@@ -136,7 +137,8 @@ impl Worker {
 
     async fn work(&mut self) {
         loop {
-            let ended = self.consume().await;
+            let ended = contain(Scope::Gateway, self.consume()).await;
+            let ended = ended.unwrap_or_else(|panicked| Err(panicked.to_string()));
             let was_closed = self.connection.as_ref().is_some_and(Connection::is_closed);
             self.disconnect().await;
             match ended {

@@ -8,6 +8,7 @@ use futures::stream::FuturesUnordered;
 use replicamq::gateway::Context;
 use replicamq::{Connection, Consumer, Error};
 use replicamq_core::{BodyKind, Delivery, MessageView};
+use replicamq_panics::inherit;
 use replicamq_protocols::local::Preview;
 use tokio::sync::{mpsc, oneshot};
 
@@ -184,7 +185,7 @@ impl Outbound<'_, '_> {
         let stored = stored.map_err(|_| End::closed_by_broker())?;
         let delivery = delivery.clone();
         let decode = move || text_of(&delivery, &stored?, bytes);
-        let text = tokio::task::spawn_blocking(decode).await;
+        let text = tokio::task::spawn_blocking(inherit(decode)).await;
         let text = text.map_err(|_| End::closed_by_broker())?;
         self.open(header, &feed.source, bytes, text.as_deref());
         if let Some(mut rest) = text.as_deref() {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bytes::{BufMut, BytesMut};
 use replicamq::gateway::{Context, Reservation};
+use replicamq_panics::inherit;
 use replicamq_transport::clock;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::{Instant, timeout, timeout_at};
@@ -110,7 +111,7 @@ impl<'a> Input<'a> {
             StreamError::new("connection-timeout", text)
         })??;
         let mut decoder = self.decoder.clone();
-        let decoded = tokio::task::spawn_blocking(move || decoder.decode(&frame)).await;
+        let decoded = tokio::task::spawn_blocking(inherit(move || decoder.decode(&frame))).await;
         let event = decoded.map_err(|_| End::closed_by_broker())??;
         Ok((event, Some(reservation)))
     }

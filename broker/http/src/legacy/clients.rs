@@ -6,9 +6,11 @@ use std::time::Duration;
 
 use axum::http::{HeaderValue, StatusCode, header};
 use cookie::{Cookie, SameSite};
+use futures::FutureExt;
 use replicamq::host::AdminHandle;
 use replicamq::{Connection, Error};
 use replicamq_core::Principal;
+use replicamq_panics::{Scope, contain};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
@@ -136,7 +138,10 @@ pub(super) struct Clients {
 impl Clients {
     pub(super) fn start() -> Arc<Self> {
         let clients = Arc::new(Self::default());
-        clients.spawn(sweep(Arc::downgrade(&clients)));
+        let weak = Arc::downgrade(&clients);
+        clients.spawn(replicamq::gateway::supervise(Scope::Admin, move || {
+            sweep(Weak::clone(&weak))
+        }));
         clients
     }
 
@@ -144,7 +149,7 @@ impl Clients {
     fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         let mut tasks = self.tasks.lock().unwrap_or_else(PoisonError::into_inner);
         while tasks.try_join_next().is_some() {}
-        tasks.spawn(task);
+        tasks.spawn(contain(Scope::Admin, task).map(drop));
     }
 
     fn entries(&self) -> MutexGuard<'_, BTreeMap<Key, Entry>> {

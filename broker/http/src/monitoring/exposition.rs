@@ -14,6 +14,7 @@ use prometheus_client::encoding::{DescriptorEncoder, NoLabelSet, prometheus_text
 use prometheus_client::metrics::MetricType::{self, Counter, Gauge};
 use prometheus_client::registry::Registry;
 use replicamq::host::{HistogramSnapshot, NodeMetrics};
+use replicamq_panics::Scope;
 use replicamq_proto::admin::v1::{
     BrokerTotals, DestinationStatus, MemberStatus, NetworkStatus, StatusResponse,
 };
@@ -152,6 +153,11 @@ impl Collector for Scrape {
             &node.syncs,
         )?;
         out.refusals(node)?;
+        let panics = Scope::ALL
+            .iter()
+            .map(|scope| ([("scope", scope.name())], Count(scope.count())));
+        let help = "Panics that ended only one connection or request.";
+        out.family(("panics", Counter, help), panics)?;
         if let Some(disk) = node.disk {
             let help = "The size of the data directory's file system.";
             out.gauge("disk_size_bytes", help, Count(disk.size_bytes))?;

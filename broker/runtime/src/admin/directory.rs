@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use replicamq_config::Config;
+use replicamq_panics::inherit;
 use replicamq_proto::admin::v1 as wire;
 use replicamq_store::Aside;
 use tokio::sync::Semaphore;
@@ -66,7 +67,7 @@ impl DataDirectory {
                 drop(looking);
                 found
             };
-            let looked = tokio::task::spawn_blocking(look).await;
+            let looked = tokio::task::spawn_blocking(inherit(look)).await;
             looked.map_err(|error| error.to_string())?
         };
         let looked = tokio::time::timeout(LOOK_TIMEOUT, looked).await;

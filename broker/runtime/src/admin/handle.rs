@@ -6,6 +6,7 @@ use std::time::Duration;
 use prost::Message;
 use replicamq_config::Config;
 use replicamq_core::{Peer, Principal};
+use replicamq_panics::inherit;
 use replicamq_proto::admin::v1 as wire;
 use replicamq_proto::admin::v1::admin_client::AdminClient;
 use replicamq_quorum::NodeId;
@@ -211,7 +212,9 @@ impl AdminHandle {
         let mut state = self.shared.state.clone();
         let is_open = state.wait_for(|state| state.is_opened || state.connector.is_some());
         if is_open.await.is_ok() {
-            tokio::task::spawn_blocking(move || self.shared.guard.generate_password(self.config()));
+            tokio::task::spawn_blocking(inherit(move || {
+                self.shared.guard.generate_password(self.config())
+            }));
         }
     }
 

@@ -1,5 +1,6 @@
 //! The administrative interface for a program that embeds the broker.
 
+use replicamq_panics::{Scope, contain};
 use replicamq_proto::admin::v1 as wire;
 use tokio::runtime::Handle;
 use tokio::task::JoinSet;
@@ -245,10 +246,14 @@ impl Admin {
         F: Future<Output = Result<T, AdminError>> + Send + 'static,
     {
         let mut task = JoinSet::new();
-        task.spawn_on(request(self.handle.clone()), &self.runtime);
+        task.spawn_on(
+            contain(Scope::Admin, request(self.handle.clone())),
+            &self.runtime,
+        );
         let answer = task.join_next().await.expect("the set has a task");
         answer
             .map_err(|_| Error::Stopped)?
+            .map_err(|panicked| Error::Unavailable(panicked.to_string()))?
             .map_err(|error| match error {
                 AdminError::Invalid(reason)
                 | AdminError::Refused(reason)

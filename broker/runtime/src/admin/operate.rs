@@ -1,6 +1,7 @@
 //! What operators do with queues, on its way to the broker and back.
 
 use replicamq_core::{Action, Operation, Progress};
+use replicamq_panics::{Scope, contain};
 use replicamq_proto::admin::v1 as wire;
 
 use super::handle::forwarded;
@@ -38,9 +39,12 @@ impl AdminHandle {
             clippy::disallowed_methods,
             reason = "the task outlives a request that times out"
         )]
-        let task = tokio::spawn(async move { admin.all_steps(request).await });
+        let task = tokio::spawn(contain(Scope::Admin, async move {
+            admin.all_steps(request).await
+        }));
         let stopped = |_| AdminError::Unavailable("this node is stopping".to_owned());
-        task.await.map_err(stopped)?
+        let outcome = task.await.map_err(stopped)?;
+        outcome.map_err(|panicked| AdminError::Unavailable(panicked.to_string()))?
     }
 
     async fn all_steps(

@@ -9,6 +9,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use replicamq_cluster::AccessDigest;
 use replicamq_config::{Config, Reloaded};
+use replicamq_panics::inherit;
 use replicamq_proto::admin::v1::{NodeReload, ReloadRequest, ReloadResponse};
 use tokio::sync::{Mutex, watch};
 use tokio::time::{sleep, timeout};
@@ -200,7 +201,8 @@ impl AdminHandle {
         let (reloader, node) = (&self.shared.reloader, &self.config().node);
         let _turn = reloader.turn.lock().await;
         let (source, running) = (Arc::clone(&reloader.source), self.current_config());
-        let prepared = tokio::task::spawn_blocking(move || prepare(&*source, &running)).await;
+        let prepared =
+            tokio::task::spawn_blocking(inherit(move || prepare(&*source, &running))).await;
         let prepared = match prepared.unwrap_or_else(|panic| Err(panic.into())) {
             Ok(prepared) => prepared,
             Err(error) => {

@@ -11,10 +11,12 @@ use anyhow::Context;
 use axum::Router;
 use axum::body::Body;
 use axum::http::{Request, Version, header};
+use futures::FutureExt;
 use hyper::body::Incoming;
 use hyper::service::service_fn;
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
+use replicamq_panics::{Scope, contain};
 use replicamq_transport::clock;
 use replicamq_transport::tls::{Acceptor, is_refusal, reason};
 use tokio::net::{TcpListener, TcpStream};
@@ -24,8 +26,10 @@ use tokio::time::{sleep, timeout};
 use tower::ServiceExt;
 
 use super::budget::Budget;
+use super::containment::{ContainingExecutor, respond};
 use super::{AdminHandle, grpc, tls};
 use crate::http::{Responses, Socket, Watched, watch};
+use crate::supervise::supervise;
 
 /// A connection without an authenticated request is closed after this time, to free its slot.
 const ADMISSION_TIMEOUT: Duration = Duration::from_secs(5);
@@ -110,7 +114,7 @@ pub(crate) fn listen(
             tokio::select! {
                 _ = stopped => {}
                 () = admin.shared.steps.watch() => {}
-                () = admin.keep_history() => {}
+                () = supervise(Scope::Admin, || admin.keep_history()) => {}
                 () = accept(listener, &admin, http, tls) => {}
             }
         });
@@ -179,7 +183,7 @@ async fn accept(
         };
         let (services, tls) = (services.clone(), tls.clone());
         while tasks.try_join_next().is_some() {}
-        tasks.spawn(async move {
+        let connection = async move {
             if stream.set_nodelay(true).is_ok() {
                 match tls {
                     Some(acceptor) => serve_tls(&acceptor, stream, peer, services).await,
@@ -187,7 +191,8 @@ async fn accept(
                 }
             }
             drop(slot);
-        });
+        };
+        tasks.spawn(contain(Scope::Admin, connection).map(drop));
     }
 }
 
@@ -229,12 +234,12 @@ async fn serve_requests(
         } else {
             &services.http
         };
-        let response = router.clone().oneshot(request);
+        let response = respond(router.clone().oneshot(request), is_grpc);
         let response = async move { response.await.unwrap_or_else(|never| match never {}) };
         let response = Arc::clone(&services.budget).serve(Arc::clone(&responses), response);
         async move { Ok::<_, Infallible>(response.await) }
     });
-    let mut builder = auto::Builder::new(TokioExecutor::new());
+    let mut builder = auto::Builder::new(ContainingExecutor);
     builder
         .http1()
         .timer(TokioTimer::new())

@@ -5,6 +5,7 @@ use std::io;
 use std::path::PathBuf;
 
 use replicamq_config::AdminUrl;
+use replicamq_panics::inherit;
 use replicamq_protocols::detect::TLS_FIRST_BYTE;
 use replicamq_transport::renewed::Renewed;
 use replicamq_transport::tls::{self, Acceptor, Trust};
@@ -14,6 +15,8 @@ use tokio::sync::OnceCell;
 use tokio_rustls::rustls::RootCertStore;
 use tokio_rustls::server::TlsStream;
 use tonic::transport::{ClientTlsConfig, Endpoint};
+
+use super::containment::ContainingExecutor;
 
 const USE_HTTPS: &str = "This port uses TLS: use https:// instead of http://.\n";
 
@@ -61,7 +64,9 @@ impl PeerTrust {
             is_tls: true,
         }) = address.parse()
         else {
-            return Ok(Endpoint::from_shared(format!("http://{address}"))?);
+            return Ok(
+                Endpoint::from_shared(format!("http://{address}"))?.executor(ContainingExecutor)
+            );
         };
         let load = || async {
             let paths = self.ca.iter().cloned().collect();
@@ -70,13 +75,14 @@ impl PeerTrust {
                 identity: None,
             };
             let load = || Renewed::new("the CAs of admin ports", paths, move || trust.roots());
-            tokio::task::spawn_blocking(load).await?
+            tokio::task::spawn_blocking(inherit(load)).await?
         };
         let roots = self.roots.get_or_try_init(load).await?.get().await;
         let config = ClientTlsConfig::new()
             .trust_anchors(roots.roots)
             .domain_name(at.host);
-        Ok(Endpoint::from_shared(address.to_owned())?.tls_config(config)?)
+        let endpoint = Endpoint::from_shared(address.to_owned())?.tls_config(config)?;
+        Ok(endpoint.executor(ContainingExecutor))
     }
 }
 

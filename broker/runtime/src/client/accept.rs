@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
+use futures::FutureExt;
 use replicamq_config::Config;
+use replicamq_panics::{Scope, contain};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::{JoinError, JoinSet};
 
@@ -118,7 +120,7 @@ impl Acceptor {
         let (local, effects) = opened.await.map_err(|_| Error::NotMaster)?;
         let mailbox = Arc::new(Mailbox::default());
         let driver = Driver::new(local, Arc::clone(&mailbox), slot);
-        drivers.spawn(driver.run(effects));
+        drivers.spawn(contain(Scope::Connection, driver.run(effects)).map(drop));
         Ok(Session::new(mailbox, self.message_bytes_max))
     }
 }

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use replicamq_core::CHUNK_BYTES;
+use replicamq_panics::inherit;
 use replicamq_proto::store::v1::Message;
 use replicamq_protocols::session::{Body, Conversion};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -94,7 +95,7 @@ pub(super) async fn convert(
         let _turn = turn;
         Body::converted(&message, conversion)
     };
-    Ok(tokio::task::spawn_blocking(convert).await?)
+    Ok(tokio::task::spawn_blocking(inherit(convert)).await?)
 }
 
 /// What one connection has of it.

@@ -6,9 +6,11 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use futures::FutureExt;
 use futures::future::BoxFuture;
 use replicamq_config::{ClientPort, Config, Language};
 use replicamq_core::{Peer, Principal};
+use replicamq_panics::{Scope, contain};
 use replicamq_proto::archive::v1::{Target, TargetKind};
 use replicamq_protocols::detect::TLS_FIRST_BYTE;
 use replicamq_transport::clock;
@@ -134,12 +136,14 @@ impl Context {
         })
     }
 
-    /// Starts a task on an I/O thread, if the broker has any.
+    /// Starts a task on an I/O thread, if the broker has any. A panic ends only that task.
     pub fn spawn<F>(&self, tasks: &mut JoinSet<()>, task: impl FnOnce() -> F + Send + 'static)
     where
         F: Future<Output = ()> + Send + 'static,
     {
-        self.0.spawner.spawn(tasks, task);
+        self.0
+            .spawner
+            .spawn(tasks, || contain(Scope::Gateway, task()).map(drop));
     }
 
     /// Whether the broker has a certificate for [`Self::accept_tls`].
@@ -213,7 +217,10 @@ impl Context {
             let transport = shared.setup.port.transport;
             connection::tunnel((ours, remote), transport, &shared.settings, &shared.inbox).await;
         };
-        (theirs, Box::pin(session))
+        (
+            theirs,
+            Box::pin(contain(Scope::Connection, session).map(drop)),
+        )
     }
 
     /// Whether the broker has users.

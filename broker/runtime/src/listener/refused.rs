@@ -7,6 +7,8 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::BytesMut;
+use futures::FutureExt;
+use replicamq_panics::{Scope, contain};
 use replicamq_protocols::detect::Protocol;
 use replicamq_protocols::stranger::{Cause, Rejection, turn_away};
 use replicamq_protocols::websocket::Refusal;
@@ -77,7 +79,8 @@ impl Refused {
         if matches!(speaks, Protocol::Amqp | Protocol::Mqtt) && self.transport == Transport::Tcp {
             if self.leaving.len() < LEAVING_MAX {
                 let rejection = Rejection::new(Cause::ConnectionLimit, why);
-                self.leaving.spawn(see_off(stream, Some(rejection)));
+                self.leaving
+                    .spawn(contain(Scope::Connection, see_off(stream, Some(rejection))).map(drop));
             }
             return;
         }
@@ -85,7 +88,8 @@ impl Refused {
         let told = rustix::net::send(&stream, &self.last_word(speaks, why), flags);
         // One that is gone already needs no farewell.
         if told.is_ok() && self.leaving.len() < LEAVING_MAX {
-            self.leaving.spawn(see_off(stream, None));
+            self.leaving
+                .spawn(contain(Scope::Connection, see_off(stream, None)).map(drop));
         }
     }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures::future::select_ok;
 use replicamq_config::{NetworkConnector, Target};
+use replicamq_panics::inherit;
 use replicamq_transport::stream::Stream;
 use replicamq_transport::tls::{self, Trust};
 use socket2::{SockRef, Socket};
@@ -117,7 +118,7 @@ async fn secure(connector: &NetworkConnector, host: &str, tcp: TcpStream) -> io:
         identity: connector.tls_identity.clone(),
     };
     let stores = connector.tls_stores.clone();
-    let config = tokio::task::spawn_blocking(move || trust.config_with(&stores)).await?;
+    let config = tokio::task::spawn_blocking(inherit(move || trust.config_with(&stores))).await?;
     let config = config.map_err(|error| io::Error::other(format!("{error:#}")))?;
     let name = tls::server_name(host)?;
     let stream = TlsConnector::from(config).connect(name, tcp).await?;

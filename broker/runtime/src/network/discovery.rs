@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use replicamq_config::{Config, DiscoveryUri, Endpoint};
+use replicamq_panics::Scope;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
@@ -15,6 +16,7 @@ use super::report::Logged;
 use super::roster::ADDRESSES_MAX;
 use super::route::Route;
 use super::{Connector, announced, multicast, zookeeper};
+use crate::supervise::supervise;
 
 /// Leaves room for the withdrawn addresses that still have a bridge.
 const ROUTES_MAX: usize = 2 * ADDRESSES_MAX;
@@ -32,7 +34,10 @@ pub(super) async fn run(connector: Arc<Connector>, uri: DiscoveryUri, node: Arc<
     let search = async {
         match uri {
             DiscoveryUri::Multicast(group) => {
-                multicast::listen(&group, &connector.config, &sender).await;
+                supervise(Scope::Bridge, || {
+                    multicast::listen(&group, &connector.config, &sender)
+                })
+                .await;
             }
             DiscoveryUri::ZooKeeper { servers, path } => {
                 zookeeper::watch(zookeeper::registry(&node, servers, path), &sender).await;

@@ -11,6 +11,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use replicamq_config::{Secret, Target};
 use replicamq_core::network::RemoteBroker;
+use replicamq_panics::{Scope, contain};
 use replicamq_protocols::session::{Dial, Login};
 use replicamq_transport::clock;
 use tokio::sync::watch;
@@ -24,6 +25,7 @@ use super::dial::{self, Failure, Opened};
 use super::discovery::Found;
 use super::report::Report;
 use crate::connection::bridge::{self, BridgeEnd, Dialed};
+use crate::supervise::supervise;
 
 /// How long an attempt keeps the route's other addresses waiting.
 const TURN_MAX: Duration = Duration::from_millis(300);
@@ -74,7 +76,9 @@ impl Route {
 
     /// Returns when a discovered address is no longer announced and has no bridge.
     pub(super) async fn run(self) {
-        join_all((0..self.targets.len()).map(|address| self.keep_dialing(address))).await;
+        let route = &self;
+        let dial = |address| supervise(Scope::Bridge, move || route.keep_dialing(address));
+        join_all((0..self.targets.len()).map(dial)).await;
     }
 
     fn report(&self) -> MutexGuard<'_, Report> {
@@ -212,8 +216,7 @@ impl Route {
         }
     }
 
-    /// Runs a bridge to its end. A superfluous one is ended by shutting its socket down: cancelling it would leave its
-    /// connection registered with the node loop.
+    /// Runs a bridge to its end. A superfluous one is ended by shutting its socket down.
     async fn bridge(&self, slot: Slot, opened: Opened, expected: Option<&str>) -> Outcome {
         let (connector, target) = (&*self.connector, &self.targets[slot.address]);
         let dialed = Dialed {
@@ -248,8 +251,9 @@ impl Route {
             hang_up();
             pending().await
         };
+        let running = bridge::run(dialed, &settings, &connector.inbox, &mut established);
         let end = tokio::select! {
-            end = bridge::run(dialed, &settings, &connector.inbox, &mut established) => end,
+            end = contain(Scope::Bridge, running) => end.unwrap_or_else(|panicked| BridgeEnd::Lost(panicked.to_string())),
             never = hang_up_if_superfluous => never,
         };
         let was_held = connector.bridges.send_if_modified(|it| it.end(slot));

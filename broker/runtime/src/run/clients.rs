@@ -171,7 +171,7 @@ impl Clients {
         std::future::pending().await
     }
 
-    /// The error of a connection that has panicked.
+    /// The error of an accept loop or a network connector that has panicked.
     pub(crate) fn take_panic(&mut self) -> Option<JoinError> {
         match &mut self.ports {
             Ports::Open { ports, .. } => {

@@ -5,6 +5,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use bytes::Bytes;
 use replicamq_core::{Command, ConnectionId, Effect};
+use tokio::runtime::Handle;
+use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
 use super::memory::Shares;
@@ -155,7 +157,35 @@ impl InboxSender {
         self.send(Input::Closed { connection }).await
     }
 
+    /// Like [`Self::closed`] for a destructor, which cannot wait for a full queue.
+    pub(crate) fn close_in_background(&self, connection: ConnectionId) {
+        if let Err(TrySendError::Full(input)) = self.inputs.try_send(Input::Closed { connection })
+            && let Ok(runtime) = Handle::try_current()
+        {
+            let inputs = self.inputs.clone();
+            runtime.spawn(async move { drop(inputs.send(input).await) });
+        }
+    }
+
     async fn send(&self, input: Input) -> Result<(), Retired> {
         self.inputs.send(input).await.map_err(|_| Retired)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_background_close_waits_for_a_full_queue() {
+        let (sender, mut inputs) = inbox();
+        for id in 0..=INPUTS_MAX as u64 {
+            sender.close_in_background(ConnectionId(id));
+        }
+        drop(sender);
+        for id in 0..=INPUTS_MAX as u64 {
+            let input = inputs.recv().await;
+            assert!(matches!(input, Some(Input::Closed { connection }) if connection.0 == id));
+        }
     }
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use futures::StreamExt;
+use replicamq_panics::{Scope, contain};
 use replicamq_proto::admin::v1 as wire;
 use replicamq_storage::{Checkpoints, Space};
 use replicamq_store::BackupCheckpoint;
@@ -72,7 +73,10 @@ impl AdminHandle {
         };
         // A task notices a stalled client, whereas the stream is not even polled then.
         let mut task = JoinSet::new();
-        task.spawn(transfer.run(checkpoints, header));
+        task.spawn(async move {
+            let outcome = contain(Scope::Admin, transfer.run(checkpoints, header)).await;
+            outcome.map_err(|panicked| tonic::Status::internal(panicked.to_string()))?
+        });
         let stream =
             futures::stream::unfold((responses, task), |(mut responses, mut task)| async {
                 let next = match responses.recv().await {
