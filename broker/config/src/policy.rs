@@ -3,6 +3,7 @@
 
 pub mod reference;
 pub(crate) mod routing;
+mod slow_subscriber;
 
 use std::fmt;
 use std::str::FromStr;
@@ -15,6 +16,7 @@ use super::origin::Origin;
 use super::refusal::Refusal;
 use super::value::{Bytes, Factor, Interval, Percent, reads_like_a_flag};
 use routing::{Affix, Forwards, Persistence, Postfix, Prefixes};
+use slow_subscriber::Overflow;
 
 /// The name of the tables.
 pub(super) const POLICY: &str = "policy";
@@ -115,12 +117,21 @@ settings! {
     /// The prefetch of STOMP subscriptions to one destination that set no `activemq.prefetchSize`; 0 means 1,000, or
     /// 32,767 for topic subscriptions that are neither durable nor shared
     prefetch: u32 => prefetch, "0", "queuePrefetch topicPrefetch durableTopicPrefetch";
-    /// The messages kept for one slow topic subscriber before the oldest are discarded; advisories are limited by
-    /// `pending_bytes_max` only
+    /// `"drop"` discards the oldest messages of a topic subscriber that stops reading or exceeds `spill_bytes_max`;
+    /// `"block"` keeps them and blocks producers
+    slow_subscriber: Overflow => slow_subscriber, r#""drop""#, "";
+    /// A topic subscriber that takes no message for this long has stopped reading; 0 means never
+    slow_subscriber_timeout: Interval => slow_subscriber_timeout_ms, r#""30s""#, "";
+    /// The backlog at which a topic subscriber loses messages, where 0 means the size of the largest transaction; with
+    /// `slow_subscriber = "block"`, the topic's backlog at which producers block, where 0 means `topic_bytes_max`
+    spill_bytes_max: Bytes => spill_bytes_max, "0", "";
+    /// The messages kept for one slow topic subscriber before the oldest are discarded; the default applies only to a
+    /// subscriber that has stopped reading, and not to advisories
     pending_messages_max: u32 => pending_messages_max, "1000", "constantPendingMessageLimitStrategy";
-    /// The bytes kept for one slow topic subscriber before the oldest messages are discarded
+    /// The bytes kept for one slow topic subscriber before the oldest messages are discarded; the default applies only to
+    /// a subscriber that has stopped reading
     pending_bytes_max: Bytes => pending_bytes_max, r#""4MiB""#, "";
-    /// Disconnect a topic subscriber that has been losing messages for this long, or a consumer of a queue or shared
+    /// Disconnect a topic subscriber that has been far behind for this long, or a consumer of a queue or shared
     /// subscription that leaves a message unacknowledged for this long; 0 means never
     abort_slow_consumer_after: Interval => abort_slow_after_ms, r#""0ms""#, "abortSlowConsumerStrategy abortSlowAckConsumerStrategy";
     /// How many of a topic's latest messages a retroactive consumer receives first; 0 leaves it to `recovery_time`
@@ -176,7 +187,7 @@ pub(super) fn default_of(name: &str) -> Option<toml::Value> {
 }
 
 /// Settings that mean nothing for destinations of the other kind.
-const OF_ONE_KIND: [(&str, DestinationKind); 19] = [
+const OF_ONE_KIND: [(&str, DestinationKind); 22] = [
     ("queue_bytes_max", DestinationKind::Queue),
     ("queue_messages_max", DestinationKind::Queue),
     ("mirrored", DestinationKind::Queue),
@@ -185,6 +196,9 @@ const OF_ONE_KIND: [(&str, DestinationKind); 19] = [
     ("replay_when_no_consumers", DestinationKind::Queue),
     ("topic_bytes_max", DestinationKind::Topic),
     ("virtual_topic", DestinationKind::Topic),
+    ("slow_subscriber", DestinationKind::Topic),
+    ("slow_subscriber_timeout", DestinationKind::Topic),
+    ("spill_bytes_max", DestinationKind::Topic),
     ("pending_messages_max", DestinationKind::Topic),
     ("pending_bytes_max", DestinationKind::Topic),
     ("recovery_messages", DestinationKind::Topic),

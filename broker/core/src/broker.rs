@@ -39,6 +39,7 @@ use admin::request::Requests;
 use body::Transfers;
 use destinations::temporary::Temporaries;
 use inbound::produce::Producers;
+use outbound::spill::Spills;
 use outbound::sweep::Sweep;
 use subscriptions::several::Listeners;
 use transactions::staging::Staging;
@@ -134,9 +135,10 @@ pub struct Broker {
     /// Failed messages that wait: until when, and which.
     waits: BTreeSet<(u64, Key<Feed>, u64)>,
     gathering: Gathering,
-    /// Subscribers of topics who lose messages: since when, and of which topic first.
+    /// Subscribers of topics who are far behind: since when, and of which topic first.
     slow: BTreeMap<Key<Subscription>, (u64, Key<Topic>)>,
     keepers: Keepers,
+    spills: Spills,
     expiry_next_ms: u64,
     /// Where the search for what has expired in memory goes on.
     expired_next: usize,
@@ -190,6 +192,7 @@ enum LoadFor {
     Request,
     Chunk(ConnectionId),
     Release,
+    Spill,
 }
 
 impl Broker {
@@ -224,6 +227,7 @@ impl Broker {
         self.answer_drained(effects);
         self.forward_on(effects);
         self.publish_advisories(effects);
+        self.flush_spills(effects);
     }
 
     /// Does it now, or finds that it has to wait for room.

@@ -25,7 +25,7 @@
 //! | `b` | body u64, index u64 | a chunk of it | `body.rs` |
 //! | `r` | the key of a record | the body that the record's message refers to | `body.rs` |
 //! | `U` | transaction u64 | a transaction whose sends are staged | `staged.rs` |
-//! | `u` | transaction u64, index u64 | one of those sends | `staged.rs` |
+//! | `u` | transaction u64, index u64 | one of those sends, or a spilled topic message | `staged.rs` |
 //! | `n` | peer u32 | record of a remote broker | `network.rs` |
 //! | `N` | peer u32, number u64 | one of its durable subscriptions | `network.rs` |
 //! | `o` | peer u32, transfer u64 | a message that is assigned to it | `network.rs` |

@@ -87,6 +87,8 @@ pub use pattern::{Pattern, RestInside};
 pub use policy::forward::{DeliveryMode, Forward};
 pub use policy::letters::DeadLetterQueue;
 #[doc(hidden)]
+pub use policy::pending_max::SlowSubscriber;
+#[doc(hidden)]
 pub use policy::permission::{Permission, Permissions, Scope};
 pub use policy::{Policies, Policy, Rule, Settings};
 #[doc(hidden)]

@@ -13,7 +13,7 @@ use crate::api::address::{ADVISORIES, Address, DestinationKind};
 use crate::pattern::{Pattern, is_wild};
 use crate::policy::forward::{DeliveryMode, Forward};
 use crate::policy::letters::DeadLetterQueue;
-use crate::policy::pending_max::PendingMax;
+use crate::policy::pending_max::{PendingLimits, PendingMax, SlowSubscriber};
 use crate::policy::permission::Permissions;
 
 /// As in ActiveMQ.
@@ -26,11 +26,21 @@ macro_rules! settings {
         #[derive(Debug, Clone, PartialEq)]
         pub struct Policy {
             $( $(#[doc = $doc])+ pub $name: $type, )+
+            /// Whether a rule has set `pending_messages_max`.
+            #[doc(hidden)]
+            pub has_pending_messages_max: bool,
+            /// Whether a rule has set `pending_bytes_max`.
+            #[doc(hidden)]
+            pub has_pending_bytes_max: bool,
         }
 
         impl Default for Policy {
             fn default() -> Self {
-                Self { $( $name: $usual, )+ }
+                Self {
+                    $( $name: $usual, )+
+                    has_pending_messages_max: false,
+                    has_pending_bytes_max: false,
+                }
             }
         }
 
@@ -43,6 +53,8 @@ macro_rules! settings {
         impl Policy {
             fn apply(&mut self, settings: &Settings) {
                 $( if let Some(set) = &settings.$name { self.$name = set.clone(); } )+
+                self.has_pending_messages_max |= settings.pending_messages_max.is_some();
+                self.has_pending_bytes_max |= settings.pending_bytes_max.is_some();
             }
         }
     };
@@ -102,12 +114,20 @@ settings! {
     /// Deliveries that a consumer may have without acknowledging them, if its client does not say; 0: what is usual
     /// in its protocol.
     prefetch: u32 = 0;
-    /// Of a topic: messages that wait for one subscriber without credit; then the oldest are dropped.
+    /// Of a topic: messages that wait for one subscriber without credit; then the oldest are dropped. Unless a rule
+    /// sets it, that happens only after `slow_subscriber_timeout_ms`.
     /// For advisories only their bytes count, if no rule says anything: JMS's clients answer nobody of whose
     /// temporary queue they do not hear.
     pending_messages_max: u32 = 1_000;
     /// The same in bytes.
     pending_bytes_max: u64 = 4 << 20;
+    /// Of a topic: whether a subscriber that stays behind loses messages or blocks producers. Advisory topics never block.
+    slow_subscriber: SlowSubscriber = SlowSubscriber::Drop;
+    /// Of a topic: a subscriber that takes nothing for so long has stopped reading; 0: never.
+    slow_subscriber_timeout_ms: u64 = 30_000;
+    /// Of a topic: the spilled bytes at which a subscriber loses messages, where 0 is the size of the largest
+    /// transaction, or at which producers block, where 0 leaves it to the store's limits.
+    spill_bytes_max: u64 = 0;
     /// A subscriber of a topic who loses messages and does not catch up for so long is cut off, and a consumer
     /// who has kept a message for so long that others could have; 0: never.
     abort_slow_after_ms: u64 = 0;
@@ -174,10 +194,39 @@ impl Policy {
     }
 
     /// How much waits for one slow subscriber.
-    pub(crate) fn pending_max(&self) -> PendingMax {
-        PendingMax {
+    pub(crate) fn pending_max(&self) -> PendingLimits {
+        let buffer = PendingMax {
             messages: self.pending_messages_max as usize,
             bytes: usize::try_from(self.pending_bytes_max).unwrap_or(usize::MAX),
+        };
+        let mut explicit = PendingMax::NONE;
+        if self.has_pending_messages_max && self.pending_messages_max < u32::MAX {
+            explicit.messages = buffer.messages;
+        }
+        if self.has_pending_bytes_max {
+            explicit.bytes = buffer.bytes;
+        }
+        PendingLimits {
+            buffer,
+            explicit,
+            is_set_by_client: false,
+        }
+    }
+
+    /// Whether the subscribers of a topic can block its producers.
+    pub(crate) fn blocks(&self) -> bool {
+        self.slow_subscriber == SlowSubscriber::Block
+    }
+
+    /// Whether a topic drops messages only for a subscriber that asks for it.
+    pub(crate) fn is_lossless(&self) -> bool {
+        self.blocks() && self.pending_max().explicit == PendingMax::NONE
+    }
+
+    pub(crate) fn stall_timeout_ms(&self) -> u64 {
+        match self.slow_subscriber_timeout_ms {
+            0 => u64::MAX,
+            timeout_ms => timeout_ms,
         }
     }
 
@@ -282,6 +331,20 @@ impl Policies {
         Arc::clone(&self.usual)
     }
 
+    /// No rule can name a temporary topic. It takes `slow_subscriber` from the rules for all topics.
+    pub(crate) fn of_temporary_topic(&self) -> Arc<Policy> {
+        let chosen = self.rules.iter().rev().find_map(|rule| {
+            let choice = rule.settings.slow_subscriber?;
+            let is_for_all = rule.kind == DestinationKind::Topic && rule.pattern.to_string() == ">";
+            is_for_all.then_some(choice)
+        });
+        let mut policy = self.usual();
+        if let Some(chosen) = chosen {
+            Arc::make_mut(&mut policy).slow_subscriber = chosen;
+        }
+        policy
+    }
+
     /// What is so for a destination; looked up once, when it comes to be.
     pub(crate) fn of(&self, address: Address<'_>) -> Arc<Policy> {
         let matches =
@@ -295,6 +358,9 @@ impl Policies {
         policy.apply(&by_name);
         for rule in matching {
             policy.apply(&rule.settings);
+        }
+        if policy.blocks() && address.name.starts_with(ADVISORIES) {
+            (policy.slow_subscriber, policy.spill_bytes_max) = (SlowSubscriber::Drop, 0);
         }
         Arc::new(policy)
     }

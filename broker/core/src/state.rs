@@ -13,6 +13,7 @@ pub(crate) mod mqtt;
 pub(crate) mod network;
 pub(crate) mod outbox;
 pub(crate) mod queue;
+pub(crate) mod spill;
 pub(crate) mod statistics;
 pub(crate) mod topic;
 pub(crate) mod transaction;

@@ -19,6 +19,7 @@ use crate::broker::inbound::produce::Producers;
 use crate::broker::mqtt::StoredMqtt;
 use crate::broker::network::StoredNetwork;
 use crate::broker::outbound::slow::Keepers;
+use crate::broker::outbound::spill::Spills;
 use crate::broker::subscriptions::recount::Recounts;
 use crate::broker::subscriptions::several::Listeners;
 use crate::broker::transactions::branch::Stored;
@@ -274,6 +275,7 @@ impl Broker {
             gathering: BTreeSet::new(),
             slow: BTreeMap::new(),
             keepers: Keepers::default(),
+            spills: Spills::default(),
             expiry_next_ms: 0,
             expired_next: 0,
             unused_next: Places::default(),

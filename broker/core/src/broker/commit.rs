@@ -113,6 +113,7 @@ impl Broker {
         self.answer_drained(effects);
         self.forward_on(effects);
         self.publish_advisories(effects);
+        self.flush_spills(effects);
         self.collect_bodies_early();
     }
 
@@ -176,6 +177,7 @@ impl Broker {
                 effects.push(Effect::Chunk { connection, data });
             }
             Some(LoadFor::Release) => self.release_loaded((pairs, more), effects),
+            Some(LoadFor::Spill) => self.spill_loaded(pairs, effects),
             Some(LoadFor::Recount) => self.recount_loaded((pairs, more), effects),
             Some(LoadFor::Request) => self.request_loaded(token, (pairs, more), effects),
             Some(LoadFor::Operation) => self.operation_loaded(token, pairs, more, effects),
@@ -188,6 +190,7 @@ impl Broker {
         self.answer_drained(effects);
         self.forward_on(effects);
         self.publish_advisories(effects);
+        self.flush_spills(effects);
     }
 
     fn feed_loaded(

@@ -2,7 +2,6 @@
 
 pub(super) mod acknowledge;
 pub(super) mod browse;
-pub(super) mod burst;
 pub(super) mod dead_letter;
 pub(super) mod discard;
 pub(super) mod dispatch;
@@ -12,4 +11,5 @@ pub(super) mod fan_out;
 pub(super) mod gather;
 pub(super) mod redeliver;
 pub(super) mod slow;
+pub(super) mod spill;
 pub(super) mod sweep;

@@ -61,6 +61,7 @@ mod statistics;
 mod sweep;
 mod temporary;
 mod topic;
+mod topic_spill;
 mod transaction;
 mod turns;
 mod typed;

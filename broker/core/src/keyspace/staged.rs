@@ -1,4 +1,7 @@
 //! The sends of large transactions, stored before their commit. Each is a `branch::Part`.
+//!
+//! Spilled topic messages use the keys of a transaction that is never committed. Their values are plain messages,
+//! which only the master that wrote them reads.
 
 use bytes::Bytes;
 use prost::Message as _;

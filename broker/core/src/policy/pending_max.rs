@@ -1,5 +1,15 @@
 //! The limit on the messages that wait for one subscriber.
 
+/// What a topic does when a non-durable subscriber stays behind.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum SlowSubscriber {
+    /// The subscriber loses its oldest messages once it stalls or its spill is full.
+    Drop,
+    /// Producers block once the spill is full.
+    Block,
+}
+
 /// How much may wait; nothing by default.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct PendingMax {
@@ -21,12 +31,64 @@ impl PendingMax {
         }
     }
 
+    pub(crate) fn plus(self, other: Self) -> Self {
+        Self {
+            messages: self.messages.saturating_add(other.messages),
+            bytes: self.bytes.saturating_add(other.bytes),
+        }
+    }
+
+    /// One message of any size is within the limit, unless that is 0 messages.
+    pub(crate) fn is_exceeded(self, messages: usize, bytes: usize) -> bool {
+        messages > self.messages || (messages > 1 && bytes > self.bytes)
+    }
+
     /// As a client wishes it: fewer than else.
     pub(crate) fn within(self, own: Option<u32>) -> Self {
         let own = own.map_or(usize::MAX, |own| own as usize);
         Self {
             messages: self.messages.min(own),
             ..self
+        }
+    }
+}
+
+/// The limits of one subscriber.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct PendingLimits {
+    /// Messages beyond this spill. It is also what a stalled subscriber keeps of a topic that drops.
+    pub(crate) buffer: PendingMax,
+    /// The limit that the client or a policy has set, which also applies to a subscriber that reads.
+    pub(crate) explicit: PendingMax,
+    pub(crate) is_set_by_client: bool,
+}
+
+impl PendingLimits {
+    pub(crate) const NONE: Self = Self::fixed(PendingMax::NONE);
+
+    pub(crate) const fn fixed(limit: PendingMax) -> Self {
+        Self {
+            buffer: limit,
+            explicit: limit,
+            is_set_by_client: false,
+        }
+    }
+
+    /// The higher of each limit.
+    pub(crate) fn or(self, other: Self) -> Self {
+        Self {
+            buffer: self.buffer.or(other.buffer),
+            explicit: self.explicit.or(other.explicit),
+            ..self
+        }
+    }
+
+    /// Lowers the limits to the client's own, if it has one.
+    pub(crate) fn within(self, own: Option<u32>) -> Self {
+        Self {
+            buffer: self.buffer.within(own),
+            explicit: self.explicit.within(own),
+            is_set_by_client: own.is_some(),
         }
     }
 }

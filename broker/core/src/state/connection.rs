@@ -8,7 +8,7 @@ use replicamq_proto::store::v1::Message;
 use crate::api::address::{ADVISORIES, Address};
 use crate::api::command::{AcknowledgeMode, Credit, Peer, Subscribe};
 use crate::api::ids::{ConnectionId, DeliveryId, Receipt, SubscriptionId, TransactionId};
-use crate::policy::pending_max::PendingMax;
+use crate::policy::pending_max::PendingLimits;
 use crate::policy::permission::Rights;
 use crate::selector::{Selector, wants};
 use crate::state::connection::bundle::Bundle;
@@ -175,10 +175,7 @@ pub(crate) struct Subscription {
     blocked: Option<Turn>,
     /// Copies that wait for credit: of topics and browsers.
     pub(crate) pending: Pending,
-    /// So many may wait; then the oldest are dropped.
-    pub(crate) pending_max: PendingMax,
-    /// When `pending` first overflowed after the last completed write to the socket.
-    pub(crate) overflow_since_ms: Option<u64>,
+    pub(crate) pending_max: PendingLimits,
     /// Copies that were dropped because it was too slow.
     pub(crate) dropped: u64,
     /// Copies that came.
@@ -222,7 +219,6 @@ impl Subscription {
             blocked: None,
             pending: Pending::default(),
             pending_max: new.pending_max,
-            overflow_since_ms: None,
             dropped: 0,
             arrived: 0,
             dispatched: 0,
@@ -265,7 +261,7 @@ pub(crate) struct NewSubscription {
     pub(crate) is_exclusive: bool,
     pub(crate) hears_advisories: bool,
     pub(crate) leaves_out: Option<Key<Connection>>,
-    pub(crate) pending_max: PendingMax,
+    pub(crate) pending_max: PendingLimits,
     pub(crate) selector: Option<Arc<Selector>>,
     pub(crate) mode: AcknowledgeMode,
     pub(crate) credit: u32,
@@ -287,7 +283,7 @@ impl NewSubscription {
             hears_advisories: Address::parse_all(&subscribe.destination, usize::MAX)
                 .is_ok_and(|all| all.iter().all(|one| is_small_advisory(one.name))),
             leaves_out: None,
-            pending_max: PendingMax::NONE,
+            pending_max: PendingLimits::NONE,
             selector: None,
             mode: subscribe.mode,
             credit: subscribe.credit,

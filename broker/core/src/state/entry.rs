@@ -108,7 +108,7 @@ pub(crate) fn stored_cost(message: &Message, encoded_bytes: usize) -> usize {
 
 /// An external body takes no memory here, but it does in the client that prefetches it, and it occupies the
 /// store while its message is in memory. So it counts against memory limits with a quarter of its length.
-fn external_weight(message: &Message) -> usize {
+pub(crate) fn external_weight(message: &Message) -> usize {
     external_bytes(message) / 4
 }
 

@@ -12,7 +12,9 @@ use replicamq_proto::store::v1::Message;
 
 use crate::keyspace::topic;
 use crate::limits::Limits;
+use crate::message::priority::{USUAL, level};
 use crate::policy::Policy;
+use crate::policy::pending_max::PendingMax;
 use crate::state::connection::{Connection, Subscription};
 use crate::state::queue::feed::Feed;
 use crate::state::statistics::{Counters, Oldest};
@@ -86,6 +88,10 @@ pub(crate) struct Topic {
     pub(crate) oldest: Option<Oldest>,
     /// Copies that slow subscribers lost.
     pub(crate) dropped: u64,
+    /// The stored size of its spilled messages that count towards blocking its producers.
+    pub(crate) spilled_bytes: u64,
+    /// When a staged transaction last published to it.
+    pub(crate) large_commit_ms: Option<u64>,
     /// Stored messages of it may expire.
     pub(crate) is_mortal: bool,
     /// The earliest expiry among messages stored since its subscriptions were last told to sweep.
@@ -119,9 +125,29 @@ impl Topic {
             counters: Counters::default(),
             oldest: None,
             dropped: 0,
+            spilled_bytes: 0,
+            large_commit_ms: None,
             is_mortal,
             expires_first_ms: u64::MAX,
         }
+    }
+
+    /// The priority level at which a copy waits. Its subscriber may also have copies from prioritized topics.
+    pub(crate) fn level_of(&self, message: &Message) -> u8 {
+        let level = if self.policy.prioritized {
+            level(message)
+        } else {
+            USUAL
+        };
+        u8::try_from(level).expect("there are ten")
+    }
+
+    /// Whether a copy of `bytes` has to spill instead of joining a subscriber's buffer. A topic that blocks its
+    /// producers buffers only one copy, because it counts what is spilled.
+    pub(crate) fn overflows(&self, buffered: PendingMax, bytes: usize, most: PendingMax) -> bool {
+        buffered.messages > 0
+            && (self.policy.blocks()
+                || most.is_exceeded(buffered.messages + 1, buffered.bytes + bytes))
     }
 
     /// Its durable and shared subscriptions.

@@ -162,11 +162,15 @@ impl Broker {
 
     /// The number of connections that wait because this destination is full.
     pub(super) fn blocked_by(&self, target: Target) -> u32 {
-        let place = match target {
-            Target::Queue(key) => Place::Queue(key),
-            Target::Topic(key) => Place::Topic(key),
-        };
-        count(self.flow.waiting_for(place).count())
+        let waiting = |place| self.flow.waiting_for(place).count();
+        count(match target {
+            Target::Queue(key) => waiting(Place::Queue(key)),
+            Target::Topic(key) => {
+                waiting(Place::Topic(key))
+                    + waiting(Place::Spill(key))
+                    + waiting(Place::SpillSpace(key))
+            }
+        })
     }
 
     /// Without [`shared_copies`](Self::shared_copies).

@@ -173,6 +173,7 @@ impl Broker {
         } else {
             self.numbers.free_topics.push(number);
         }
+        self.wake_spill_producers(key);
         let topic = self.topics.remove(key).expect("a named topic exists");
         self.topics_by_name.remove(topic.record.name.as_str());
         self.recounts.remove_topic(key);
@@ -207,6 +208,6 @@ fn is_empty(feed: &Feed, committed: u64) -> bool {
 impl Topic {
     fn is_empty(&self) -> bool {
         let is_new = self.shared.is_empty() && self.holders == 0 && self.recovery.is_empty();
-        is_new && self.uncommitted.is_empty() && !self.dirty
+        is_new && self.uncommitted.is_empty() && !self.dirty && self.spilled_bytes == 0
     }
 }

@@ -329,7 +329,6 @@ impl Broker {
     }
 
     fn make_target(&mut self, kind: DestinationKind, name: String) -> Target {
-        let policy = self.limits.policies.usual();
         match kind {
             DestinationKind::Queue => {
                 let record = queue::Record {
@@ -340,6 +339,7 @@ impl Broker {
                     record,
                     volatile_depth: 0,
                 });
+                let policy = self.limits.policies.usual();
                 let feed = Feed::new(Log::Queue(NUMBER), (NUMBER, owner), policy, Cursors::NONE);
                 Target::Queue(self.feeds.insert(feed))
             }
@@ -348,7 +348,7 @@ impl Broker {
                     name,
                     ..topic::Record::default()
                 };
-                let topic = Topic::new(NUMBER, record, policy);
+                let topic = Topic::new(NUMBER, record, self.limits.policies.of_temporary_topic());
                 Target::Topic(self.topics.insert(topic))
             }
         }
@@ -379,6 +379,7 @@ impl Broker {
                     self.flow.free_volatile(key);
                 }
                 Target::Topic(key) => {
+                    self.wake_spill_producers(key);
                     let topic = self.topics.remove(key);
                     let topic = topic.expect("it lives with its connection");
                     topic.recovery.drop_from(&mut self.memory);

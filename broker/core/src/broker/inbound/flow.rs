@@ -47,6 +47,8 @@ const CURE: &str = "producers are blocked until messages are consumed; consume o
 /// The same for a topic, where each durable subscription keeps messages.
 const TOPIC_CURE: &str = "producers are blocked until the slowest durable subscription consumes messages; delete unused subscriptions (replicamq durable list), or raise the limit";
 
+const SPILL_CURE: &str = "producers are blocked until the slowest subscriber consumes messages; speed up or disconnect that subscriber, or raise the limit";
+
 const DISK_CURE: &str = "producers are blocked until space is free; consume or purge messages, or free space on the nodes that `replicamq status` names";
 
 /// What cannot be stored may take so many times the memory that everything else has to share.
@@ -130,6 +132,15 @@ impl Broker {
             // It was temporary: nothing will come there.
             return None;
         }
+        self.lacks_capacity(target, message)
+            .or_else(|| match target {
+                Target::Topic(key) => self.spill_full(key),
+                Target::Queue(_) => None,
+            })
+    }
+
+    /// The same, without the limits on spilled topic messages.
+    fn lacks_capacity(&self, target: Target, message: &Message) -> Option<Place> {
         if let Some(release) = self.staging.blocking(target) {
             return Some(release);
         }
@@ -214,6 +225,9 @@ impl Broker {
         let makes_room = LazyCell::new(|| self.makes_room(transaction));
         let full = targets.find_map(|(target, message)| {
             let place = self.full(target, message)?;
+            if let Place::Spill(_) = place {
+                return None;
+            }
             let is_of_store = matches!(place, Place::Store | Place::Temp);
             (!is_of_store || !*makes_room).then_some((target, place))
         });
@@ -277,6 +291,7 @@ impl Broker {
                 });
                 return [bound, NONE, NONE];
             }
+            Place::Spill(key) | Place::SpillSpace(key) => return self.spill_bounds(key, place),
             Place::Disk | Place::DiskAfterWrite => {
                 let min = self.disk_bound(place);
                 return [Bound(min, min, "bytes", "minimum free space"), NONE, NONE];
@@ -314,6 +329,20 @@ impl Broker {
         ]
     }
 
+    fn spill_bounds(&self, key: Key<Topic>, place: Place) -> [Bound; 3] {
+        let Some((bytes, policy)) = self.blocking_spill(key) else {
+            return [NONE, NONE, NONE];
+        };
+        if place == Place::Spill(key) {
+            let own = Bound(bytes, policy.spill_bytes_max, "bytes", "spill_bytes_max");
+            return [own, NONE, NONE];
+        }
+        let most = self.share_of_store(policy.topic_bytes_max);
+        let space = self.spill_space_limit(bytes);
+        let space = space.map_or(NONE, |(limit, name)| Bound(limit, limit, "bytes", name));
+        [space, Bound(bytes, most, "bytes", "topic_bytes_max"), NONE]
+    }
+
     /// A send, or the commit of some, finds no room: it waits, or is refused.
     pub(in crate::broker) fn wait(
         &mut self,
@@ -331,7 +360,7 @@ impl Broker {
         {
             self.detach_body(&mut send.message);
         }
-        if let Place::Queue(_) | Place::Topic(_) = place {
+        if let Place::Queue(_) | Place::Topic(_) | Place::Spill(_) | Place::SpillSpace(_) = place {
             self.tell_full((key, &command), target);
         }
         let refusal = self.why_full(place);
@@ -383,6 +412,7 @@ impl Broker {
         let Bound(_, limit, unit, key) = reached.unwrap_or(NONE);
         let cure = match place {
             Place::Topic(_) => TOPIC_CURE,
+            Place::Spill(_) | Place::SpillSpace(_) => SPILL_CURE,
             Place::Release(_) => {
                 "producers continue when its messages have reached their destinations"
             }
@@ -391,7 +421,9 @@ impl Broker {
         };
         let place = match place {
             Place::Queue(queue) => self.address(Target::Queue(queue)).to_string(),
-            Place::Topic(topic) => self.address(Target::Topic(topic)).to_string(),
+            Place::Topic(topic) | Place::Spill(topic) | Place::SpillSpace(topic) => {
+                self.address(Target::Topic(topic)).to_string()
+            }
             Place::Store => "the store".to_owned(),
             Place::Temp => "the store for non-persistent messages".to_owned(),
             Place::Memory => "the memory for temporary queues".to_owned(),

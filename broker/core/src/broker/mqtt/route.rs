@@ -33,6 +33,8 @@ pub(in crate::broker) struct SessionCopy {
     fields: MqttFields,
     /// Whether the queue has to survive a failover.
     is_persistent: bool,
+    /// Whether the topic blocks its producers instead of dropping QoS 0 messages.
+    is_lossless: bool,
 }
 
 impl SessionCopy {
@@ -42,7 +44,7 @@ impl SessionCopy {
 
     /// Its queue, if the producer has to wait for space there.
     pub(in crate::broker) fn awaited(&self) -> Option<Target> {
-        (self.fields.qos > 0).then_some(Target::Queue(self.queue))
+        (self.fields.qos > 0 || self.is_lossless).then_some(Target::Queue(self.queue))
     }
 
     fn is_stored(&self, message: &Message) -> bool {
@@ -156,7 +158,7 @@ impl Broker {
                 route.sessions.extend(self.match_group(group, published));
             }
         }
-        route.sessions.retain(|copy| self.admits_copy(copy));
+        route.sessions.retain_mut(|copy| self.admits_copy(copy));
     }
 
     /// A session gets one copy, with the highest QoS and all identifiers of its matching subscriptions.
@@ -219,6 +221,7 @@ impl Broker {
                     ..MqttFields::default()
                 },
                 is_persistent: group.persistent_members > 0,
+                is_lossless: false,
             })
         };
         if published.qos == 2 {
@@ -227,11 +230,14 @@ impl Broker {
         copy
     }
 
-    /// A slow subscriber loses QoS 0 messages instead of blocking their publishers.
-    fn admits_copy(&mut self, copy: &SessionCopy) -> bool {
+    /// Unless the topic is lossless, a stalled subscriber loses QoS 0 messages instead of blocking their publishers.
+    fn admits_copy(&mut self, copy: &mut SessionCopy) -> bool {
         let limit = self.limits.volatile_queue_bytes_max as u64;
-        if copy.fields.qos > 0
-            || self.feeds[copy.queue].bytes() < limit && !self.is_full(Place::Queue(copy.queue))
+        copy.is_lossless = self.topics[copy.topic].policy.is_lossless();
+        if copy.awaited().is_some()
+            || !self.is_full(Place::Queue(copy.queue))
+                && (self.feeds[copy.queue].bytes() < limit
+                    || self.mqtt_queue_may_spill(copy.queue, copy.topic))
         {
             return true;
         }
@@ -264,5 +270,6 @@ fn session_copy(session: &Session, topic: Key<Topic>, fields: MqttFields) -> Opt
         topic,
         fields: numbered(fields),
         is_persistent: session.record.is_persistent,
+        is_lossless: false,
     })
 }

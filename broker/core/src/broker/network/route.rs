@@ -16,7 +16,7 @@ use crate::api::refusal::Refusal;
 use crate::broker::Broker;
 use crate::broker::subscriptions::durable::Terms;
 use crate::keyspace::durable;
-use crate::policy::pending_max::PendingMax;
+use crate::policy::pending_max::{PendingLimits, PendingMax};
 use crate::selector::{Crossing, Selector};
 use crate::state::connection::{Connection, NewSubscription, Source, Subscription};
 use crate::state::network::Remote;
@@ -404,14 +404,15 @@ impl Broker {
     }
 
     /// A bridge stands for many subscribers and waits for a round trip, so only bytes limit its backlog.
-    fn pending_max_of_bridge(&self, source: Source) -> PendingMax {
+    fn pending_max_of_bridge(&self, source: Source) -> PendingLimits {
         let Source::Topic(topic) = source else {
-            return PendingMax::NONE;
+            return PendingLimits::NONE;
         };
-        self.topics[topic].policy.pending_max().or(PendingMax {
+        let least = PendingLimits::fixed(PendingMax {
             messages: usize::MAX,
             bytes: self.limits.connection_outstanding_bytes_max,
-        })
+        });
+        self.topics[topic].policy.pending_max().or(least)
     }
 
     /// Called before any subscription ends.

@@ -222,7 +222,6 @@ impl Broker {
             self.unblock(connection, effects);
             return Safe::Now;
         }
-        self.clients.subscriptions[key].overflow_since_ms = None;
         let mut safe = Safe::Now;
         let covered = DeliveryId(0)..=last;
         while let Some(taken) = self.clients.take_back(key, &covered, &mut self.memory) {

@@ -29,7 +29,9 @@ impl Broker {
             return;
         }
         self.dispatch_lanes(key, effects);
-        while self.hand_out_early(key, effects) | std::mem::take(&mut self.feeds[key].regrouped) {
+        while self.hand_out_early(key, effects) | std::mem::take(&mut self.feeds[key].regrouped)
+            || self.unspill_shared(key)
+        {
             // There is room for more that others may meet.
             self.dispatch_lanes(key, effects);
         }
@@ -390,7 +392,13 @@ impl Broker {
         effects: &mut Vec<Effect>,
     ) {
         loop {
-            let subscription = &mut self.clients.subscriptions[key];
+            let mut subscription = &self.clients.subscriptions[key];
+            if subscription.pending.spilled > 0 {
+                if !self.unspill(key) {
+                    break;
+                }
+                subscription = &self.clients.subscriptions[key];
+            }
             let Some(next) = subscription.pending.first() else {
                 break;
             };
@@ -411,6 +419,7 @@ impl Broker {
         if !self.slow.is_empty() && self.clients.subscriptions[key].pending.is_empty() {
             // It has caught up.
             self.slow.remove(&key);
+            self.clients.subscriptions[key].pending.is_losing = false;
         }
         self.browse_on(key, effects);
     }

@@ -68,6 +68,9 @@ impl Broker {
                 continue;
             }
             let room = self.clients.own_room(key, &self.limits, &self.memory);
+            if room == Room::Free && self.awaits_spill(key) {
+                continue;
+            }
             match self.awaited(key).filter(|_| room == Room::Free) {
                 None => self.end_drain(key, effects),
                 Some(feed) => {

@@ -29,6 +29,7 @@ impl Broker {
         self.evict_destinations();
         self.continue_recount(effects);
         self.network_tick(effects);
+        self.spills_tick(effects);
         let every_ms = self.limits.expiry_interval_ms;
         if !is_due(self.expiry_next_ms, every_ms, now_ms) {
             return;
@@ -50,6 +51,7 @@ impl Broker {
             }
             self.dispatch(key, effects);
         }
+        self.check_spills(effects);
         self.abort_slow(effects);
         self.clients.end_standstill(self.now_ms);
         self.wake_starved(effects);
@@ -63,6 +65,7 @@ impl Broker {
         self.answer_drained(effects);
         self.forward_on(effects);
         self.publish_advisories(effects);
+        self.flush_spills(effects);
     }
 
     /// What comes now was not delivered by an earlier master. So many records at a time: all together may be too much

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use crate::api::effect::Effect;
 use crate::broker::Broker;
-use crate::message::priority::{USUAL, level};
 use crate::state::connection::{Source, Subscription};
 use crate::state::entry::{Entry, Held, stored_cost};
 use crate::state::queue::feed::{Feed, Owner};
+use crate::state::spill::Subscriber;
 use crate::state::topic::{Publication, Topic};
 use crate::util::slab::Key;
 
@@ -109,14 +109,13 @@ impl Broker {
         let bytes = publication.encoded_bytes;
         let mut entry = Entry::new(subscription.arrived, Arc::clone(message), bytes, Held::Copy);
         entry.source = Some(Source::Topic(publication.topic));
-        let is_prioritized = self.topics[publication.topic].policy.prioritized;
-        let level = if is_prioritized {
-            level(message)
-        } else {
-            // Others may come from topics where it counts.
-            USUAL
-        };
-        entry.level = u8::try_from(level).expect("there are ten");
+        let (topic, pending) = (&self.topics[publication.topic], &subscription.pending);
+        if pending.spilled > 0
+            || topic.overflows(pending.size(), entry.bytes, subscription.pending_max.buffer)
+        {
+            return self.spill_copy(Subscriber::Plain(key), publication);
+        }
+        entry.level = topic.level_of(message);
         subscription.pending.insert(entry);
     }
 

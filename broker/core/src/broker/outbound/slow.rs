@@ -1,5 +1,4 @@
-//! Subscribers of a topic who take less than comes. They hold nobody up: what waits for them is
-//! bounded, the oldest is dropped, and who stays slow for too long is cut off. So is who keeps a message
+//! Ends the subscriptions of topic subscribers that stay behind for too long, and of consumers that keep a message
 //! from others for too long.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,11 +7,8 @@ use crate::api::effect::{Effect, Note};
 use crate::api::ids::DeliveryId;
 use crate::api::refusal::Refusal;
 use crate::broker::Broker;
-use crate::broker::admin::advisory::Fate;
 use crate::broker::outbound::expiry::LOOKS_MAX;
 use crate::state::connection::{Source, Subscription};
-use crate::state::discard::DiscardReason;
-use crate::state::entry::Entry;
 use crate::state::queue::feed::{Feed, Owner};
 use crate::state::transaction::Target;
 use crate::util::slab::Key;
@@ -42,51 +38,6 @@ impl Keepers {
 }
 
 impl Broker {
-    /// Drops the oldest copies for a subscriber, if more wait than may. One waits however large it
-    /// is, unless none may.
-    pub(in crate::broker) fn shed(&mut self, key: Key<Subscription>, effects: &mut Vec<Effect>) {
-        match self.clients.subscriptions[key].source {
-            Source::Topic(_) | Source::Several => {}
-            Source::Feed(_) | Source::Browse(_) => return,
-        }
-        self.absorb_burst(key, effects);
-        let subscription = &mut self.clients.subscriptions[key];
-        let (pending, most) = (&mut subscription.pending, subscription.pending_max);
-        let lost = std::iter::from_fn(|| pending.shed(most));
-        let lost: Vec<Entry> = lost.collect();
-        subscription.dropped += lost.len() as u64;
-        for entry in lost {
-            self.count_discard(DiscardReason::SlowSubscriber, &entry.message);
-            let Some(source @ Source::Topic(key_of_topic)) = entry.source else {
-                unreachable!("every copy knows its topic")
-            };
-            let Some(topic) = self.topics.get_mut(key_of_topic) else {
-                continue;
-            };
-            topic.dropped += 1;
-            if !self.slow.contains_key(&key) {
-                self.slow.insert(key, (self.now_ms, key_of_topic));
-                self.tell_slow(source, key, effects);
-            }
-            self.tell_message(Fate::Discarded(key), source, &entry.message);
-        }
-    }
-
-    /// A subscriber of a topic begins to lose messages.
-    pub(in crate::broker) fn tell_slow(
-        &mut self,
-        source: Source,
-        key: Key<Subscription>,
-        effects: &mut Vec<Effect>,
-    ) {
-        let topic = self.target_of(source).expect("a copy is of one topic");
-        effects.push(Effect::Note(Note::Slow {
-            connection: self.clients.subscriptions[key].connection_id,
-            destination: self.address(topic).to_string(),
-        }));
-        self.tell_slow_consumer(source, key);
-    }
-
     /// Ends the subscriptions of those who were slow for longer than their policy allows. Costs nothing where
     /// none says so.
     pub(in crate::broker) fn abort_slow(&mut self, effects: &mut Vec<Effect>) {
@@ -126,7 +77,7 @@ impl Broker {
         (looked_ms..late_ms).contains(&now_ms) && (awaited.is_none() || awaited != before)
     }
 
-    /// Subscribers of topics who have lost messages for too long.
+    /// Subscribers of topics who have been behind for too long.
     fn late_subscribers(&self) -> BTreeMap<Key<Subscription>, Refusal> {
         let slow = self.slow.iter();
         let late = slow.filter_map(|(key, (since_ms, topic))| {

@@ -14,7 +14,7 @@ use crate::broker::admin::advisory::{Change, is_meant};
 use crate::broker::destinations::temporary::is_temporary;
 use crate::broker::subscriptions::subscribe::mismatch;
 use crate::pattern::{Pattern, PatternIndex, is_wild};
-use crate::policy::pending_max::PendingMax;
+use crate::policy::pending_max::PendingLimits;
 use crate::selector::Selector;
 use crate::state::connection::bundle::Bundle;
 use crate::state::connection::{Connection, NewSubscription, Source, Subscription};
@@ -131,12 +131,12 @@ impl Broker {
     }
 
     /// How many copies may wait, of all its topics together: as many as of the one that lets most wait.
-    fn pending_max_of(&self, addresses: &[Address<'_>], subscribe: &Subscribe) -> PendingMax {
+    fn pending_max_of(&self, addresses: &[Address<'_>], subscribe: &Subscribe) -> PendingLimits {
         let topics = addresses
             .iter()
             .filter(|address| address.kind == DestinationKind::Topic);
         let set = topics.map(|topic| self.limits.policies.of(*topic).pending_max());
-        let most = set.reduce(PendingMax::or).unwrap_or(PendingMax::NONE);
+        let most = set.reduce(PendingLimits::or).unwrap_or(PendingLimits::NONE);
         most.within(subscribe.pending_max)
     }
 

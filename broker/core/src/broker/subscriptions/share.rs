@@ -1,5 +1,5 @@
 //! Subscriptions to a topic that several consumers share, and that are not durable: they begin
-//! with the first consumer and end with the last. Nothing of them is stored.
+//! with the first consumer and end with the last. Nothing of them survives the master.
 
 use std::sync::Arc;
 
@@ -15,6 +15,7 @@ use crate::state::discard::DiscardReason;
 use crate::state::entry::{Entry, Held};
 use crate::state::outbox::Safe;
 use crate::state::queue::feed::{Cursors, Feed, Owner, Shared, SharedName};
+use crate::state::spill::Subscriber;
 use crate::state::topic::{Publication, Topic};
 use crate::util::slab::Key;
 
@@ -99,39 +100,32 @@ impl Broker {
         }
         let (sequence, bytes) = (publication.sequence, publication.encoded_bytes);
         let entry = Entry::new(sequence, Arc::clone(message), bytes, Held::Copy);
-        feed.next = sequence + 1;
-        feed.backlog.visible = feed.next;
         feed.enqueued += 1;
-        feed.views.put(&entry, &mut self.memory);
-        feed.backlog.push_copy(entry);
+        let (subscriber, most) = (Subscriber::Shared(key), feed.policy.pending_max().buffer);
+        if self.spills.contains(subscriber)
+            || self.topics[publication.topic].overflows(feed.backlog.copies(), entry.bytes, most)
+        {
+            self.spill_copy(subscriber, publication);
+        } else {
+            self.buffer_shared(key, entry);
+        }
         self.dispatch(key, effects);
-        self.shed_shared(key, effects);
+        let feed = &mut self.feeds[key];
+        if feed.backlog.ready().is_some() || self.spills.contains(subscriber) {
+            self.displace(subscriber, effects);
+        } else if let Owner::Shared(shared) = &mut feed.owner {
+            // They have caught up when one goes out at once.
+            shared.is_slow = false;
+        }
     }
 
-    /// Drops the oldest copies that none of its consumers took, if more wait than may.
-    fn shed_shared(&mut self, key: Key<Feed>, effects: &mut Vec<Effect>) {
+    /// Makes a copy available to the consumers of a shared subscription.
+    pub(in crate::broker) fn buffer_shared(&mut self, key: Key<Feed>, entry: Entry) {
         let feed = &mut self.feeds[key];
-        let Owner::Shared(shared) = &mut feed.owner else {
-            unreachable!("shared subscriptions have a list of their own")
-        };
-        // They have caught up when one goes out at once.
-        shared.is_slow &= feed.backlog.ready().is_some();
-        let most = feed.policy.pending_max();
-        let mut is_new = false;
-        while let Some(shed) = feed.backlog.shed_copy(most) {
-            feed.views
-                .taken(shed.sequence, &shed.message, &mut self.memory);
-            self.topics[shared.topic].dropped += 1;
-            let destination = &shed.message.destination;
-            self.discards
-                .add(DiscardReason::SlowSubscriber, 1, destination);
-            is_new |= !std::mem::replace(&mut shared.is_slow, true);
-        }
-        if is_new {
-            // One of them stands for all.
-            let consumer = feed.consumers[0];
-            self.tell_slow(Source::Feed(key), consumer, effects);
-        }
+        feed.next = entry.sequence + 1;
+        feed.backlog.visible = feed.next;
+        feed.views.put(&entry, &mut self.memory);
+        feed.backlog.push_copy(entry);
     }
 
     /// The last consumer of a shared subscription is gone: whoever comes next begins another one.
@@ -144,6 +138,7 @@ impl Broker {
         let topic = &mut self.topics[shared.topic];
         topic.shared.remove(key);
         topic.dequeued += feed.dequeued;
+        self.close_spill(Subscriber::Shared(key));
         self.discard_copies(key);
     }
 

@@ -15,7 +15,7 @@ use crate::broker::subscriptions::durable::Terms;
 use crate::compatibility::Compatibility;
 use crate::keyspace::format;
 use crate::message::priority::LEVELS;
-use crate::policy::pending_max::PendingMax;
+use crate::policy::pending_max::PendingLimits;
 use crate::selector::limits::SELECTOR_BYTES_FORMAT_5;
 use crate::selector::{Selector, StringNumbers};
 use crate::state::connection::{Connection, NewSubscription, Source, Subscription};
@@ -23,6 +23,7 @@ use crate::state::outbox::Safe;
 use crate::state::queue::feed::{Feed, Lane, Owner};
 use crate::state::queue::view::Stored;
 use crate::state::queue::views::everything;
+use crate::state::spill::Subscriber;
 use crate::util::slab::Key;
 
 impl Broker {
@@ -224,10 +225,10 @@ impl Broker {
     }
 
     /// How many copies may wait for a subscriber of a topic.
-    fn pending_max(&self, source: Source, subscribe: &Subscribe) -> PendingMax {
+    fn pending_max(&self, source: Source, subscribe: &Subscribe) -> PendingLimits {
         let set = match source {
             Source::Topic(topic) => self.topics[topic].policy.pending_max(),
-            Source::Feed(_) | Source::Browse(_) | Source::Several => PendingMax::NONE,
+            Source::Feed(_) | Source::Browse(_) | Source::Several => PendingLimits::NONE,
         };
         set.within(subscribe.pending_max)
     }
@@ -345,6 +346,7 @@ impl Broker {
             return BTreeSet::new();
         };
         self.count_copies_of(&subscription);
+        self.close_spill(Subscriber::Plain(key));
         self.slow.remove(&key);
         self.keepers.forget(key);
         for target in self.named_by(&subscription) {

@@ -1,4 +1,4 @@
-//! Bursts for auto-acknowledging topic subscribers.
+//! Bursts for auto-acknowledging topic subscribers that have a pending limit.
 
 use super::harness::*;
 use crate::{AcknowledgeMode, Limits};
@@ -46,19 +46,17 @@ fn a_subscriber_that_reads_loses_nothing() {
 fn a_subscriber_that_stops_reading_loses_the_oldest() {
     let mut harness = subscribed("/topic/t", Limits::default());
     publish(&mut harness, 0..4);
-    harness.now_ms += 1_000;
+    harness.idle(2);
     publish(&mut harness, 4..100);
-    assert_eq!(read(&mut harness), [0, 1, 98, 99]);
+    assert_eq!(read(&mut harness), [0, 98, 99]);
 }
 
 #[test]
-fn a_burst_is_bounded_by_memory() {
-    let limits = Limits {
-        connection_outstanding_bytes_max: 1_000,
-        ..Limits::default()
-    };
-    let mut harness = subscribed("/topic/t", limits);
-    publish(&mut harness, 0..100);
-    let numbers = read(&mut harness);
-    assert!(numbers.len() < 20 && numbers.ends_with(&[98, 99]));
+fn the_allowance_for_a_burst_is_bounded() {
+    let mut harness = subscribed("/topic/t", Limits::default());
+    publish(&mut harness, 0..60_010);
+    assert_eq!(
+        harness.status(crate::DestinationKind::Topic, "t").dropped,
+        7
+    );
 }

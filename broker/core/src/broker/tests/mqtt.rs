@@ -1,6 +1,7 @@
 //! MQTT sessions: routing, persistence, expiry and wills.
 
 mod access;
+mod burst;
 mod exactly_once;
 mod fan_out;
 mod limits;

@@ -54,6 +54,12 @@ struct Release {
 }
 
 impl Staging {
+    /// A transaction number that no record in the store has.
+    pub(in crate::broker) fn reserve_number(&mut self) -> u64 {
+        self.next += 1;
+        self.next - 1
+    }
+
     /// The release that sends to `target` must wait for.
     pub(in crate::broker) fn blocking(&self, target: Target) -> Option<Place> {
         let mut releases = self.releases.iter().map(|release| &release.staged);
@@ -104,10 +110,9 @@ impl Broker {
     fn begin_staging(&mut self, key: Key<Transaction>) -> Staged {
         self.note_format(format::RELEASE_0_2);
         let mut staged = Staged {
-            number: self.staging.next,
+            number: self.staging.reserve_number(),
             ..Staged::default()
         };
-        self.staging.next += 1;
         self.put_staged_record(&staged, false);
         for send in std::mem::take(&mut self.transactions[key].sends) {
             if self.is_temporary(send.target) {
@@ -240,6 +245,9 @@ impl Broker {
         self.staging.is_reading = false;
         let release = self.staging.releases.pop_front();
         let mut release = release.expect("a release stays while it is read");
+        if !release.staged.is_fan_out {
+            self.note_large_commit(&release.staged);
+        }
         let others = self.staging.releases.len();
         for (key, value) in pairs {
             // A send that began a fan-out must not be overtaken by the next one.

@@ -17,6 +17,10 @@ use crate::util::slab::Key;
 pub(crate) enum Place {
     Queue(Key<Feed>),
     Topic(Key<Topic>),
+    /// A topic's own limit on what waits for its non-durable subscribers. A commit does not wait for it.
+    Spill(Key<Topic>),
+    /// The space that the store has for those messages.
+    SpillSpace(Key<Topic>),
     Store,
     /// For what is not persistent and has no room in memory: a part of the store.
     Temp,

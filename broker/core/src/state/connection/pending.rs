@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 
 use crate::policy::pending_max::PendingMax;
+use crate::state::connection::Source;
 use crate::state::entry::Entry;
 
 /// In the order in which they are delivered.
@@ -10,6 +11,10 @@ use crate::state::entry::Entry;
 pub(crate) struct Pending {
     entries: VecDeque<Entry>,
     bytes: usize,
+    /// The number of further copies in the subscriber's spill.
+    pub(crate) spilled: usize,
+    /// Whether a copy was dropped since the subscriber last caught up.
+    pub(crate) is_losing: bool,
 }
 
 /// The highest priority first; of each, as they came.
@@ -59,7 +64,20 @@ impl Pending {
 
     /// Whether [`Self::shed`] would take a copy.
     pub(crate) fn exceeds(&self, most: PendingMax) -> bool {
-        self.len() > most.messages || self.len() > 1 && self.bytes > most.bytes
+        most.is_exceeded(self.entries.len(), self.bytes)
+    }
+
+    /// The size of the copies in memory.
+    pub(crate) fn size(&self) -> PendingMax {
+        PendingMax {
+            messages: self.entries.len(),
+            bytes: self.bytes,
+        }
+    }
+
+    /// The source of the copy that [`Self::shed`] would take.
+    pub(crate) fn oldest_source(&self) -> Option<Source> {
+        self.entries[self.oldest()?].source
     }
 
     /// It is the first of its priority.
@@ -76,12 +94,13 @@ impl Pending {
         oldest
     }
 
+    /// Includes the spilled copies.
     pub(crate) fn len(&self) -> usize {
-        self.entries.len()
+        self.entries.len() + self.spilled
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.entries.is_empty()
+        self.len() == 0
     }
 }
 

@@ -164,6 +164,14 @@ impl Backlog {
         self.push(entry);
     }
 
+    /// The size of the copies that no consumer has had.
+    pub(crate) fn copies(&self) -> PendingMax {
+        PendingMax {
+            messages: self.kept_messages,
+            bytes: self.kept_bytes,
+        }
+    }
+
     /// Gives up the oldest copy that nobody has had, if more wait than may. One waits however large
     /// it is, unless none may.
     pub(crate) fn shed_copy(&mut self, most: PendingMax) -> Option<Entry> {

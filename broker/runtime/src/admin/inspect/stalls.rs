@@ -192,7 +192,7 @@ fn describe(status: &wire::DestinationStatus, stall: &Stall) -> wire::Problem {
                 named(consumer),
                 counted(consumer.pending, "message")
             ),
-            "Speed up the subscriber, raise pending_messages_max in the policy, or use a durable subscription.",
+            "Speed up the subscriber, set slow_subscriber = \"block\" without a pending limit in the policy, or use a durable subscription.",
         ),
         Stall::InactiveDurable {
             client_id,

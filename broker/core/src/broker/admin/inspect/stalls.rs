@@ -6,6 +6,7 @@ use crate::api::admin::{ConsumerStatus, Destination, Failure, Stall};
 use crate::broker::Broker;
 use crate::state::connection::Subscription;
 use crate::state::queue::feed::{Feed, Lane, Owner};
+use crate::state::spill::Subscriber;
 use crate::state::topic::Topic;
 use crate::state::transaction::Target;
 use crate::util::slab::Key;
@@ -150,7 +151,8 @@ impl Broker {
         let depth = |key: Key<Feed>| match &self.feeds[key] {
             feed if matches!(feed.owner, Owner::Shared(_)) => {
                 let backlog = &feed.backlog;
-                backlog.open().len() as u64 + u64::from(backlog.ready().is_some())
+                let spilled = self.spills.messages(Subscriber::Shared(key));
+                (backlog.open().len() + spilled) as u64 + u64::from(backlog.ready().is_some())
             }
             _ => self.depth_of(key),
         };

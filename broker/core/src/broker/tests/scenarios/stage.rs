@@ -176,6 +176,10 @@ impl Stage {
                 "prioritized" => known.prioritized = value.parse().ok(),
                 "recovery_messages" => known.recovery_messages = value.parse().ok(),
                 "pending_messages_max" => known.pending_messages_max = value.parse().ok(),
+                "spill_bytes_max" => known.spill_bytes_max = value.parse().ok(),
+                "slow_subscriber" if value == "block" => {
+                    known.slow_subscriber = Some(crate::SlowSubscriber::Block);
+                }
                 "abort_slow_after_ms" => known.abort_slow_after_ms = value.parse().ok(),
                 "forget_after_ms" => known.forget_after_ms = value.parse().ok(),
                 _ => return false,
