@@ -20,9 +20,6 @@ use crate::policy::{POLICY, default_of};
 
 const ADVISORIES: &str = "ActiveMQ.Advisory.>";
 
-/// ActiveMQ discards nothing for a slow subscriber unless a policy says so. This bound protects the broker's memory.
-const PENDING_BYTES_MAX: &str = "64MiB";
-
 pub(super) fn translate(document: &Document, broker: &Element, out: &mut Output) {
     let mut queues = Table::new(POLICY, broker);
     queues.set("queue", ">", broker);
@@ -31,7 +28,8 @@ pub(super) fn translate(document: &Document, broker: &Element, out: &mut Output)
     let mut topics = queues.clone();
     topics.settings[0].key = "topic";
     topics.set("pending_messages_max", u32::MAX, broker);
-    topics.set("pending_bytes_max", PENDING_BYTES_MAX, broker);
+    // ActiveMQ discards nothing for a slow subscriber unless an entry sets a pending limit.
+    topics.set("slow_subscriber", "block", broker);
     durable_cleanup(broker, &mut topics, out);
     let purge = out.number(broker, "schedulePeriodForDestinationPurge");
     if let Some((1.., attribute)) = purge {

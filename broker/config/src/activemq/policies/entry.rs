@@ -87,6 +87,7 @@ impl Entry<'_> {
     }
 
     /// In ActiveMQ the limit bounds a queue only if its messages cannot leave memory. Otherwise it sizes a cache.
+    /// For a topic it bounds the messages that wait for non-durable subscribers.
     fn memory_limit(self, table: &mut Table, out: &mut Output) {
         let control = out.flag(self.element, "producerFlowControl");
         match control {
@@ -99,13 +100,15 @@ impl Entry<'_> {
         let cursors = self.document.objects(self.element, "pendingQueuePolicy");
         let is_in_memory =
             out.has_store("memory") || cursors.iter().any(|it| it.name == "vmQueueCursor");
-        let is_bound =
-            is_in_memory && self.kind == "queue" && control.is_none_or(|(is_on, _)| is_on);
+        let has_control = control.is_none_or(|(is_on, _)| is_on);
         match out.size(self.element, "memoryLimit") {
-            Some((limit, attribute)) if is_bound => {
+            Some((limit, attribute)) if has_control && self.kind == "topic" => {
+                table.set("spill_bytes_max", limit.to_string(), attribute);
+            }
+            Some((limit, attribute)) if has_control && is_in_memory => {
                 table.set("queue_bytes_max", limit.to_string(), attribute);
             }
-            Some((_, attribute)) if is_for_both_kinds(self.element) && is_in_memory => {
+            Some((_, attribute)) if has_control && is_for_both_kinds(self.element) => {
                 attribute.dismiss();
             }
             Some((_, attribute)) => {

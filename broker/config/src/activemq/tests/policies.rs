@@ -221,6 +221,24 @@ fn a_memory_limit_bounds_only_a_queue_that_is_kept_in_memory() {
 }
 
 #[test]
+fn topics_are_lossless_and_block_at_their_memory_limit() {
+    let entries = "<policyEntry topic='a.>' memoryLimit='1mb'/><policyEntry topic='a.plain'/>
+         <policyEntry topic='a.free' memoryLimit='1mb' producerFlowControl='false'/>";
+    let key = "spill_bytes_max";
+    assert_settings(
+        &with_entries("", "<policyEntry memoryLimit='2mb'/>", entries),
+        &[
+            ("topic://a.b", key, "1MiB"),
+            ("topic://a.plain", key, "0"),
+            ("topic://a.free", key, "0"),
+            ("topic://b", key, "2MiB"),
+            ("topic://a.free", "slow_subscriber", "block"),
+            ("topic://b", "pending_bytes_max", ""),
+        ],
+    );
+}
+
+#[test]
 fn the_other_settings_of_an_entry_are_translated() {
     let conversion = with_entries(
         "offlineDurableSubscriberTimeout='86400000'",
