@@ -44,6 +44,20 @@ async fn a_message_keeps_its_fields_properties_and_body() {
 }
 
 #[tokio::test]
+async fn a_topic_subscriber_gets_a_burst_beyond_its_prefetch() {
+    let (_broker, connection) = start(memory()).await;
+    let subscription = Subscription::new("/topic/t").prefetch(10);
+    let mut consumer = connection.subscribe(subscription).await.unwrap();
+    let sends = (0..3_000).map(|number| connection.send("/topic/t", format!("{number:10000}")));
+    soon(try_join_all(sends)).await.unwrap();
+    for number in 0..3_000 {
+        let delivery = next(&mut consumer).await;
+        assert_eq!(delivery.as_text().unwrap().trim(), number.to_string());
+        delivery.ack_nowait();
+    }
+}
+
+#[tokio::test]
 async fn concurrent_sends_arrive_in_order_on_the_stream() {
     let (broker, connection) = start(memory()).await;
     let sends = (0..30_000).map(|number| connection.send("q", number.to_string()));

@@ -19,6 +19,7 @@
           <policyEntry topic=">" advisoryForSlowConsumers="true" advisoryForDiscardingMessages="true">
             <pendingMessageLimitStrategy><constantPendingMessageLimitStrategy limit="1000"/></pendingMessageLimitStrategy>
           </policyEntry>
+          <policyEntry topic="unlimited.>"/>
           <policyEntry topic="last-image.>">
             <subscriptionRecoveryPolicy><lastImageSubscriptionRecoveryPolicy/></subscriptionRecoveryPolicy>
           </policyEntry>
