@@ -398,6 +398,16 @@ mod tests {
 
     use super::*;
 
+    /// The defaults, if all are written down. A policy records whether its pending limits were.
+    pub(super) fn written_defaults() -> Policies {
+        let usual = replicamq_core::Policy::default();
+        Policies::for_all(&Settings {
+            pending_messages_max: Some(usual.pending_messages_max),
+            pending_bytes_max: Some(usual.pending_bytes_max),
+            ..Settings::default()
+        })
+    }
+
     /// The example of the sample configuration, as it would be without its `#`.
     fn sample() -> String {
         let text = include_str!("../../../deploy/replicamq.toml");
@@ -419,6 +429,6 @@ mod tests {
         }
         let file: File = toml::from_str(&sample).unwrap();
         let settings = file.policy[0].settings();
-        assert_eq!(Policies::for_all(&settings), Policies::default());
+        assert_eq!(Policies::for_all(&settings), written_defaults());
     }
 }

@@ -39,5 +39,8 @@ fn the_documented_defaults_are_the_real_ones() {
         .map(|setting| format!("{} = {}", setting.name, setting.default))
         .collect();
     let table: Table = toml::from_str(&lines.join("\n")).unwrap();
-    assert_eq!(Policies::for_all(&table.settings()), Policies::default());
+    assert_eq!(
+        Policies::for_all(&table.settings()),
+        super::tests::written_defaults()
+    );
 }
