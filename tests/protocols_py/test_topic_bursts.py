@@ -17,6 +17,10 @@ CONFIGURATION = """
 memory_bytes_max = "16MiB"
 
 [[policy]]
+topic = ">"
+slow_subscriber_timeout = "10m"
+
+[[policy]]
 topic = "block.>"
 slow_subscriber = "block"
 
