@@ -12,5 +12,7 @@ mod selection;
 mod summary;
 
 pub use export::{ExportArgs, export, export_from};
+pub(crate) use exporter::Exporter;
 pub use import::{ImportArgs, import};
 pub use importer::Importer;
+pub(crate) use retry::RetryingClient;

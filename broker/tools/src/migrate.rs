@@ -4,14 +4,19 @@ mod clients;
 mod connection;
 mod drain;
 mod dry_run;
+mod firings;
 mod inventory;
 mod jobs;
+mod memory;
+mod prepare;
 mod progress;
+mod repeats;
 mod report;
 mod run;
 mod scheduler;
 mod sweep;
 mod target;
+mod tracking;
 
 use std::path::PathBuf;
 use std::pin::pin;
@@ -23,14 +28,12 @@ use replicamq_transport::tls::Trust;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
-use crate::archive::Importer;
 use crate::client::{BrokerUri, Opening};
 use crate::status::NodeArgs;
 use clients::Clients;
 use connection::{Source, unique_id};
 use drain::Sink;
 use inventory::{Filter, Inventory, Selection};
-use jobs::Firings;
 use progress::Progress;
 use report::Report;
 use run::{Migration, Stopped};
@@ -44,10 +47,12 @@ const CLIENT_ID: &str = "replicamq-migrate";
 /// ID, headers, property types and order. If the command is interrupted or killed, run it again: no message is lost or
 /// duplicated. The exit code is 1 if the migration is incomplete.
 #[derive(Debug, Args)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a command-line flag")]
 #[command(after_help = "\
 Examples:
   replicamq migrate --from tcp://old:61616 --dry-run
   replicamq migrate --from tcp://old:61616 --config /etc/replicamq/node.toml
+  replicamq migrate --from tcp://old:61616 --prepare --allow-clients
   replicamq migrate --from ssl://old:61617 --from-user admin --from-password-file old.password --node new:8161
   replicamq migrate --from tcp://old:61616 --destination 'orders.>' --destination '/topic/prices.>'")]
 pub struct MigrateArgs {
@@ -66,6 +71,10 @@ pub struct MigrateArgs {
     /// List what would be moved, without contacting ReplicaMQ
     #[arg(long)]
     dry_run: bool,
+
+    /// Only create the queues and offline durable subscriptions on ReplicaMQ; for a migration through a bridge
+    #[arg(long, conflicts_with = "dry_run")]
+    prepare: bool,
 
     /// Run although ActiveMQ has clients; they must not use the destinations that are moved
     #[arg(long)]
@@ -179,31 +188,40 @@ pub async fn migrate(args: Box<MigrateArgs>) -> anyhow::Result<()> {
     let mut report = Report {
         source: connection.broker_name().to_owned(),
         dry_run: args.dry_run,
+        prepare: args.prepare,
         ..Report::default()
     };
     let clients = Clients::watch(connection).await;
     let mut clients = clients.context("cannot read ActiveMQ.Advisory.Connection")?;
+    clients.allows_bridges = args.prepare;
+    if args.prepare && !clients.has_advisories {
+        bail!(
+            "ActiveMQ publishes no advisories, which a bridge and --prepare need: set advisorySupport=\"true\""
+        );
+    }
     if !args.dry_run {
         clients.await_absence(args.allow_clients).await?;
     }
     let inventory = Inventory::take(&source, &selection, clients.has_advisories).await?;
     note_gaps(&inventory, &selection, &mut report);
+    let connected = clients.client_ids();
     let Some(access) = access else {
         if let Err(objection) = clients.check(args.allow_clients) {
             report.warnings.push(objection.to_string());
         }
-        let connected = clients.client_ids();
         let count = dry_run::count(&source, &selection, (&inventory, &connected), &mut report);
         clients.beside(count).await?;
         clients.connection.close().await;
         return report.print(args.json);
     };
+    if args.prepare {
+        let work = prepare::prepare(&access, &inventory, &connected, &mut report);
+        let outcome = clients.beside(work).await;
+        clients.connection.close().await;
+        return finish(outcome, &report, args.json);
+    }
     let (stop, progress) = (CancellationToken::new(), Progress::new());
-    let sink = Sink {
-        importer: Importer::new(access, format!("activemq:{}", report.source)),
-        firings: Firings::default(),
-        progress: &progress,
-    };
+    let sink = Sink::new(&access, &report.source, &progress);
     let migration = Migration::new(&source, &selection, &stop, sink).run(inventory, &mut report);
     let objection = clients.objection(args.allow_clients);
     let outcome = supervise(Box::pin(migration), objection, &stop, &progress).await;
@@ -260,7 +278,7 @@ fn note_gaps(inventory: &Inventory, selection: &Selection<'_>, report: &mut Repo
                 .to_owned(),
         );
     }
-    if inventory.prepared_transactions > 0 {
+    if inventory.prepared_transactions > 0 && !report.prepare {
         report.problems.push(format!(
             "ActiveMQ has {} prepared XA transactions, whose messages cannot be moved: let their transaction manager complete them",
             inventory.prepared_transactions

@@ -13,11 +13,11 @@ use bytes::{Bytes, BytesMut};
 pub use convert::{BrowsedJob, JOB_ID, stored, text_property};
 
 use super::{
-    BaseCommand, BrokerId, BrokerInfo, ConnectionId, ConnectionInfo, ConsumerId, ConsumerInfo,
-    Decoder, Destination, DestinationInfo, DestinationType, Encode, Encoder, FlushCommand,
-    KeepAliveInfo, LocalTransactionId, Message, MessageAck, MessageId, Name, ObjectId, ProducerId,
-    ProducerInfo, RemoveInfo, SessionId, SessionInfo, TEXT_BYTES_MAX, Terms, TooLarge,
-    TransactionId, TransactionInfo, VERSION, Violation, WireFormatInfo, format, text,
+    BaseCommand, BrokerId, BrokerInfo, ConnectionId, ConnectionInfo, ConsumerControl, ConsumerId,
+    ConsumerInfo, Decoder, Destination, DestinationInfo, DestinationType, Encode, Encoder,
+    FlushCommand, KeepAliveInfo, LocalTransactionId, Message, MessageAck, MessageId, Name,
+    ObjectId, ProducerId, ProducerInfo, RemoveInfo, SessionId, SessionInfo, TEXT_BYTES_MAX, Terms,
+    TooLarge, TransactionId, TransactionInfo, VERSION, Violation, WireFormatInfo, format, text,
 };
 
 /// Without the marshal cache, frames do not depend on each other.
@@ -233,6 +233,28 @@ impl Client {
             ..info
         })?;
         Ok((id, request))
+    }
+
+    /// Sets the prefetch of a topic consumer, which makes ActiveMQ try to dispatch to it. A durable subscription without
+    /// loaded messages reads another page from the store.
+    #[doc(hidden)]
+    pub fn set_topic_prefetch(
+        &mut self,
+        id: &ConsumerId,
+        prefetch: i32,
+    ) -> Result<RequestId, TooLarge> {
+        // Any topic selects the right region. ActiveMQ would create a wildcard as a destination.
+        let topic = Destination {
+            kind: DestinationType::Topic,
+            physical_name: "ActiveMQ.Advisory.Connection".into(),
+        };
+        self.request(|base| ConsumerControl {
+            base,
+            destination: Some(topic),
+            consumer_id: Some(id.clone()),
+            prefetch,
+            ..ConsumerControl::default()
+        })
     }
 
     /// Closes a consumer. A durable subscription stays.

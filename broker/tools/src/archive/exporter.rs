@@ -13,12 +13,12 @@ use super::retry::RetryingClient;
 use crate::status::{Access, AskError};
 
 #[derive(Debug)]
-pub(super) struct Exporter {
+pub(crate) struct Exporter {
     client: RetryingClient,
 }
 
 impl Exporter {
-    pub(super) fn new(access: Access) -> Self {
+    pub(crate) fn new(access: Access) -> Self {
         let client = RetryingClient::new(access);
         Self { client }
     }
@@ -66,7 +66,23 @@ impl Exporter {
         }
     }
 
-    async fn page(&mut self, request: &ExportRequest) -> Result<ExportResponse, AskError> {
+    /// Shows each message of a target to `visit`, without fetching large bodies.
+    pub(crate) async fn scan(
+        &mut self,
+        target: &Target,
+        mut visit: impl FnMut(&Message),
+    ) -> anyhow::Result<()> {
+        let is_wanted = |_, entry: &Entry| {
+            entry.message.iter().for_each(&mut visit);
+            false
+        };
+        self.read(target, is_wanted, |_| Ok(())).await
+    }
+
+    pub(crate) async fn page(
+        &mut self,
+        request: &ExportRequest,
+    ) -> Result<ExportResponse, AskError> {
         (self.client.call(request, async |client, request| {
             client.export(request).await
         }))

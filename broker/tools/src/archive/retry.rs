@@ -15,21 +15,21 @@ const FIRST_PATIENCE: Duration = Duration::from_secs(5);
 const PAUSE: Duration = Duration::from_millis(200);
 
 #[derive(Debug)]
-pub(super) struct RetryingClient {
+pub(crate) struct RetryingClient {
     access: Access,
     /// Until the node has answered, an unreachable address is more likely a mistake than a restart.
     has_answered: bool,
 }
 
 impl RetryingClient {
-    pub(super) fn new(access: Access) -> Self {
+    pub(crate) fn new(access: Access) -> Self {
         Self {
             access,
             has_answered: false,
         }
     }
 
-    pub(super) async fn call<Q: Clone, A>(
+    pub(crate) async fn call<Q: Clone, A>(
         &mut self,
         request: &Q,
         method: impl AsyncFn(&mut Client, Request<Q>) -> Result<Response<A>, Status>,

@@ -50,6 +50,8 @@ pub(super) struct Clients {
     others: BTreeMap<Name, OtherClient>,
     /// Whether the broker publishes advisories. Without them, no client is known.
     pub(super) has_advisories: bool,
+    /// Bridges do no harm to a run that moves no messages.
+    pub(super) allows_bridges: bool,
 }
 
 impl Clients {
@@ -59,6 +61,7 @@ impl Clients {
             connection,
             others: BTreeMap::new(),
             has_advisories: false,
+            allows_bridges: false,
         };
         while let Some(advisory) = clients.connection.dispatch_before(request).await? {
             clients.note(*advisory);
@@ -122,17 +125,18 @@ impl Clients {
 
     /// Fails if a connection rules out a migration.
     pub(super) fn check(&self, allow_clients: bool) -> anyhow::Result<()> {
-        let bridges: Vec<_> = self.others.values().filter(|it| it.is_bridge()).collect();
-        if !bridges.is_empty() {
+        let (bridges, clients): (Vec<_>, Vec<_>) =
+            self.others.values().partition(|it| it.is_bridge());
+        if !self.allows_bridges && !bridges.is_empty() {
             bail!(
                 "ActiveMQ has a network bridge ({}), which could forward messages back while they move: remove the network connectors to and from it",
                 names(&bridges)
             );
         }
-        if !allow_clients && !self.others.is_empty() {
+        if !allow_clients && !clients.is_empty() {
             bail!(
                 "clients are connected to ActiveMQ ({}): stop them, or pass --allow-clients if they do not use the destinations to move",
-                names(&self.others.values().collect::<Vec<_>>())
+                names(&clients)
             );
         }
         if !allow_clients && !self.has_advisories {

@@ -11,17 +11,20 @@ use std::time::Duration;
 use anyhow::{Context, bail};
 use replicamq_proto::archive::v1::{Entry, Target};
 use replicamq_protocols::openwire::client::{self, Range, RequestId};
-use replicamq_protocols::openwire::{ConsumerId, MessageDispatch, MessageId, ProducerId};
+use replicamq_protocols::openwire::{ConsumerId, Message, MessageDispatch, MessageId, ProducerId};
 use replicamq_transport::clock;
 use tokio::time::timeout;
 
 use super::connection::{Connection, Event};
+use super::firings::{Firing, Firings};
 use super::inventory::Backlog;
-use super::jobs::{Firing, Firings};
 use super::progress::Progress;
+use super::repeats::Repeats;
 use super::report::Counts;
 use super::target::{self, BATCH_BYTES, BATCH_MESSAGES};
-use crate::archive::Importer;
+use super::tracking::{Received, Tracking};
+use crate::archive::{Exporter, Importer};
+use crate::status::Access;
 
 /// Above the Java client's default of 1,000: ActiveMQ replaces exactly that value with its policy's, and
 /// reorders a longer list of redeliveries than the prefetch if this consumer dies.
@@ -34,12 +37,35 @@ const IDLE_MAX: Duration = Duration::from_secs(1);
 /// How long a queue may hold messages without dispatching one.
 const STALL_MS: u64 = 30_000;
 
+/// Dispatch attempts that are requested with the first probe. Their total doubles with each further one.
+const READS_MIN: usize = 10;
+
+/// Starts the id of a ReplicaMQ broker in a message's broker path.
+const REPLICAMQ_ID: &str = "ID:replicamq-";
+
 /// The parts of a migration that every drain uses.
 #[derive(Debug)]
 pub(super) struct Sink<'a> {
     pub(super) importer: Importer,
     pub(super) firings: Firings,
     pub(super) progress: &'a Progress,
+    pub(super) exporter: Exporter,
+    pub(super) tracking: Tracking,
+    /// Describes possible losses and duplicates that another run can neither repair nor detect.
+    pub(super) uncertainties: BTreeSet<String>,
+}
+
+impl<'a> Sink<'a> {
+    pub(super) fn new(access: &Access, broker_name: &str, progress: &'a Progress) -> Self {
+        Self {
+            importer: target::importer(access, broker_name),
+            firings: Firings::default(),
+            progress,
+            exporter: Exporter::new(access.clone()),
+            tracking: Tracking::new(access, broker_name),
+            uncertainties: BTreeSet::new(),
+        }
+    }
 }
 
 #[derive(Debug, Default)]
@@ -75,28 +101,37 @@ pub(super) struct Drain<'a, 'p> {
     releasable: Vec<String>,
     probe: Option<Probe>,
     received: u64,
+    already_received: Received,
+    /// The dispatch attempts that were requested since the last message.
+    empty_reads: usize,
+    repeats: Repeats,
 }
 
 impl<'a, 'p> Drain<'a, 'p> {
-    pub(super) fn start(
+    pub(super) async fn start(
         connection: &'a mut Connection,
         sink: &'a mut Sink<'p>,
         backlog: &'a Backlog,
         counts: &'a mut Counts,
     ) -> anyhow::Result<Self> {
+        let target = target::of_backlog(backlog);
+        let already_received = sink.tracking.received(&target).await?;
         let (consumer, _) = connection.client.subscribe(backlog.consumer(PREFETCH))?;
         Ok(Self {
             connection,
             sink,
             backlog,
             counts,
-            target: target::of_backlog(backlog),
+            target,
             consumer,
             batch: Batch::default(),
             commits: VecDeque::new(),
             releasable: Vec::new(),
             probe: None,
             received: 0,
+            already_received,
+            empty_reads: 0,
+            repeats: Repeats::default(),
         })
     }
 
@@ -112,6 +147,7 @@ impl<'a, 'p> Drain<'a, 'p> {
             match event? {
                 Event::Dispatch(it) if it.consumer_id.as_ref() == Some(&self.consumer) => {
                     self.end_probe()?;
+                    self.empty_reads = 0;
                     self.receive(*it).await?;
                     (idle, received_ms) = (IDLE_MIN, clock::monotonic_ms());
                 }
@@ -128,7 +164,12 @@ impl<'a, 'p> Drain<'a, 'p> {
                     idle = (idle * 2).min(IDLE_MAX);
                 }
                 Event::Dispatch(_) => {}
-                Event::Confirmed(id) if self.probe == Some(Probe::Ping(id)) => break,
+                Event::Confirmed(id) if self.probe == Some(Probe::Ping(id)) => {
+                    if self.remaining_reads() == 0 {
+                        break;
+                    }
+                    self.probe = None;
+                }
                 Event::Confirmed(id) => {
                     while let Some((_, keys)) = self.commits.pop_front_if(|(it, _)| *it <= id) {
                         self.releasable.extend(keys);
@@ -141,6 +182,12 @@ impl<'a, 'p> Drain<'a, 'p> {
         if !self.releasable.is_empty() {
             self.import(&[]).await?;
         }
+        if self.repeats.count > 0 {
+            bail!(
+                "ActiveMQ dispatched {} messages twice, and may be withholding as many: restart it, and run this again",
+                self.repeats.count
+            );
+        }
         Ok(self.received)
     }
 
@@ -149,13 +196,40 @@ impl<'a, 'p> Drain<'a, 'p> {
             return self.flush().await;
         }
         if self.commits.is_empty() && self.probe.is_none() {
+            let reads = self.remaining_reads().min(self.empty_reads.max(READS_MIN));
+            self.empty_reads += reads;
             let client = &mut self.connection.client;
+            for _ in 0..reads {
+                client.set_topic_prefetch(&self.consumer, PREFETCH)?;
+            }
             self.probe = Some(match self.backlog.durable {
                 Some(_) => Probe::Ping(client.ping()?),
                 None => Probe::Browser(client.subscribe(self.backlog.browser(1))?.0),
             });
         }
         Ok(())
+    }
+
+    fn remaining_reads(&self) -> usize {
+        (self.backlog.durable.as_ref()).map_or(0, |it| it.empty_reads() - self.empty_reads)
+    }
+
+    fn note_uncertainties(&mut self, message: &Message, firing: &Firing) {
+        let backlog = self.backlog;
+        if let Firing::Ambiguous(id) = firing {
+            self.sink.uncertainties.insert(format!(
+                "{backlog}: the message of job {id} may be delivered twice: it cannot be told from that of a job that was moved"
+            ));
+        }
+        let mut path = message.broker_path.iter().flatten().flatten();
+        if backlog.durable.is_some()
+            && path.any(|broker| broker.value.starts_with(REPLICAMQ_ID))
+            && !self.sink.tracking.existed(&self.target)
+        {
+            self.sink.uncertainties.insert(format!(
+                "{backlog} has missed any messages published on ReplicaMQ between the removal of the bridge and this run, because `migrate --prepare` had not created it there: publish them again"
+            ));
+        }
     }
 
     fn is_probe(&self, consumer: Option<&ConsumerId>) -> bool {
@@ -175,13 +249,17 @@ impl<'a, 'p> Drain<'a, 'p> {
         };
         let id: MessageId = message.message_id.clone().context("a message has no id")?;
         let identity = (id.producer_id.clone(), id.producer_sequence_id);
+        let key = target::message_key(&message, &destination);
+        let is_repeat = self.backlog.durable.is_some() && self.repeats.note(&key);
         if self.batch.ids.contains(&identity) {
             self.flush().await?;
         }
         self.batch.bytes += target::size(&message);
         let firing = self.sink.firings.classify(&message);
-        if firing != Firing::Imported {
-            let key = target::message_key(&message, &destination);
+        self.note_uncertainties(&message, &firing);
+        if self.already_received.contains(&message, &destination) {
+            self.counts.already_received += u64::from(!is_repeat);
+        } else if firing != Firing::Imported && !is_repeat {
             let stored = match client::stored(message, &destination) {
                 Ok(stored) => stored,
                 Err(unfit) => {
@@ -224,7 +302,12 @@ impl<'a, 'p> Drain<'a, 'p> {
     }
 
     async fn import(&mut self, entries: &[Entry]) -> anyhow::Result<()> {
-        let release = take(&mut self.releasable);
+        // The JDBC store keeps only the last acknowledgement, so that of a repetition brings later messages back.
+        let release = if self.repeats.is_repeating {
+            Vec::new()
+        } else {
+            take(&mut self.releasable)
+        };
         let import = (self.sink.importer).import_keyed(&self.target, entries, release);
         let moved = self.counts.advance(import.await?.total);
         self.sink.progress.add(moved);

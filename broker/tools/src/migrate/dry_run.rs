@@ -7,7 +7,8 @@ use replicamq_protocols::openwire::client::management;
 
 use super::clients::unlimited_consumer;
 use super::connection::{Connection, Event, Refused, Source, unique_id};
-use super::inventory::{Backlog, Inventory, Selection};
+use super::inventory::{Backlog, Durable, Inventory, Selection};
+use super::memory;
 use super::report::{Depth, Report, Row};
 use super::scheduler::Scheduler;
 
@@ -20,6 +21,8 @@ const BROWSE_PAGE: u64 = 400;
 /// ActiveMQ stops loading messages at a share of its memory limit, which is rarely lower than this.
 const LOADED_BYTES: u64 = 16 << 20;
 
+const COUNTS_TOO_LOW: &str = "ActiveMQ is short of memory, so the counts may be too low";
+
 /// The subscriptions of `connected` client ids are listed without a count.
 pub(super) async fn count(
     source: &Source,
@@ -28,6 +31,11 @@ pub(super) async fn count(
     report: &mut Report,
 ) -> anyhow::Result<()> {
     let depths = queue_depths(source).await?;
+    match memory::is_short(source).await {
+        Ok(false) => {}
+        Ok(true) => report.warnings.push(COUNTS_TOO_LOW.to_owned()),
+        Err(error) => report.warnings.push(format!("{error:#}")),
+    }
     let mut browsing = source.open(&unique_id()).await?;
     for backlog in &inventory.backlogs {
         let mut row = Row::of(backlog);
@@ -42,7 +50,7 @@ pub(super) async fn count(
                 report.destinations.push(row);
                 continue;
             }
-            (Some(durable), _) => count_durable(source, &durable.client_id, backlog).await,
+            (Some(durable), _) => count_durable(source, durable, backlog).await,
         };
         match depth {
             Ok(depth) => row.depth = Some(depth),
@@ -128,13 +136,17 @@ async fn count_queue(connection: &mut Connection, queue: &Backlog) -> anyhow::Re
 /// A subscription cannot be browsed, so this receives its messages and returns them unacknowledged.
 async fn count_durable(
     source: &Source,
-    client_id: &str,
+    durable: &Durable,
     backlog: &Backlog,
 ) -> anyhow::Result<Depth> {
-    let mut connection = source.open(client_id).await?;
+    let mut connection = source.open(&durable.client_id).await?;
     let mut tally = Tally::default();
     let counted = async {
-        let (_, request) = connection.client.subscribe(backlog.consumer(BROWSED_MAX))?;
+        let client = &mut connection.client;
+        let (consumer, mut request) = client.subscribe(backlog.consumer(BROWSED_MAX))?;
+        for _ in 0..durable.empty_reads() {
+            request = client.set_topic_prefetch(&consumer, BROWSED_MAX)?;
+        }
         while let Some(dispatch) = connection.dispatch_before(request).await? {
             dispatch.message.iter().for_each(|it| tally.add(it));
         }

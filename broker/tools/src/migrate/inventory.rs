@@ -12,10 +12,16 @@ use super::clients::advisory_consumer;
 use super::connection::{Event, Source, unique_id};
 
 /// ActiveMQ names the durable subscriptions of its bridges so.
-const BRIDGE_SUBSCRIPTION: &str = "NC-DS_";
+pub(super) const BRIDGE_SUBSCRIPTION: &str = "NC-DS_";
+const OF_BRIDGE: &str = "it belongs to a network bridge";
 
 /// ActiveMQ names the durable subscriptions of MQTT sessions so.
 const MQTT_SUBSCRIPTIONS: [&str; 3] = ["AT_MOST_ONCE:", "AT_LEAST_ONCE:", "EXACTLY_ONCE:"];
+
+/// The JDBC store reads 400 rows per dispatch attempt, and stops if none matches the selector. This many attempts pass
+/// a million such rows.
+const SELECTIVE_READS: usize = 2_500;
+const PLAIN_READS: usize = 2;
 
 /// A value of `--destination` or `--exclude`.
 #[derive(Debug, Clone)]
@@ -82,6 +88,16 @@ pub(super) struct Durable {
     pub(super) no_local: bool,
 }
 
+impl Durable {
+    /// The number of dispatch attempts without a result after which the subscription counts as empty.
+    pub(super) fn empty_reads(&self) -> usize {
+        match self.selector.as_deref() {
+            None | Some("") => PLAIN_READS,
+            Some(_) => SELECTIVE_READS,
+        }
+    }
+}
+
 /// A queue, or one durable subscription of a topic.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Backlog {
@@ -130,7 +146,7 @@ impl Backlog {
         let selector = durable.selector.as_deref().unwrap_or_default();
         let texts = [name, &durable.client_id, &durable.name, selector];
         if durable.name.starts_with(BRIDGE_SUBSCRIPTION) {
-            Some("it belongs to a network bridge")
+            Some(OF_BRIDGE)
         } else if (MQTT_SUBSCRIPTIONS.iter()).any(|prefix| durable.name.starts_with(prefix)) {
             Some("it belongs to an MQTT session")
         } else if !texts.into_iter().all(survives_round_trip) {
@@ -200,10 +216,14 @@ impl Inventory {
             ..Self::default()
         };
         found.extend((connection.durables.take().into_iter().flatten()).filter_map(subscription));
+        // Without conduit subscriptions, a bridge uses the remote subscribers' names under its own client id.
+        let bridge_suffix = format!("_inbound_{}", connection.broker_name());
         connection.close().await;
         found.retain(|backlog| selection.includes(&backlog.destination));
         for backlog in found {
-            match backlog.obstacle() {
+            let of_bridge =
+                (backlog.durable.as_ref()).filter(|it| it.client_id.ends_with(&bridge_suffix));
+            match backlog.obstacle().or(of_bridge.map(|_| OF_BRIDGE)) {
                 Some(reason) => inventory.skipped.push((backlog, reason)),
                 None => drop(inventory.backlogs.insert(backlog)),
             }

@@ -3,24 +3,28 @@
 //! The source's scheduler cannot be paused. A job that is about to fire is therefore left to do so, and its
 //! message moves with its queue. If a job may have fired between its import and its removal, its key stays
 //! on the target until the end of the migration, and identifies the message that the source made of it.
+//!
+//! A job must never be removed by an id that another job may have: ActiveMQ then removes either or both, along with
+//! unrelated jobs that are due at the same time. Such a job is removed by a time interval that holds only imported jobs.
 
 use std::collections::BTreeSet;
-use std::hash::{DefaultHasher, Hasher};
 use std::mem::take;
 use std::time::Duration;
 
+use anyhow::bail;
 use replicamq_proto::archive::v1::{Entry, Target};
-use replicamq_protocols::openwire::Message;
-use replicamq_protocols::openwire::client::{BrowsedJob, JOB_ID, management, text_property};
+use replicamq_protocols::openwire::client::{BrowsedJob, management};
 use tokio::time::sleep;
 
 use super::connection::{Connection, Refused};
 use super::drain::Sink;
+use super::firings::Suffix;
 use super::inventory::Selection;
 use super::report::Row;
-use super::scheduler::{Copy, Scheduler};
+use super::scheduler::{Census, Copy, Scheduler, hashed};
 use super::sweep::{SLOT_MS, Sweep, Window};
 use super::target::{self, BATCH_BYTES, BATCH_MESSAGES, job_identity, job_key};
+use crate::status::AskError;
 
 /// A single delivery that is due within this time is left to the source.
 const IMMINENT_MS: u64 = 2_000;
@@ -28,49 +32,34 @@ const IMMINENT_MS: u64 = 2_000;
 /// Within one slot, the removal of imported jobs is put off until there are this many.
 const UNREMOVED_MAX: usize = 50_000;
 
-/// How a message of the source relates to its scheduler.
+/// A sweep can make ids unique, and so let the next one move further jobs.
+const SWEEPS_MAX: usize = 3;
+
+/// How many jobs a message names.
+const NAMED_MAX: usize = 20;
+
+/// A repeating job that fires during a survey looks like a hidden one, so a survey may need repeating.
+const SURVEYS_MAX: usize = 5;
+
+/// How imported jobs are removed from the source.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Firing {
-    /// It was not scheduled, or it was delivered before the migration.
-    Unrelated,
-    /// Its job fell due during the migration.
-    Due,
-    /// Its job fell due after its import, so the target delivers this message itself.
-    Imported,
+enum Removal {
+    /// ActiveMQ scans all jobs for each one.
+    ById,
+    /// Their slots hold no other jobs, and are removed as a whole unless a job could leave its slot by firing.
+    BySlot,
+    /// They are all the jobs of this window.
+    Window(Window),
 }
 
+/// The jobs of a window.
 #[derive(Debug, Default)]
-pub(super) struct Firings {
-    /// The keys of imported jobs that may have fired on the source too.
-    pub(super) doubtful: BTreeSet<String>,
-    /// When the migration began, by the source's clock.
-    since_ms: Option<u64>,
-}
-
-impl Firings {
-    pub(super) fn new(unreleased_keys: Vec<String>) -> Self {
-        Self {
-            doubtful: unreleased_keys.into_iter().collect(),
-            since_ms: None,
-        }
-    }
-
-    pub(super) fn classify(&self, message: &Message) -> Firing {
-        let Some(id) = text_property(message, JOB_ID) else {
-            return Firing::Unrelated;
-        };
-        let arrival_ms = u64::try_from(message.broker_in_time).unwrap_or(0);
-        let identity = job_identity(&id, message);
-        if self.doubtful.contains(&job_key(&identity, false)) {
-            Firing::Imported
-        } else if self.doubtful.contains(&job_key(&identity, true))
-            || self.since_ms.is_some_and(|since_ms| arrival_ms >= since_ms)
-        {
-            Firing::Due
-        } else {
-            Firing::Unrelated
-        }
-    }
+struct Survey {
+    selected: usize,
+    /// A selected job may share its id.
+    has_shared: bool,
+    /// The window has unselected or hidden jobs.
+    has_others: bool,
 }
 
 #[derive(Debug)]
@@ -108,19 +97,14 @@ pub(super) struct JobMover<'a, 'p> {
     may_leave_imminent: bool,
     /// The latest due time of the jobs that were left to fire.
     left_until_ms: Option<u64>,
-    /// The hashed ids of the jobs that this sweep leaves on the source. ActiveMQ removes the earliest job
-    /// with an id, so a later one with the same id must stay too.
-    staying: BTreeSet<u64>,
+    /// Taken before each sweep.
+    census: Census,
+    /// The hashed message ids of the target's jobs, once they are needed.
+    target_ids: Option<BTreeSet<u64>>,
     /// The hashed keys of the jobs that await their removal. The target would skip another job with one.
     keys: BTreeSet<u64>,
-    /// The last job that this sweep left for one of these reasons.
+    /// The last job that this sweep left because its id or key is not unique.
     held_back: Option<String>,
-}
-
-fn hashed(id: &str) -> u64 {
-    let mut hasher = DefaultHasher::new();
-    hasher.write(id.as_bytes());
-    hasher.finish()
 }
 
 impl<'a, 'p> JobMover<'a, 'p> {
@@ -145,7 +129,8 @@ impl<'a, 'p> JobMover<'a, 'p> {
             has_failed_removal: false,
             may_leave_imminent: true,
             left_until_ms: None,
-            staying: BTreeSet::new(),
+            census: Census::default(),
+            target_ids: None,
             keys: BTreeSet::new(),
             held_back: None,
         }
@@ -154,35 +139,79 @@ impl<'a, 'p> JobMover<'a, 'p> {
     /// Moves the selected jobs, and returns the number of jobs that cannot be browsed.
     pub(super) async fn run(mut self) -> anyhow::Result<u64> {
         self.remover.client.open_producer()?;
-        self.sweep().await?;
-        if self.left_until_ms.is_some() || self.has_failed_removal || self.held_back.is_some() {
-            let until_ms = self.left_until_ms.unwrap_or(0);
-            let wait_ms = (until_ms + SLOT_MS).saturating_sub(self.scheduler.now_ms());
-            sleep(Duration::from_millis(wait_ms)).await;
-            self.may_leave_imminent = false;
-            self.sweep().await?;
+        if let Err(error) = self.sweep_repeatedly().await {
+            return Err(self.abandon(error).await);
         }
-        let census = self.scheduler.census(self.selection).await?;
         self.scheduler.remove_markers(true).await?;
-        if census.selected > 0 {
-            let held_back = self.held_back.map(|id| {
-                format!("job {id} has the same id as another job, so run again with both selected")
+        let Census {
+            selected, hidden, ..
+        } = self.census;
+        if selected > 0 {
+            let held_back = self.held_back.map(|id| match hidden {
+                0 => format!("job {id} has the same id as another job, so run again with all destinations and without clients, or after its delivery"),
+                _ => format!("job {id} may have the same id as a hidden job, so run again after the delivery of the hidden jobs"),
             });
             let cause = self.row.problem.take().or(held_back);
             let cause =
                 cause.unwrap_or_else(|| "they are new, or it failed to remove them".to_owned());
-            self.row.problem = Some(format!("{} remain on ActiveMQ: {cause}", census.selected));
+            self.row.problem = Some(format!("{selected} remain on ActiveMQ: {cause}"));
         }
-        Ok(census.hidden)
+        Ok(hidden)
+    }
+
+    /// Ends with a census of the remaining jobs.
+    async fn sweep_repeatedly(&mut self) -> anyhow::Result<()> {
+        self.census = self.scheduler.census(self.selection).await?;
+        for _ in 0..SWEEPS_MAX {
+            self.sweep().await?;
+            let left_until_ms = self.left_until_ms.take();
+            let until_ms = left_until_ms.unwrap_or(0) + SLOT_MS;
+            let wait_ms = until_ms.saturating_sub(self.scheduler.now_ms());
+            sleep(Duration::from_millis(wait_ms)).await;
+            self.may_leave_imminent = false;
+            self.census = self.scheduler.census(self.selection).await?;
+            let may_progress = take(&mut self.has_failed_removal)
+                || left_until_ms.is_some()
+                || self.held_back.is_some();
+            if self.census.selected == 0 || !may_progress {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// After a failure such as a full target, removes the imported jobs from the source, and names any that stay on both.
+    async fn abandon(&mut self, error: anyhow::Error) -> anyhow::Error {
+        let mut ids: Vec<String> = self.imported.iter().map(|job| job.id.clone()).collect();
+        self.imported.retain(|job| !self.census.may_share(&job.id));
+        if !target::is_unavailable(&error)
+            && self.remove(Removal::ById).await.is_ok()
+            && !self.has_failed_removal
+        {
+            ids.retain(|id| self.census.may_share(id));
+        }
+        if ids.is_empty() {
+            return error;
+        }
+        let count = ids.len();
+        ids.truncate(NAMED_MAX);
+        error.context(format!(
+            "{count} jobs may be on both brokers until the next run, starting with {}",
+            ids.join(", ")
+        ))
     }
 
     async fn sweep(&mut self) -> anyhow::Result<()> {
-        self.staying.clear();
         self.keys.clear();
         self.held_back = None;
         let mut sweep = Sweep::new(self.scheduler.now_ms());
         while let Some(window) = sweep.window() {
-            match self.visit(window).await? {
+            let found = if window.is_slot() && !self.census.are_ids_unique() {
+                self.visit_with_shared_ids(window).await?
+            } else {
+                self.visit(window, false).await?
+            };
+            match found {
                 None => sweep.skip(),
                 Some(_) if window.is_slot() => sweep.take(),
                 Some(Guess(due_ms)) => sweep.narrow(due_ms),
@@ -194,26 +223,92 @@ impl<'a, 'p> JobMover<'a, 'p> {
         self.flush().await
     }
 
+    /// Divides a slot until each part can be removed as a whole, or has no job that needs this.
+    async fn visit_with_shared_ids(&mut self, slot: Window) -> anyhow::Result<Option<Guess>> {
+        let (mut windows, mut found) = (vec![slot], None);
+        while let Some(window) = windows.pop() {
+            let survey = self.survey(window).await?;
+            if survey.selected == 0 {
+                continue;
+            }
+            found = Some(Guess(None));
+            // A client could add a job to the window, and a job that fires leaves it.
+            let is_stable = !self.selection.allows_clients
+                && window.first_ms > self.scheduler.now_ms() + IMMINENT_MS;
+            if is_stable && !survey.has_others && survey.selected < UNREMOVED_MAX {
+                self.move_window(window).await?;
+            } else if let Some((earlier, later)) = window.halves()
+                && is_stable
+                && survey.has_shared
+            {
+                windows.extend([later, earlier]);
+            } else {
+                self.visit(window, false).await?;
+                self.flush().await?;
+            }
+        }
+        Ok(found)
+    }
+
+    async fn survey(&mut self, window: Window) -> anyhow::Result<Survey> {
+        self.scheduler.has_shown_all().await?;
+        let (browse, mut survey) = (self.scheduler.browse(window)?, Survey::default());
+        while let Some(copy) = self.scheduler.next(browse).await? {
+            let is_selected = copy.is_selected(self.selection);
+            survey.selected += usize::from(is_selected);
+            survey.has_shared |= is_selected && self.census.may_share(&copy.job_id);
+            survey.has_others |= !is_selected;
+        }
+        survey.has_others |= !self.scheduler.has_shown_all().await?;
+        Ok(survey)
+    }
+
+    /// Moves all jobs of a window. No other job may be awaiting its import or removal.
+    async fn move_window(&mut self, window: Window) -> anyhow::Result<()> {
+        self.visit(window, true).await?;
+        self.import_batch().await?;
+        for _ in 0..SURVEYS_MAX {
+            let survey = self.survey(window).await?;
+            if !survey.has_others && survey.selected == self.imported.len() {
+                return self.remove(Removal::Window(window)).await;
+            }
+        }
+        if self
+            .imported
+            .iter()
+            .any(|job| self.census.may_share(&job.id))
+        {
+            let cause = self.row.problem.as_ref().map(|it| format!(": {it}"));
+            bail!(
+                "a job that is due at the same time has not moved{}",
+                cause.unwrap_or_default()
+            );
+        }
+        self.remove(Removal::ById).await
+    }
+
     /// Browses a window, and takes its jobs if it is a slot. Returns `None` if it has no selected job.
-    async fn visit(&mut self, window: Window) -> anyhow::Result<Option<Guess>> {
+    async fn visit(&mut self, window: Window, takes_shared: bool) -> anyhow::Result<Option<Guess>> {
         // A repeating job that fires while it is in the batch shows up again in a later window.
         let repeating = self.batch.iter().filter(|job| job.is_repeated);
-        let taken: BTreeSet<String> = repeating.map(|job| job.entry.key.clone()).collect();
+        let taken: BTreeSet<String> = repeating.map(|job| job.id.clone()).collect();
         let browse = self.scheduler.browse(window)?;
         let mut first = None;
         while let Some(copy) = self.scheduler.next(browse).await? {
-            if !copy.is_selected(self.selection) {
-                self.staying.insert(hashed(&copy.job_id));
-                continue;
-            }
-            if !taken.is_empty()
-                && taken.contains(&job_key(&job_identity(&copy.job_id, &copy.message), true))
-            {
+            if !copy.is_selected(self.selection) || taken.contains(&copy.job_id) {
                 continue;
             }
             first.get_or_insert_with(|| Guess(copy.first_due_ms()));
-            if window.is_slot() {
+            if !window.is_slot() {
+                continue;
+            }
+            if takes_shared || !self.census.may_share(&copy.job_id) {
                 self.add(copy, window.last_ms).await?;
+            } else {
+                self.held_back = Some(copy.job_id);
+                if window.first_ms <= self.scheduler.now_ms() + IMMINENT_MS {
+                    self.left_until_ms = self.left_until_ms.max(Some(window.last_ms));
+                }
             }
         }
         Ok(first)
@@ -222,18 +317,31 @@ impl<'a, 'p> JobMover<'a, 'p> {
     async fn add(&mut self, copy: Copy, due_ms: u64) -> anyhow::Result<()> {
         let (id, bytes) = (copy.job_id, target::size(&copy.message));
         let identity = job_identity(&id, &copy.message);
+        let suffix = Suffix::is_needed(&copy.message).then(|| Suffix {
+            sent_ms: copy.message.timestamp,
+            due_ms,
+            is_shared: self.census.may_share(&id),
+        });
         match BrowsedJob::new(&id, copy.message) {
             Ok(job) => {
+                let mut key = job_key(&identity, job.is_repeated());
+                if let Some(suffix) = suffix
+                    && !self.has_base_key(&job, &key).await?
+                {
+                    key = self
+                        .sink
+                        .firings
+                        .suffixed_key(&key, suffix, job.is_repeated());
+                }
                 self.batch_bytes += bytes;
                 self.batch.push(Pending {
                     is_repeated: job.is_repeated(),
-                    entry: target::job_entry(&identity, job, due_ms),
+                    entry: target::job_entry(key, job, due_ms),
                     id,
                     due_ms,
                 });
             }
             Err(unfit) => {
-                self.staying.insert(hashed(&id));
                 self.row.problem = Some(format!("job {id}: {unfit}"));
             }
         }
@@ -241,9 +349,25 @@ impl<'a, 'p> JobMover<'a, 'p> {
             self.import_batch().await?;
         }
         if self.imported.len() >= UNREMOVED_MAX {
-            self.remove(false).await?;
+            self.remove(Removal::ById).await?;
         }
         Ok(())
+    }
+
+    /// Whether release 0.2.0 imported this job, rather than another with the same base key.
+    async fn has_base_key(&mut self, job: &BrowsedJob, base: &str) -> anyhow::Result<bool> {
+        if !self.sink.firings.contains(base) {
+            return Ok(false);
+        }
+        if self.target_ids.is_none() {
+            let mut ids = BTreeSet::new();
+            let scan = self.sink.exporter.scan(&self.target, |message| {
+                ids.insert(hashed(&message.id));
+            });
+            scan.await?;
+            self.target_ids = Some(ids);
+        }
+        Ok((self.target_ids.as_ref()).is_some_and(|ids| ids.contains(&hashed(&job.message.id))))
     }
 
     /// Completes the jobs taken so far. No browse may be in progress.
@@ -255,9 +379,15 @@ impl<'a, 'p> JobMover<'a, 'p> {
         let owns_slots = self.scheduler.has_shown_all().await?
             && self.selection.is_everything()
             && !self.selection.allows_clients
+            && self.census.are_ids_unique()
             && self.held_back.is_none()
             && self.row.problem.is_none();
-        self.remove(owns_slots).await
+        let removal = if owns_slots {
+            Removal::BySlot
+        } else {
+            Removal::ById
+        };
+        self.remove(removal).await
     }
 
     async fn import_batch(&mut self) -> anyhow::Result<()> {
@@ -266,15 +396,15 @@ impl<'a, 'p> JobMover<'a, 'p> {
         if self.may_leave_imminent {
             let soon_ms = self.scheduler.now_ms() + IMMINENT_MS;
             for job in batch.extract_if(.., |job| !job.is_repeated && job.due_ms <= soon_ms) {
-                self.staying.insert(hashed(&job.id));
                 self.left_until_ms = self.left_until_ms.max(Some(job.due_ms));
             }
         }
         batch.retain(|job| {
-            if !self.keys.insert(hashed(&job.entry.key)) {
-                self.staying.insert(hashed(&job.id));
+            let is_unique = self.keys.insert(hashed(&job.entry.key));
+            if !is_unique {
+                self.held_back = Some(job.id.clone());
             }
-            self.may_remove(job)
+            is_unique
         });
         if batch.is_empty() {
             return Ok(());
@@ -285,12 +415,8 @@ impl<'a, 'p> JobMover<'a, 'p> {
         }
         // One unacceptable job must not hold back the others.
         for job in batch.chunks(1) {
-            if !self.may_remove(&job[0]) {
-                continue;
-            }
             match self.import(job).await {
                 Err(error) if target::is_refusal(&error) => {
-                    self.staying.insert(hashed(&job[0].id));
                     self.row.problem = Some(format!("job {}: {error:#}", job[0].id));
                 }
                 imported => imported?,
@@ -299,21 +425,30 @@ impl<'a, 'p> JobMover<'a, 'p> {
         Ok(())
     }
 
-    fn may_remove(&mut self, job: &Pending) -> bool {
-        let is_ambiguous = self.staying.contains(&hashed(&job.id));
-        if is_ambiguous {
-            self.held_back = Some(job.id.clone());
-        }
-        !is_ambiguous
-    }
-
     async fn import(&mut self, jobs: &[Pending]) -> anyhow::Result<()> {
         let entries: Vec<Entry> = jobs.iter().map(|job| job.entry.clone()).collect();
         let import = (self.sink.importer).import_keyed(&self.target, &entries, Vec::new());
-        let moved = self.row.counts.advance(import.await?.total);
-        self.sink.progress.add(moved);
+        match import.await {
+            Ok(progress) => {
+                self.note_imported(jobs.iter(), progress.total);
+                Ok(())
+            }
+            Err(error) if error.is::<AskError>() => Err(error),
+            Err(error) => {
+                // The target has filled up, possibly after taking some of the jobs.
+                let progress = self.sink.importer.open(&self.target).await?;
+                let keys: BTreeSet<String> = progress.keys.into_iter().collect();
+                let taken = jobs.iter().filter(|job| keys.contains(&job.entry.key));
+                self.note_imported(taken, progress.total);
+                Err(error)
+            }
+        }
+    }
+
+    fn note_imported<'j>(&mut self, jobs: impl Iterator<Item = &'j Pending>, total: u64) {
+        self.sink.progress.add(self.row.counts.advance(total));
         for job in jobs {
-            let is_new = self.sink.firings.doubtful.insert(job.entry.key.clone());
+            let is_new = self.sink.firings.insert(&job.entry.key);
             self.imported.push(Imported {
                 id: job.id.clone(),
                 key: job.entry.key.clone(),
@@ -321,21 +456,21 @@ impl<'a, 'p> JobMover<'a, 'p> {
                 may_have_fired: job.is_repeated && !is_new,
             });
         }
-        Ok(())
     }
 
     /// Removes the imported jobs from the source, and releases their keys.
-    ///
-    /// To remove a job by its id, ActiveMQ scans all jobs. Slots are therefore removed as a whole if
-    /// `owns_slots` says that they hold only imported jobs, unless a job could leave its slot by firing.
-    async fn remove(&mut self, owns_slots: bool) -> anyhow::Result<()> {
+    async fn remove(&mut self, removal: Removal) -> anyhow::Result<()> {
         let jobs = take(&mut self.imported);
         self.keys.clear();
         let soon_ms = self.scheduler.now_ms() + IMMINENT_MS;
         let client = &mut self.remover.client;
         for slot in jobs.chunk_by(|one, next| one.due_ms == next.due_ms).rev() {
             let last_ms = slot[0].due_ms;
-            if owns_slots && last_ms > soon_ms {
+            if let Removal::Window(window) = removal {
+                client.send(management::remove_jobs(window.first_ms, window.last_ms))?;
+                break;
+            }
+            if removal == Removal::BySlot && last_ms > soon_ms {
                 client.send(management::remove_jobs(last_ms + 1 - SLOT_MS, last_ms))?;
                 continue;
             }
@@ -356,9 +491,9 @@ impl<'a, 'p> JobMover<'a, 'p> {
         self.has_failed_removal |= has_failed;
         let safe_ms = self.scheduler.now_ms() + 2 * SLOT_MS;
         let is_gone = |job: &Imported| !has_failed && !job.may_have_fired && job.due_ms > safe_ms;
-        let doubtful = &mut self.sink.firings.doubtful;
+        let firings = &mut self.sink.firings;
         let gone = jobs.into_iter().filter(is_gone);
-        let release = gone.filter_map(|job| doubtful.take(&job.key)).collect();
+        let release = gone.filter_map(|job| firings.remove(&job.key)).collect();
         (self.sink.importer.import_keyed(&self.target, &[], release)).await?;
         Ok(())
     }

@@ -13,6 +13,8 @@ pub(super) struct Counts {
     pub(super) total: u64,
     /// Messages of jobs that fell due on the source during the migration.
     pub(super) fell_due: u64,
+    /// Messages that the subscription had already received on the target, and that were only deleted from the source.
+    pub(super) already_received: u64,
 }
 
 impl Counts {
@@ -45,6 +47,9 @@ pub(super) struct Row {
     pub(super) depth: Option<Depth>,
     /// Why messages may remain on the source.
     pub(super) problem: Option<String>,
+    /// `--prepare` left the subscription out, because its client is connected to the source.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_connected: bool,
     #[serde(skip)]
     label: String,
 }
@@ -75,9 +80,16 @@ impl Row {
         self.label.clone()
     }
 
-    fn cells(&self, is_dry_run: bool) -> Vec<String> {
+    fn cells(&self, report: &Report) -> Vec<String> {
         let mut cells = vec![self.label()];
-        if is_dry_run {
+        if report.prepare {
+            let state = match self.problem {
+                Some(_) => "failed",
+                None if self.is_connected => "connected to ActiveMQ",
+                None => "ready",
+            };
+            cells.push(state.to_owned());
+        } else if report.dry_run {
             cells.push(self.depth.map_or("-".to_owned(), |depth| {
                 let more = if depth.is_lower_bound { "+" } else { "" };
                 format!("{}{more}", depth.messages)
@@ -96,6 +108,7 @@ pub(super) struct Report {
     /// ActiveMQ's `brokerName`.
     pub(super) source: String,
     pub(super) dry_run: bool,
+    pub(super) prepare: bool,
     pub(super) destinations: Vec<Row>,
     pub(super) warnings: Vec<String>,
     /// Why the migration is or would be incomplete, apart from the problems of single destinations.
@@ -143,12 +156,14 @@ impl Report {
         if as_json {
             return terminal::print(&[serde_json::to_string(self)?]);
         }
-        let headings: &[&str] = if self.dry_run {
+        let headings: &[&str] = if self.prepare {
+            &["DESTINATION", "STATE"]
+        } else if self.dry_run {
             &["DESTINATION", "MESSAGES"]
         } else {
             &["DESTINATION", "MOVED", "ALL RUNS", "STATE"]
         };
-        let rows = self.destinations.iter().map(|row| row.cells(self.dry_run));
+        let rows = self.destinations.iter().map(|row| row.cells(self));
         terminal::print(&terminal::table(headings, &rows.collect::<Vec<_>>()))
     }
 }

@@ -1,7 +1,6 @@
 //! The order of a migration: create the destinations, move the jobs, then drain until nothing is left.
 
 use std::collections::BTreeMap;
-use std::mem::take;
 
 use anyhow::{Context, bail};
 use thiserror::Error;
@@ -10,7 +9,8 @@ use tokio_util::sync::CancellationToken;
 use super::connection::{Connection, Source, unique_id};
 use super::drain::{Drain, Sink};
 use super::inventory::{Backlog, Inventory, Selection, has_messages};
-use super::jobs::{Firings, JobMover};
+use super::jobs::JobMover;
+use super::memory;
 use super::report::{Report, Row};
 use super::scheduler::Scheduler;
 use super::target;
@@ -28,10 +28,10 @@ pub(super) struct Stopped;
 #[derive(Debug)]
 struct Task {
     row: Row,
-    /// The keys that earlier runs left on the target.
-    stale_keys: Vec<String>,
     has_received: bool,
     is_drained: bool,
+    /// The source was short of memory when this backlog last looked empty.
+    may_be_withheld: bool,
 }
 
 #[derive(Debug)]
@@ -99,6 +99,7 @@ impl<'a> Migration<'a> {
             report.destinations.push(task.row);
         }
         report.destinations.extend(self.jobs);
+        report.problems.extend(self.sink.uncertainties);
         outcome
     }
 
@@ -106,7 +107,8 @@ impl<'a> Migration<'a> {
         let (stop, jobs) = (self.stop, target::of_jobs());
         let earlier = unless_stopped(stop, self.sink.importer.open(&jobs)).await;
         let earlier = earlier.context("cannot import into ReplicaMQ")?;
-        self.sink.firings = Firings::new(earlier.keys);
+        self.sink.firings.load(earlier.keys);
+        unless_stopped(stop, self.sink.tracking.refresh()).await?;
         let (has_advisories, skipped) = (inventory.has_advisories, inventory.skipped.clone());
         // A moved job may fire at once, so the durable subscriptions must exist first.
         self.create_targets(inventory).await?;
@@ -128,24 +130,43 @@ impl<'a> Migration<'a> {
                 report.problems.push(problem);
             }
         }
-        self.release_keys().await
+        self.note_withheld(report);
+        unless_stopped(stop, self.clean_up(report)).await
     }
 
-    /// Releases the keys of messages and jobs that the source can no longer deliver.
-    async fn release_keys(&mut self) -> anyhow::Result<()> {
-        let (stop, jobs) = (self.stop, target::of_jobs());
-        let mut is_complete = self.selection.is_everything();
+    /// ActiveMQ withholds a queue's messages only close to its memory limit, whereas unselected queues routinely fill
+    /// its memory to the mark that can be detected. A run with a selection therefore only warns about queues.
+    fn note_withheld(&mut self, report: &mut Report) {
+        for (backlog, task) in self.tasks.iter_mut().filter(|(_, it)| it.may_be_withheld) {
+            if backlog.durable.is_some() || self.selection.is_everything() {
+                task.is_drained = false;
+                (task.row.problem).get_or_insert_with(|| memory::WITHHELD.to_owned());
+            } else {
+                (report.warnings).push(format!("{backlog}: {}", memory::WITHHELD));
+            }
+        }
+    }
+
+    /// Deletes the tracking subscriptions and job keys of messages that the source can no longer deliver.
+    async fn clean_up(&mut self, report: &Report) -> anyhow::Result<()> {
+        let sink = &mut self.sink;
+        let mut is_complete = self.selection.is_everything() && report.problems.is_empty();
         is_complete &= self.jobs.as_ref().is_none_or(|row| row.problem.is_none());
-        for (backlog, task) in &mut self.tasks {
+        for (backlog, task) in &self.tasks {
             is_complete &= task.is_drained;
-            if task.is_drained && (task.has_received || !task.stale_keys.is_empty()) {
-                let (target, keys) = (target::of_backlog(backlog), take(&mut task.stale_keys));
-                unless_stopped(stop, self.sink.importer.import_keyed(&target, &[], keys)).await?;
+            let target = target::of_backlog(backlog);
+            if task.is_drained {
+                sink.tracking.stop(&target).await?;
+            }
+            if task.is_drained && task.has_received {
+                // This completes the target's line in the audit log.
+                sink.importer.open(&target).await?;
             }
         }
         if is_complete {
-            let keys = take(&mut self.sink.firings.doubtful).into_iter().collect();
-            unless_stopped(stop, self.sink.importer.import_keyed(&jobs, &[], keys)).await?;
+            sink.tracking.stop_all().await?;
+            let (jobs, keys) = (target::of_jobs(), sink.firings.take_own());
+            sink.importer.import_keyed(&jobs, &[], keys).await?;
         }
         Ok(())
     }
@@ -157,15 +178,14 @@ impl<'a> Migration<'a> {
             }
             let mut task = Task {
                 row: Row::of(&backlog),
-                stale_keys: Vec::new(),
+                may_be_withheld: false,
                 has_received: false,
                 is_drained: false,
             };
             let target = target::of_backlog(&backlog);
+            unless_stopped(self.stop, self.sink.tracking.discard_outdated(&target)).await?;
             match unless_stopped(self.stop, self.sink.importer.open(&target)).await {
-                Ok(earlier) => {
-                    (task.row.counts.total, task.stale_keys) = (earlier.total, earlier.keys);
-                }
+                Ok(earlier) => task.row.counts.total = earlier.total,
                 Err(error) => note_failure(&mut task.row, error)?,
             }
             self.tasks.insert(backlog, task);
@@ -210,9 +230,12 @@ impl<'a> Migration<'a> {
     /// Drains each backlog once, and returns whether any had messages.
     async fn pass(&mut self) -> anyhow::Result<bool> {
         let mut has_received = false;
+        let was_short = unless_stopped(self.stop, memory::is_short(self.source)).await?;
         for (backlog, task) in &mut self.tasks {
             // A retroactive subscription would get its recovered messages again with each activation.
-            if task.row.problem.is_some() || (backlog.durable.is_some() && task.has_received) {
+            let is_visited = backlog.durable.is_some() && task.has_received;
+            let may_have_more = task.may_be_withheld && !was_short;
+            if task.row.problem.is_some() || (is_visited && !may_have_more) {
                 continue;
             }
             task.is_drained = false;
@@ -225,7 +248,13 @@ impl<'a> Migration<'a> {
                     unopened => unopened.insert(self.source.open(client_id).await?),
                 };
                 let drain = Drain::start(connection, &mut self.sink, backlog, &mut task.row.counts);
-                drain?.run().await
+                let received = drain.await?.run().await?;
+                // Any other backlog is drained again in the last pass, which moves nothing.
+                task.may_be_withheld = match backlog.durable {
+                    Some(_) if received > 0 => memory::is_short(self.source).await?,
+                    _ => was_short,
+                };
+                Ok(received)
             };
             let outcome = unless_stopped(self.stop, work).await;
             self.sink.progress.end();

@@ -4,6 +4,9 @@
 //! browsed. ActiveMQ drops the copy of a job whose message has outlived its time to live, but it numbers
 //! all copies, so the numbers of two copies of the marker tell how many lay between them.
 
+use std::collections::BTreeSet;
+use std::hash::{DefaultHasher, Hasher};
+
 use replicamq_protocols::openwire::client::{JOB_ID, Range, RequestId, management, text_property};
 use replicamq_protocols::openwire::{ConsumerId, Destination, Message};
 use replicamq_transport::clock;
@@ -52,6 +55,25 @@ pub(super) struct Census {
     pub(super) selected: u64,
     /// Jobs whose copies ActiveMQ drops. Their destinations are unknown.
     pub(super) hidden: u64,
+    /// The hashes of the ids that several visible jobs have.
+    shared_ids: BTreeSet<u64>,
+}
+
+impl Census {
+    pub(super) fn are_ids_unique(&self) -> bool {
+        self.hidden == 0 && self.shared_ids.is_empty()
+    }
+
+    /// Whether another job may have this id. A hidden job can have any.
+    pub(super) fn may_share(&self, id: &str) -> bool {
+        self.hidden > 0 || self.shared_ids.contains(&hashed(id))
+    }
+}
+
+pub(super) fn hashed(text: &str) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    hasher.write(text.as_bytes());
+    hasher.finish()
 }
 
 #[derive(Debug)]
@@ -154,22 +176,25 @@ impl<'a> Scheduler<'a> {
 
     pub(super) async fn census(&mut self, selection: &Selection<'_>) -> anyhow::Result<Census> {
         let mut census = Census {
-            selected: 0,
             hidden: u64::MAX,
+            ..Census::default()
         };
         for _ in 0..CENSUS_ATTEMPTS {
             let markers = self.markers().await?;
             let before = markers.iter().find(|it| self.is_own(it)).map(Copy::number);
-            let (mut after, mut visible) = (None, 0);
+            let (mut after, mut ids) = (None, Vec::new());
             census.selected = 0;
             let browse = self.browse(Window::ALL)?;
             while let Some(copy) = self.next(browse).await? {
-                visible += 1;
+                ids.push(hashed(&copy.job_id));
                 census.selected += u64::from(copy.is_selected(selection));
                 after = after.or(self.is_own(&copy).then(|| copy.number()));
             }
             let numbered = after.zip(before).map_or(0, |(to, from)| to.abs_diff(from));
-            census.hidden = census.hidden.min(numbered.saturating_sub(visible));
+            census.hidden = census.hidden.min(numbered.saturating_sub(ids.len() as u64));
+            ids.sort_unstable();
+            let repeated = ids.windows(2).filter(|pair| pair[0] == pair[1]);
+            census.shared_ids = repeated.map(|pair| pair[0]).collect();
             if census.hidden == 0 {
                 break;
             }

@@ -25,6 +25,13 @@ impl Window {
     pub(super) fn is_slot(self) -> bool {
         self.last_ms - self.first_ms < SLOT_MS
     }
+
+    /// The earlier and the later half; `None` for a single millisecond.
+    pub(super) fn halves(self) -> Option<(Self, Self)> {
+        let last_ms = self.first_ms.midpoint(self.last_ms);
+        let first_ms = last_ms + 1;
+        (last_ms < self.last_ms).then_some((Self { last_ms, ..self }, Self { first_ms, ..self }))
+    }
 }
 
 #[derive(Debug)]

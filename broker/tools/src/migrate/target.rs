@@ -8,7 +8,8 @@ use replicamq_protocols::openwire::{Destination, Message};
 use sha2::{Digest, Sha256};
 
 use super::inventory::Backlog;
-use crate::status::AskError;
+use crate::archive::Importer;
+use crate::status::{Access, AskError};
 
 /// The target rewrites all unreleased keys with each batch, so they are short digests.
 const KEY_BYTES: usize = 16;
@@ -17,8 +18,21 @@ const KEY_BYTES: usize = 16;
 pub(super) const BATCH_MESSAGES: usize = 500;
 pub(super) const BATCH_BYTES: usize = 2 << 20;
 
-fn key(identity: impl AsRef<[u8]>) -> String {
-    BASE64_URL_SAFE_NO_PAD.encode(&Sha256::digest(identity)[..KEY_BYTES])
+pub(super) type Fingerprint = [u8; KEY_BYTES];
+
+pub(super) fn fingerprint(identity: impl AsRef<[u8]>) -> Fingerprint {
+    let digest = Sha256::digest(identity);
+    std::array::from_fn(|index| digest[index])
+}
+
+pub(super) fn key(identity: impl AsRef<[u8]>) -> String {
+    BASE64_URL_SAFE_NO_PAD.encode(fingerprint(identity))
+}
+
+/// ActiveMQ has no identity that survives a restart or a failover, so brokers with one name share their records on the
+/// target. A run must therefore release only the keys of messages and jobs that it has seen on its own source.
+pub(super) fn importer(access: &Access, broker_name: &str) -> Importer {
+    Importer::new(access.clone(), format!("activemq:{broker_name}"))
 }
 
 /// Identifies a stored message across restarts of the source. Its id alone would not: a dead-letter
@@ -76,9 +90,8 @@ pub(super) fn of_jobs() -> Target {
     }
 }
 
-pub(super) fn job_entry(identity: &str, job: BrowsedJob, due_ms: u64) -> Entry {
+pub(super) fn job_entry(key: String, job: BrowsedJob, due_ms: u64) -> Entry {
     let (due_ms, left) = job.next_delivery(due_ms);
-    let key = job_key(identity, job.is_repeated());
     let BrowsedJob {
         message, schedule, ..
     } = job;
