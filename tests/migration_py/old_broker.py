@@ -2,14 +2,17 @@
 
 import contextlib
 import json
+import re
 import socket
 import subprocess
 import threading
 from collections.abc import Callable
 from typing import Any
 
+from activemq_jdbc import activemq_on
 from brokers import WAIT_SECONDS
 from cluster_handle import binary, clean_environment
+from databases import Server
 from link import Address, Link, pump, shut_down
 from network import Apache, Network, ReplicaMQ
 
@@ -23,16 +26,31 @@ def activemq(network: Network, elements: str = "", attributes: str = 'schedulerS
     return apache
 
 
+def activemq_with_store(network: Network, store: str, elements: str = "") -> Apache:
+    """`store` is `kahadb`, or `jdbc` for a PostgreSQL server that stops with the network."""
+    if store == "kahadb":
+        return activemq(network, elements)
+    database = network.enter_context(Server("postgres")).create_database()
+    apache, template = activemq(network, elements), activemq_on(network.folder / "jdbc", database, "256m").folder
+    jdbc = (template / "conf/activemq.xml").read_text()
+    adapter, pool = re.findall(r"(?s)<jdbcPersistenceAdapter.*</jdbcPersistenceAdapter>|<bean .*</bean>", jdbc)
+    xml = re.sub(r"<kahaDB [^>]*>", adapter, apache.configuration.read_text())
+    apache.configuration.write_text(xml.replace("</beans>", f"{pool}</beans>"))
+    (template / "lib").rename(apache.server.folder / "lib")
+    return apache
+
+
 def url(member: Any, client_id: str = "") -> str:
     return "tcp://{}:{}".format(*member.addresses[0]) + (f"?jms.clientID={client_id}" if client_id else "")
 
 
 class Migration:
-    """A running `replicamq migrate --json`. `source` is a member, a link or a URI."""
+    """A running `replicamq migrate --json`. `source` is a member, a link or a URI. `admin` is a proxy to the target."""
 
-    def __init__(self, source: Any, target: ReplicaMQ, *options: object) -> None:
+    def __init__(self, source: Any, target: ReplicaMQ, *options: object, admin: Address | None = None) -> None:
         address = source if isinstance(source, str) else url(source)
-        command = [binary(), "migrate", "--json", "--from", address, "--config", target.nodes[0].configuration]
+        node = ["--node", "{}:{}".format(*admin)] if admin else ["--config", str(target.nodes[0].configuration)]
+        command = [binary(), "migrate", "--json", "--from", address, *node]
         self.process = subprocess.Popen(
             [*map(str, command), *map(str, options)],
             env=clean_environment(),
@@ -61,7 +79,7 @@ class Migration:
 
 
 def is_acknowledgement(frame: bytes) -> bool:
-    return frame[4] == MESSAGE_ACK
+    return frame[4] == MESSAGE_ACK and b"MemoryProbe" not in frame
 
 
 def is_commit(frame: bytes) -> bool:

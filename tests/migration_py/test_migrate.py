@@ -291,8 +291,9 @@ def test_jobs_with_many_due_times_leave_activemq_and_hidden_ones_stay(network, j
         gate.restore()
         assert by_interval.finish().column("moved")["scheduled"] == 720
 
-    # Jobs that ActiveMQ does not show, due at the same times as others, force the removal by id.
-    jms(old, *[command for send in sends for command in (send, (*send, "ttl=1"))])
+    # Hidden jobs are due a millisecond after visible ones.
+    hidden = [(*sends[0][:-1], f"AMQ_SCHEDULED_DELAY={HOUR_MS + n * 60_000 + 1}", "ttl=1") for n in range(60)]
+    jms(old, *itertools.chain(*zip(sends, hidden, strict=True)))
     assert Migration(old, new).finish(1).column("moved")["scheduled"] == 720
 
     assert int(new.api("scheduled?limit=1")["total"]) == 1440
@@ -341,9 +342,10 @@ def test_jobs_with_one_id_are_told_apart(network, shell, selects):
             producer("send-delayed", "/queue/a", "text", str(2 * HOUR_MS), str(ttl_ms))
 
     if selects:
-        first = Migration(old, new, "--destination", "a").finish(1)
-        assert first.column("moved")["scheduled"] == 4
+        first = Migration(old, new, "--destination", "a", "--allow-clients").finish(1)
+        assert first.column("moved")["scheduled"] == 0
         assert "has the same id as another job" in first.column("problem")["scheduled"]
+        assert Migration(old, new, "--destination", "a").finish().column("moved")["scheduled"] == 5
     Migration(old, new).finish()
 
     assert [len(jobs(new, queue)) for queue in ("/queue/a", "/queue/b")] == [5, 1]
@@ -397,7 +399,7 @@ def test_a_full_queue_and_hidden_jobs_are_reported_and_the_rest_moves(network, j
         ("send-numbers", "/queue/expiring", 0, 1, "ttl=2000"),
         ("send-numbers", "/queue/later", 0, 2, f"AMQ_SCHEDULED_DELAY={HOUR_MS}", "ttl=2000"),
         ("send-numbers", "/queue/later", 0, 1, f"AMQ_SCHEDULED_DELAY={20 * 365 * 24 * HOUR_MS}"),
-        ("send-numbers", "/queue/later", 0, 1, f"AMQ_SCHEDULED_DELAY={HOUR_MS}"),
+        ("send-numbers", "/queue/later", 0, 1, f"AMQ_SCHEDULED_DELAY={2 * HOUR_MS}"),
     )
     until("two jobs outlive their TTL", lambda: "not show 2" in Migration(old, new, "--dry-run").finish().errors)
 
