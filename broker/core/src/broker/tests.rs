@@ -51,6 +51,7 @@ mod retention;
 mod retroactive;
 mod scenarios;
 mod schedule;
+mod schedule_order;
 mod selector;
 mod several;
 mod shared;

@@ -4,9 +4,12 @@
 //! One read at a time is made of them, and none before everything that was taken out is committed.
 //! So what is read is there, and nothing is delivered twice.
 
+pub(crate) mod overdue;
+
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use self::overdue::Overdue;
 use crate::api::audit::Actor;
 use crate::api::ids::Receipt;
 use crate::keyspace::schedule::{Place, Totals};
@@ -18,6 +21,8 @@ use crate::state::transaction::Copied;
 pub(crate) enum Reading {
     /// Messages whose time has come.
     Due,
+    /// Messages that had to wait for their destination.
+    Overdue,
     /// The first message, for its time.
     Next,
     /// What the first errand is about.
@@ -77,6 +82,9 @@ pub(crate) struct Agenda {
     reading: Option<Reading>,
     /// Whose turn it was.
     last: Reading,
+    /// The same among the reads for deliveries.
+    last_delivery: Reading,
+    pub(crate) overdue: Overdue,
     pub(crate) errands: VecDeque<Errand>,
     /// No batch keeps them: they are delivered when the one that took them out is committed.
     pub(crate) leaving: VecDeque<(u64, Copied)>,
@@ -92,6 +100,8 @@ impl Agenda {
             taken_by: 0,
             reading: None,
             last: Reading::Due,
+            last_delivery: Reading::Due,
+            overdue: Overdue::default(),
             errands: VecDeque::new(),
             leaving: VecDeque::new(),
         }
@@ -133,11 +143,9 @@ impl Agenda {
         if self.reading.is_some() {
             return None;
         }
-        while self
-            .recent
-            .pop_front_if(|(batch, _)| *batch <= committed)
-            .is_some()
-        {}
+        while let Some((_, due_ms)) = self.recent.pop_front_if(|(batch, _)| *batch <= committed) {
+            self.overdue.committed(due_ms);
+        }
         if self.taken_by > committed {
             return None;
         }
@@ -149,16 +157,28 @@ impl Agenda {
             None => Some(Reading::Next),
             Some(next_ms) => (next_ms <= now_ms).then_some(Reading::Due),
         };
+        let overdue = self.overdue.next_page().map(|_| Reading::Overdue);
+        let delivery = match self.last_delivery {
+            Reading::Overdue => delivery.or(overdue),
+            _ => overdue.or(delivery),
+        };
         // Neither keeps the other waiting.
         let is_checking = |errand: &Errand| errand.kind == ErrandKind::RemoveChecked;
         self.reading = match self.last {
             // A delivery in between could move a repeating job.
             _ if self.errands.front().is_some_and(is_checking) => errand,
             Reading::Errand => delivery.or(errand),
-            Reading::Due | Reading::Next => errand.or(delivery),
+            Reading::Due | Reading::Overdue | Reading::Next => errand.or(delivery),
         };
         self.last = self.reading.unwrap_or(self.last);
+        if self.last != Reading::Errand {
+            self.last_delivery = self.last;
+        }
         self.reading
+    }
+
+    pub(crate) fn is_reading(&self) -> bool {
+        self.reading.is_some()
     }
 
     /// The read was answered.

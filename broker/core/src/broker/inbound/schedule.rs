@@ -16,6 +16,7 @@ use crate::compatibility::Compatibility;
 use crate::keyspace::schedule::{self, Job, Place, Record, TOTALS_KIND};
 use crate::keyspace::{format, kind_range};
 use crate::state::agenda::Reading;
+use crate::state::agenda::overdue::Wait;
 use crate::state::body::external_bytes;
 use crate::state::discard::DiscardReason;
 use crate::state::outbox::Safe;
@@ -184,10 +185,16 @@ impl Broker {
             }
         }
         self.hand_out_fresh(effects);
+        if self.agenda.overdue.is_check_due(self.now_ms) && !self.agenda.is_reading() {
+            let mut overdue = std::mem::take(&mut self.agenda.overdue);
+            overdue.check(self.now_ms, |limit| !self.is_full(limit));
+            self.agenda.overdue = overdue;
+        }
         let Some(reading) = self.agenda.read(self.now_ms, committed) else {
             return;
         };
-        let (from, end) = kind_range(schedule::KIND);
+        let cursor = self.agenda.overdue.cursor();
+        let (from, (_, end)) = (cursor.key_bytes(), kind_range(schedule::KIND));
         let until_now = Place {
             due_ms: self.now_ms + 1,
             job: 0,
@@ -195,7 +202,15 @@ impl Broker {
         let limits = &self.limits;
         let (messages, bytes) = (limits.schedule_page_messages, limits.schedule_page_bytes);
         let (from, to, pairs_max) = match reading {
-            Reading::Due => (from, until_now.key_bytes(), messages),
+            Reading::Due => (from, until_now.max(cursor).key_bytes(), messages),
+            Reading::Overdue => {
+                let (first, count) = self
+                    .agenda
+                    .overdue
+                    .next_page()
+                    .expect("it is why this read was chosen");
+                (first.key_bytes(), from, count.min(messages))
+            }
             Reading::Next => (from, end, 1),
             Reading::Errand => self.errand_range(),
         };
@@ -220,17 +235,7 @@ impl Broker {
     ) {
         self.agenda.read_ends();
         match reading {
-            Reading::Due => {
-                let mut due = read(pairs);
-                while !self.is_batch_full()
-                    && let Some((place, bytes, record)) = due.next()
-                {
-                    self.come_due(place, bytes, record, effects);
-                }
-                if !more && due.next().is_none() {
-                    self.agenda.passed();
-                }
-            }
+            Reading::Due | Reading::Overdue => self.due_loaded(reading, pairs, more, effects),
             Reading::Next => {
                 let first = read(pairs).next();
                 self.agenda.found(first.map(|(place, ..)| place.due_ms));
@@ -242,8 +247,49 @@ impl Broker {
         }
     }
 
-    /// A message goes to its destination, and waits for its next time if it has one. Where there
-    /// is no room for it, it is tried again.
+    /// Delivers the jobs of a page whose destinations have no earlier job waiting.
+    fn due_loaded(
+        &mut self,
+        reading: Reading,
+        pairs: Vec<(Bytes, Bytes)>,
+        more: bool,
+        effects: &mut Vec<Effect>,
+    ) {
+        let is_scan = reading == Reading::Due;
+        let mut jobs = read(pairs);
+        let mut end = None;
+        while !self.is_batch_full()
+            && let Some((place, bytes, record)) = jobs.next()
+        {
+            end = Some(errand::after(place));
+            let overdue = &mut self.agenda.overdue;
+            let is_next = if is_scan {
+                !overdue.holds_back(destination_of(&record), place)
+            } else {
+                overdue.is_catching_up(destination_of(&record))
+            };
+            if is_next {
+                self.come_due(place, bytes, record, effects);
+            }
+        }
+        let is_complete = !more && jobs.next().is_none();
+        let overdue = &mut self.agenda.overdue;
+        match end {
+            _ if is_complete && !is_scan => overdue.caught_up(overdue.cursor()),
+            Some(end) if is_scan => overdue.scanned(end),
+            Some(end) => overdue.caught_up(end),
+            None => {}
+        }
+        if is_complete && is_scan {
+            self.agenda.passed();
+        } else if end.is_some() {
+            // If every job stayed in place, no commit follows that would start the next read.
+            self.attend(effects);
+        }
+    }
+
+    /// A message goes to its destination, and waits for its next time if it has one. If the destination cannot take it,
+    /// it stays in place. If the obstacle is the message itself, it is rescheduled, so that it holds up no others.
     fn come_due(
         &mut self,
         place: Place,
@@ -251,15 +297,28 @@ impl Broker {
         mut record: Record,
         effects: &mut Vec<Effect>,
     ) {
-        self.take_job(place, bytes);
-        self.outbox.urge();
         let due = Due {
             at_ms: place.due_ms,
             left: record.left.into(),
         };
         let schedule = schedule_of(&record).expect("only a line that was understood is stored");
         let message = self.delivery(&record, place.job, schedule.is_repeated());
-        let next = if self.hand_over(message, effects) {
+        let routed = self.route_job(message);
+        if let Err(Some(wait)) = routed
+            && self
+                .agenda
+                .overdue
+                .block(destination_of(&record), place, wait)
+        {
+            return;
+        }
+        self.take_job(place, bytes);
+        self.outbox.urge();
+        let next = if let Ok(prepared) = routed {
+            match prepared {
+                Some(prepared) => self.hand_over(prepared, effects),
+                None => self.count_unrouted(destination_of(&record)),
+            }
             record.tries = 0;
             schedule.next(due, self.now_ms)
         } else {
@@ -296,21 +355,30 @@ impl Broker {
         message
     }
 
-    /// To its destination, by the batch that takes it out or after it. False if it has no room there.
-    fn hand_over(&mut self, message: Message, effects: &mut Vec<Effect>) -> bool {
+    /// Like [`Self::direct`], and checks for capacity. The error has a wait if the obstacle is the destination's.
+    fn route_job(&mut self, message: Message) -> Result<Option<Prepared>, Option<Wait>> {
         let destination = message.destination.clone();
-        let mut prepared = match self.direct(message) {
-            Ok(Some(prepared)) => prepared,
-            Ok(None) => {
-                self.count_unrouted(&destination);
-                return true;
-            }
-            Err(_) => return false,
+        let retry_ms = self.limits.schedule_retry_ms;
+        let Ok(routed) = self.direct(message) else {
+            let wait = Wait {
+                limit: None,
+                until_ms: self.now_ms + retry_ms,
+            };
+            return Err(self.find_route(&destination).is_err().then_some(wait));
         };
-        let full = |(target, _)| self.full(target, &prepared.message).is_some();
-        if prepared.targets().any(full) {
-            return false;
+        let limit = routed.as_ref().and_then(|prepared| {
+            let mut targets = prepared.targets();
+            targets.find_map(|(target, _)| self.full(target, &prepared.message))
+        });
+        if limit.is_some() {
+            let until_ms = self.now_ms + (retry_ms << RETRY_DOUBLED_MAX);
+            return Err(Some(Wait { limit, until_ms }));
         }
+        Ok(routed)
+    }
+
+    /// To its destination, by the batch that takes it out or after it.
+    fn hand_over(&mut self, mut prepared: Prepared, effects: &mut Vec<Effect>) {
         self.count_if_unheard(&prepared);
         self.stage_fan_out(&mut prepared);
         for part in prepared.into_parts() {
@@ -325,7 +393,6 @@ impl Broker {
                 self.agenda.leave(part, self.outbox.number());
             }
         }
-        true
     }
 
     /// A message that no client sends now. None if it is for nobody any more.
@@ -355,6 +422,13 @@ impl Broker {
 /// The size of a job, as counted against the limit on all scheduled messages.
 fn job_bytes(record: &Record, encoded_bytes: usize) -> u64 {
     (encoded_bytes + record.message.as_ref().map_or(0, external_bytes)) as u64
+}
+
+fn destination_of(record: &Record) -> &str {
+    record
+        .message
+        .as_ref()
+        .map_or("", |message| &message.destination)
 }
 
 fn name_job(message: &mut Message, job: u64) {

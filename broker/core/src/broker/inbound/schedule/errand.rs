@@ -294,7 +294,7 @@ impl Broker {
     }
 }
 
-fn after(place: Place) -> Place {
+pub(super) fn after(place: Place) -> Place {
     Place {
         job: place.job + 1,
         ..place
