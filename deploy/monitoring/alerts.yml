@@ -47,6 +47,13 @@ groups:
           summary: "No standby can take over from {{ $labels.instance }}."
           description: "Start the other brokers, and check that all use the same shared_directory, or sql_url and sql_table_prefix."
 
+      - alert: ReplicaMQStoreRolledBack
+        expr: replicamq_store_rolled_back == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "The database of {{ $labels.instance }} has lost committed transactions."
+          description: "Confirmed messages may be missing. Replicate the database synchronously, and restart the brokers to clear this alert."
+
       - alert: ReplicaMQReplicaLagging
         expr: replicamq_replica_lag_seconds > 30 and replicamq_replica_in_sync == 0
         for: 2m

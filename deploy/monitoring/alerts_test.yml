@@ -99,6 +99,19 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'replicamq_store_rolled_back{job="replicamq", instance="a"}', values: 0x9 1x20}
+    alert_rule_test:
+      - {alertname: ReplicaMQStoreRolledBack, eval_time: 9m}
+      - alertname: ReplicaMQStoreRolledBack
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {job: replicamq, instance: a, severity: critical}
+            exp_annotations:
+              summary: "The database of a has lost committed transactions."
+              description: "Confirmed messages may be missing. Replicate the database synchronously, and restart the brokers to clear this alert."
+
+  - interval: 1m
+    input_series:
       - {series: 'replicamq_zookeeper_connected{job="replicamq", instance="a"}', values: 1x9 0x20}
     alert_rule_test:
       - {alertname: ReplicaMQZooKeeperUnreachable, eval_time: 11m}

@@ -6,6 +6,7 @@
 #[expect(clippy::unwrap_used, reason = "only tests use this module")]
 pub mod authority;
 mod connector;
+pub mod database;
 mod files;
 pub(crate) mod keystore;
 mod listener;

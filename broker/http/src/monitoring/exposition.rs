@@ -214,6 +214,14 @@ impl Writer<'_> {
         ];
         let help = "The kind of store, and the shared directory or database.";
         self.family(("store_info", Gauge, help), [(labels, Count(1))])?;
+        if status.store.starts_with("sql") {
+            let help = "Whether the broker has seen its database lose committed transactions.";
+            let is_reported = status
+                .problems
+                .iter()
+                .any(|one| one.code == "store_rolled_back");
+            self.gauge("store_rolled_back", help, flag(is_reported))?;
+        }
         if status.zookeeper != "standalone" && !store::is_locked(status) {
             let help = "Whether the node has a session with ZooKeeper.";
             self.gauge(

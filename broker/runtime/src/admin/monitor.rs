@@ -13,9 +13,10 @@ mod problems;
 mod vitals;
 
 use std::sync::atomic::AtomicU64;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use replicamq_transport::clock;
+use tokio::sync::watch;
 
 use self::charts::Charts;
 pub use self::charts::increase;
@@ -35,6 +36,8 @@ pub(crate) struct Monitor {
     pub(crate) commits: Histogram,
     /// Syncs of the log.
     pub(crate) syncs: Arc<Histogram>,
+    /// Set for the SQL store: describes the last time that the database went back in time.
+    pub(crate) store_rollback: OnceLock<watch::Receiver<Option<String>>>,
     /// Refusals by permission rules.
     pub(crate) client_denials: AtomicU64,
     /// Refusals on the admin port.
@@ -51,6 +54,7 @@ impl Monitor {
             started_ms: clock::unix_ms(),
             commits: Histogram::default(),
             syncs: Arc::default(),
+            store_rollback: OnceLock::new(),
             client_denials: AtomicU64::new(0),
             admin_denials: AtomicU64::new(0),
             vitals: Mutex::new(Vitals::new(clock::monotonic_ms())),

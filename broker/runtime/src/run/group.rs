@@ -70,7 +70,7 @@ type Parts = (Box<dyn Lock>, Box<dyn Registry>);
 
 /// The builder has refused a store whose feature is disabled.
 #[cfg_attr(
-    not(feature = "rocksdb"),
+    not(any(feature = "rocksdb", feature = "sql")),
     expect(unused_variables, reason = "the stores of other features use them")
 )]
 fn parts(config: &Config, process: &str, monitor: &Arc<Monitor>) -> Option<Parts> {
@@ -80,7 +80,7 @@ fn parts(config: &Config, process: &str, monitor: &Arc<Monitor>) -> Option<Parts
     }
     #[cfg(feature = "sql")]
     if config.sql.is_some() {
-        return Some(database::parts(config, process));
+        return Some(database::parts(config, process, monitor));
     }
     None
 }
@@ -89,6 +89,8 @@ fn parts(config: &Config, process: &str, monitor: &Arc<Monitor>) -> Option<Parts
 pub(super) struct Group {
     lock: Box<dyn Lock>,
     process: String,
+    /// See [`Seat::new`].
+    waits_alone: bool,
     /// `None` until the store is found usable, and false when the process ends.
     is_listed: watch::Sender<Option<bool>>,
     record: watch::Sender<Record>,
@@ -117,6 +119,7 @@ impl Group {
         Some(Self {
             lock,
             process: process.to_owned(),
+            waits_alone: config.sql.is_some() && config.compatibility.is_activemq(),
             is_listed,
             record,
             roster,
@@ -130,7 +133,13 @@ impl Group {
     /// The node loop's side, for one life.
     pub(super) fn seat(&self, has_lock: bool) -> Seat {
         let news = (self.roster.clone(), self.obstacle.subscribe());
-        Seat::new(self.process.clone(), self.record.clone(), news, has_lock)
+        Seat::new(
+            self.process.clone(),
+            self.record.clone(),
+            news,
+            has_lock,
+            self.waits_alone,
+        )
     }
 
     /// Waits for the lock, and opens the store. `None` if the broker is told to stop between two attempts.

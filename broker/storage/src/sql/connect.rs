@@ -1,18 +1,24 @@
-//! Opens a connection to the first server that accepts writes, and sets up its session.
+//! Opens a connection to a server that accepts writes, and sets up its session.
 
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use replicamq_config::{Address, Database, DatabaseTlsMode, Dialect};
+use replicamq_transport::tls::database::verifies;
 use sqlx::ConnectOptions;
 use sqlx::mysql::{MySqlConnectOptions, MySqlSslMode};
 use sqlx::postgres::{PgConnectOptions, PgSslMode};
 use tokio::time::timeout;
 
-use super::connection::Connection;
+use super::connection::{Connection, Driver};
 use super::error::{ErrorKind, READ_ONLY, SqlError};
+use super::guard::Guard;
+use super::relay::Relay;
 
 /// For each server.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Multi-row statements differ by table and by their number of rows.
 const STATEMENTS_CACHED: usize = 256;
@@ -25,26 +31,51 @@ const PACKET_BYTES_MIN: u64 = 4 << 20;
 pub(super) struct Server {
     /// MySQL's `max_allowed_packet`.
     pub(super) packet_bytes_max: Option<u64>,
-    /// A setting with which the server can lose committed transactions.
-    pub(super) unsafe_setting: Option<&'static str>,
 }
 
-/// Connects. The server ends the session if it stays idle in a transaction for longer than `idle_max`.
+/// The servers of a database. Clones share the knowledge of which one worked last.
+#[derive(Debug, Clone)]
+pub(super) struct Hosts {
+    database: Database,
+    last_used: Arc<AtomicUsize>,
+}
+
+impl Hosts {
+    pub(super) fn new(database: &Database) -> Self {
+        Self {
+            database: database.clone(),
+            last_used: Arc::default(),
+        }
+    }
+}
+
+/// Tries the server that worked last and then the others in order, each for `host_timeout`. A caller that set a shorter
+/// limit on the whole call would never get past a silent server.
+///
+/// The server ends the session if it stays idle in a transaction for longer than `idle_max`.
 pub(super) async fn connect(
-    database: &Database,
+    hosts: &Hosts,
     name: &str,
     idle_max: Duration,
+    host_timeout: Duration,
 ) -> Result<(Connection, Server), SqlError> {
+    let database = &hosts.database;
+    let last_used = hosts.last_used.load(Ordering::Relaxed);
+    let mut servers: Vec<_> = database.servers.iter().enumerate().collect();
+    servers[..=last_used].rotate_right(1);
     let mut errors = Vec::new();
-    for server in &database.servers {
+    for (index, server) in servers {
         let opened = async {
             match database.dialect {
                 Dialect::Postgres => postgres(database, server, name, idle_max).await,
                 Dialect::MySql => mysql(database, server, idle_max).await,
             }
         };
-        match timeout(CONNECT_TIMEOUT, Box::pin(opened)).await {
-            Ok(Ok(opened)) => return Ok(opened),
+        match timeout(host_timeout, Box::pin(opened)).await {
+            Ok(Ok(opened)) => {
+                hosts.last_used.store(index, Ordering::Relaxed);
+                return Ok(opened);
+            }
             Ok(Err(error)) => errors.push((server, error)),
             Err(_) => errors.push((server, SqlError::timeout())),
         }
@@ -90,48 +121,56 @@ pub(super) async fn mark_session(connection: &mut Connection, name: &str) -> Res
     Ok(())
 }
 
+/// Adds the files that PostgreSQL's environment variables name, where the configuration names none.
+fn with_libpq_files(mut database: Database) -> Database {
+    let file = |name: &str| {
+        std::env::var_os(name)
+            .filter(|path| !path.is_empty())
+            .map(PathBuf::from)
+    };
+    let tls = &mut database.tls;
+    tls.ca = tls.ca.take().or_else(|| file("PGSSLROOTCERT"));
+    tls.identity = tls
+        .identity
+        .take()
+        .or_else(|| file("PGSSLCERT").zip(file("PGSSLKEY")));
+    database
+}
+
 async fn postgres(
     database: &Database,
     server: &Address,
     name: &str,
     idle_max: Duration,
 ) -> Result<(Connection, Server), SqlError> {
+    let relay = Relay::new(with_libpq_files(database.clone()), server)?;
     let mut options = PgConnectOptions::new_without_pgpass()
-        .host(&server.host)
+        .socket(&relay.socket)
         .port(server.port)
         .database(&database.name)
         .application_name(name)
         .statement_cache_capacity(STATEMENTS_CACHED)
         .disable_statement_logging()
-        .ssl_mode(match database.tls.mode {
-            DatabaseTlsMode::Disable => PgSslMode::Disable,
-            DatabaseTlsMode::Prefer => PgSslMode::Prefer,
-            DatabaseTlsMode::Require => PgSslMode::Require,
-            DatabaseTlsMode::VerifyCa => PgSslMode::VerifyCa,
-            DatabaseTlsMode::VerifyFull => PgSslMode::VerifyFull,
-        });
-    if let Some(socket) = &database.socket {
-        options = options.socket(socket);
-    }
+        // PgBouncer refuses this startup parameter.
+        .extra_float_digits(None)
+        .ssl_mode(PgSslMode::Disable);
     if let Some(user) = &database.user {
         options = options.username(user);
     }
     if let Some(password) = &database.password {
         options = options.password(password.reveal());
     }
-    if let Some(ca) = &database.tls.ca {
-        options = options.ssl_root_cert(ca);
-    }
-    if let Some((certificate, key)) = &database.tls.identity {
-        options = options.ssl_client_cert(certificate).ssl_client_key(key);
-    }
-    let mut connection = Connection::Postgres(options.connect().await?);
+    let mut guard = Guard::new(Some(relay));
+    let driver = Driver::Postgres(guard.run(options.connect()).await?);
+    let mut connection = Connection::new(driver, guard);
+    // `synchronous_commit` is always set, because a session without its own value follows a reload of the server.
     // A queue's table is often empty when a plan is made, and a cached sequential scan would stay when it fills.
     let settings = format!(
         "SET enable_seqscan = off; SET enable_bitmapscan = off; SET jit = off; SET plan_cache_mode = force_generic_plan; \
          SET client_min_messages = error; SET default_transaction_isolation = 'read committed'; \
          SET statement_timeout = 0; SET lock_timeout = 1000; SET idle_in_transaction_session_timeout = {}; \
-         SELECT set_config('synchronous_commit', 'on', false) WHERE current_setting('synchronous_commit') = 'off'",
+         SELECT set_config('synchronous_commit', \
+         CASE current_setting('synchronous_commit') WHEN 'remote_apply' THEN 'remote_apply' ELSE 'on' END, false)",
         idle_max.as_millis().min(i32::MAX as u128)
     );
     connection.run(&settings).await?;
@@ -139,7 +178,7 @@ async fn postgres(
         let sql = "SELECT set_config('search_path', ?, false)";
         connection.query(sql, &[schema.as_str().into()]).await?;
     }
-    let sql = "SELECT current_setting('transaction_read_only'), current_setting('server_encoding'), current_setting('fsync')";
+    let sql = "SELECT current_setting('transaction_read_only'), current_setting('server_encoding')";
     let row = connection.query_one(sql, &[]).await?;
     if row.text(0)?.as_deref() == Some("on") {
         return Err(SqlError::new(ErrorKind::Configuration, READ_ONLY));
@@ -151,11 +190,7 @@ async fn postgres(
         );
         return Err(SqlError::new(ErrorKind::Configuration, text));
     }
-    let server = Server {
-        packet_bytes_max: None,
-        unsafe_setting: (row.text(2)?.as_deref() == Some("off")).then_some("fsync = off"),
-    };
-    Ok((connection, server))
+    Ok((connection, Server::default()))
 }
 
 async fn mysql(
@@ -171,13 +206,17 @@ async fn mysql(
         .statement_cache_capacity(STATEMENTS_CACHED)
         .disable_statement_logging()
         .ssl_mode(match database.tls.mode {
-            DatabaseTlsMode::Disable => MySqlSslMode::Disabled,
             DatabaseTlsMode::Prefer => MySqlSslMode::Preferred,
             DatabaseTlsMode::Require => MySqlSslMode::Required,
-            DatabaseTlsMode::VerifyCa => MySqlSslMode::VerifyCa,
-            DatabaseTlsMode::VerifyFull => MySqlSslMode::VerifyIdentity,
+            DatabaseTlsMode::Disable | DatabaseTlsMode::VerifyCa | DatabaseTlsMode::VerifyFull => {
+                MySqlSslMode::Disabled
+            }
         });
-    if let Some(socket) = &database.socket {
+    // sqlx limits the lengths in MySQL's replies, so only the modes that verify the server need the relay and its TLS.
+    let relay = verifies(database.tls.mode).then(|| Relay::new(database.clone(), server));
+    let relay = relay.transpose()?;
+    let relay_socket = relay.as_ref().map(|relay| &relay.socket);
+    if let Some(socket) = relay_socket.or(database.socket.as_ref()) {
         options = options.socket(socket);
     }
     if let Some(user) = &database.user {
@@ -186,13 +225,12 @@ async fn mysql(
     if let Some(password) = &database.password {
         options = options.password(password.reveal());
     }
-    if let Some(ca) = &database.tls.ca {
-        options = options.ssl_ca(ca);
-    }
     if let Some((certificate, key)) = &database.tls.identity {
         options = options.ssl_client_cert(certificate).ssl_client_key(key);
     }
-    let mut connection = Connection::MySql(options.connect().await?);
+    let mut guard = Guard::new(relay);
+    let driver = Driver::MySql(guard.run(options.connect()).await?);
+    let mut connection = Connection::new(driver, guard);
     // MySQL has no limit for idle transactions alone. A running broker's sessions are never idle for that long.
     let idle_seconds = (idle_max.as_secs() + 2).min(86_400);
     let settings = format!(
@@ -201,9 +239,9 @@ async fn mysql(
          wait_timeout = {idle_seconds}, net_read_timeout = {idle_seconds}"
     );
     connection.run(&settings).await?;
-    let sql = "SELECT CAST(@@read_only AS CHAR), CAST(@@max_allowed_packet AS SIGNED), CAST(@@innodb_flush_log_at_trx_commit AS SIGNED)";
+    let sql = "SELECT CAST(@@read_only AS CHAR), CAST(@@max_allowed_packet AS SIGNED), CAST(@@innodb_read_only AS SIGNED)";
     let row = connection.query_one(sql, &[]).await?;
-    if !matches!(row.text(0)?.as_deref(), Some("0" | "OFF")) {
+    if !matches!(row.text(0)?.as_deref(), Some("0" | "OFF")) || row.number(2)? != 0 {
         return Err(SqlError::new(ErrorKind::Configuration, READ_ONLY));
     }
     let packet_bytes_max = row.number(1)?;
@@ -213,10 +251,8 @@ async fn mysql(
         );
         return Err(SqlError::new(ErrorKind::Configuration, text));
     }
-    let is_unsafe = matches!(row.number(2)?, 0 | 2);
     let server = Server {
         packet_bytes_max: Some(packet_bytes_max),
-        unsafe_setting: is_unsafe.then_some("innodb_flush_log_at_trx_commit other than 1"),
     };
     Ok((connection, server))
 }

@@ -7,12 +7,14 @@ use std::fmt::Write as _;
 
 use bytes::Bytes;
 use replicamq_config::Dialect;
+use replicamq_panics::{Scope, catch};
 use sqlx::mysql::{MySql, MySqlArguments, MySqlConnection, MySqlRow};
 use sqlx::postgres::{PgArguments, PgConnection, PgRow, Postgres};
 use sqlx::query::Query;
-use sqlx::{AssertSqlSafe, Row as _};
+use sqlx::{AssertSqlSafe, Decode, Row as _};
 
 use super::error::SqlError;
+use super::guard::Guard;
 
 /// A bound value.
 #[derive(Debug, Clone)]
@@ -25,7 +27,13 @@ pub(super) enum Param {
 }
 
 #[derive(Debug)]
-pub(super) enum Connection {
+pub(super) struct Connection {
+    driver: Driver,
+    guard: Guard,
+}
+
+#[derive(Debug)]
+pub(super) enum Driver {
     Postgres(PgConnection),
     MySql(MySqlConnection),
 }
@@ -90,36 +98,48 @@ impl Param {
 }
 
 impl Connection {
+    pub(super) fn new(driver: Driver, guard: Guard) -> Self {
+        Self { driver, guard }
+    }
+
     pub(super) fn dialect(&self) -> Dialect {
-        match self {
-            Self::Postgres(_) => Dialect::Postgres,
-            Self::MySql(_) => Dialect::MySql,
+        match self.driver {
+            Driver::Postgres(_) => Dialect::Postgres,
+            Driver::MySql(_) => Dialect::MySql,
         }
     }
 
     /// The expression for the server's time, in milliseconds since the Unix epoch.
     pub(super) fn now(&self) -> &'static str {
-        match self {
-            Self::Postgres(_) => "CAST(EXTRACT(EPOCH FROM clock_timestamp()) * 1000 AS BIGINT)",
-            Self::MySql(_) => "CAST(UNIX_TIMESTAMP(NOW(3)) * 1000 AS SIGNED)",
+        match self.driver {
+            Driver::Postgres(_) => "CAST(EXTRACT(EPOCH FROM clock_timestamp()) * 1000 AS BIGINT)",
+            Driver::MySql(_) => "CAST(UNIX_TIMESTAMP(NOW(3)) * 1000 AS SIGNED)",
         }
     }
 
     /// Runs statements without preparing them.
     pub(super) async fn run(&mut self, sql: &str) -> Result<(), SqlError> {
         let sql = sqlx::raw_sql(AssertSqlSafe(sql));
-        match self {
-            Self::Postgres(to) => sql.execute(to).await?.rows_affected(),
-            Self::MySql(to) => sql.execute(to).await?.rows_affected(),
+        match &mut self.driver {
+            Driver::Postgres(to) => self.guard.run(sql.execute(to)).await?.rows_affected(),
+            Driver::MySql(to) => self.guard.run(sql.execute(to)).await?.rows_affected(),
         };
         Ok(())
     }
 
     /// Returns the number of rows that the statement matched.
     pub(super) async fn execute(&mut self, sql: &str, params: &[Param]) -> Result<u64, SqlError> {
-        Ok(match self {
-            Self::Postgres(to) => postgres(sql, params).execute(to).await?.rows_affected(),
-            Self::MySql(to) => mysql(sql, params).execute(to).await?.rows_affected(),
+        Ok(match &mut self.driver {
+            Driver::Postgres(to) => self
+                .guard
+                .run(postgres(sql, params).execute(to))
+                .await?
+                .rows_affected(),
+            Driver::MySql(to) => self
+                .guard
+                .run(mysql(sql, params).execute(to))
+                .await?
+                .rows_affected(),
         })
     }
 
@@ -128,13 +148,13 @@ impl Connection {
         sql: &str,
         params: &[Param],
     ) -> Result<Vec<Row>, SqlError> {
-        Ok(match self {
-            Self::Postgres(to) => {
-                let rows = postgres(sql, params).fetch_all(to).await?;
+        Ok(match &mut self.driver {
+            Driver::Postgres(to) => {
+                let rows = self.guard.run(postgres(sql, params).fetch_all(to)).await?;
                 rows.into_iter().map(Row::Postgres).collect()
             }
-            Self::MySql(to) => {
-                let rows = mysql(sql, params).fetch_all(to).await?;
+            Driver::MySql(to) => {
+                let rows = self.guard.run(mysql(sql, params).fetch_all(to)).await?;
                 rows.into_iter().map(Row::MySql).collect()
             }
         })
@@ -148,10 +168,10 @@ impl Connection {
 
     /// Says goodbye, so that the server logs no aborted connection.
     pub(super) async fn close(self) {
-        drop(match self {
-            Self::Postgres(connection) => sqlx::Connection::close(connection).await,
-            Self::MySql(connection) => sqlx::Connection::close(connection).await,
-        });
+        match self.driver {
+            Driver::Postgres(to) => self.guard.close(sqlx::Connection::close(to)).await,
+            Driver::MySql(to) => self.guard.close(sqlx::Connection::close(to)).await,
+        }
     }
 }
 
@@ -187,28 +207,31 @@ fn mysql(sql: &str, params: &[Param]) -> Query<'static, MySql, MySqlArguments> {
 
 /// The types are not checked, because servers differ in the width, sign and collation that they report.
 impl Row {
+    /// sqlx decodes a value only here, and can panic on a malformed one.
+    fn get<'r, T>(&'r self, column: usize) -> Result<T, SqlError>
+    where
+        T: Decode<'r, Postgres> + Decode<'r, MySql>,
+    {
+        let decoded = catch(Scope::Sql, || match self {
+            Self::Postgres(row) => row.try_get_unchecked::<T, _>(column),
+            Self::MySql(row) => row.try_get_unchecked::<T, _>(column),
+        });
+        Ok(decoded??)
+    }
+
     /// NULL and negative numbers read as 0.
     pub(super) fn number(&self, column: usize) -> Result<u64, SqlError> {
-        let number: Option<i64> = match self {
-            Self::Postgres(row) => row.try_get_unchecked(column)?,
-            Self::MySql(row) => row.try_get_unchecked(column)?,
-        };
+        let number: Option<i64> = self.get(column)?;
         Ok(number.map_or(0, |number| number.max(0).cast_unsigned()))
     }
 
     pub(super) fn text(&self, column: usize) -> Result<Option<String>, SqlError> {
-        Ok(match self {
-            Self::Postgres(row) => row.try_get_unchecked(column)?,
-            Self::MySql(row) => row.try_get_unchecked(column)?,
-        })
+        self.get(column)
     }
 
     /// NULL reads as empty.
     pub(super) fn bytes(&self, column: usize) -> Result<Bytes, SqlError> {
-        let bytes: Option<Vec<u8>> = match self {
-            Self::Postgres(row) => row.try_get_unchecked(column)?,
-            Self::MySql(row) => row.try_get_unchecked(column)?,
-        };
+        let bytes: Option<Vec<u8>> = self.get(column)?;
         Ok(bytes.unwrap_or_default().into())
     }
 }

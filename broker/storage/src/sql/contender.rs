@@ -3,25 +3,27 @@
 use std::collections::VecDeque;
 use std::fmt;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use replicamq_quorum::{Epoch, Sequence};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
-use super::connect::{Server, connect, end_session, mark_session};
+use super::connect::{CONNECT_TIMEOUT, Hosts, Server, connect, end_session, mark_session};
 use super::connection::Connection;
 use super::error::{ErrorKind, SqlError};
+use super::history::History;
 use super::journal::JournalDirectory;
 use super::lock::{LockRow, Tenure, session_name};
 use super::ranges::Ranges;
 use super::schema::Tables;
 use super::session::Session;
 use super::worker::Worker;
-use super::{QUEUE_MAX, Settings, Sql};
+use super::{QUEUE_MAX, Registry, Settings, Sql};
 
-/// For connecting and creating the tables, and for an operator's command.
+/// For creating the tables, and for an operator's command.
 const SETUP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// For reading and taking the lock.
@@ -34,6 +36,8 @@ const ROW_OVERHEAD_BYTES: u64 = 512 << 10;
 #[derive(Debug)]
 pub struct Contender {
     settings: Settings,
+    hosts: Hosts,
+    history: Arc<History>,
     tables: Tables,
     /// Its tables are checked.
     connection: Option<(Connection, Server)>,
@@ -65,12 +69,24 @@ impl Contender {
     pub fn new(settings: Settings) -> Self {
         Self {
             tables: Tables::new(&settings.sql.table_prefix),
+            hosts: Hosts::new(&settings.sql.database),
+            history: Arc::default(),
             settings,
             connection: None,
             journal: None,
             first_seen: None,
             has_reached_tables: false,
         }
+    }
+
+    /// A registry that connects to the same server as this contender and its store.
+    pub fn registry(&self) -> Registry {
+        Registry::on(self.hosts.clone(), &self.settings)
+    }
+
+    /// Describes the last time that this process saw the database go back in time.
+    pub fn rollback(&self) -> watch::Receiver<Option<String>> {
+        self.history.rollback()
     }
 
     /// Whether the tables were found usable, and this broker's to use, at some time.
@@ -87,18 +103,13 @@ impl Contender {
         }
         let (mut connection, server) = match self.connection.take() {
             Some(connected) => connected,
-            None => within(SETUP_TIMEOUT, self.connect()).await?,
+            None => self.connect().await?,
         };
         let taken = within(ATTEMPT_TIMEOUT, self.take_lease(&mut connection)).await?;
         let Some((tenure, row)) = taken else {
             self.connection = Some((connection, server));
             return Ok(None);
         };
-        if let Some(setting) = server.unsafe_setting {
-            tracing::warn!(
-                "the database runs with {setting}, so it can lose confirmed messages if it crashes"
-            );
-        }
         self.open((connection, &server), tenure, row)
             .await
             .map(Some)
@@ -107,9 +118,9 @@ impl Contender {
     async fn connect(&self) -> Result<(Connection, Server), SqlError> {
         let Settings { sql, lease, .. } = &self.settings;
         let name = session_name(&self.settings.process);
-        let (mut connection, server) = connect(&sql.database, &name, *lease).await?;
+        let (mut connection, server) = connect(&self.hosts, &name, *lease, CONNECT_TIMEOUT).await?;
         let prepared = self.tables.prepare(&mut connection, sql.creates_tables);
-        prepared.await?;
+        within(SETUP_TIMEOUT, prepared).await?;
         Ok((connection, server))
     }
 
@@ -118,6 +129,7 @@ impl Contender {
         to: &mut Connection,
     ) -> Result<Option<(Tenure, LockRow)>, SqlError> {
         let seen = LockRow::peek(to, &self.tables).await?;
+        self.history.observe(seen.last_entry);
         self.check_journal(&seen)?;
         if seen.is_held {
             self.check_alone(&seen)?;
@@ -139,6 +151,7 @@ impl Contender {
             lease: self.settings.lease,
             epoch: seen.epoch + 1,
             last_entry: 0,
+            history: Arc::clone(&self.history),
         };
         mark_session(to, &session_name(&tenure.process)).await?;
         let holder = Some((self.settings.node.as_str(), &tenure));
@@ -147,6 +160,7 @@ impl Contender {
             return Ok(None);
         }
         let row = LockRow::read(to, &self.tables).await?;
+        self.history.observe(row.last_entry);
         tenure.last_entry = row.last_entry;
         Ok(tenure.owns(&row).then_some((tenure, row)))
     }
@@ -212,7 +226,7 @@ impl Contender {
             None => (None, None),
         };
         self.first_seen = None;
-        let database = (sql.database.clone(), connection);
+        let database = (self.hosts.clone(), connection);
         let session = Session::new(
             database,
             tenure,
@@ -265,7 +279,8 @@ pub async fn release_journal(sql: &replicamq_config::Sql) -> Result<(), SqlError
 /// The lock row, if the tables exist.
 async fn inspect(sql: &replicamq_config::Sql) -> Result<Option<(Connection, LockRow)>, SqlError> {
     let tables = Tables::new(&sql.table_prefix);
-    let (mut connection, _) = connect(&sql.database, "replicamq", SETUP_TIMEOUT).await?;
+    let hosts = Hosts::new(&sql.database);
+    let (mut connection, _) = connect(&hosts, "replicamq", SETUP_TIMEOUT, CONNECT_TIMEOUT).await?;
     if !tables.check_version(&mut connection).await? {
         return Ok(None);
     }

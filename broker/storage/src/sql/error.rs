@@ -1,7 +1,10 @@
 //! Errors of the database, with their cause and whether waiting can help.
 
+use std::fmt::Display;
 use std::io;
 
+use replicamq_panics::Panicked;
+use replicamq_transport::tls::database::is_misconfiguration;
 use sqlx::mysql::MySqlDatabaseError;
 
 /// Why the database cannot be used.
@@ -32,6 +35,31 @@ pub enum ErrorKind {
 pub(super) const READ_ONLY: &str =
     "the database server is read-only: connect to the primary server";
 
+/// sqlx reports a login method that it lacks as a protocol error with one of these texts.
+const UNSUPPORTED_LOGINS: [&str; 5] = [
+    "unknown authentication plugin",
+    "mysql_cleartext_plugin disabled",
+    "unknown authentication method",
+    "unsupported authentication method",
+    "unsupported SASL authentication mechanisms",
+];
+
+/// `PgBouncer` uses one SQLSTATE for all its errors. Waiting does not help with these.
+const POOLER_REFUSALS: [&str; 9] = [
+    "authentication failed",
+    "login rejected",
+    "no such database",
+    "no such user",
+    "not allowed in statement pooling",
+    "SSL required",
+    "unsupported startup parameter",
+    "wrong password type",
+    "does not exist",
+];
+
+/// The longest part of a server's reply that an error quotes.
+const QUOTED_CHARS_MAX: usize = 1_000;
+
 impl SqlError {
     pub(super) fn new(kind: ErrorKind, text: impl Into<String>) -> Self {
         Self {
@@ -48,47 +76,87 @@ impl SqlError {
         Self::new(ErrorKind::Transient, "the database did not respond in time")
     }
 
+    pub(super) fn tls(cause: impl Display) -> Self {
+        let remedy = "check the TLS mode in sql_url, sql_tls_ca, and the server's certificate";
+        let text = format!(
+            "TLS with the database failed: {}; {remedy}",
+            printable(cause)
+        );
+        Self::new(ErrorKind::Configuration, text)
+    }
+
+    pub(super) fn malformed(detail: impl Display) -> Self {
+        let text = format!(
+            "the server's response is malformed, or not that of the database type in sql_url: {}",
+            printable(detail)
+        );
+        Self::new(ErrorKind::Transient, text)
+    }
+
     pub fn kind(&self) -> ErrorKind {
         self.kind
     }
 }
 
+impl From<io::Error> for SqlError {
+    fn from(error: io::Error) -> Self {
+        if is_misconfiguration(&error) {
+            return Self::tls(error);
+        }
+        Self::new(
+            ErrorKind::Transient,
+            format!("cannot reach the database: {error}"),
+        )
+    }
+}
+
+impl From<Panicked> for SqlError {
+    fn from(panicked: Panicked) -> Self {
+        Self::malformed(panicked)
+    }
+}
+
 impl From<sqlx::Error> for SqlError {
     fn from(error: sqlx::Error) -> Self {
-        let tls = |error: &dyn std::fmt::Display| {
-            let remedy = "check the TLS mode in sql_url, sql_tls_ca, and the server's certificate";
-            let text = format!("TLS with the database failed: {error}; {remedy}");
-            Self::new(ErrorKind::Configuration, text)
-        };
-        match &error {
-            sqlx::Error::Database(error) => of_server(&**error),
-            sqlx::Error::Tls(error) => tls(error),
-            // rustls reports a rejected certificate in this way.
-            sqlx::Error::Io(error) if error.kind() == io::ErrorKind::InvalidData => tls(error),
-            sqlx::Error::Io(error) => Self::new(
-                ErrorKind::Transient,
-                format!("cannot reach the database: {error}"),
-            ),
+        match error {
+            sqlx::Error::Database(error) => of_server(&*error),
+            sqlx::Error::Tls(error) => Self::tls(error),
+            sqlx::Error::Io(error) => error.into(),
             sqlx::Error::Configuration(_) => Self::new(ErrorKind::Configuration, error.to_string()),
-            sqlx::Error::Protocol(_) => Self::new(
+            sqlx::Error::Protocol(text) if contains_any(&text, &UNSUPPORTED_LOGINS) => {
+                let text = format!(
+                    "the database asks for a login method that the broker does not support ({}): use scram-sha-256 on PostgreSQL, caching_sha2_password on MySQL, or mysql_native_password on MariaDB",
+                    printable(text)
+                );
+                Self::new(ErrorKind::Configuration, text)
+            }
+            sqlx::Error::Protocol(text) => Self::malformed(text),
+            _ => Self::new(
                 ErrorKind::Transient,
-                format!(
-                    "the server's response is not that of the database type in sql_url: {error}"
-                ),
+                format!("database error: {}", printable(error)),
             ),
-            _ => Self::new(ErrorKind::Transient, format!("database error: {error}")),
         }
     }
+}
+
+fn contains_any(text: &str, parts: &[&str]) -> bool {
+    parts.iter().any(|part| text.contains(part))
+}
+
+/// Makes text from the server safe for a log line.
+fn printable(text: impl Display) -> String {
+    let text = format!("{text:#}");
+    let escaped: String = text.escape_debug().take(QUOTED_CHARS_MAX).collect();
+    escaped.replace("\\\"", "\"").replace("\\'", "'")
 }
 
 /// Classifies by MySQL's error number or PostgreSQL's SQLSTATE.
 fn of_server(error: &dyn sqlx::error::DatabaseError) -> SqlError {
     let code = match error.try_downcast_ref::<MySqlDatabaseError>() {
         Some(error) => error.number().to_string(),
-        None => error.code().unwrap_or_default().into_owned(),
+        None => printable(error.code().unwrap_or_default()),
     };
-    let said = error.message().escape_debug().to_string();
-    let said = said.replace("\\\"", "\"").replace("\\'", "'");
+    let said = printable(error.message());
     let misconfigured = |cause: &str| (ErrorKind::Configuration, format!("{cause} ({said})"));
     let (kind, text) = match code.as_str() {
         "28P01" | "28000" | "1045" | "1130" | "1698" | "1820" | "1862" | "3118" | "4151" => {
@@ -96,6 +164,12 @@ fn of_server(error: &dyn sqlx::error::DatabaseError) -> SqlError {
                 "the database refused the login: check the user name and password, and that the server accepts them from this host",
             )
         }
+        "1251" | "1524" => {
+            misconfigured("the user's login plugin cannot be used: choose another one")
+        }
+        "08P01" if contains_any(&said, &POOLER_REFUSALS) => misconfigured(
+            "the connection pooler refused the session: check the login, the database name and the pooler's settings",
+        ),
         "3159" => misconfigured("the database requires TLS: enable it in sql_url"),
         "3D000" | "1049" => {
             misconfigured("the database does not exist: create it, or correct sql_url")
@@ -107,7 +181,7 @@ fn of_server(error: &dyn sqlx::error::DatabaseError) -> SqlError {
         "42501" | "1142" | "1143" => misconfigured(
             "the database user lacks a privilege: it needs SELECT, INSERT, UPDATE and DELETE on the broker's tables, and CREATE until they exist",
         ),
-        "25006" | "1290" | "1792" | "1836" => misconfigured(READ_ONLY),
+        "25006" | "1036" | "1290" | "1792" | "1836" | "1874" => misconfigured(READ_ONLY),
         "1153" => misconfigured("a statement exceeds the server's max_allowed_packet: raise it"),
         "42601" | "42704" | "1064" | "1193" | "1273" => misconfigured(
             "the server is not supported: the broker needs PostgreSQL 12, MySQL 8.0.17, MariaDB 10.3 or later",

@@ -1,5 +1,6 @@
 //! The row of `ACTIVEMQ_LOCK`: the lease, by the database's clock, and the fence that every write passes.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -7,6 +8,7 @@ use sha2::{Digest, Sha256};
 
 use super::connection::{Connection, Param};
 use super::error::{ErrorKind, SqlError};
+use super::history::History;
 use super::rows;
 use super::schema::{Table, Tables};
 
@@ -37,6 +39,7 @@ pub(super) struct Tenure {
     pub(super) epoch: u64,
     /// The value of `LAST_ENTRY` after the last commit that is known to have succeeded.
     pub(super) last_entry: u64,
+    pub(super) history: Arc<History>,
 }
 
 /// The name of the session in which a process writes. Every user of a server can see it, so it hides the process id,

@@ -174,12 +174,19 @@ impl View<'_> {
         };
         let (name, value) = (self.tables.name(table), table.value_column());
         let sql = format!(
-            "SELECT STORE_KEY, {value} FROM {name} WHERE STORE_KEY >= ? AND STORE_KEY <= ?"
+            "SELECT STORE_KEY, {value}, VALUE_BYTES FROM {name} WHERE STORE_KEY >= ? AND STORE_KEY <= ?"
         );
         let bounds = [(&pairs[*first].0).into(), (&pairs[*last].0).into()];
         let mut values = BTreeMap::new();
         for row in from.query(&sql, &bounds).await? {
-            values.insert(row.bytes(0)?, row.bytes(1)?);
+            // A corrupt length inside a MySQL row shortens the value without an error.
+            let value = row.bytes(1)?;
+            if value.len() as u64 != row.number(2)? {
+                return Err(SqlError::malformed(format!(
+                    "a value in {name} does not have the length in VALUE_BYTES"
+                )));
+            }
+            values.insert(row.bytes(0)?, value);
         }
         for index in missing {
             let (key, value) = &mut pairs[*index];

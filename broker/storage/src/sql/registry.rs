@@ -2,12 +2,11 @@
 
 use std::time::Duration;
 
-use replicamq_config::Database;
-
 use super::Settings;
-use super::connect::connect;
+use super::connect::{CONNECT_TIMEOUT, Hosts, connect};
 use super::connection::Connection;
 use super::contender::within;
+use super::durability::Durability;
 use super::error::SqlError;
 use super::lock::LockRow;
 use super::schema::{Table, Tables};
@@ -16,13 +15,14 @@ use crate::Roster;
 /// A broker that has not renewed its row for so long counts as ended.
 const LIFETIME: Duration = Duration::from_secs(3);
 
-/// For one announcement, including a new connection.
+/// For one announcement.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// One broker's entry in the list, with a connection of its own. The tables must have been checked.
 #[derive(Debug)]
 pub struct Registry {
-    database: Database,
+    hosts: Hosts,
+    durability: Durability,
     tables: Tables,
     process: String,
     connection: Option<Connection>,
@@ -30,30 +30,44 @@ pub struct Registry {
 
 impl Registry {
     pub fn new(settings: &Settings) -> Self {
+        Self::on(Hosts::new(&settings.sql.database), settings)
+    }
+
+    pub(super) fn on(hosts: Hosts, settings: &Settings) -> Self {
         Self {
-            database: settings.sql.database.clone(),
+            hosts,
+            durability: Durability::default(),
             tables: Tables::new(&settings.sql.table_prefix),
             process: settings.process.clone(),
             connection: None,
         }
     }
 
-    /// Publishes `text` for this broker, and reads what all have published.
+    /// Publishes `text` for this broker, and reads what all have published. Also checks the server's settings, which a
+    /// reload or a failover can change at any time.
     pub async fn announce(&mut self, text: &str) -> Result<Roster, SqlError> {
-        within(TIMEOUT, self.exchange(text)).await
+        let to = match self.connection.take() {
+            Some(connection) => connection,
+            None => self.connect().await?,
+        };
+        within(TIMEOUT, self.exchange(to, text)).await
     }
 
-    async fn exchange(&mut self, text: &str) -> Result<Roster, SqlError> {
+    async fn connect(&self) -> Result<Connection, SqlError> {
+        let (mut to, _) =
+            connect(&self.hosts, "replicamq-registry", TIMEOUT, CONNECT_TIMEOUT).await?;
         let table = self.tables.name(Table::Brokers);
-        let mut to = if let Some(connection) = self.connection.take() {
-            connection
-        } else {
-            let (mut to, _) = connect(&self.database, "replicamq-registry", TIMEOUT).await?;
-            let now = to.now();
-            to.run(&format!("DELETE FROM {table} WHERE TIME < {now}"))
-                .await?;
-            to
-        };
+        let sql = format!("DELETE FROM {table} WHERE TIME < {}", to.now());
+        within(TIMEOUT, to.run(&sql)).await?;
+        Ok(to)
+    }
+
+    async fn exchange(&mut self, mut to: Connection, text: &str) -> Result<Roster, SqlError> {
+        // A compatible server may lack one of the settings.
+        if let Err(error) = self.durability.check(&mut to).await {
+            tracing::debug!("cannot check the database's settings: {error}");
+        }
+        let table = self.tables.name(Table::Brokers);
         let (now, lifetime_ms) = (to.now(), crate::milliseconds(LIFETIME));
         let sql = format!(
             "INSERT INTO {table} (PROCESS_ID, TIME, INFO) VALUES (?, {now} + {lifetime_ms}, ?) {}",

@@ -2,15 +2,15 @@
 
 use std::time::Duration;
 
-use replicamq_config::Database;
 use replicamq_core::LoadRequest;
 use replicamq_transport::clock;
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 
 use super::changes::Changes;
-use super::connect::{connect, end_session, mark_session};
+use super::connect::{CONNECT_TIMEOUT, Hosts, connect, end_session, mark_session};
 use super::connection::Connection;
+use super::contender::within;
 use super::error::SqlError;
 use super::lock::{LockRow, Tenure, session_name};
 use super::ranges::{Ranges, successor};
@@ -41,7 +41,7 @@ pub(super) enum Stop {
 
 #[derive(Debug)]
 pub(super) struct Session {
-    database: Database,
+    hosts: Hosts,
     connection: Option<Connection>,
     tenure: Tenure,
     /// The configured lease. That of `tenure` is longer during a large transaction.
@@ -67,14 +67,14 @@ enum Change<'a> {
 
 impl Session {
     pub(super) fn new(
-        (database, connection): (Database, Connection),
+        (hosts, connection): (Hosts, Connection),
         tenure: Tenure,
         pending_deletes: Ranges,
         events: mpsc::Sender<Event>,
         is_journaled: bool,
     ) -> Self {
         Self {
-            database,
+            hosts,
             connection: Some(connection),
             lease: tenure.lease,
             tenure,
@@ -167,6 +167,7 @@ impl Session {
             self.change(Change::Commit(&transaction)).await?;
         }
         self.tenure.last_entry = last_entry;
+        self.tenure.history.observe(last_entry);
         self.pending_deletes = pending;
         // A commit that was only read back may have been interrupted while it waited for a synchronous replica.
         // A later commit waits for that replica again.
@@ -184,7 +185,8 @@ impl Session {
     async fn change(&mut self, change: Change<'_>) -> Result<(), Stop> {
         loop {
             let limit = self.operation_timeout();
-            let outcome = timeout(limit, self.try_change(&change)).await;
+            let connection = self.take_connection().await?;
+            let outcome = timeout(limit, self.try_change(connection, &change)).await;
             match outcome.unwrap_or_else(|_| Err(SqlError::timeout())) {
                 Ok(Ok(())) => {
                     if self.logged.take().is_some() {
@@ -200,8 +202,11 @@ impl Session {
     }
 
     /// The inner error says why this broker is no longer master.
-    async fn try_change(&mut self, change: &Change<'_>) -> Result<Result<(), String>, SqlError> {
-        let mut connection = self.take_connection().await?;
+    async fn try_change(
+        &mut self,
+        mut connection: Connection,
+        change: &Change<'_>,
+    ) -> Result<Result<(), String>, SqlError> {
         let began_ms = clock::monotonic_ms();
         let (has_passed, last_entry) = match change {
             Change::Commit(transaction) => (
@@ -219,6 +224,7 @@ impl Session {
             Ok(())
         } else {
             let row = LockRow::read(&mut connection, &self.tenure.tables).await?;
+            self.tenure.history.observe(row.last_entry);
             self.settle(&row, last_entry)
         };
         self.connection = Some(connection);
@@ -237,14 +243,10 @@ impl Session {
         } else if found == own && row.last_entry >= self.tenure.last_entry {
             Err("another program has changed the lock row".to_owned())
         } else {
-            let reason = format!(
-                "the database has lost committed transactions: it is at entry {} of epoch {found}, and had confirmed entry {} of epoch {own}",
+            Err(format!(
+                "the database is at entry {} of epoch {found}, and had confirmed entry {} of epoch {own}",
                 row.last_entry, self.tenure.last_entry
-            );
-            tracing::error!(
-                "{reason}. It was restored, or it failed over to an asynchronous replica"
-            );
-            Err(reason)
+            ))
         }
     }
 
@@ -276,7 +278,8 @@ impl Session {
             // After a failure this also proves that the new connection leads to the same data.
             self.keep_lease().await?;
             let limit = self.operation_timeout();
-            let page = timeout(limit, self.try_read(request, unwritten)).await;
+            let connection = self.take_connection().await?;
+            let page = timeout(limit, self.try_read(connection, request, unwritten)).await;
             match page.unwrap_or_else(|_| Err(SqlError::timeout())) {
                 Ok(page) => return Ok(page),
                 Err(error) => self.failed(&error).await?,
@@ -286,10 +289,10 @@ impl Session {
 
     async fn try_read(
         &mut self,
+        mut connection: Connection,
         request: &LoadRequest,
         unwritten: &Changes,
     ) -> Result<Page, SqlError> {
-        let mut connection = self.take_connection().await?;
         let view = View {
             tables: &self.tenure.tables,
             pending_deletes: &self.pending_deletes,
@@ -309,17 +312,27 @@ impl Session {
     }
 
     /// The caller puts the connection back on success. One that failed or timed out is closed with its transaction.
-    async fn take_connection(&mut self) -> Result<Connection, SqlError> {
+    async fn take_connection(&mut self) -> Result<Connection, Stop> {
         if let Some(connection) = self.connection.take() {
             return Ok(connection);
         }
+        loop {
+            match self.reconnect().await {
+                Ok(connection) => return Ok(connection),
+                Err(error) => self.failed(&error).await?,
+            }
+        }
+    }
+
+    async fn reconnect(&self) -> Result<Connection, SqlError> {
         let name = session_name(&self.tenure.process);
-        let (mut connection, _) = connect(&self.database, &name, self.lease).await?;
+        let limit = self.operation_timeout().min(CONNECT_TIMEOUT);
+        let (mut connection, _) = connect(&self.hosts, &name, self.lease, limit).await?;
         // The server may not have noticed that the previous connection is gone.
-        if let Err(error) = end_session(&mut connection, &name).await {
+        if let Err(error) = within(limit, end_session(&mut connection, &name)).await {
             tracing::debug!("cannot end the previous database session: {error}");
         }
-        mark_session(&mut connection, &name).await?;
+        within(limit, mark_session(&mut connection, &name)).await?;
         Ok(connection)
     }
 

@@ -14,6 +14,7 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use super::{Attempt, Lock, Parts, Registry};
+use crate::admin::Monitor;
 use crate::run::start::Backend;
 
 /// Bounds the entries that wait for the database, so that a stop or a takeover finds few.
@@ -35,7 +36,7 @@ struct DatabaseLock {
     close_timeout: Duration,
 }
 
-pub(super) fn parts(config: &Config, process: &str) -> Parts {
+pub(super) fn parts(config: &Config, process: &str, monitor: &Monitor) -> Parts {
     let settings = Settings {
         sql: config.sql.clone().expect("the SQL store has settings"),
         directory: config.directory.clone(),
@@ -43,7 +44,6 @@ pub(super) fn parts(config: &Config, process: &str) -> Parts {
         process: process.to_owned(),
         lease: config.intervals.lease,
     };
-    let registry = sql::Registry::new(&settings);
     let lock = DatabaseLock {
         node: NodeId::new(&config.node),
         location: settings.sql.database.to_string(),
@@ -53,6 +53,10 @@ pub(super) fn parts(config: &Config, process: &str) -> Parts {
         },
         contender: Contender::new(settings),
     };
+    let registry = lock.contender.registry();
+    monitor
+        .store_rollback
+        .get_or_init(|| lock.contender.rollback());
     (Box::new(lock), Box::new(registry))
 }
 

@@ -14,6 +14,9 @@ use crate::run::engine::Engine;
 /// A master whose lease has lapsed keeps its clients for so long, in case the store was only slow.
 const LAPSE_MS_MAX: u64 = 1_000;
 
+/// The same for a broker without standbys. The limit frees its clients for a broker that was started in the meantime.
+const LAPSE_ALONE_MS_MAX: u64 = 60_000;
+
 /// The time that a store has to report its first renewal.
 const FIRST_RENEWAL_MS: u64 = 10_000;
 
@@ -35,14 +38,19 @@ pub(crate) struct Seat {
     outage: String,
     /// The end of the lease; `None` before the first renewal.
     lease_ends_ms: Option<u64>,
+    waits_alone: bool,
+    /// How long clients are kept after the lease has lapsed, by the last roster that could be read.
+    lapse_ms_max: u64,
 }
 
 impl Seat {
+    /// With `waits_alone`, a master that is the only registered broker keeps its clients through a stall of the store.
     pub(super) fn new(
         process: String,
         record: watch::Sender<Record>,
         (roster, obstacle): (watch::Receiver<Roster>, watch::Receiver<String>),
         has_lock: bool,
+        waits_alone: bool,
     ) -> Self {
         record.send_if_modified(|record| record.epoch.take().is_some());
         Self {
@@ -54,6 +62,8 @@ impl Seat {
             has_lock,
             outage: String::new(),
             lease_ends_ms: None,
+            waits_alone,
+            lapse_ms_max: LAPSE_MS_MAX,
         }
     }
 
@@ -84,6 +94,15 @@ impl Seat {
             let mut view = GroupView::of(&roster, &self.process, &record.borrow(), self.has_lock);
             view.obstacle.clone_from(&self.obstacle.borrow_and_update());
             view.outage.clone_from(&self.outage);
+            if self.waits_alone && view.is_complete {
+                let is_alone = view.members.len() == 1
+                    && roster.holder.iter().all(|holder| *holder == self.process);
+                self.lapse_ms_max = if is_alone {
+                    LAPSE_ALONE_MS_MAX
+                } else {
+                    LAPSE_MS_MAX
+                };
+            }
             view
         })
     }
@@ -111,7 +130,7 @@ impl Engine {
             return Ok(());
         };
         let ends_ms = seat.lease_ends_ms.unwrap_or(began_ms + FIRST_RENEWAL_MS);
-        if clock::monotonic_ms().saturating_sub(ends_ms) < LAPSE_MS_MAX {
+        if clock::monotonic_ms().saturating_sub(ends_ms) < seat.lapse_ms_max {
             return Ok(());
         }
         let reason =
