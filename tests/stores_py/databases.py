@@ -24,9 +24,11 @@ class Server(DatabaseServer):
         super().__init__(Path(tempfile.mkdtemp(prefix=f"replicamq-{kind}-")), kind)
         self.is_postgres = kind == "postgres"
         self.port = int(self.create(tls=tls)["PORT"])
+        # Server settings for every start.
+        self.options: dict[str, str] = {}
 
     def __enter__(self) -> Self:
-        self.start()
+        self.start(options=self.options)
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -39,7 +41,7 @@ class Server(DatabaseServer):
         try:
             yield
         finally:
-            self.start()
+            self.start(options=self.options)
 
     @contextlib.contextmanager
     def setting(self, name: str, value: object) -> Iterator[None]:
