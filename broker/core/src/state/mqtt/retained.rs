@@ -11,8 +11,8 @@ use replicamq_proto::store::v1::Message;
 use crate::state::body::external_bytes;
 
 /// The memory of an entry beyond its name and encoding: its share of a half-full tree, the name's reference
-/// counts, and the headers and padding of two allocations.
-const ENTRY_BYTES: usize = 128;
+/// counts, the headers of two allocations, and heap fragmentation. `tests/benchmarks/retained` measures it.
+const ENTRY_BYTES: usize = 200;
 /// The same for an entry in the index of expiries.
 const EXPIRY_BYTES: usize = 64;
 
