@@ -4,7 +4,17 @@ import pytest
 from proton import symbol
 
 from amqp_client import Amqp
-from mqtt_clients import CONNACK, PUBACK, SUBACK, Raw, connect_packet, publish_packet, subscribe_packet
+from mqtt_clients import (
+    CONNACK,
+    DISCONNECT,
+    PUBACK,
+    SUBACK,
+    Raw,
+    connect_packet,
+    packet,
+    publish_packet,
+    subscribe_packet,
+)
 
 SIZES = (4, 500, 2_000, 3_500, 4_000, 5_000, 600_000)
 CONNECTIONS = 100
@@ -22,7 +32,10 @@ def create_sessions(broker, count):
             client.send(connect_packet(client_id(number), clean=False), subscribe_packet("all", 1))
         for client in clients:
             assert (client.expect(CONNACK)[1], client.expect(SUBACK)[-1]) == (0, 1)
-            client.disconnect()
+            client.send(packet(DISCONNECT))
+        for client in clients:
+            assert client.read() is None
+            client.close()
 
 
 @pytest.mark.parametrize("sessions", [15_000, pytest.param(250_000, marks=pytest.mark.long)])
