@@ -11,7 +11,7 @@ import org.apache.activemq.command.ActiveMQDestination;
 /** Sends or receives one message on each of many connections at once: {@code send|receive URL PREFIX KIND CLIENTS BYTES}. */
 public final class Transfers {
     private static final int WAIT_MS = 600_000;
-    private static final int ENTRY_BYTES = 1024;
+    private static final int ENTRY_BYTES = 16 << 10;
 
     private final String kind;
     private final byte[] bytes;

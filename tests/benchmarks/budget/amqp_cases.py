@@ -11,7 +11,7 @@ from budget.openwire_cases import jms
 from budget.stomp_client import body, drain_maps, queue
 from servers import Broker
 
-ENTRY_BYTES = 1024
+ENTRY_BYTES = 16 << 10
 Content = Callable[[int], object]
 
 
