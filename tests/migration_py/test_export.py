@@ -141,14 +141,16 @@ def test_every_format_and_large_bodies_are_lossless(source, target, file, stomp)
         for body in bodies:
             amqp.send(queue, Note(body, {"number": 7}))
             mqtt.send(queue, Note(body, {"number": 7}))
-        amqp.send(queue, Note({"list": [1, 2.5]}))
+        maps = [{"list": [1, 2.5]}, {"large": "x" * 2 * CHUNK}]
+        for body in maps:
+            amqp.send(queue, Note(body))
         Jms(shell, "tcp://{}:{}".format(*source.openwire))("send", queue, "x" * (CHUNK + 1))
     stomp(source).send(queue, LARGE_BYTES)
     move(source, target, file, "formats")
     again = file.with_name("again.rmq")
     run(target, "export", "formats", "--output", again)
     assert records(again) == records(file)
-    expected = [body for body in bodies for _ in range(2)] + [{"list": [1, 2.5]}, "x" * (CHUNK + 1), LARGE_BYTES]
+    expected = [body for body in bodies for _ in range(2)] + [*maps, "x" * (CHUNK + 1), LARGE_BYTES]
     with closing(Amqp(target.amqp)) as consumer:
         consumer.subscribe(queue)
         assert [consumer.receive().body == body for body in expected] == [True] * len(expected)

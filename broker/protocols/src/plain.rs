@@ -46,7 +46,8 @@ impl Body {
 /// Whether [`body`] may take long.
 pub(crate) fn is_laborious(message: &Message) -> bool {
     if message.encoded_body {
-        return message.body.len() > transform::AT_ONCE_BYTES_MAX;
+        return message.external_body.is_some()
+            || message.body.len() > transform::AT_ONCE_BYTES_MAX;
     }
     MessageView::new(message).is_compressed()
         && (message.body.len() > AT_ONCE_BYTES_MAX || message.external_body.is_some())

@@ -59,7 +59,7 @@ pub use refusals::Refusals;
 pub(crate) use heartbeat::{GRACE_PERCENT, Pulse};
 pub(crate) use intake::Intake;
 pub(crate) use large::{
-    Chunk, Rendition, WHOLE_FRAME_BYTES_MAX, for_bytes, for_openwire, for_stomp, marker,
+    Chunk, Rendition, WHOLE_FRAME_BYTES_MAX, for_amqp, for_bytes, for_openwire, for_stomp, marker,
 };
 pub(crate) use owed::Owed;
 pub(crate) use speaker::Speaker;
@@ -182,6 +182,21 @@ impl Session {
         if let Some(speaker) = self.speaker_mut() {
             speaker.set_unix_ms(unix_ms);
         }
+    }
+
+    /// Whether [`Session::effect`] needs this message with its external body moved into `body`.
+    #[doc(hidden)]
+    pub fn needs_inline_body(&self, message: &Message) -> bool {
+        message.external_body.is_some()
+            && self
+                .speaker()
+                .is_some_and(|it| it.needs_inline_body(message))
+    }
+
+    /// The bytes of encoded deliveries that the session keeps until the client opens its window.
+    #[doc(hidden)]
+    pub fn withheld_bytes(&self) -> usize {
+        self.speaker().map_or(0, Speaker::withheld_bytes)
     }
 
     /// Takes the body for the next effect.

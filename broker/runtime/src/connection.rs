@@ -21,6 +21,7 @@ mod settings;
 mod slow;
 pub(crate) mod socket;
 mod start;
+mod whole;
 
 use std::fmt;
 use std::io;
@@ -143,6 +144,7 @@ struct Conversation<'a> {
     /// `None` if the broker does not authenticate clients.
     identity: Option<&'a Identity>,
     room: Room,
+    withheld: Option<Box<whole::Withheld>>,
     input: BytesMut,
     out: Outputs,
     /// The output while a frame with an external body is being written.
@@ -288,6 +290,7 @@ impl Conversation<'_> {
                 .tick(clock::monotonic_ms(), &mut self.out.write);
             self.enclose(from);
             self.write_out().await?;
+            self.check_withheld()?;
             if self.session.is_closing() || self.flow == Flow::Close {
                 return Err(End::Closed);
             }
@@ -398,6 +401,7 @@ impl Conversation<'_> {
             return Ok(());
         }
         let commands = std::mem::take(&mut self.out.commands);
+        let bytes = bytes.max(whole::body_bytes(&commands));
         let accepted = self.local.submit(commands, bytes);
         Ok(self.keeping_alive(accepted).await??)
     }
@@ -443,6 +447,8 @@ impl Conversation<'_> {
         buffers::release_output(&mut self.out.write);
         let read = self.hears();
         let (deadline, is_waiting) = (self.session.deadline(), self.session.is_waiting());
+        let stalled_ms = self.withheld.as_ref().map(|it| it.due_ms);
+        let deadline = deadline.into_iter().chain(stalled_ms).min();
         // Every arm only waits: a channel, a place in a queue, readiness, a timer.
         // Cancelled, none loses anything.
         tokio::select! {
@@ -483,9 +489,9 @@ impl Conversation<'_> {
     async fn encode(&mut self, first: Vec<Effect>) -> Result<(), End> {
         let now_ms = clock::monotonic_ms();
         let mut group = Some(first);
-        while let Some(effects) = group.take() {
+        while let Some(mut effects) = group.take() {
             self.session.set_unix_ms(clock::unix_ms());
-            for effect in &effects {
+            for effect in &mut effects {
                 if self.out.write.len() >= WRITE_BYTES {
                     self.write_out().await?;
                     // Others have their turn, however fast this client reads.
@@ -495,23 +501,36 @@ impl Conversation<'_> {
                     self.write_out().await?;
                 }
                 // The client may have left it meanwhile.
-                let memory = match self.session.laborious(effect).cloned() {
+                let mut memory = match self.session.laborious(effect).cloned() {
                     Some(message) => {
                         let conversion = self.session.conversion(effect);
                         Box::pin(self.convert(message, conversion)).await?
                     }
                     None => None,
                 };
+                let mut stored = None;
+                if let Some(message) = whole::message_of(effect)
+                    && self.session.needs_inline_body(message)
+                {
+                    stored = Some(Arc::clone(message));
+                    memory = Box::pin(self.inline(message)).await?;
+                }
                 buffers::borrow_output(&mut self.out.write);
                 let from = self.out.write.len();
                 self.session.effect(effect, now_ms, &mut self.out.write);
+                if let Some(stored) = stored
+                    && let Some(inline) = whole::message_of(effect)
+                {
+                    // The group would keep the body in memory.
+                    *inline = stored;
+                }
                 match self.session.take_gap() {
                     // Boxed, so that an idle connection's task does not carry its state.
                     Some(gap) => Box::pin(self.download(&gap, from)).await?,
                     None => self.enclose(from),
                 }
-                if memory.is_some() {
-                    Box::pin(self.write_converted()).await?;
+                if let Some(memory) = memory {
+                    Box::pin(self.write_whole(memory)).await?;
                 }
             }
             if self.out.write.len() < WRITE_BYTES {

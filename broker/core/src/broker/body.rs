@@ -81,6 +81,9 @@ impl Broker {
                 receipt: send.receipt,
             }));
         }
+        if let Command::Send(send) = &mut command {
+            self.detach_encoded_body(&mut send.message);
+        }
         Some(command)
     }
 
@@ -190,6 +193,23 @@ impl Broker {
             && self.may_write(format::RELEASE_0_2)
         {
             let survey = self.begin_body(MessageView::new(message).chunk_encoding());
+            self.finish_body(survey, message);
+        }
+    }
+
+    /// Moves large AMQP body sections, such as a map, to the store. They arrive as a whole, because their type depends on
+    /// all of them. Each consumer would otherwise hold a copy outside the memory budget.
+    pub(super) fn detach_encoded_body(&mut self, message: &mut Message) {
+        if message.encoded_body
+            && (CHUNK_BYTES + 1..=self.limits.message_bytes_max).contains(&message.body.len())
+            && self.may_write(format::RELEASE_0_3)
+            && self.check_overdraft().is_ok()
+        {
+            self.note_format(format::RELEASE_0_3);
+            // From a bridge, these are slices of the same buffer as the body, and would keep it allocated.
+            message.envelope = Bytes::copy_from_slice(&message.envelope);
+            message.properties = Bytes::copy_from_slice(&message.properties);
+            let survey = self.begin_body(Encoding::Plain);
             self.finish_body(survey, message);
         }
     }

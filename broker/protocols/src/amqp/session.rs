@@ -447,6 +447,12 @@ impl Speaker for Session {
         self.next_unblocked().map(Effect::Deliver)
     }
 
+    fn withheld_bytes(&self) -> usize {
+        let links = self.channels.values().filter_map(|channel| channel.busy);
+        let unsent = links.filter_map(|link| self.consumers.get(&link)?.outgoing.as_deref());
+        unsent.map(outgoing::Outgoing::held_bytes).sum()
+    }
+
     fn laborious<'a>(&self, effect: &'a Effect) -> Option<&'a Arc<Message>> {
         let Effect::Deliver(delivery) = effect else {
             return None;

@@ -39,6 +39,8 @@ impl Preview {
         match (view.is_compressed(), bytes_max) {
             (true, 0) if has_length => DEFLATE_OVERHEAD_BYTES,
             (_, 0) => 0,
+            // AMQP sections are decoded as a whole.
+            _ if message.encoded_body => usize::MAX,
             // Deflate spends at most 9 bits on a byte.
             (true, _) => bytes_max + bytes_max / 8 + DEFLATE_OVERHEAD_BYTES,
             (false, _) => bytes_max + LENGTH_BYTES,
@@ -62,6 +64,9 @@ impl Preview {
                     kind = BodyKind::Bytes;
                 }
                 (stored.into(), stored_length)
+            }
+            (_, Content::Amqp(_)) if (stored.len() as u64) < stored_length => {
+                (Cow::Borrowed(&[]), stored_length)
             }
             (_, Content::Amqp(_)) => {
                 let content = amqp::message::decode_body(stored, view.body_type());

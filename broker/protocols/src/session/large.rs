@@ -86,8 +86,17 @@ pub(crate) fn for_stomp(message: &Message) -> Option<Rendition> {
 pub(crate) fn for_bytes(message: &Message) -> Option<Rendition> {
     let body = message.external_body.as_ref()?;
     let view = MessageView::new(message);
-    if view.body_type() == BodyType::Object && !view.is_compressed() {
+    if view.body_type() == BodyType::Object && !view.is_compressed() && !message.encoded_body {
         return Some((Conversion::None, body.length));
     }
     for_stomp(message)
+}
+
+/// For an AMQP consumer, which gets AMQP body sections as they are stored.
+pub(crate) fn for_amqp(message: &Message) -> Option<Rendition> {
+    let body = message.external_body.as_ref()?;
+    if message.encoded_body {
+        return Some((Conversion::None, body.length));
+    }
+    for_bytes(message)
 }

@@ -46,6 +46,14 @@ pub(crate) trait Speaker: Debug + Send + Sync {
         false
     }
 
+    fn needs_inline_body(&self, _message: &Message) -> bool {
+        false
+    }
+
+    fn withheld_bytes(&self) -> usize {
+        0
+    }
+
     fn take_deferred(&mut self) -> Option<Effect> {
         None
     }
@@ -181,6 +189,10 @@ impl Speaker for crate::openwire::Session {
 
     fn set_unix_ms(&mut self, unix_ms: u64) {
         self.set_unix_ms(unix_ms);
+    }
+
+    fn needs_inline_body(&self, message: &Message) -> bool {
+        message.encoded_body
     }
 
     fn wants_addresses(&self) -> bool {

@@ -123,7 +123,8 @@ impl Conversation<'_> {
         message: Arc<Message>,
         conversion: Option<Conversion>,
     ) -> Result<Option<OwnedSemaphorePermit>, End> {
-        let mut memory = None;
+        // A connection must not wait for memory that it holds itself.
+        let mut memory = self.withheld.take().map(|it| it.memory);
         loop {
             let turn = self.keeping_alive(self.budget.turn()).await?;
             let whole = self.load(&message).await?;
@@ -160,7 +161,7 @@ impl Conversation<'_> {
     }
 
     /// The message with its body inline, unless that is too large to convert.
-    async fn load(&mut self, message: &Arc<Message>) -> Result<Arc<Message>, End> {
+    pub(super) async fn load(&mut self, message: &Arc<Message>) -> Result<Arc<Message>, End> {
         let body = message.external_body.as_ref();
         let Some(body) = body.filter(|body| body.length <= MESSAGE_BYTES_MAX as u64) else {
             return Ok(Arc::clone(message));

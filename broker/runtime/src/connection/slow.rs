@@ -56,6 +56,7 @@ impl Conversation<'_> {
                     stall.set(sleep(WRITE_STALL));
                 }
             }
+            self.check_withheld()?;
             self.wait_for_lease().await?;
             let left = self.output().len();
             if self.write_some()? {

@@ -46,6 +46,7 @@ impl<'a> Conversation<'a> {
             budget: &settings.budget,
             identity,
             room: Room::Own,
+            withheld: None,
             input: BytesMut::new(),
             out: Outputs::default(),
             wire: None,

@@ -39,6 +39,7 @@ impl Broker {
         if message.external_body.is_some() {
             self.finish_upload(id, &mut message)?;
         }
+        self.detach_encoded_body(&mut message);
         let Some(numbers) = numbers else {
             let safe = self.send_forwarded(key, (message, receipt), effects)?;
             self.network.peers[peer].counters.received += 1;

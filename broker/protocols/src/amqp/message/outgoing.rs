@@ -25,7 +25,7 @@ use super::{
 };
 use crate::amqp::types::{Reader, Value, Writer, code};
 use crate::plain::{self, Body, Unreadable};
-use crate::session::{Gap, Rendition, for_bytes};
+use crate::session::{Gap, Rendition, for_amqp, for_bytes};
 use crate::transform::{self, Conversion};
 
 /// Whether the body should be prepared off the node's thread, with [`Conversion::AMQP`].
@@ -54,7 +54,7 @@ pub(crate) fn encode(
     out: &mut BytesMut,
 ) -> Option<Gap> {
     let message = &*delivery.message;
-    let rendition = for_bytes(message).filter(|_| prepared.is_none());
+    let rendition = for_amqp(message).filter(|_| prepared.is_none());
     let mut tail_bytes = 0;
     if is_native(message) {
         let sections = Sections::parse(&message.envelope).unwrap_or_else(|_| Sections::empty());

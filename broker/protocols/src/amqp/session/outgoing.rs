@@ -29,6 +29,10 @@ pub(super) struct Outgoing {
 }
 
 impl Outgoing {
+    pub(super) fn held_bytes(&self) -> usize {
+        self.head.len() + self.tail.len()
+    }
+
     /// Writes as many frames as `window` allows, and returns their number.
     fn put(&mut self, window: u32, write: &mut BytesMut) -> (u32, Option<(Gap, Framing)>) {
         let (mut left, mut inserted) = (window, None);

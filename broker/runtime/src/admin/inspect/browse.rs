@@ -146,6 +146,10 @@ impl AdminHandle {
             return Ok(message.body.clone());
         };
         let needed = (Preview::stored_bytes_needed(message, bytes_max) as u64).min(external.length);
+        if message.encoded_body && needed > 0 {
+            // Even a short preview decodes all of it.
+            budget::reserve_response(usize::MAX).await;
+        }
         let (body, mut stored) = (body_id(external), BytesMut::new());
         for index in 0..needed.div_ceil(CHUNK_BYTES as u64) {
             match self.request(Request::Chunk { body, index }).await? {

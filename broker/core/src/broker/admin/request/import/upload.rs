@@ -91,6 +91,7 @@ impl Broker {
         if let Some(upload) = self.imports.uploads.remove(&upload) {
             self.finish_body(upload.survey, &mut message);
         }
+        self.detach_encoded_body(&mut message);
         if message.id.is_empty() {
             message.id = self.next_message_id();
         }
