@@ -27,7 +27,7 @@ CASES: list[Case] = [
     Transfer("OpenWire, bytes", jms("send", "bytes"), jms("receive", "bytes")),
     Transfer("OpenWire text to STOMP", jms("send", "text"), drain),
     Transfer("STOMP text to OpenWire", partial(fill, text=True), jms("receive", "text")),
-    Transfer("OpenWire compressed text to STOMP", jms("send", "text", options="?jms.useCompression=true"), drain),
+    Transfer("OpenWire compressed bytes to STOMP", jms("send", "bytes", options="?jms.useCompression=true"), drain),
     Transfer("OpenWire map to STOMP as JSON", jms("send", "map"), drain_maps),
     # A UDP client can send about 8 MB, but receive any size.
     Transfer("STOMP to UDP", fill, jms("receive", "bytes", "udp"), 'openwire = "udp://127.0.0.1:{port}"'),
