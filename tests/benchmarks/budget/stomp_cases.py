@@ -3,7 +3,8 @@
 import socket
 import ssl
 from contextlib import closing, suppress
-from functools import partial
+from functools import cache, partial
+from threading import Lock
 
 import websocket
 
@@ -22,15 +23,26 @@ def connect(broker: Broker, scheme: str) -> socket.socket:
     return context.wrap_socket(connection, server_hostname="127.0.0.1")
 
 
+@cache
+def frame(data: bytes) -> bytes:
+    """Masking is slow in Python, so the clients share their frames."""
+    return bytes(websocket.ABNF.create_frame(data, websocket.ABNF.OPCODE_BINARY).format())
+
+
 class WebSocket:
+    masking = Lock()
+
     def __init__(self, broker: Broker, scheme: str) -> None:
         url = "{}://{}:{}".format(scheme, *broker.connector("stomp", scheme))
+        self.socket = connect(broker, scheme)
         self.web = websocket.create_connection(
-            url, socket=connect(broker, scheme), subprotocols=["v12.stomp"], skip_utf8_validation=True
+            url, socket=self.socket, subprotocols=["v12.stomp"], skip_utf8_validation=True
         )
 
     def sendall(self, data: bytes) -> None:
-        self.web.send_binary(data)
+        with self.masking:
+            masked = frame(data)
+        self.socket.sendall(masked)
 
     def recv(self, _size: int) -> bytes:
         return bytes(self.web.recv_data()[1])
