@@ -1,7 +1,9 @@
 """Large maps, which the broker converts as a whole: their storage, and their turns for the memory budget."""
 
 import json
+import tarfile
 from contextlib import suppress
+from pathlib import Path
 
 import proton
 import pytest
@@ -9,6 +11,7 @@ import pytest
 from amqp_client import Amqp
 from brokers import WAIT_SECONDS
 from matrix_peers import Note, peers
+from servers import Broker
 
 # Two of these exceed the 4 MiB that this budget has for converted bodies.
 MAP = {f"key{number}": "x" * 1000 for number in range(2_500)}
@@ -45,6 +48,14 @@ def test_a_large_amqp_map_reaches_every_reader_after_a_crash(start_broker, conne
         consumer.subscribe(f"/queue/{protocol}")
         bodies = [consumer.receive().body for _ in range(2)]
         assert [(json.loads(body) if protocol == "stomp" else body) == MAP for body in bodies] == [True, True]
+
+
+def test_a_map_in_the_chunks_of_keyspace_7_is_read(tmp_path):
+    """The fixture is the data directory of a standalone broker, after an AMQP client sent MAP to the queue `maps`."""
+    with tarfile.open(Path(__file__).with_name("chunked-map-v7.tar.gz")) as archive:
+        archive.extractall(tmp_path / "data", filter="data")
+    with Broker(tmp_path) as broker, Amqp(broker.amqp_url) as client:
+        assert [one.body == MAP for one in client.receiver("maps").take()] == [True]
 
 
 def test_sessions_with_small_windows_take_turns_and_release_their_memory(start_broker, connect):
