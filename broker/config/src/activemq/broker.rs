@@ -113,7 +113,7 @@ pub(super) fn durable_cleanup(broker: &Element, topics: &mut Table, out: &mut Ou
     let is_off = matches!(schedule, Some((..=0, _)));
     match schedule {
         Some((_, attribute)) if is_off => {
-            out.applied(attribute, "offline durable subscriptions are kept")
+            out.applied(attribute, "offline durable subscriptions are kept");
         }
         Some((_, attribute)) => out.no_effect(
             attribute,
@@ -127,7 +127,7 @@ pub(super) fn durable_cleanup(broker: &Element, topics: &mut Table, out: &mut Ou
             "offlineDurableSubscriberTaskSchedule turns the cleanup off",
         ),
         Some((ms @ 0.., attribute)) => {
-            topics.set("forget_durable_after", duration(ms.max(1)), attribute)
+            topics.set("forget_durable_after", duration(ms.max(1)), attribute);
         }
         Some(_) | None => {}
     }

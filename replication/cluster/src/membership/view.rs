@@ -209,27 +209,7 @@ impl Runner {
                 Err(error) => self.strange(&id, &error.to_string()),
             }
         }
-        let mut newest: BTreeMap<NodeId, (i64, MemberNode)> = BTreeMap::new();
-        for (name, data) in view.members {
-            let read = serde_json::from_slice::<MemberNode>(&data);
-            let (rank, member) = match (rank(&name), read) {
-                (Some(rank), Ok(member)) => (rank, member),
-                (None, _) => {
-                    self.strange(&name, "not a valid member name");
-                    continue;
-                }
-                (_, Err(error)) => {
-                    self.strange(&name, &error.to_string());
-                    continue;
-                }
-            };
-            let node = NodeId::new(&member.node);
-            // The older znode of one node is that of a process that is gone.
-            let older = newest.get(&node).is_none_or(|(known, _)| *known < rank);
-            if voters.contains_key(&node) && older {
-                newest.insert(node, (rank, member));
-            }
-        }
+        let mut newest = self.newest_members(view.members, &voters);
         // Such a node is treated as one that has not started, so it gets no data and never votes.
         if let Some(node) = &view.applicant
             && self.holds_back(node, newest.get(node).map(|(_, member)| member))
@@ -268,6 +248,36 @@ impl Runner {
             processes,
             session_timeout,
         }
+    }
+
+    /// The rank and content of each voter's newest member znode.
+    fn newest_members(
+        &self,
+        members: Vec<(String, Vec<u8>)>,
+        voters: &BTreeMap<NodeId, String>,
+    ) -> BTreeMap<NodeId, (i64, MemberNode)> {
+        let mut newest: BTreeMap<NodeId, (i64, MemberNode)> = BTreeMap::new();
+        for (name, data) in members {
+            let read = serde_json::from_slice::<MemberNode>(&data);
+            let (rank, member) = match (rank(&name), read) {
+                (Some(rank), Ok(member)) => (rank, member),
+                (None, _) => {
+                    self.strange(&name, "not a valid member name");
+                    continue;
+                }
+                (_, Err(error)) => {
+                    self.strange(&name, &error.to_string());
+                    continue;
+                }
+            };
+            let node = NodeId::new(&member.node);
+            // The older znode of one node is that of a process that is gone.
+            let older = newest.get(&node).is_none_or(|(known, _)| *known < rank);
+            if voters.contains_key(&node) && older {
+                newest.insert(node, (rank, member));
+            }
+        }
+        newest
     }
 
     /// Whether a node that is being added lacks this node's users or rules.
