@@ -13,7 +13,7 @@ mod problems;
 mod vitals;
 
 use std::sync::atomic::AtomicU64;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use replicamq_transport::clock;
 use tokio::sync::watch;
@@ -36,8 +36,8 @@ pub(crate) struct Monitor {
     pub(crate) commits: Histogram,
     /// Syncs of the log.
     pub(crate) syncs: Arc<Histogram>,
-    /// Set for the SQL store: describes the last time that the database went back in time.
-    pub(crate) store_rollback: OnceLock<watch::Receiver<Option<String>>>,
+    /// Describes the last time that the SQL database went back in time.
+    pub(crate) store_rollback: watch::Sender<Option<String>>,
     /// Refusals by permission rules.
     pub(crate) client_denials: AtomicU64,
     /// Refusals on the admin port.
@@ -54,7 +54,7 @@ impl Monitor {
             started_ms: clock::unix_ms(),
             commits: Histogram::default(),
             syncs: Arc::default(),
-            store_rollback: OnceLock::new(),
+            store_rollback: watch::Sender::default(),
             client_denials: AtomicU64::new(0),
             admin_denials: AtomicU64::new(0),
             vitals: Mutex::new(Vitals::new(clock::monotonic_ms())),

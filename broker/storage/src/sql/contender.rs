@@ -84,9 +84,11 @@ impl Contender {
         Registry::on(self.hosts.clone(), &self.settings)
     }
 
-    /// Describes the last time that this process saw the database go back in time.
-    pub fn rollback(&self) -> watch::Receiver<Option<String>> {
-        self.history.rollback()
+    /// Publishes a description each time that the database is seen to go back in time.
+    #[must_use]
+    pub fn reporting_to(mut self, rollback: watch::Sender<Option<String>>) -> Self {
+        self.history = Arc::new(History::new(rollback));
+        self
     }
 
     /// Whether the tables were found usable, and this broker's to use, at some time.

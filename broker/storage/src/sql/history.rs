@@ -1,4 +1,4 @@
-//! Detects a database that has gone back in time. The memory lasts as long as the process.
+//! Detects a database that has gone back in time.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -11,6 +11,13 @@ pub(super) struct History {
 }
 
 impl History {
+    pub(super) fn new(rollback: watch::Sender<Option<String>>) -> Self {
+        Self {
+            last_entry: AtomicU64::new(0),
+            rollback,
+        }
+    }
+
     /// Takes a committed value of `LAST_ENTRY` that was read or written after the previous one. A lower value is
     /// reported once, and becomes the new reference.
     pub(super) fn observe(&self, last_entry: u64) {
@@ -24,9 +31,5 @@ impl History {
             );
             self.rollback.send_replace(Some(text));
         }
-    }
-
-    pub(super) fn rollback(&self) -> watch::Receiver<Option<String>> {
-        self.rollback.subscribe()
     }
 }

@@ -80,8 +80,8 @@ impl AdminHandle {
             let remedy = "Start another broker with the same store.";
             problems.add(INFO, "no_standby", summary.to_owned(), remedy);
         }
-        let rollback = self.monitor().store_rollback.get();
-        if let Some(summary) = rollback.and_then(|text| text.borrow().as_deref().map(sentence)) {
+        let rollback = self.monitor().store_rollback.borrow().clone();
+        if let Some(summary) = rollback.as_deref().map(sentence) {
             let remedy = "Confirmed messages may be missing, and acknowledged ones may be delivered again. Replicate the database synchronously. Restart the brokers to clear this report.";
             problems.add(CRITICAL, "store_rolled_back", summary, remedy);
         }

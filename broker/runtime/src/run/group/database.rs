@@ -51,12 +51,9 @@ pub(super) fn parts(config: &Config, process: &str, monitor: &Monitor) -> Parts 
             Some(_) => CHECKPOINT_TIMEOUT,
             None => CLOSE_TIMEOUT,
         },
-        contender: Contender::new(settings),
+        contender: Contender::new(settings).reporting_to(monitor.store_rollback.clone()),
     };
     let registry = lock.contender.registry();
-    monitor
-        .store_rollback
-        .get_or_init(|| lock.contender.rollback());
     (Box::new(lock), Box::new(registry))
 }
 
