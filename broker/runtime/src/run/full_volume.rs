@@ -110,7 +110,7 @@ impl Process {
         let report = |readiness| {
             self.monitor
                 .vitals()
-                .report(readiness, clock::monotonic_ms())
+                .report(readiness, clock::monotonic_ms());
         };
         report(Readiness::VolumeFull);
         let mut space = pin!(retry.until_space(&self.config));
