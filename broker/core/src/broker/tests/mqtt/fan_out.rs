@@ -80,7 +80,7 @@ fn a_repeated_send_and_a_rollback_add_no_copies() {
     let mut harness = with_sessions(Limits::default(), 60);
     for _ in 0..2 {
         harness.send_with(A, bulky("once"), |send| {
-            send.duplicate_key = Some("k".to_owned())
+            send.duplicate_key = Some("k".to_owned());
         });
     }
     harness.begin(A, 1);
