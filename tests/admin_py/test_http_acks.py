@@ -80,10 +80,13 @@ def test_concurrent_unread_responses_are_delivered_again(broker, name):
 
 def test_a_close_that_crosses_the_response_loses_nothing(broker, name):
     queue = fill(broker, "queue", name, 20)
-    for step in range(100):
+    delay = 0.001
+    for _ in range(60):
         with dial(broker) as connection:
             connection.request("GET", url(queue), headers=LOGIN)
-            select.select([connection.sock], [], [], step / 20_000)
+            arrived, _, _ = select.select([connection.sock], [], [], delay)
+        # The delay converges on the response time.
+        delay *= 0.8 if arrived else 1.25
     drain(broker, queue, name, 20)
 
 
