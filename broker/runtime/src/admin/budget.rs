@@ -33,6 +33,12 @@ pub const SMALL_RESPONSE_BYTES: usize = 512 << 10;
 /// The time to write a response that holds memory or messages.
 const WRITE_TIMEOUT: Duration = Duration::from_mins(5);
 
+/// The rate that the deadline of a large call assumes for the disk and for the link to the master, in bytes per second.
+const TRANSFER_RATE: usize = 512 << 10;
+
+/// Keeps such a deadline below that of an HTTP request.
+const TRANSFER_TIME_MAX: Duration = Duration::from_secs(45);
+
 tokio::task_local! {
     static ACCOUNT: Arc<Account>;
 }
@@ -218,6 +224,17 @@ pub fn release_response() {
     }
 }
 
+/// The time to add to a deadline for storing or forwarding what the current request has reserved memory for.
+pub(super) fn transfer_time() -> Duration {
+    let Some(account) = Account::current() else {
+        return Duration::ZERO;
+    };
+    let state = account.state();
+    let permits = state.permits.iter().flatten();
+    let bytes: usize = permits.map(OwnedSemaphorePermit::num_permits).sum();
+    Duration::from_secs((bytes / TRANSFER_RATE) as u64).min(TRANSFER_TIME_MAX)
+}
+
 /// Runs `work`, or returns `None` after `limit`. The time starts again when the request has waited for memory.
 pub async fn timeout<T>(limit: Duration, work: impl Future<Output = T>) -> Option<T> {
     let (mut work, mut since) = (pin!(work), Instant::now());
@@ -242,7 +259,9 @@ mod tests {
         let share = &budget.shares[Direction::Outbound as usize];
         let taken = share.free.acquire().await.unwrap();
         let request = Arc::clone(&budget).serve(Arc::default(), async {
+            assert_eq!(transfer_time(), Duration::ZERO);
             assert_eq!(timeout(limit, reserve_response(usize::MAX)).await, Some(()));
+            assert_eq!(transfer_time(), TRANSFER_TIME_MAX);
             assert_eq!(timeout(limit, std::future::pending::<()>()).await, None);
             Response::default()
         });

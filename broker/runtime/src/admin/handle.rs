@@ -361,7 +361,8 @@ impl AdminHandle {
         address: &str,
         request: T,
     ) -> Result<(AdminClient<Channel>, Request<T>), AdminError> {
-        self.to_node(address, request, SLOW_CALL_TIMEOUT).await
+        let timeout = SLOW_CALL_TIMEOUT + super::budget::transfer_time();
+        self.to_node(address, request, timeout).await
     }
 
     pub(super) async fn to_node<T>(

@@ -8,7 +8,7 @@ use replicamq_proto::admin::v1 as wire;
 use replicamq_protocols::local::Body;
 
 use super::{ANSWER_TIMEOUT, destination, property, unconfirmed};
-use crate::admin::{AdminError, AdminHandle, Caller};
+use crate::admin::{AdminError, AdminHandle, Caller, budget};
 use crate::{Error, Message};
 
 /// How long a send waits for space in a full destination.
@@ -39,7 +39,7 @@ impl AdminHandle {
             drop(connection.close().await);
             sent
         };
-        match tokio::time::timeout(ANSWER_TIMEOUT, send).await {
+        match tokio::time::timeout(ANSWER_TIMEOUT + budget::transfer_time(), send).await {
             Ok(Ok(())) => Ok(wire::SendResponse { id }),
             Ok(Err(Error::Refused(reason))) => Err(AdminError::Refused(format!(
                 "the message was not sent: {reason}"
