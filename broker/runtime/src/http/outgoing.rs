@@ -49,7 +49,7 @@ impl<B: Body<Data = Bytes> + Unpin> Body for Outgoing<B> {
         if self.rest.is_empty() {
             match ready!(Pin::new(&mut self.body).poll_frame(context)) {
                 Some(Ok(frame)) if frame.is_data() => {
-                    self.rest = frame.into_data().unwrap_or_default()
+                    self.rest = frame.into_data().unwrap_or_default();
                 }
                 other => return Poll::Ready(other),
             }
