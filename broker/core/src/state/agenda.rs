@@ -160,7 +160,7 @@ impl Agenda {
         let overdue = self.overdue.next_page().map(|_| Reading::Overdue);
         let delivery = match self.last_delivery {
             Reading::Overdue => delivery.or(overdue),
-            _ => overdue.or(delivery),
+            Reading::Due | Reading::Next | Reading::Errand => overdue.or(delivery),
         };
         // Neither keeps the other waiting.
         let is_checking = |errand: &Errand| errand.kind == ErrandKind::RemoveChecked;

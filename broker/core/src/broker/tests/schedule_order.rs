@@ -99,7 +99,7 @@ fn check_order(queue_limit: u64, steps: &[(u8, usize)]) {
                 harness.begin(C, number);
                 for _ in 0..20 {
                     harness.send_with(C, message(queue, ""), |send| {
-                        send.transaction = Some(TransactionId(number))
+                        send.transaction = Some(TransactionId(number));
                     });
                 }
                 harness.commit_transaction(C, number);
