@@ -55,7 +55,7 @@ impl Tripwire {
             tracing_subscriber::fmt()
                 .with_env_filter("info,zookeeper_client=debug")
                 .with_writer(|| Writer)
-                .init()
+                .init();
         });
         *state() = State {
             trigger: Some(trigger),

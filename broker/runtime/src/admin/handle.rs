@@ -213,7 +213,7 @@ impl AdminHandle {
         let is_open = state.wait_for(|state| state.is_opened || state.connector.is_some());
         if is_open.await.is_ok() {
             tokio::task::spawn_blocking(inherit(move || {
-                self.shared.guard.generate_password(self.config())
+                self.shared.guard.generate_password(self.config());
             }));
         }
     }

@@ -250,12 +250,8 @@ impl Runner {
                     tokio::time::sleep(BACKOFF.0).await;
                     return None;
                 }
-                Broken::Refused(refused) => {
-                    if self.is_final(&refused, &mut last_refusal) {
-                        return Some(refused);
-                    }
-                    tokio::time::sleep(BACKOFF.0).await;
-                }
+                Broken::Refused(why) if self.is_final(&why, &mut last_refusal) => return Some(why),
+                Broken::Refused(_) => tokio::time::sleep(BACKOFF.0).await,
                 Broken::Rejoin => {
                     if self.quiet.allows("rejoin") {
                         tracing::warn!(

@@ -128,6 +128,10 @@ fn check_message(mut message: &mut [u8]) -> anyhow::Result<Option<usize>> {
     Ok(Some(code))
 }
 
+#[expect(
+    clippy::mut_mut,
+    reason = "a cursor over bytes that are changed in place"
+)]
 fn take_tagged<'a>(input: &mut &'a mut [u8], expected: u8) -> anyhow::Result<&'a mut [u8]> {
     let (tag, content) = take_element(input)?;
     ensure!(
@@ -138,6 +142,10 @@ fn take_tagged<'a>(input: &mut &'a mut [u8], expected: u8) -> anyhow::Result<&'a
 }
 
 /// Removes one BER element, and returns its tag and content.
+#[expect(
+    clippy::mut_mut,
+    reason = "a cursor over bytes that are changed in place"
+)]
 fn take_element<'a>(input: &mut &'a mut [u8]) -> anyhow::Result<(u8, &'a mut [u8])> {
     let mut take = |count: usize| {
         input
