@@ -290,7 +290,7 @@ fn system_usage_limits_the_chosen_store() {
 #[test]
 fn either_attribute_turns_the_cleanup_of_durable_subscriptions_off() {
     for (schedule, timeout, is_on) in [(500, 2000, true), (-1, 2000, false), (500, -1, false)] {
-        let conversion = super::convert(&format!(
+        let conversion = convert(&format!(
             "<broker offlineDurableSubscriberTaskSchedule='{schedule}' offlineDurableSubscriberTimeout='{timeout}'/>"
         ));
         assert_eq!(conversion.toml().contains("forget_durable_after"), is_on);
