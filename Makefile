@@ -20,6 +20,8 @@ CARGO := deploy/with-rocksdb cargo
 PYTHON := $(CACHE)/venv/bin/python
 CARGO_DENY := 0.19.0
 CARGO_FUZZ := 0.13.2
+# The commits of 0.1.0 and 0.2.0.
+RELEASES := d6f3901 42e3e3e
 
 # Where `demo KEEP=1` and `cluster-up` put their cluster.
 CLUSTER ?= .demo
@@ -117,10 +119,12 @@ test-drills: build-dev ## the simulator's failover drills, with five times as ma
 	DRILLS=40 $(CARGO) test --locked --workspace --test simulation -- --skip every_seed
 
 .PHONY: test-upgrade
-test-upgrade: build-dev ## upgrade a running cluster from the previous release, and downgrade it again
-	@REPLICAMQ_EARLIER=$$(tests/earlier $(CACHE))
-	export REPLICAMQ_EARLIER
-	$(CARGO) test --locked --workspace --test upgrade
+test-upgrade: build-dev ## upgrade a running cluster from each earlier release, and downgrade it again
+	@for release in $(RELEASES); do
+	    REPLICAMQ_EARLIER=$$(tests/earlier $(CACHE) $$release)
+	    export REPLICAMQ_EARLIER
+	    $(CARGO) test --locked --workspace --test upgrade
+	done
 
 .PHONY: test-install
 test-install: dist ## check the results of `make package`, `make install` and `cargo install --git`, and use the library by git URL
