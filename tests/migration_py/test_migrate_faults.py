@@ -130,7 +130,7 @@ def test_no_job_stays_on_both_brokers_when_the_target_fills_up_within_a_batch(ne
     network.start()
     send(shell, old, "/queue/small", 3, f"AMQ_SCHEDULED_DELAY={HOUR_MS}")
     # A large message gets a request of its own.
-    send(shell, old, "/queue/large", 1, f"AMQ_SCHEDULED_DELAY={2 * HOUR_MS}", "padding=400000")
+    send(shell, old, "/queue/large", 1, f"AMQ_SCHEDULED_DELAY={2 * HOUR_MS}", "padding=600000")
 
     with closing(AdminGate(new, b"/queue/large")) as gate:
         migration = Migration(old, new, admin=gate.addresses[0])
@@ -190,7 +190,7 @@ def test_a_backlog_that_activemq_miscounts_is_not_done(network, shell, store):
 def test_a_selector_is_followed_past_many_other_messages_on_jdbc(network, shell):
     old, new = activemq_with_store(network, "jdbc"), network.broker("new")
     network.start()
-    subscribe(shell, old, "/topic/prices", "rare", "number = 0 OR number = 3999")
+    subscribe(shell, old, "/topic/prices", "rare", "number = 0 OR number = 5999")
     send(shell, old, "/topic/prices", 6000)
     old.server.stop()
     old.start()
