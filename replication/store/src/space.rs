@@ -246,6 +246,7 @@ mod tests {
                 .map_err(crate::table::TableError::into_reason)
                 .unwrap(),
         );
+        table.set_compacting(false).unwrap();
         let space = Space::new(&options, Arc::downgrade(&table));
         let with_six_mib_free = || {
             space.measure_with(0, || Some(6 << 20));
