@@ -128,7 +128,8 @@ def test_the_alerts_use_real_metrics_and_notice_real_faults(prometheus, cluster,
 
     client.send(f"/queue/{name}", "x")
     client.send("/queue/ActiveMQ.DLQ", "x")
-    for metric in set(re.findall(r"replicamq_\w+", " ".join(rules.values()))):
+    only_with_sql = {"replicamq_store_rolled_back"}
+    for metric in set(re.findall(r"replicamq_\w+", " ".join(rules.values()))) - only_with_sql:
         until(metric, lambda metric=metric: prometheus.query(metric))
     until("the queues' alerts", lambda: {"QueueWithoutConsumer", "DeadLetters"} <= active())
     until(

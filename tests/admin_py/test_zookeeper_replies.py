@@ -27,6 +27,21 @@ def is_json(reply):
     return reply[BODY + 4 :].startswith(b"{")
 
 
+def once_rejoining(when):
+    """Skips the replies to requests that the node abandoned at the disconnection, because it never reads them.
+
+    The first znode that a node reads after it has reconnected is `cluster`.
+    """
+    is_rejoining = False
+
+    def matches(reply):
+        nonlocal is_rejoining
+        is_rejoining |= reply[BODY + 4 :].startswith(b'{"cluster"')
+        return (is_rejoining or is_handshake(reply)) and when(reply)
+
+    return matches
+
+
 def framed(body):
     return len(body).to_bytes(4) + body
 
@@ -83,7 +98,7 @@ def wait_until_registered(node):
 def test_a_bad_reply_ends_the_connection_and_the_node_keeps_serving(node, proxy, kind):
     fault, when = FAULTS[kind]
     with closing(Client(node.address("stomp"))) as client:
-        injection = proxy.inject(fault, when=when)
+        injection = proxy.inject(fault, when=once_rejoining(when))
         # A node reads all its znodes after it has reconnected.
         proxy.disconnect()
         injection.wait_until_applied()
