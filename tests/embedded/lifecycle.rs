@@ -136,10 +136,10 @@ struct Tripwire;
 
 impl io::Write for Tripwire {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        assert!(
-            !String::from_utf8_lossy(line).contains("TRIPWIRE"),
-            "tripped"
-        );
+        // After a panic, the logger's buffer still holds the line that caused it.
+        let text = String::from_utf8_lossy(line);
+        let newest = text.lines().last().unwrap_or_default();
+        assert!(!newest.contains("TRIPWIRE"), "tripped");
         Ok(line.len())
     }
 
