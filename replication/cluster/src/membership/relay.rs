@@ -6,7 +6,7 @@
 //! A relay must add no credentials, because any local process can connect to it. It therefore carries only clear text.
 //! TLS detects corruption by itself.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -26,8 +26,8 @@ use crate::quiet::Quiet;
 const FRAME_BYTES_MAX: u32 = 16 << 20;
 /// The library uses one connection at a time.
 const CONNECTIONS_MAX: usize = 4;
-/// Unanswered requests for children on one connection.
-const LISTINGS_MAX: usize = 1_024;
+/// Unanswered requests for children or data on one connection.
+const READS_MAX: usize = 65_536;
 /// For a connection over loopback, and for its first request.
 const LOCAL_TIMEOUT: Duration = Duration::from_secs(1);
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
@@ -35,6 +35,9 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 const LENGTH_BYTES: usize = 4;
 /// The opcodes `getChildren` and `getChildren2`.
 const LISTING_OPCODES: [i32; 2] = [8, 12];
+const GET_DATA_OPCODE: i32 = 4;
+/// The `Stat` record that follows a znode's data.
+const STAT_BYTES: usize = 68;
 
 pub(super) struct Relay {
     listener: TcpListener,
@@ -94,13 +97,13 @@ async fn forward(mut library: TcpStream, server: SocketAddr) -> io::Result<Infal
     server.write_all(&handshake).await?;
     let (from_library, mut to_library) = library.split();
     let (from_server, mut to_server) = server.split();
-    let listings = Mutex::new(Listings::default());
-    let listings = || listings.lock().unwrap_or_else(PoisonError::into_inner);
+    let reads = Mutex::new(Reads::default());
+    let reads = || reads.lock().unwrap_or_else(PoisonError::into_inner);
     let requests = async {
         let mut from_library = BufReader::new(AsyncReadExt::chain(&early[..], from_library));
         loop {
             let frame = read_frame(&mut from_library).await?;
-            listings()
+            reads()
                 .note_request(&frame[LENGTH_BYTES..])
                 .ok_or(io::ErrorKind::InvalidInput)?;
             // A server that has closed the connection may have sent the reason first, so the replies end the relay.
@@ -113,7 +116,7 @@ async fn forward(mut library: TcpStream, server: SocketAddr) -> io::Result<Infal
         to_library.write_all(&handshake).await?;
         loop {
             let frame = read_frame(&mut from_server).await?;
-            listings()
+            reads()
                 .check_reply(&frame[LENGTH_BYTES..])
                 .ok_or_else(malformed)?;
             to_library.write_all(&frame).await?;
@@ -146,29 +149,44 @@ async fn read_frame(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Vec<u8>
     Ok(frame)
 }
 
-/// The ids of the unanswered requests for children. The methods return `None` for a malformed message.
-#[derive(Default)]
-struct Listings(BTreeSet<i32>);
+enum Read {
+    Children,
+    Data,
+}
 
-impl Listings {
+/// The unanswered requests for children or data, by id. The methods return `None` for a malformed message.
+#[derive(Default)]
+struct Reads(BTreeMap<i32, Read>);
+
+impl Reads {
     fn note_request(&mut self, mut request: &[u8]) -> Option<()> {
         let (xid, opcode) = (request.try_get_i32().ok()?, request.try_get_i32().ok()?);
         if LISTING_OPCODES.contains(&opcode) {
-            self.0.insert(xid);
+            self.0.insert(xid, Read::Children);
+        } else if opcode == GET_DATA_OPCODE {
+            self.0.insert(xid, Read::Data);
         }
-        (self.0.len() <= LISTINGS_MAX).then_some(())
+        (self.0.len() <= READS_MAX).then_some(())
     }
 
     fn check_reply(&mut self, mut reply: &[u8]) -> Option<()> {
         let (xid, _zxid) = (reply.try_get_i32().ok()?, reply.try_get_i64().ok()?);
         let error = reply.try_get_i32().ok()?;
-        if self.0.remove(&xid) && error == 0 {
-            for _ in 0..reply.try_get_u32().ok()? {
-                let length = reply.try_get_u32().ok()?;
-                reply = reply.get(length as usize..)?;
+        match self.0.remove(&xid).filter(|_| error == 0) {
+            Some(Read::Children) => {
+                for _ in 0..reply.try_get_u32().ok()? {
+                    let length = reply.try_get_u32().ok()?;
+                    reply = reply.get(length as usize..)?;
+                }
+                Some(())
             }
+            // The library ignores this length, which is -1 for a znode without data.
+            Some(Read::Data) => {
+                let length = usize::try_from(reply.try_get_i32().ok()?).unwrap_or(0);
+                (reply.len() == length + STAT_BYTES).then_some(())
+            }
+            None => Some(()),
         }
-        Some(())
     }
 }
 
@@ -176,7 +194,10 @@ impl Listings {
 #[cfg(any(test, fuzzing))]
 pub(super) fn fuzz_listing(body: &[u8]) {
     let reply = [&[0; 16], body].concat();
-    if Listings([0].into()).check_reply(&reply).is_some() {
+    if Reads([(0, Read::Children)].into())
+        .check_reply(&reply)
+        .is_some()
+    {
         let count = { body }.try_get_u32().expect("a list has a count");
         assert!(count as usize <= body.len() / LENGTH_BYTES);
     }
@@ -190,7 +211,11 @@ mod tests {
     fn no_changed_byte_lets_an_impossible_count_through() {
         let list = *b"\0\0\0\x02\0\0\0\x01a\0\0\0\x02bc";
         let intact = [&[0; 16][..], &list].concat();
-        assert!(Listings([0].into()).check_reply(&intact).is_some());
+        assert!(
+            Reads([(0, Read::Children)].into())
+                .check_reply(&intact)
+                .is_some()
+        );
         for at in 0..list.len() {
             for byte in 0..=u8::MAX {
                 let mut changed = list;
