@@ -76,7 +76,8 @@ def churn(group):
                     (frame,) = client.take(1)
                     transaction = client.connection.begin()
                     client.connection.ack(frame.headers["ack"], transaction=transaction)
-                    client.connection.send("/queue/churn", BALLAST, persistent="true", transaction=transaction)
+                    # The commit must not store more than it frees, and the new message's id may be longer.
+                    client.connection.send("/queue/churn", frame.body[:-8], persistent="true", transaction=transaction)
                     client.with_receipt(client.connection.commit, transaction)
 
     worker = Worker(step)
