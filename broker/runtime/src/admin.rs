@@ -10,8 +10,8 @@ mod board;
 pub mod budget;
 mod caller;
 mod calls;
-#[cfg(feature = "rocksdb")]
 mod containment;
+#[cfg(feature = "rocksdb")]
 mod convert;
 mod directory;
 mod drift;
