@@ -11,8 +11,8 @@ pub mod budget;
 mod caller;
 mod calls;
 mod containment;
-#[cfg(feature = "rocksdb")]
 mod convert;
+#[cfg(feature = "rocksdb")]
 mod directory;
 mod drift;
 mod grpc;
