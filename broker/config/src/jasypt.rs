@@ -10,7 +10,7 @@ use md5::{Digest, Md5};
 use pbkdf2::pbkdf2_hmac;
 use pkcs12::kdf::{Pkcs12KeyType, derive_key_utf8};
 use sha1::Sha1;
-use sha2_next::{Sha256, Sha512};
+use sha2::{Sha256, Sha512};
 
 use crate::{Secret, trim_text};
 

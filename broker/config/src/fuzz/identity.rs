@@ -34,7 +34,7 @@ pub fn identity(data: &[u8]) {
 mod tests {
     use rand::rngs::StdRng;
     use rand::seq::IndexedRandom;
-    use rand::{Rng, SeedableRng};
+    use rand::{RngExt, SeedableRng};
 
     #[test]
     fn the_corpus_of_identities_passes() {

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::DatabaseTlsMode::{Disable, Prefer, Require, VerifyCa, VerifyFull};
 use super::*;

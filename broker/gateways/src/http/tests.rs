@@ -5,7 +5,7 @@ use std::fs;
 use bytes::BytesMut;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use replicamq_protocols::openwire::{Decoder, Structure};
 
 use super::document::{ELEMENTS_MAX, LEVELS_MAX};

@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use replicamq::gateway::Login;
 
 use super::fault::{Code, Fault, Kind};

@@ -4,7 +4,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::decoder::{ATTRIBUTE_BYTES_MAX, ATTRIBUTES_MAX, Element, NODES_MAX};
 use super::framer::DEPTH_MAX;

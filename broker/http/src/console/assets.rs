@@ -32,7 +32,7 @@ const FILES: [(&str, &str, &str); 3] = [
 pub(super) fn url(name: &str) -> String {
     static VERSION: LazyLock<String> = LazyLock::new(|| {
         let digest = Sha256::digest(FILES.map(|(.., content)| content).concat());
-        format!("{digest:.12x}")
+        hex::encode(&digest[..6])
     });
     format!("/admin/assets/{name}?v={}", *VERSION)
 }

@@ -53,7 +53,8 @@ struct Detail<'a> {
 
 /// Identifies a message in a link. A position alone can be reused after a failover or after the queue is deleted.
 pub(super) fn reference(message: &wire::MessageDetail) -> String {
-    format!("{}-{:.8x}", message.position, Sha256::digest(&message.id))
+    let digest = Sha256::digest(&message.id);
+    format!("{}-{}", message.position, hex::encode(&digest[..4]))
 }
 
 /// `None` if the message has left the queue.

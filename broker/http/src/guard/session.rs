@@ -8,7 +8,7 @@ use axum::http::{HeaderMap, HeaderValue, header};
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD as BASE64;
 use cookie::{Cookie, SameSite};
-use hmac::{Hmac, Mac};
+use hmac::{Hmac, KeyInit, Mac};
 use replicamq::host::{AdminHandle, Caller, LoginError};
 use replicamq_core::Principal;
 use replicamq_transport::clock;

@@ -84,7 +84,7 @@ pub fn http_message(data: &[u8]) {
 mod tests {
     use rand::rngs::StdRng;
     use rand::seq::IndexedRandom;
-    use rand::{Rng, SeedableRng};
+    use rand::{RngExt, SeedableRng};
 
     use super::super::jolokia::name::glob;
     use super::*;

@@ -106,11 +106,12 @@ pub(super) fn subject(der: &[u8]) -> Option<Dn> {
         }
         Some(text)
     };
-    let subject = Certificate::from_der(der).ok()?.tbs_certificate.subject;
+    let certificate = Certificate::from_der(der).ok()?;
     let mut components = Vec::new();
-    for component in subject.0.iter().rev() {
-        let attributes: Option<Vec<_>> = component.0.iter().map(encoded).collect();
+    for component in certificate.tbs_certificate().subject().iter_rdn() {
+        let attributes: Option<Vec<_>> = component.iter().map(encoded).collect();
         components.push(attributes?.join("+"));
     }
+    components.reverse();
     components.join(",").parse().ok()
 }

@@ -17,7 +17,7 @@ impl<W> Checksummed<W> {
 
     /// The writer, and the checksum in the form that the manifest has.
     pub(super) fn finish(self) -> (W, String) {
-        (self.inner, format!("{:x}", self.digest.finalize()))
+        (self.inner, hex::encode(self.digest.finalize()))
     }
 }
 

@@ -45,7 +45,7 @@ pub(super) struct Tenure {
 /// The name of the session in which a process writes. Every user of a server can see it, so it hides the process id,
 /// by which brokers recognize each other.
 pub(super) fn session_name(process: &str) -> String {
-    format!("replicamq-{:.24x}", Sha256::digest(process))
+    format!("replicamq-{}", hex::encode(&Sha256::digest(process)[..12]))
 }
 
 impl LockRow {

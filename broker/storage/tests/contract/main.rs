@@ -12,7 +12,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use prost::Message as _;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use replicamq_core::LoadRequest;
 use replicamq_proto::store::v1::op::Kind;
 use replicamq_proto::store::v1::{Batch, DeleteRange, Op, Put};

@@ -127,7 +127,7 @@ impl Manifest {
 #[cfg(test)]
 mod tests {
     use rand::rngs::StdRng;
-    use rand::{Rng, SeedableRng};
+    use rand::{RngExt, SeedableRng};
     use replicamq_proto::admin::v1::BackupFile;
 
     use super::*;

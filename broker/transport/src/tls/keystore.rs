@@ -178,7 +178,7 @@ fn pkcs12_entries(bytes: &[u8], password: &str) -> Result<Vec<Entry>, StoreError
 /// Java stores an elliptic-curve key without its public point, which ring requires. `None` for other kinds of key.
 fn with_public_point(pkcs8: &[u8], certificate: &[u8]) -> Option<PrivateKeyDer<'static>> {
     let certificate = Certificate::from_der(certificate).ok()?;
-    let public = certificate.tbs_certificate.subject_public_key_info;
+    let public = certificate.tbs_certificate().subject_public_key_info();
     if public.algorithm.oid != EC_PUBLIC_KEY {
         return None;
     }
@@ -188,7 +188,7 @@ fn with_public_point(pkcs8: &[u8], certificate: &[u8]) -> Option<PrivateKeyDer<'
     fields.truncate(2);
     let tag = Tag::ContextSpecific {
         constructed: true,
-        number: TagNumber::N1,
+        number: TagNumber(1),
     };
     fields.push(Any::new(tag, public.subject_public_key.to_der().ok()?).ok()?);
     Some(PrivateKeyDer::Sec1(fields.to_der().ok()?.into()))

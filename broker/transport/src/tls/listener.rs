@@ -70,7 +70,7 @@ struct Age {
 impl Age {
     fn of(files: &Tls, certificate: Option<&CertificateDer<'_>>) -> Self {
         let certificate = certificate.and_then(|der| Certificate::from_der(der).ok());
-        let validity = certificate.map(|certificate| certificate.tbs_certificate.validity);
+        let validity = certificate.map(|certificate| *certificate.tbs_certificate().validity());
         let ms = |time: Time| u64::try_from(time.to_unix_duration().as_millis());
         let ends_ms = validity.and_then(|validity| ms(validity.not_after).ok());
         let begins_ms = validity.and_then(|validity| ms(validity.not_before).ok());
@@ -294,7 +294,7 @@ fn mismatched(files: &Tls, error: &Error) -> Unusable {
 pub fn subject(stream: &TlsStream<TcpStream>) -> Option<String> {
     let certificate = stream.get_ref().1.peer_certificates()?.first()?;
     let certificate = Certificate::from_der(certificate).ok()?;
-    Some(certificate.tbs_certificate.subject.to_string())
+    Some(certificate.tbs_certificate().subject().to_string())
 }
 
 #[cfg(test)]
@@ -328,7 +328,7 @@ mod tests {
         let connected = connected.unwrap();
         let certificates = connected.get_ref().1.peer_certificates().unwrap();
         let certificate = Certificate::from_der(&certificates[0]).unwrap();
-        certificate.tbs_certificate.subject.to_string()
+        certificate.tbs_certificate().subject().to_string()
     }
 
     #[tokio::test]

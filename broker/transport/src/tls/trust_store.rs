@@ -50,9 +50,9 @@ impl Trusted {
         if !self.certificates.iter().any(|it| it == certificate) {
             return Ok(false);
         }
-        let validity = fields(certificate)
+        let validity = *fields(certificate)
             .ok_or(CertificateError::BadEncoding)?
-            .validity;
+            .validity();
         if now.as_secs() < validity.not_before.to_unix_duration().as_secs() {
             return Err(CertificateError::NotValidYet.into());
         }
@@ -64,14 +64,14 @@ impl Trusted {
 }
 
 fn fields(der: &[u8]) -> Option<TbsCertificate> {
-    Some(Certificate::from_der(der).ok()?.tbs_certificate)
+    Some(Certificate::from_der(der).ok()?.tbs_certificate().clone())
 }
 
 /// Version 1 has no extensions, so a self-signed certificate of that version counts as a CA.
 fn is_authority(certificate: &TbsCertificate) -> bool {
-    match certificate.get::<BasicConstraints>() {
+    match certificate.get_extension::<BasicConstraints>() {
         Ok(Some((_, constraints))) => constraints.ca,
-        _ => certificate.version == Version::V1 && certificate.issuer == certificate.subject,
+        _ => certificate.version() == Version::V1 && certificate.issuer() == certificate.subject(),
     }
 }
 
@@ -81,11 +81,11 @@ fn has_only_common_name(certificate: &[u8], host: &ServerName<'_>) -> bool {
         return false;
     };
     let is_dns_name = |name: &GeneralName| matches!(name, GeneralName::DnsName(_));
-    let names = certificate.get::<SubjectAltName>();
+    let names = certificate.get_extension::<SubjectAltName>();
     let lists_none =
         names.is_ok_and(|names| names.is_none_or(|(_, it)| !it.0.iter().any(is_dns_name)));
     let subject = certificate
-        .subject
+        .subject()
         .to_string()
         .parse::<replicamq_config::Dn>();
     let is_host = |name: &str| name.eq_ignore_ascii_case(host.as_ref());
@@ -140,12 +140,12 @@ impl ClientVerifier {
         let names = certificates.iter().filter_map(|it| fields(it));
         let names = names.map(|it| {
             if is_authority(&it) {
-                it.subject
+                it.subject().to_der()
             } else {
-                it.issuer
+                it.issuer().to_der()
             }
         });
-        let mut issuers: Vec<Vec<u8>> = names.filter_map(|name| name.to_der().ok()).collect();
+        let mut issuers: Vec<Vec<u8>> = names.flatten().collect();
         issuers.sort();
         issuers.dedup();
         // TLS cannot carry a longer list. An empty one lets the client offer any certificate.

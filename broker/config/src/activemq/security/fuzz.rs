@@ -60,7 +60,7 @@ fn print(realms: &Realms) -> String {
 mod tests {
     use rand::rngs::StdRng;
     use rand::seq::IndexedRandom;
-    use rand::{Rng, SeedableRng};
+    use rand::{RngExt, SeedableRng};
 
     #[test]
     fn the_corpus_of_login_configurations_passes() {

@@ -3,7 +3,7 @@
 use bytes::{Buf, Bytes, BytesMut};
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use replicamq_protocols::openwire::MessageAck;
 

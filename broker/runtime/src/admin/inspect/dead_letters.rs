@@ -149,7 +149,7 @@ fn merge(group: &mut wire::DeadLetterGroup, more: &wire::DeadLetterGroup) {
 #[cfg(test)]
 mod tests {
     use rand::rngs::StdRng;
-    use rand::{Rng as _, SeedableRng};
+    use rand::{RngExt as _, SeedableRng};
     use replicamq_core::{Compatibility, Redelivery, Selector, StringNumbers, header};
     use replicamq_proto::store::v1::Header;
 

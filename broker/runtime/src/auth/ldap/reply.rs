@@ -187,7 +187,7 @@ pub fn fuzz_ldap_replies(mut data: &[u8]) {
 #[cfg(test)]
 mod tests {
     use rand::rngs::StdRng;
-    use rand::{Rng, SeedableRng};
+    use rand::{RngExt, SeedableRng};
 
     use super::*;
 

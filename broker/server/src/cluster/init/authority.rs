@@ -108,10 +108,10 @@ fn is_own(pem: &str, key: &KeyPair) -> bool {
     let der = CertificateDer::from_pem_slice(pem.as_bytes()).ok();
     let certificate = der.and_then(|der| Certificate::from_der(&der).ok());
     certificate.is_some_and(|certificate| {
-        let signed = certificate.tbs_certificate;
-        signed.subject.to_string() == format!("CN={NAME}")
+        let signed = certificate.tbs_certificate();
+        signed.subject().to_string() == format!("CN={NAME}")
             && signed
-                .subject_public_key_info
+                .subject_public_key_info()
                 .subject_public_key
                 .raw_bytes()
                 == key.public_key_raw()

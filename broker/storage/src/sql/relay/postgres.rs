@@ -104,7 +104,7 @@ fn skip_value(bytes: &[u8]) -> Option<&[u8]> {
 #[cfg(test)]
 mod tests {
     use rand::rngs::StdRng;
-    use rand::{Rng, SeedableRng};
+    use rand::{RngExt, SeedableRng};
 
     use super::*;
 

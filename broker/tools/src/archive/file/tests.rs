@@ -1,7 +1,7 @@
 //! Round trips of export files, and their rejection after any damage.
 
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use replicamq_proto::store::v1::Message;
 
 use super::*;
