@@ -1,4 +1,5 @@
-<!-- The subset of WS-Addressing 1.0, WS-BaseFaults 1.2, WS-Resource 1.2 and WS-BaseNotification 1.3 that the broker uses. -->
+<!-- ReplicaMQ's own description of the messages that it accepts and sends. Namespaces, names and element order are those that
+     WS-BaseNotification 1.3, WS-Addressing 1.0, WS-BaseFaults 1.2 and WS-Resource 1.2 require on the wire. -->
 <wsdl:types xmlns:xs="http://www.w3.org/2001/XMLSchema" xmlns:wsa="http://www.w3.org/2005/08/addressing">
   <xs:schema targetNamespace="http://www.w3.org/2005/08/addressing" elementFormDefault="qualified">
     <xs:complexType name="Elements">
