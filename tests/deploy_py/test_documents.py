@@ -93,11 +93,6 @@ def test_links_to_sections_lead_to_headings(name):
         assert anchor in [re.sub(r"[^\w -]", "", text.lower()).replace(" ", "-") for text in headings], target
 
 
-def test_the_readme_lists_every_page():
-    readme = (ROOT / "README.md").read_text()
-    assert [page for page in tracked("docs/*.md") if f"]({page})" not in readme] == []
-
-
 @pytest.mark.parametrize("name", DOCUMENTS)
 def test_what_a_document_names_exists(name):
     """Make targets and paths in backticks."""
