@@ -20,6 +20,9 @@ CARGO := deploy/with-rocksdb cargo
 PYTHON := $(CACHE)/venv/bin/python
 CARGO_DENY := 0.19.0
 CARGO_FUZZ := 0.13.2
+MDBOOK_VERSION := 0.5.2
+MDBOOK_ROOT := $(CACHE)/mdbook-$(MDBOOK_VERSION)
+MDBOOK := $(MDBOOK_ROOT)/bin/mdbook
 # The commits of 0.1.0 and 0.2.0.
 RELEASES := d6f3901 42e3e3e
 
@@ -279,6 +282,22 @@ clippy: ## clippy, warnings denied
 docs: ## the crates' documentation, warnings denied
 	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --locked --workspace --no-deps
 
+$(MDBOOK_ROOT)/bin/mdbook:
+	@echo "Installing mdBook $(MDBOOK_VERSION) into $(MDBOOK_ROOT), once"
+	if ! command -v micromamba >/dev/null || ! micromamba create --yes --quiet --prefix $(MDBOOK_ROOT) \
+	    --override-channels --channel conda-forge mdbook=$(MDBOOK_VERSION); then
+	    CARGO_TARGET_DIR=$(CACHE)/tools-target nice cargo install --debug --locked --root $(MDBOOK_ROOT) \
+	        --no-default-features --features search mdbook@$(MDBOOK_VERSION)
+	fi
+
+# Compiling mdBook must not count toward a test's timeout.
+test test-scripts test-install: $(MDBOOK)
+
+SITE := $(CARGO_TARGET_DIR)/site
+.PHONY: site
+site: $(MDBOOK) ## build the manual as a searchable site (SITE=directory)
+	@deploy/package/site "$(MDBOOK)" "$(SITE)"
+
 .PHONY: deny
 deny: ## licences, sources, bans and, where the advisory database can be fetched, advisories
 	@if ! cargo deny --version >/dev/null 2>&1; then
@@ -395,15 +414,15 @@ PREFIX ?= /usr/local
 SUDO := $(if $(DESTDIR),,$(if $(filter 0,$(shell id -u)),,sudo))
 INSTALLED := $(DESTDIR)$(PREFIX)
 .PHONY: install
-install: dist ## put the binary, the systemd unit, the sample configuration, manual pages and completions under PREFIX (/usr/local)
-	@$(SUDO) deploy/package/stage $(DIST_BIN) $(INSTALLED) "$(PREFIX)"
+install: dist site ## put the binary, the systemd unit, the sample configuration, the manual and completions under PREFIX (/usr/local)
+	@$(SUDO) deploy/package/stage $(DIST_BIN) $(INSTALLED) "$(PREFIX)" "$(SITE)"
 	echo "Installed into $(INSTALLED); docs/deployment.md has the next steps"
 
 # Where `package` puts its files.
 PACKAGES ?= dist
 .PHONY: package
-package: $(if $(BINARY),,dist) ## build a .deb and a tarball in PACKAGES (dist); BINARY=file packages a binary that is already built
-	@deploy/package/build $(or $(BINARY),$(DIST_BIN)) $(PACKAGES)
+package: $(if $(BINARY),,dist) site ## build a .deb and a tarball in PACKAGES (dist); BINARY=file packages a binary that is already built
+	@deploy/package/build $(or $(BINARY),$(DIST_BIN)) $(PACKAGES) "$(SITE)"
 
 .PHONY: clean
 clean: ## stop the local clusters and remove them (the build in the cache stays: `cargo clean` removes that)
