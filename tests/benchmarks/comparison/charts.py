@@ -27,7 +27,7 @@ STYLE: Any = {
 
 def targets(figure: Any, rows: list[Row]) -> None:
     for axes, comparison in zip(figure.subplots(1, len(COMPARISONS), sharey=True), COMPARISONS, strict=True):
-        lowest, widest = 0.4, comparison.target or 1
+        lowest, widest = 0.4, 1.0
         for position, (_, measured) in enumerate(rows):
             if comparison.theirs.key in measured.runs:
                 ratio = measured.ratio(comparison.ours.key, comparison.theirs.key)
@@ -38,13 +38,12 @@ def targets(figure: Any, rows: list[Row]) -> None:
                 )
                 label.set_bbox({"facecolor": "white", "linewidth": 0, "pad": 1})
                 lowest, widest = min(lowest, ratio.low), max(widest, ratio.high)
-        if comparison.target:
-            axes.axvline(comparison.target, color=COLOURS["activemq"], linestyle="--", linewidth=1)
-        # On a linear axis, one large ratio would hide which side of the target the others are on.
+        axes.axvline(1, color=COLOURS["activemq"], linestyle="--", linewidth=1)
+        # On a linear axis, one large ratio would hide which side of 1 the others are on.
         axes.set_xscale("log")
         axes.set_xticks((0.5, 1, 2, 5, 10, 20, 50), ("0.5", "1", "2", "5", "10", "20", "50"))
         axes.set(title=comparison.title, xlim=(lowest, 3 * widest), ylim=(len(rows) - 0.5, -0.5))
-        axes.set_xlabel(f"Dashed: target of {comparison.target:.1f}" if comparison.target else "No target")
+        axes.set_xlabel("Dashed: equal throughput")
         axes.set_yticks(range(len(rows)), [series.label for series, _ in rows])
 
 

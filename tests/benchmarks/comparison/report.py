@@ -35,14 +35,13 @@ class Comparison:
     title: str
     ours: Side
     theirs: Side
-    target: float | None
 
 
 COMPARISONS = (
-    Comparison("3 nodes / ActiveMQ", CLUSTER_JMS, ACTIVEMQ, 1.0),
-    Comparison("1 node / ActiveMQ", SINGLE_JMS, ACTIVEMQ, 1.5),
-    Comparison("3 nodes / NATS", CLUSTER, NATS, 2.0),
-    Comparison("3 nodes / RabbitMQ", CLUSTER, RABBITMQ, None),
+    Comparison("3 nodes / ActiveMQ", CLUSTER_JMS, ACTIVEMQ),
+    Comparison("1 node / ActiveMQ", SINGLE_JMS, ACTIVEMQ),
+    Comparison("3 nodes / NATS", CLUSTER, NATS),
+    Comparison("3 nodes / RabbitMQ", CLUSTER, RABBITMQ),
 )
 RATIO_TITLES = [comparison.title for comparison in COMPARISONS]
 SIDE_TITLES = ["3 nodes, JMS", "1 node, JMS", "ActiveMQ, JMS", "3 nodes, lean", "NATS, lean", "RabbitMQ, lean"]
@@ -131,14 +130,10 @@ def targets(results: Results) -> Iterator[str]:
     if not main + more:
         return
     yield "### Throughput"
+    yield "Ratios of messages a second. Above 1, ReplicaMQ is faster."
+    yield table(["Load", *RATIO_TITLES], ([one.label, *ratios(measured)] for one, measured in main + more))
     if main:
-        yield "Ratios of messages a second. Above 1, ReplicaMQ is faster."
-        goals = ["**Target**", *(f"**{one.target:.1f}**" if one.target else "" for one in COMPARISONS)]
-        yield table(["Load", *RATIO_TITLES], [*([one.label, *ratios(measured)] for one, measured in main), goals])
-        yield "![Throughput ratios and their targets](benchmarks/targets.svg)"
-    if more:
-        yield "These loads have no target:"
-        yield table(["Load", *RATIO_TITLES], ([one.label, *ratios(measured)] for one, measured in more))
+        yield "![Throughput ratios](benchmarks/targets.svg)"
     yield (
         "The next table shows messages a second; topics count deliveries.\n"
         "A load has one producer unless it names more. With JMS, "
