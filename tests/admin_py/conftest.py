@@ -1,16 +1,11 @@
 """Brokers for the tests of the admin port and of access control."""
 
 import itertools
-import sys
-from pathlib import Path
 
 import pytest
 
-ROOT = Path(__file__).resolve().parents[2]
-sys.path += [str(ROOT / folder) for folder in ("deploy", "tests/admin_py", "tests/support", "tests/stomp_py")]
-
-from brokers import Cluster, Standalone  # noqa: E402
-from namespace import ADDRESS, network_namespace  # noqa: E402
+from support.brokers.nodes import Cluster, Standalone
+from support.namespace import ADDRESS, network_namespace
 
 NUMBERS = itertools.count(1)
 

@@ -11,7 +11,6 @@ import itertools
 import json
 import math
 import random
-import sys
 import tempfile
 import threading
 import time
@@ -20,14 +19,12 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
-HERE = Path(__file__).resolve().parent
-sys.path += [str(HERE.parents[1] / "deploy"), str(HERE.parent / "stomp_py")]
+from playwright.sync_api import Browser
 
-from playwright.sync_api import Browser  # noqa: E402
-
-from brokers import Cluster, Node  # noqa: E402
-from chromium import Console, launch  # noqa: E402
-from client import Client  # noqa: E402
+import _bootstrap  # noqa: F401
+from support.brokers.nodes import Cluster, Node
+from support.clients.chromium import Console, launch
+from support.clients.stomp import Client
 
 TICK_SECONDS = 0.1
 # Each queue's messages per tick, and whether it has a consumer.

@@ -10,8 +10,8 @@ import jsonschema
 import pytest
 from openapi_spec_validator import validate
 
-from brokers import until
-from client import Client
+from support.brokers.nodes import until
+from support.clients.stomp import Client
 
 FORM = {"Content-Type": "application/x-www-form-urlencoded"}
 

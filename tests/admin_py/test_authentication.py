@@ -9,10 +9,10 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-import doors
-from brokers import Standalone, replicamq
 from cluster_handle import free_ports
-from logins import Tls, add_user, is_member, java_logins, log_in, rules
+from support.brokers import doors
+from support.brokers.nodes import Standalone, replicamq
+from support.clients.logins import Tls, add_user, is_member, java_logins, log_in, rules
 
 WRONG = "the password is wrong"
 

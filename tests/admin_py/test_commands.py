@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from brokers import WAIT_SECONDS, Standalone, replicamq, until
-from client import Client
-from logins import CLASS_PATH
+from support.brokers.nodes import WAIT_SECONDS, Standalone, replicamq, until
+from support.clients.logins import CLASS_PATH
+from support.clients.stomp import Client
 
 POLICIES = """
 populate_jmsx_user_id = true

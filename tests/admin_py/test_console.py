@@ -2,21 +2,17 @@
 
 import re
 import subprocess
-import sys
 from pathlib import Path
 from urllib.parse import urlencode, urlsplit
 
 import pytest
 from playwright.sync_api import expect
 
-import chromium
-from brokers import Standalone, replicamq, until
-from client import Client
-from lacking import not_tested
-
-sys.path.append(str(Path(__file__).resolve().parents[1] / "jms"))
-
-from java import CLASS_PATH, compile_sources
+from support.brokers.nodes import Standalone, replicamq, until
+from support.clients import chromium
+from support.clients.stomp import Client
+from support.java.programs import CLASS_PATH, compile_sources
+from support.lacking import not_tested
 
 PASSWORD = "secret"
 MARKUP = "<img src=x onerror=alert(1)>\"'><script>alert(2)</script>"

@@ -2,7 +2,7 @@
 
 import subprocess
 
-from brokers import replicamq
+from support.brokers.nodes import replicamq
 
 
 def test_bash_completes_a_subcommand():

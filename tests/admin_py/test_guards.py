@@ -9,8 +9,8 @@ from urllib.parse import urlencode
 
 import pytest
 
-from brokers import Cluster, Standalone, replicamq, until
 from cluster_handle import free_ports
+from support.brokers.nodes import Cluster, Standalone, replicamq, until
 
 BROWSER = {"User-Agent": "Mozilla/5.0 (X11; Linux x86_64)"}
 FORM = {"Content-Type": "application/x-www-form-urlencoded"}

@@ -6,9 +6,9 @@ import time
 
 import pytest
 
-from brokers import Standalone, replicamq, until
-from client import Client
 from cluster_handle import free_ports
+from support.brokers.nodes import Standalone, replicamq, until
+from support.clients.stomp import Client
 
 CHECKS = ("live", "ready", "master")
 

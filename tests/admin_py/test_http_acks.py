@@ -13,9 +13,9 @@ from xml.etree import ElementTree
 import pytest
 
 import requests
-from activemq_http import with_users
-from brokers import WAIT_SECONDS, until
 from cluster_handle import free_ports
+from support.activemq.http import with_users
+from support.brokers.nodes import WAIT_SECONDS, until
 from test_links import Authority, toml
 from test_rest import FORM, Ajax, receive, send, start_request, url, wait_for
 

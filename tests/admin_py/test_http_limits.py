@@ -6,9 +6,9 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from activemq_http import Jolokia
-from brokers import WAIT_SECONDS, Standalone, until
-from grpc_client import RefusedError, browse_request, connect, field, send_request
+from support.activemq.http import Jolokia
+from support.brokers.nodes import WAIT_SECONDS, Standalone, until
+from support.clients.grpc import RefusedError, browse_request, connect, field, send_request
 from test_rest import FORM, receive, send, start_request, url
 
 # Each direction's share is 4 MiB, so these bodies take turns.

@@ -10,10 +10,10 @@ from xml.etree import ElementTree
 import pytest
 from jolokia import JolokiaClient
 
-from activemq_http import DOMAIN, FORGED, Jolokia, value_of, with_users
-from brokers import WAIT_SECONDS, until
-from client import Client
-from lacking import not_tested
+from support.activemq.http import DOMAIN, FORGED, Jolokia, value_of, with_users
+from support.brokers.nodes import WAIT_SECONDS, until
+from support.clients.stomp import Client
+from support.lacking import not_tested
 
 HOSTILE = '<a href="x">&amp;\'é\uffff]]>'
 

@@ -6,9 +6,9 @@ from contextlib import ExitStack, closing
 
 import pytest
 
-from activemq_http import DOMAIN, Jolokia, reference
-from brokers import Standalone, until
-from client import Client
+from support.activemq.http import DOMAIN, Jolokia, reference
+from support.brokers.nodes import Standalone, until
+from support.clients.stomp import Client
 
 BROKER = f"{DOMAIN}:type=Broker,brokerName=localhost"
 QUEUE = f"{BROKER},destinationType=Queue,destinationName=orders"

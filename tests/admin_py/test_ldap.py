@@ -5,10 +5,10 @@ from contextlib import closing
 
 import pytest
 
-from brokers import Standalone, replicamq, until
 from cluster_handle import free_ports
-from logins import connect, is_member, java_logins, log_in, may_send, rules
-from slapd import BASE, MANAGER, MANAGER_PASSWORD, Slapd, dn, group, person
+from support.brokers.nodes import Standalone, replicamq, until
+from support.clients.logins import connect, is_member, java_logins, log_in, may_send, rules
+from support.services.slapd import BASE, MANAGER, MANAGER_PASSWORD, Slapd, dn, group, person
 
 WRONG = "the password is wrong"
 UNAVAILABLE = "cannot use its LDAP server"

@@ -2,9 +2,10 @@
 
 import pytest
 
-from brokers import Standalone
-from faulty_proxy import corrupt, delay, garbage, replace, stall, truncate
-from ldap_faults import (
+from support.brokers.nodes import Standalone
+from support.clients.logins import connect, log_in
+from support.faulty_proxy import corrupt, delay, garbage, replace, stall, truncate
+from support.services.ldap_faults import (
     BIND_RESPONSE,
     EMPTY_ENTRY,
     REPLIES,
@@ -17,7 +18,6 @@ from ldap_faults import (
     operation,
     proxied_directory,
 )
-from logins import connect, log_in
 
 UNAVAILABLE = "cannot use its LDAP server"
 NESTED = b"".join(header(SEQUENCE, 6 * level) for level in reversed(range(200_000)))

@@ -14,11 +14,11 @@ from pathlib import Path
 
 import pytest
 
-from brokers import Cluster, Standalone, replicamq, until
-from client import Client
 from cluster_handle import free_ports, wait_for_port
-from lacking import not_tested
 from stomp_failover import Producer
+from support.brokers.nodes import Cluster, Standalone, replicamq, until
+from support.clients.stomp import Client
+from support.lacking import not_tested
 
 # A loaded machine must not cause elections.
 PATIENT = 'lease = "2s"\nsuspicion = "3s"'

@@ -5,9 +5,9 @@ import re
 
 import pytest
 
-from brokers import replicamq, until
-from client import Client
-from prometheus import MONITORING, promtool, scraping
+from support.brokers.nodes import replicamq, until
+from support.clients.stomp import Client
+from support.services.prometheus import MONITORING, promtool, scraping
 
 ODD_NAME = 'a"} 1 x{y="\\n\\ ü漢 <b>'
 

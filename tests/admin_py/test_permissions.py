@@ -7,19 +7,14 @@ import json
 import os
 import re
 import subprocess
-import sys
 from contextlib import closing, contextmanager
 
 import pytest
 
-from brokers import Standalone, replicamq, until
-from client import Client
-from conftest import ROOT
-
-sys.path += [str(ROOT / "tests/jms"), str(ROOT / "tests/benchmarks")]
-
-from activemq import PLAIN, ActiveMQ
-from java import CLASS_PATH, compile_sources
+from support.activemq.broker import PLAIN, ActiveMQ
+from support.brokers.nodes import Standalone, replicamq, until
+from support.clients.stomp import Client
+from support.java.programs import CLASS_PATH, compile_sources
 
 IS_ACTIVEMQ = os.environ.get("PERMISSIONS_AGAINST") == "activemq"
 # Each letter of a name is one of the user's groups.

@@ -6,8 +6,8 @@ import signal
 
 import pytest
 
-from brokers import Cluster, Node, until
-from logins import add_user, connect, is_member, log_in, may_send, rules
+from support.brokers.nodes import Cluster, Node, until
+from support.clients.logins import add_user, connect, is_member, log_in, may_send, rules
 
 WRONG = "the password is wrong"
 TOKEN = 'security_token = "a-token-for-tests"\npopulate_jmsx_user_id = true\n'

@@ -11,10 +11,10 @@ from xml.etree import ElementTree
 
 import pytest
 
-from activemq_http import FORGED, Jolokia, with_users
-from brokers import WAIT_SECONDS, until
-from client import Client
-from lacking import not_tested
+from support.activemq.http import FORGED, Jolokia, with_users
+from support.brokers.nodes import WAIT_SECONDS, until
+from support.clients.stomp import Client
+from support.lacking import not_tested
 
 FORM = {"Content-Type": "application/x-www-form-urlencoded"}
 

@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from brokers import Standalone
-from logins import add_user, connect
+from support.brokers.nodes import Standalone
+from support.clients.logins import add_user, connect
 
 PAGE = Path(__file__).resolve().parents[2] / "docs/admin-access.md"
 WARNING = "there are roles, but no [[permission]] rules"

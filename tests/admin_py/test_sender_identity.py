@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from brokers import WAIT_SECONDS, Standalone
-from logins import CLASS_PATH, rules
+from support.brokers.nodes import WAIT_SECONDS, Standalone
+from support.clients.logins import CLASS_PATH, rules
 
 KEPT = ("JMSXUserID IN ('ann', 'bob')", ["ann", "bob"])
 REMOVED = ("JMSXUserID IS NULL", ["null", "null"])

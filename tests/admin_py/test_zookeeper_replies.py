@@ -5,9 +5,9 @@ from contextlib import closing
 
 import pytest
 
-from brokers import Cluster, Standalone, until
-from client import Client
-from faulty_proxy import FaultyProxy, Reply, delay, garbage, length_prefixed, overwrite, stall, truncate
+from support.brokers.nodes import Cluster, Standalone, until
+from support.clients.stomp import Client
+from support.faulty_proxy import FaultyProxy, Reply, delay, garbage, length_prefixed, overwrite, stall, truncate
 
 NUMBERS = itertools.count()
 # Offsets in a reply, which starts with its length, its request's id, a transaction id and an error code.

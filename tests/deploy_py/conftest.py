@@ -7,26 +7,8 @@ from pathlib import Path
 
 import pytest
 
-ROOT = Path(__file__).resolve().parents[2]
-sys.path[:0] = [str(ROOT / "deploy"), str(Path(__file__).resolve().parent)]
-sys.path += [str(ROOT / "tests"), str(ROOT / "tests/support")]
-
-from cluster_handle import binary, clean_environment  # noqa: E402
-
-
-def pytest_addoption(parser):
-    parser.addoption("--long", action="store_true", help="also run the tests marked `long`")
-
-
-def pytest_configure(config):
-    config.addinivalue_line("markers", "long: deselected without --long; part of `make test-stores-long`")
-
-
-def pytest_collection_modifyitems(config, items):
-    if not config.getoption("long"):
-        deselected = [item for item in items if item.get_closest_marker("long")]
-        config.hook.pytest_deselected(items=deselected)
-        items[:] = [item for item in items if item not in deselected]
+from cluster_handle import binary, clean_environment
+from support import ROOT
 
 
 @pytest.fixture(scope="session")

@@ -10,7 +10,7 @@ import time
 
 import pytest
 from cluster_handle import NotReached, caught_up, free_ports
-from containers import docker, require_docker
+from support.services.containers import docker, require_docker
 from stomp_failover import Deliveries, Producer, connect, hosts
 
 COUNT = 2000

@@ -9,7 +9,7 @@ import time
 import pytest
 
 from cluster_handle import free_ports, has_standbys
-from containers import docker, require_docker
+from support.services.containers import docker, require_docker
 from test_compose import PORTS, SECONDS_MAX, Containers
 
 STORES = ("shared", "postgres", "mysql")

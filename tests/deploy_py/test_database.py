@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from database_server import DatabaseError, DatabaseServer, is_installed
-from lacking import not_tested
+from support.lacking import not_tested
 
 pytestmark = pytest.mark.long
 

@@ -8,7 +8,7 @@ import pytest
 
 from cluster_handle import LocalCluster
 from database_server import is_installed
-from lacking import not_tested
+from support.lacking import not_tested
 
 long = pytest.mark.long
 

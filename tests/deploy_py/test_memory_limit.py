@@ -10,8 +10,8 @@ from contextlib import ExitStack
 import pytest
 
 from cluster_handle import binary, free_ports
-from conftest import ROOT
-from containers import docker, require_docker
+from support import ROOT
+from support.services.containers import docker, require_docker
 
 MIB = 1 << 20
 WAIT_SECONDS = 300

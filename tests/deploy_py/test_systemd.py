@@ -5,7 +5,7 @@ import shutil
 import subprocess
 
 import pytest
-from lacking import not_tested
+from support.lacking import not_tested
 
 EXPOSURE_MAX = 2.0
 

@@ -6,15 +6,10 @@ import time
 
 import pytest
 from cluster_handle import NotReached, caught_up
-from containers import docker, require_docker
-from lacking import not_tested
+from support.services.containers import BOOT, IMAGE, docker, require_docker
+from support.lacking import not_tested
 
-IMAGE = "replicamq-systemd:test"
 SECONDS_MAX = 120
-# What a systemd that sandboxes its services needs inside a container.
-BOOT = ["--cap-add=SYS_ADMIN", "--security-opt=seccomp=unconfined", "--security-opt=apparmor=unconfined"]
-BOOT += ["--tmpfs=/run", "--tmpfs=/run/lock", "--tmpfs=/tmp", "--env=container=docker"]
-BOOT += ["--volume=/sys/fs/cgroup:/sys/fs/cgroup:rw"]
 NODES = ("broker-1", "broker-2", "broker-3")
 DRILL = ["replicamq", "drill", "kill-master", "--rounds", "2", "--target", "systemd"]
 
@@ -63,7 +58,7 @@ class Machine:
 @pytest.fixture(scope="module")
 def machine(root, environment, tmp_path_factory):
     require_docker()
-    here = root / "tests/deploy_py/systemd"
+    here = root / "tests/support/services/systemd"
     subprocess.run([root / "deploy/docker/base-image"], check=True, capture_output=True)
     docker("build", "-q", "-t", IMAGE, here)
     container = docker("run", "--detach", "--rm", *BOOT, IMAGE).strip()

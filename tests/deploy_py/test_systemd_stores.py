@@ -8,8 +8,8 @@ import time
 import pytest
 
 from cluster_handle import has_standbys
-from containers import docker, require_docker
-from lacking import not_tested
+from support.lacking import not_tested
+from support.services.containers import docker, require_docker
 from test_systemd_cluster import BOOT, DRILL, SECONDS_MAX, Machine
 
 pytestmark = pytest.mark.long
@@ -23,7 +23,7 @@ AS_POSTGRES = ("runuser", "-u", "postgres", "--")
 @pytest.fixture
 def machine(root, environment, tmp_path):
     require_docker()
-    here = root / "tests/deploy_py/systemd"
+    here = root / "tests/support/services/systemd"
     subprocess.run([root / "deploy/docker/base-image"], check=True, capture_output=True)
     docker("build", "-q", "-t", IMAGE, "-f", here / "Dockerfile.stores", here)
     machine = Machine(docker("run", "--detach", "--rm", *BOOT, IMAGE).strip())

@@ -5,7 +5,7 @@ import subprocess
 
 import pytest
 
-from conftest import ROOT
+from support import ROOT
 
 TOOLS = "bash env sed dirname mkdir flock mktemp rm mv ln head uname cc ar nproc sleep find wc touch"
 # Both stand-ins record their call. The arguments end in `--target-dir DIR`, or contain `--prefix DIR`.

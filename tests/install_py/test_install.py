@@ -3,16 +3,12 @@
 import os
 import re
 import subprocess
-import sys
 import time
-from pathlib import Path
 
 import stomp
 
-ROOT = Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(ROOT / "deploy"))
-
-from cluster_handle import clean_environment, free_ports  # noqa: E402
+from cluster_handle import clean_environment, free_ports
+from support import ROOT
 
 SYSTEM_LIBRARIES = re.compile(r"lib(c|m|gcc_s|stdc\+\+)\.so|ld-linux")
 READY_SECONDS = 30

@@ -8,11 +8,10 @@ from pathlib import Path
 
 import pytest
 
-from brokers import WAIT_SECONDS, until
 from cluster_handle import binary, free_ports
-from containers import docker, require_docker
 from stomp_failover import Deliveries, Producer, connect
-from test_systemd_cluster import BOOT, IMAGE
+from support.brokers.nodes import WAIT_SECONDS, until
+from support.services.containers import BOOT, IMAGE, docker, require_docker
 
 ROOT = Path(__file__).resolve().parents[2]
 DEBIAN = "debian:bookworm-slim"
@@ -52,7 +51,7 @@ def machine(packages, *arguments):
 @contextmanager
 def systemd_machine(packages):
     """Runs systemd, and ZooKeeper on 127.0.0.1."""
-    docker("build", "-q", "-t", IMAGE, ROOT / "tests/deploy_py/systemd")
+    docker("build", "-q", "-t", IMAGE, ROOT / "tests/support/services/systemd")
     with machine(packages, "--network=none", "--cap-add=SYS_PTRACE", *BOOT, IMAGE) as run:
         until("systemd runs", lambda: run("systemctl is-system-running", check=False) in ("running", "degraded"))
         run("mount --make-rshared /")

@@ -3,8 +3,8 @@
 import subprocess
 from pathlib import Path
 
-from brokers import Standalone
-from ldap_faults import EMPTY_ENTRY, USER_ENTRY, proxied_directory
+from support.brokers.nodes import Standalone
+from support.services.ldap_faults import EMPTY_ENTRY, USER_ENTRY, proxied_directory
 
 ROOT = Path(__file__).resolve().parents[2]
 

@@ -7,6 +7,7 @@ import re
 import subprocess
 import sys
 import tempfile
+from collections import Counter, defaultdict
 from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
@@ -33,6 +34,17 @@ def is_test(name: str) -> bool:
     return file.startswith("test_") or file == "conftest.py"
 
 
+def mypy_batches(names: list[str]) -> list[list[str]]:
+    """Puts scripts that share a file name into different runs, because mypy uses it as their module name."""
+    batches: defaultdict[int, list[str]] = defaultdict(list)
+    seen: Counter[str] = Counter()
+    for name in names:
+        module = name if name.endswith(".py") else Path(name).name
+        batches[seen[module]].append(name)
+        seen[module] += 1
+    return list(batches.values())
+
+
 def lint(root: Path, exempt: set[str]) -> list[str]:
     """Checks the files under `root`, and returns a description of each check that failed."""
     names = project_files(root)
@@ -49,11 +61,9 @@ def lint(root: Path, exempt: set[str]) -> list[str]:
     check("ruff check", [*ruff, "check", "--no-cache"], python)
     check("ruff format", [*ruff, "format", "--no-cache", "--diff"], python)
     mypy = [sys.executable, "-m", "mypy", "--no-error-summary", "--config-file", str(HERE / "mypy.ini")]
-    # One run per file, because scripts in different folders may have the same module name.
     with tempfile.TemporaryDirectory() as cache:
-        for name in python:
-            if not is_test(name):
-                check(f"mypy {name}", [*mypy, "--cache-dir", cache], [name])
+        for batch in mypy_batches([name for name in python if not is_test(name)]):
+            check("mypy", [*mypy, "--cache-dir", cache], batch)
     check("shellcheck", ["shellcheck"], shell)
     return failed
 

@@ -5,8 +5,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from brokers import WAIT_SECONDS
 from cluster_handle import binary, clean_environment
+from support.brokers.nodes import WAIT_SECONDS
 
 
 class Shell:

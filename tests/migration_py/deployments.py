@@ -7,9 +7,9 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Self
 
-from brokers import WAIT_SECONDS, Node, until
 from cluster_handle import binary, clean_environment, wait_for_port
-from lacking import not_tested
+from support.brokers.nodes import WAIT_SECONDS, Node, until
+from support.lacking import not_tested
 
 ZOOKEEPER_PORT = 2181
 JETTY = """<beans>

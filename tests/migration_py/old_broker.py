@@ -9,12 +9,12 @@ import threading
 from collections.abc import Callable
 from typing import Any
 
-from activemq_jdbc import activemq_on
-from brokers import WAIT_SECONDS
 from cluster_handle import binary, clean_environment
-from databases import Server
-from link import Address, Link, pump, shut_down
-from network import Apache, Network, ReplicaMQ
+from support.activemq.jdbc import activemq_on
+from support.brokers.nodes import WAIT_SECONDS
+from support.networks.link import Address, Link, pump, shut_down
+from support.networks.network import Apache, Network, ReplicaMQ
+from support.services.databases import Server
 
 MESSAGE_ACK, TRANSACTION_INFO, COMMIT = 22, 7, 2
 

@@ -15,16 +15,16 @@ from threading import Event
 
 import pytest
 
-import standbys
-from brokers import WAIT_SECONDS, replicamq, until
-from client import Client
 from cluster_handle import binary, clean_environment
-from databases import Server
-from jms import Jms, java_shell
-from logins import add_user
-from network import Network
-from resizable import Resizable
-from stranded import strand
+from support.brokers import standbys
+from support.brokers.nodes import WAIT_SECONDS, replicamq, until
+from support.brokers.resizable import Resizable
+from support.clients.jms import Jms, java_shell
+from support.clients.logins import add_user
+from support.clients.stomp import Client
+from support.networks.network import Network
+from support.networks.stranded import strand
+from support.services.databases import Server
 
 FIXTURE = Path(__file__).with_name("backup-v1.tar.gz")
 LARGE = random.Random(1).randbytes(3 << 20)

@@ -12,10 +12,10 @@ import pytest
 import stomp
 
 from background import shell_in
-from brokers import until
-from client import Client
 from cluster_handle import caught_up, wait_for_port
-from namespace import network_namespace
+from support.brokers.nodes import until
+from support.clients.stomp import Client
+from support.namespace import network_namespace
 
 INIT = ("cluster", "init", "--zk-address", "127.0.0.1", "--output", "out")
 

@@ -14,9 +14,9 @@ import pytest
 import stomp
 
 from background import shell_in
-from brokers import WAIT_SECONDS, Standalone, until
 from cluster_handle import free_ports
 from stomp_failover import Deliveries, connect
+from support.brokers.nodes import WAIT_SECONDS, Standalone, until
 
 
 @pytest.fixture

@@ -8,11 +8,11 @@ from contextlib import closing
 
 import pytest
 
-from brokers import until
-from databases import Server
 from deployments import Installation, master_of, zookeeper_on_default_port
-from jms import Jms, java_shell
-from namespace import multicast_namespace
+from support.brokers.nodes import until
+from support.clients.jms import Jms, java_shell
+from support.namespace import multicast_namespace
+from support.services.databases import Server
 
 QUEUE = "/queue/FirstQueue"
 TEXTS = [f"message {number}" for number in range(5)]

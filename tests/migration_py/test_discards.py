@@ -10,10 +10,10 @@ from pathlib import Path
 
 import pytest
 
-from activemq import PLAIN, ActiveMQ
-from brokers import WAIT_SECONDS, Standalone, until
-from client import Client
 from cluster_handle import ask, free_ports
+from support.activemq.broker import PLAIN, ActiveMQ
+from support.brokers.nodes import WAIT_SECONDS, Standalone, until
+from support.clients.stomp import Client
 
 DOCS = Path(__file__).resolve().parents[2] / "docs"
 DEAD_LETTERS = "/queue/ActiveMQ.DLQ"

@@ -5,24 +5,20 @@ import random
 import stat
 import struct
 import subprocess
-import sys
 from contextlib import ExitStack, closing
 from pathlib import Path
 
 import pytest
 
-from brokers import WAIT_SECONDS, Cluster, Standalone, replicamq, until
 from cluster_handle import binary, clean_environment
 from database_server import is_installed
-from databases import Server
-from jms import Jms, java_shell
-from lacking import not_tested
-from network import StreamingClient
-
-sys.path.append(str(Path(__file__).parents[1] / "protocols_py"))
-
-from matrix_peers import Amqp, Mqtt, Note
-from servers import Broker
+from support.brokers.nodes import WAIT_SECONDS, Cluster, Standalone, replicamq, until
+from support.brokers.servers import Broker
+from support.clients.jms import Jms, java_shell
+from support.clients.matrix_peers import Amqp, Mqtt, Note
+from support.lacking import not_tested
+from support.networks.network import StreamingClient
+from support.services.databases import Server
 
 FIXTURE = Path(__file__).with_name("export-v1.rmq")
 CHUNK = 512 << 10

@@ -11,12 +11,12 @@ from types import SimpleNamespace
 
 import pytest
 
-import doors
-from brokers import replicamq, until
-from jms import Jms, java_shell
-from network import Network, table
 from old_broker import Gate, Migration, activemq, is_acknowledgement, is_commit, is_job_removal, url
-from traffic import Durable, leave, numbered, remaining
+from support.brokers import doors
+from support.brokers.nodes import replicamq, until
+from support.clients.jms import Jms, java_shell
+from support.networks.network import Network, table
+from support.networks.traffic import Durable, leave, numbered, remaining
 
 NUMBERS = itertools.count(1)
 HOUR_MS = 3_600_000

@@ -10,13 +10,13 @@ from contextlib import closing
 
 import pytest
 
-from brokers import WAIT_SECONDS, until
-from jms import Jms, java_shell
-from lacking import not_tested
-from link import CHUNK_BYTES, Link, pump, shut_down
-from network import Network
 from old_broker import Gate, Migration, activemq, activemq_with_store, is_acknowledgement, url
-from traffic import numbered
+from support.brokers.nodes import WAIT_SECONDS, until
+from support.clients.jms import Jms, java_shell
+from support.lacking import not_tested
+from support.networks.link import CHUNK_BYTES, Link, pump, shut_down
+from support.networks.network import Network
+from support.networks.traffic import numbered
 
 HOUR_MS = 3_600_000
 SMALL_MEMORY = """<systemUsage><systemUsage>

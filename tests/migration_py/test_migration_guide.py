@@ -12,11 +12,11 @@ from pathlib import Path
 
 import pytest
 
-from brokers import replicamq, until
-from jms import Jms, java_shell
-from network import Network, settle
 from old_broker import Migration, activemq, activemq_with_store, url
-from traffic import Durable, quiet, remaining
+from support.brokers.nodes import replicamq, until
+from support.clients.jms import Jms, java_shell
+from support.networks.network import Network, settle
+from support.networks.traffic import Durable, quiet, remaining
 
 PAGE = Path(__file__).resolve().parents[2] / "docs/migration.md"
 HOUR_MS = 3_600_000

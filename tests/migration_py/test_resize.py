@@ -8,10 +8,10 @@ from pathlib import Path
 
 import pytest
 
-from brokers import until
 from cluster_handle import ask
-from ledger import Receiver, Sender, duplicates
-from resizable import Resizable
+from support.brokers.nodes import until
+from support.brokers.resizable import Resizable
+from support.networks.ledger import Receiver, Sender, duplicates
 
 FIXTURE = Path(__file__).resolve().parents[1] / "released/0.2.0/resized.tar.gz"
 

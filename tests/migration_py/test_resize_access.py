@@ -1,9 +1,9 @@
 """A node without the cluster's users and rules neither joins it nor becomes its master, unless that is forced."""
 
-from brokers import WAIT_SECONDS, until
 from cluster_handle import ask
-from logins import rules
-from resizable import Resizable
+from support.brokers.nodes import WAIT_SECONDS, until
+from support.brokers.resizable import Resizable
+from support.clients.logins import rules
 
 ACCESS = '[[user]]\nname = "shop"\npassword = "secret"\ngroups = ["orders"]\n' + rules("orders")
 TIMEOUT = ("--timeout", f"{WAIT_SECONDS}s")

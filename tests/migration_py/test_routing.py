@@ -7,14 +7,14 @@ from pathlib import Path
 import pytest
 from proton import Delivery
 
-import mqtt_clients
-from amqp_client import Amqp
-from brokers import WAIT_SECONDS, Standalone
-from client import Client
 from cluster_handle import free_ports
 from deployments import Installation, master_of
-from java import CLASS_PATH
-from network import Network
+from support.brokers.nodes import WAIT_SECONDS, Standalone
+from support.clients import mqtt as mqtt_clients
+from support.clients.amqp import Amqp
+from support.clients.stomp import Client
+from support.java.programs import CLASS_PATH
+from support.networks.network import Network
 
 FIXTURES = Path(__file__).with_name("routing")
 # The output of Observe.java with ActiveMQ 5.17.

@@ -9,14 +9,14 @@ from contextlib import ExitStack, closing, contextmanager
 
 import pytest
 
-from activemq import ActiveMQ
-from brokers import WAIT_SECONDS, Node, replicamq, until
-from client import Client
 from cluster_handle import binary, clean_environment, free_ports
-from conftest import ROOT
 from database_server import is_installed
-from databases import Server
-from lacking import not_tested
+from support import ROOT
+from support.activemq.broker import ActiveMQ
+from support.brokers.nodes import WAIT_SECONDS, Node, replicamq, until
+from support.clients.stomp import Client
+from support.lacking import not_tested
+from support.services.databases import Server
 
 XML = """<beans xmlns="http://www.springframework.org/schema/beans" xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance"
   xsi:schemaLocation="http://www.springframework.org/schema/beans http://www.springframework.org/schema/beans/spring-beans.xsd

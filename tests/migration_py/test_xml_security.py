@@ -9,13 +9,13 @@ from contextlib import closing
 
 import pytest
 
-import doors
-from activemq import ActiveMQ
-from brokers import WAIT_SECONDS, Standalone, replicamq, until
 from cluster_handle import free_ports
-from jms import Jms, java_shell
-from logins import Tls, connect, log_in
-from slapd import BASE, MANAGER, MANAGER_PASSWORD, Slapd, dn, group, person
+from support.activemq.broker import ActiveMQ
+from support.brokers import doors
+from support.brokers.nodes import WAIT_SECONDS, Standalone, replicamq, until
+from support.clients.jms import Jms, java_shell
+from support.clients.logins import Tls, connect, log_in
+from support.services.slapd import BASE, MANAGER, MANAGER_PASSWORD, Slapd, dn, group, person
 
 JAAS = "org.apache.activemq.jaas"
 WRONG = "the password is wrong"

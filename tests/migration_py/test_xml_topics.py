@@ -5,7 +5,7 @@ from contextlib import ExitStack, closing
 
 import pytest
 
-from client import WAIT_SECONDS, Client
+from support.clients.stomp import WAIT_SECONDS, Client
 from test_xml import Broker, apache, policies
 
 LIMIT = '<pendingMessageLimitStrategy><constantPendingMessageLimitStrategy limit="20"/></pendingMessageLimitStrategy>'

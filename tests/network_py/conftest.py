@@ -1,36 +1,17 @@
 """Fixtures for networks of brokers."""
 
 import itertools
-import sys
 from contextlib import ExitStack, closing
-from pathlib import Path
 
 import pytest
 
-ROOT = Path(__file__).resolve().parents[2]
-# tests/jms comes last, because tests/admin_py has a module named `brokers` too.
-FOLDERS = (
-    "deploy",
-    "tests/admin_py",
-    "tests/support",
-    "tests/stomp_py",
-    "tests/benchmarks",
-    "tests/deploy_py",
-    "tests/jms",
-)
-sys.path += [str(ROOT / folder) for folder in FOLDERS]
+from support.clients.jms import Jms, java_shell
+from support.namespace import multicast_namespace
+from support.networks.network import Network
 
 pytest.register_assert_rewrite("scenarios")
 
-from jms import Jms, java_shell  # noqa: E402
-from namespace import multicast_namespace  # noqa: E402
-from network import Network  # noqa: E402
-
 NUMBERS = itertools.count(1)
-
-
-def pytest_addoption(parser):
-    parser.addoption("--long", action="store_true", help="run the failover tests with many more faults")
 
 
 @pytest.fixture

@@ -2,8 +2,8 @@
 
 from typing import Any
 
-from brokers import until
-from network import ReplicaMQ
+from support.brokers.nodes import until
+from support.networks.network import ReplicaMQ
 
 LOGIN = {"user": "bridge", "password": "bridge-secret"}
 

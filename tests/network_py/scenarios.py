@@ -3,9 +3,9 @@
 import random
 from collections.abc import Callable
 
-from jms import Jms
-from network import Member, settle
-from traffic import Durable, leave, numbered, remaining, take_and_leave
+from support.clients.jms import Jms
+from support.networks.network import Member, settle
+from support.networks.traffic import Durable, leave, numbered, remaining, take_and_leave
 
 Connect = Callable[[Member], Jms]
 

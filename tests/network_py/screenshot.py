@@ -4,11 +4,11 @@ import sys
 import tempfile
 from pathlib import Path
 
-import conftest  # noqa: F401 (sets the module path)
-from brokers import until
-from chromium import Console, launch
+import _bootstrap  # noqa: F401
 from cluster_handle import free_ports
-from network import Network, static
+from support.brokers.nodes import until
+from support.clients.chromium import Console, launch
+from support.networks.network import Network, static
 
 
 def main(path: str) -> None:

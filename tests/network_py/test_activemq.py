@@ -5,10 +5,10 @@ from contextlib import closing
 import pytest
 
 import scenarios
-from brokers import until
-from ledger import LEAD_MAX, Receiver, Sender, missing
-from network import settle, table
-from traffic import Durable, numbered, remaining, take_and_leave
+from support.brokers.nodes import until
+from support.networks.ledger import LEAD_MAX, Receiver, Sender, missing
+from support.networks.network import settle, table
+from support.networks.traffic import Durable, numbered, remaining, take_and_leave
 
 ELEMENTS = """
 <destinationPolicy><policyMap><policyEntries>

@@ -2,8 +2,8 @@
 
 import pytest
 
-from network import settle, table
-from traffic import numbered, quiet, remaining
+from support.networks.network import settle, table
+from support.networks.traffic import numbered, quiet, remaining
 
 RULES = table("policy", topic="composite", forward_to=["queue://copied"], forward_only=False)
 RULES += table("policy", queue="mirrored", mirrored=True)

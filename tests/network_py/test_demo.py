@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 
 from cluster_handle import binary, clean_environment, free_ports
-from containers import docker, require_docker
 from stomp_failover import Producer
 from stomp_receiver import Receiver
+from support.services.containers import docker, require_docker
 
 DEPLOY = Path(__file__).resolve().parents[2] / "deploy"
 SECONDS_MAX = 600

@@ -5,11 +5,11 @@ import socket
 
 import pytest
 
-import doors
-from brokers import replicamq, until
 from cluster_handle import free_ports
 from dialing import LOGIN, entries, entry, lines, url
-from network import settle, static, table
+from support.brokers import doors
+from support.brokers.nodes import replicamq, until
+from support.networks.network import settle, static, table
 
 QUICKLY = "?maxReconnectDelay=20"
 

@@ -5,12 +5,12 @@ import socket
 
 import pytest
 
-import doors
-from brokers import until
 from cluster_handle import free_ports
 from dialing import LOGIN, entries, entry, lines, url
-from namespace import ADDRESS, network_namespace
-from network import Network, settle
+from support.brokers import doors
+from support.brokers.nodes import until
+from support.namespace import ADDRESS, network_namespace
+from support.networks.network import Network, settle
 
 MULTICAST = "multicast://default"
 GROUP = ("239.255.2.3", 6155)

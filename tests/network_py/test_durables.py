@@ -2,8 +2,8 @@
 
 import pytest
 
-from network import settle
-from traffic import Durable, numbered, quiet, remaining
+from support.networks.network import settle
+from support.networks.traffic import Durable, numbered, quiet, remaining
 
 
 @pytest.fixture(params=["one-way", "dynamic_only", "duplex, reverse"])

@@ -4,10 +4,10 @@ import os
 import random
 from contextlib import closing
 
-from brokers import until
-from ledger import Receiver, Sender, duplicates, missing
-from network import settle
-from traffic import Durable, quiet, remaining
+from support.brokers.nodes import until
+from support.networks.ledger import Receiver, Sender, duplicates, missing
+from support.networks.network import settle
+from support.networks.traffic import Durable, quiet, remaining
 
 PROGRESS = 30
 LONG_ROUNDS = 15

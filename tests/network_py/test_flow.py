@@ -4,9 +4,9 @@ import shutil
 
 import pytest
 
-from brokers import replicamq, until
-from network import settle, table
-from traffic import numbered, quiet, remaining
+from support.brokers.nodes import replicamq, until
+from support.networks.network import settle, table
+from support.networks.traffic import numbered, quiet, remaining
 
 
 def blocked(source, target):

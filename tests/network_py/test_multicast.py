@@ -3,9 +3,9 @@
 from itertools import permutations
 
 import scenarios
-from jms import Jms, java_shell
-from network import settle
-from traffic import numbered, quiet, remaining
+from support.clients.jms import Jms, java_shell
+from support.networks.network import settle
+from support.networks.traffic import numbered, quiet, remaining
 
 GROUP = "multicast://default"
 ANNOUNCING = f'discovery_uri = "{GROUP}"'

@@ -6,14 +6,14 @@ from types import SimpleNamespace
 import pytest
 from playwright.sync_api import expect
 
-import chromium
-import link as proxy
-from brokers import until
 from cluster_handle import free_ports
-from lacking import not_tested
-from network import static
-from prometheus import promtool
-from stranded import strand
+from support.brokers.nodes import until
+from support.clients import chromium
+from support.lacking import not_tested
+from support.networks import link as proxy
+from support.networks.network import static
+from support.networks.stranded import strand
+from support.services.prometheus import promtool
 
 HOSTILE = '</text></svg><script>alert(1)</script><img src=x onerror=alert(2)>"\x1b[2J\nwarning: WWWWWWWW'
 

@@ -10,11 +10,11 @@ from urllib.parse import quote
 import jsonschema
 import pytest
 
-from brokers import WAIT_SECONDS, replicamq, until
 from cluster_handle import binary, clean_environment, free_ports
-from network import static, table
-from prometheus import MONITORING, promtool
-from stranded import strand
+from support.brokers.nodes import WAIT_SECONDS, replicamq, until
+from support.networks.network import static, table
+from support.networks.stranded import strand
+from support.services.prometheus import MONITORING, promtool
 
 PASSWORD = "never-shown"
 

@@ -5,9 +5,9 @@ from itertools import pairwise
 import pytest
 
 import scenarios
-from brokers import until
-from network import settle, table
-from traffic import leave, numbered, quiet, remaining, shares
+from support.brokers.nodes import until
+from support.networks.network import settle, table
+from support.networks.traffic import leave, numbered, quiet, remaining, shares
 
 REPLAY = table("policy", queue="orders.>", replay_when_no_consumers=True)
 PROBES = "topic://probe.>"

@@ -5,9 +5,9 @@ import time
 import pytest
 
 import scenarios
-from brokers import until
-from network import settle
-from traffic import leave, numbered, quiet, remaining, shares
+from support.brokers.nodes import until
+from support.networks.network import settle
+from support.networks.traffic import leave, numbered, quiet, remaining, shares
 
 persistence = pytest.mark.parametrize("persistent", ["true", "false"])
 kinds = pytest.mark.parametrize("kind", ["queue", "topic"])

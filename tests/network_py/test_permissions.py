@@ -2,9 +2,9 @@
 
 import pytest
 
-from brokers import until
-from network import settle, table
-from traffic import numbered, quiet, remaining
+from support.brokers.nodes import until
+from support.networks.network import settle, table
+from support.networks.traffic import numbered, quiet, remaining
 
 BRIDGE = {"user": "bridge", "password": "secret"}
 

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from traffic import remaining
+from support.networks.traffic import remaining
 
 FIXTURES = sorted(Path(__file__).resolve().parents[1].glob("released/*/network.tar.gz"))
 

@@ -2,9 +2,9 @@
 
 import pytest
 
-from brokers import until
-from faulty_proxy import FaultyProxy, Reply, delay, garbage, length_prefixed, overwrite, stall, truncate
-from network import settle
+from support.brokers.nodes import until
+from support.faulty_proxy import FaultyProxy, Reply, delay, garbage, length_prefixed, overwrite, stall, truncate
+from support.networks.network import settle
 
 # A frame starts with its length and its type.
 TYPE = 4

@@ -5,8 +5,8 @@ from itertools import chain, combinations, pairwise, permutations
 import pytest
 
 import scenarios
-from network import settle, static, table
-from traffic import Durable, numbered, quiet, remaining, shares, take_and_leave
+from support.networks.network import settle, static, table
+from support.networks.traffic import Durable, numbered, quiet, remaining, shares, take_and_leave
 
 # The connectors as (dialer, acceptor), and their options. Every broker can reach every other.
 TOPOLOGIES = {

@@ -1,29 +1,12 @@
 """Brokers for the AMQP and MQTT tests."""
 
 import itertools
-import sys
 from contextlib import ExitStack
-from pathlib import Path
 
 import pytest
 
-ROOT = Path(__file__).resolve().parents[2]
-# tests/jms comes last, because tests/admin_py has a module named `brokers` too.
-FOLDERS = (
-    "deploy",
-    "tests/admin_py",
-    "tests/support",
-    "tests/stomp_py",
-    "tests/network_py",
-    "tests/stores_py",
-    "tests/benchmarks",
-    "tests/jms",
-)
-sys.path += [str(ROOT / folder) for folder in FOLDERS]
-
-from long_tests import long, pytest_addoption, pytest_collection_modifyitems, pytest_configure  # noqa: E402, F401
-from mqtt_clients import Client, Raw  # noqa: E402
-from servers import Broker, ProtocolCluster, make_certificates  # noqa: E402
+from support.brokers.servers import Broker, ProtocolCluster, make_certificates
+from support.clients.mqtt import Client, Raw
 
 NUMBERS = itertools.count(1)
 
@@ -75,14 +58,14 @@ def name(request):
 
 @pytest.fixture
 def paho():
-    """Creates `mqtt_clients.Client`s, and closes them after the test."""
+    """Creates `mqtt.Client`s, and closes them after the test."""
     with ExitStack() as stack:
         yield lambda *arguments, **options: stack.enter_context(Client(*arguments, **options))
 
 
 @pytest.fixture
 def raw_mqtt():
-    """Creates `mqtt_clients.Raw` connections, and closes them after the test."""
+    """Creates `mqtt.Raw` connections, and closes them after the test."""
     with ExitStack() as stack:
         yield lambda *arguments, **options: stack.enter_context(Raw(*arguments, **options))
 

@@ -11,8 +11,8 @@ import proton
 from paho.mqtt.enums import CallbackAPIVersion, MQTTProtocolVersion
 from proton.utils import BlockingConnection
 
-from brokers import WAIT_SECONDS
-from servers import Address
+from support.brokers.nodes import WAIT_SECONDS
+from support.brokers.servers import Address
 
 
 class Mqtt:

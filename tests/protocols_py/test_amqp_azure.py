@@ -4,12 +4,12 @@ import os
 
 import pytest
 
-from amqp_client import Amqp
 from azure.servicebus._pyamqp import ReceiveClient, SendClient
 from azure.servicebus._pyamqp.authentication import SASLPlainAuth
 from azure.servicebus._pyamqp.error import AMQPException
 from azure.servicebus._pyamqp.message import Header, Message
-from brokers import WAIT_SECONDS, until
+from support.brokers.nodes import WAIT_SECONDS, until
+from support.clients.amqp import Amqp
 
 
 def connect(kind, broker, address, **options):

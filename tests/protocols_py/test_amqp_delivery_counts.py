@@ -7,7 +7,7 @@ from contextlib import contextmanager, suppress
 import pytest
 from proton import Endpoint
 
-from amqp_client import Amqp, Configure
+from support.clients.amqp import Amqp, Configure
 
 # The fields `default-outcome` and `outcomes` of a source, in two encodings of equal length.
 PLACEHOLDER = b"\x40\xa3\x05plain"

@@ -6,8 +6,8 @@ from proton import Delivery, Link, Message, symbol
 from proton.handlers import MessagingHandler
 from proton.reactor import Backoff, Container
 
-from amqp_client import Amqp
-from brokers import WAIT_SECONDS, until
+from support.brokers.nodes import WAIT_SECONDS, until
+from support.clients.amqp import Amqp
 
 WINDOW = 50
 

@@ -5,7 +5,7 @@ from proton import Delivery, Described, Message, Terminus, symbol, ulong
 from proton.reactor import DurableSubscription, Filter, Selector
 from proton.utils import ConnectionClosed
 
-from amqp_client import Amqp, Configure, LinkError, capabilities
+from support.clients.amqp import Amqp, Configure, LinkError, capabilities
 
 SOLE = {"desired_capabilities": ["sole-connection-for-container"]}
 NO_LOCAL = Filter({symbol("no-local"): Described(ulong(0x0000468C00000003), "NoLocalFilter{}")})

@@ -8,8 +8,8 @@ from proton import Condition, Delivery, Link, Message, symbol, timestamp
 from proton.reactor import AtMostOnce, Copy, Selector
 from proton.utils import BlockingConnection, SyncRequestResponse
 
-from amqp_client import Amqp, Configure, LinkError, capabilities
-from client import Client
+from support.clients.amqp import Amqp, Configure, LinkError, capabilities
+from support.clients.stomp import Client
 
 
 @pytest.fixture

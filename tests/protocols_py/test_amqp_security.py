@@ -4,8 +4,8 @@ import pytest
 from proton import ConnectionException, Delivery, Message, SSLDomain
 from proton.reactor import DurableSubscription
 
-from amqp_client import Amqp, LinkError, capabilities
-from servers import Broker
+from support.brokers.servers import Broker
+from support.clients.amqp import Amqp, LinkError, capabilities
 
 RULES = """
 certificate_login = true

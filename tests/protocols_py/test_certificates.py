@@ -7,10 +7,10 @@ import subprocess
 
 import pytest
 
-import doors
-from brokers import WAIT_SECONDS, Standalone, replicamq, until
 from cluster_handle import free_ports
-from servers import accepts, make_certificates
+from support.brokers import doors
+from support.brokers.nodes import WAIT_SECONDS, Standalone, replicamq, until
+from support.brokers.servers import accepts, make_certificates
 
 TUNNELS = itertools.count()
 UPGRADE = (

@@ -11,11 +11,11 @@ import pytest
 import websocket
 from proton.utils import ConnectionClosed, LinkDetached
 
-import idle
-from brokers import WAIT_SECONDS, until
 from cluster_handle import free_ports
 from connectors_clients import amqp, amqp_round_trip, mqtt
-from servers import accepts
+from support.brokers.nodes import WAIT_SECONDS, until
+from support.brokers.servers import accepts
+from support.clients import idle
 
 # Larger than a chunk, and not valid UTF-8.
 LARGE = bytes(range(256)) * 6000

@@ -5,11 +5,11 @@ import json
 import pytest
 from playwright.sync_api import expect
 
-import chromium
-from brokers import until
 from connectors_clients import amqp, mqtt
-from lacking import not_tested
-from servers import Broker
+from support.brokers.nodes import until
+from support.brokers.servers import Broker
+from support.clients import chromium
+from support.lacking import not_tested
 
 MARKUP = "<img src=x onerror=alert(1)>\x1b"
 ROLES = 'anonymous_access = true\nmonitor_groups = "monitors"\nadmin_groups = "admins"'

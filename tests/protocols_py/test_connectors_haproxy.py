@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from brokers import until
 from cluster_handle import free_ports
 from connectors_clients import amqp, amqp_round_trip, mqtt
-from lacking import not_tested
+from support.brokers.nodes import until
+from support.lacking import not_tested
 
 EXAMPLE = Path(__file__).resolve().parents[2] / "deploy/haproxy/haproxy.cfg"
 

@@ -10,12 +10,12 @@ from pathlib import Path
 
 import pytest
 
-import doors
-from brokers import until
 from cluster_handle import free_ports, wait_for_port
-from http_transport_clients import DEBIAN_CLIENT, LIBRARIES, TRUSTED, Java, Tunnel, activemq_jars
-from lacking import not_tested
-from servers import Broker, ProtocolCluster, accepts
+from support.brokers import doors
+from support.brokers.nodes import until
+from support.brokers.servers import Broker, ProtocolCluster, accepts
+from support.clients.http_transport import DEBIAN_CLIENT, LIBRARIES, TRUSTED, Java, Tunnel, activemq_jars
+from support.lacking import not_tested
 
 MANUAL = Path(__file__).resolve().parents[2] / "docs/http-transport.md"
 XAER_NOTA, XAER_RMFAIL = "-4", "-7"

@@ -11,10 +11,10 @@ from copy import deepcopy
 
 import pytest
 
-from brokers import WAIT_SECONDS, until
 from cluster_handle import binary, clean_environment, free_ports, wait_for_port
-from http_transport_clients import PACKAGE, Tunnel, body_of, command
-from servers import Broker
+from support.brokers.nodes import WAIT_SECONDS, until
+from support.brokers.servers import Broker
+from support.clients.http_transport import PACKAGE, Tunnel, body_of, command
 
 KEEP_ALIVE = f"<{PACKAGE}KeepAliveInfo/>".encode()
 GZIP = {"Content-Type": "application/x-gzip"}

@@ -10,8 +10,8 @@ import paho.mqtt.client as paho
 import proton
 import pytest
 
-from client import Bare
-from matrix_peers import PROTOCOLS, Note, Serialized, as_text, peers
+from support.clients.matrix_peers import PROTOCOLS, Note, Serialized, as_text, peers
+from support.clients.stomp import Bare
 
 PAIRS = list(itertools.product(PROTOCOLS, repeat=2))
 TYPED = ("openwire", "amqp")

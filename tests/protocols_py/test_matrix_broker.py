@@ -12,13 +12,13 @@ from contextlib import closing
 import proton
 import pytest
 
-from brokers import until
 from database_server import is_installed
-from databases import Server
-from lacking import not_tested
-from matrix_peers import PROTOCOLS, Note, Stomp, peers
-from network import Apache, static, table
-from servers import Broker
+from support.brokers.nodes import until
+from support.brokers.servers import Broker
+from support.clients.matrix_peers import PROTOCOLS, Note, Stomp, peers
+from support.lacking import not_tested
+from support.networks.network import Apache, static, table
+from support.services.databases import Server
 
 LARGE_TEXT = "a😀€" * 150_000
 PROBES = itertools.count(1)

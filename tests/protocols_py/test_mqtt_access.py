@@ -2,8 +2,8 @@
 
 import pytest
 
-from mqtt_clients import V3_1_1, V5, VERSIONS
-from servers import Broker
+from support.brokers.servers import Broker
+from support.clients.mqtt import V3_1_1, V5, VERSIONS
 
 RULES = """
 certificate_login = true

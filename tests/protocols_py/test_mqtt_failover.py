@@ -8,9 +8,9 @@ from contextlib import ExitStack, contextmanager
 
 import pytest
 
-from brokers import until
-from databases import Server
-from mqtt_clients import PUBCOMP, PUBREC, PUBREL, V3_1_1, V5, publish_packet
+from support.brokers.nodes import until
+from support.clients.mqtt import PUBCOMP, PUBREC, PUBREL, V3_1_1, V5, publish_packet
+from support.services.databases import Server
 
 # The last packet of the handshake that was sent before the kill.
 INBOUND = ("publish", "pubrec", "pubrel", "pubcomp")

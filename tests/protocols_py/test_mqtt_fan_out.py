@@ -3,8 +3,8 @@
 import pytest
 from proton import symbol
 
-from amqp_client import Amqp
-from mqtt_clients import (
+from support.clients.amqp import Amqp
+from support.clients.mqtt import (
     CONNACK,
     DISCONNECT,
     PUBACK,

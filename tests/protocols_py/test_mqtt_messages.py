@@ -5,8 +5,8 @@ import subprocess
 
 import pytest
 
-from brokers import WAIT_SECONDS, until
-from mqtt_clients import V3_1_1, V5, VERSIONS
+from support.brokers.nodes import WAIT_SECONDS, until
+from support.clients.mqtt import V3_1_1, V5, VERSIONS
 
 
 @pytest.mark.parametrize("version", VERSIONS)

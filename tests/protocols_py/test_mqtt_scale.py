@@ -2,7 +2,7 @@
 
 import pytest
 
-from mqtt_clients import PUBACK, packet, publish_packet, string
+from support.clients.mqtt import PUBACK, packet, publish_packet, string
 
 BATCH = 500
 

@@ -4,7 +4,7 @@ import threading
 
 import pytest
 
-from mqtt_clients import (
+from support.clients.mqtt import (
     CONNACK,
     DISCONNECT,
     PINGRESP,

@@ -5,9 +5,9 @@ from pathlib import Path
 
 import pytest
 
-from amqp_client import Amqp
-from mqtt_clients import PUBREC, PUBREL, publish_packet
-from servers import Broker
+from support.brokers.servers import Broker
+from support.clients.amqp import Amqp
+from support.clients.mqtt import PUBREC, PUBREL, publish_packet
 
 FIXTURE = Path(__file__).resolve().parents[1] / "released" / "0.2.0" / "protocols.tar.gz"
 

@@ -5,9 +5,9 @@ from contextlib import closing
 import pytest
 from proton import Delivery, Message
 
-from amqp_client import Amqp, LinkError, capabilities
-from client import Client
-from mqtt_clients import PUBACK, publish_packet
+from support.clients.amqp import Amqp, LinkError, capabilities
+from support.clients.mqtt import PUBACK, publish_packet
+from support.clients.stomp import Client
 
 
 def deleted_queue(broker):

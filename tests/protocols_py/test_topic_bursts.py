@@ -6,11 +6,11 @@ from contextlib import ExitStack, closing
 import pytest
 from proton.reactor import AtMostOnce
 
-from amqp_client import Amqp
-from brokers import until
-from matrix_peers import Mqtt
-from network import StreamingClient, static, table
-from xmpp_clients import Slix, XmppBroker
+from support.brokers.nodes import until
+from support.clients.amqp import Amqp
+from support.clients.matrix_peers import Mqtt
+from support.clients.xmpp import Slix, XmppBroker
+from support.networks.network import StreamingClient, static, table
 
 # With this little memory, a spill of more than 2 MiB reaches the store.
 CONFIGURATION = """

@@ -12,12 +12,12 @@ from pathlib import Path
 
 import pytest
 
-import udp_clients as udp
-from brokers import Standalone, until
 from cluster_handle import binary, clean_environment, free_ports
-from namespace import network_namespace
-from servers import Broker, ProtocolCluster
-from udp_clients import Datagrams, Java, JmsError
+from support.brokers.nodes import Standalone, until
+from support.brokers.servers import Broker, ProtocolCluster
+from support.clients import udp
+from support.clients.udp import Datagrams, Java, JmsError
+from support.namespace import network_namespace
 
 RULES = '[[permission]]\nqueue = "orders"\nread = ["billing"]\nwrite = ["shop"]\nadmin = ["billing", "shop"]\n'
 ADVISORIES = '[[permission]]\ntopic = "ActiveMQ.Advisory.>"\nread = ["*"]\nadmin = ["*"]\n'

@@ -8,10 +8,10 @@ from pathlib import Path
 import proton
 import pytest
 
-from amqp_client import Amqp
-from brokers import WAIT_SECONDS
-from matrix_peers import Note, peers
-from servers import Broker
+from support.brokers.nodes import WAIT_SECONDS
+from support.brokers.servers import Broker
+from support.clients.amqp import Amqp
+from support.clients.matrix_peers import Note, peers
 
 # Two of these exceed the 4 MiB that this budget has for converted bodies.
 MAP = {f"key{number}": "x" * 1000 for number in range(2_500)}

@@ -8,9 +8,9 @@ import pytest
 import zeep
 from lxml import etree
 
-from brokers import WAIT_SECONDS, until
-from matrix_peers import Note, peers
-from soap_clients import (
+from support.brokers.nodes import WAIT_SECONDS, until
+from support.clients.matrix_peers import Note, peers
+from support.clients.soap import (
     ENVELOPES,
     OWN,
     SIMPLE,

@@ -5,9 +5,9 @@ import json
 import pytest
 import zeep
 
-from brokers import replicamq, until
-from client import Client as Stomp
-from soap_clients import Client, Receiver, SoapBroker, durables, envelope, fault, listed, path_of, post
+from support.brokers.nodes import replicamq, until
+from support.clients.soap import Client, Receiver, SoapBroker, durables, envelope, fault, listed, path_of, post
+from support.clients.stomp import Client as Stomp
 
 RULES = """
 certificate_login = true

@@ -7,8 +7,8 @@ from contextlib import closing
 import pytest
 from zeep.plugins import HistoryPlugin
 
-from brokers import WAIT_SECONDS
-from soap_clients import OWN, Client, SoapBroker, envelope, fault, path_of
+from support.brokers.nodes import WAIT_SECONDS
+from support.clients.soap import OWN, Client, SoapBroker, envelope, fault, path_of
 
 
 @pytest.fixture(scope="module")

@@ -9,10 +9,10 @@ import pytest
 import zeep
 
 import requests
-from brokers import WAIT_SECONDS, until
 from cluster_handle import free_ports
-from servers import ProtocolCluster, accepts
-from soap_clients import Client, Receiver, fault, listed, path_of
+from support.brokers.nodes import WAIT_SECONDS, until
+from support.brokers.servers import ProtocolCluster, accepts
+from support.clients.soap import Client, Receiver, fault, listed, path_of
 
 
 @pytest.fixture

@@ -5,9 +5,9 @@ import threading
 import pytest
 from lxml import etree
 
-import doors
-from brokers import WAIT_SECONDS, until
-from soap_clients import ENVELOPES, MEDIA_TYPES, WSA, WSNT, Client, Receiver, SoapBroker, fault, path_of
+from support.brokers import doors
+from support.brokers.nodes import WAIT_SECONDS, until
+from support.clients.soap import ENVELOPES, MEDIA_TYPES, WSA, WSNT, Client, Receiver, SoapBroker, fault, path_of
 
 
 @pytest.fixture

@@ -7,9 +7,9 @@ import pytest
 import stomp
 from slixmpp.exceptions import IqError
 
-from brokers import WAIT_SECONDS, until
-from matrix_peers import Note, OpenWire, peers, shared_jvm
-from xmpp_clients import Raw, Slix, XmppBroker, body, message, printed_line, sendxmpp, wait
+from support.brokers.nodes import WAIT_SECONDS, until
+from support.clients.matrix_peers import Note, OpenWire, peers, shared_jvm
+from support.clients.xmpp import Raw, Slix, XmppBroker, body, message, printed_line, sendxmpp, wait
 
 TEXT = "größer <als> \"&amp;\" 'ü' ]]> 😀\n\tsecond line"
 PERSISTENT = 2

@@ -5,8 +5,8 @@ import ssl
 import pytest
 from slixmpp.exceptions import PresenceError
 
-from brokers import replicamq
-from xmpp_clients import (
+from support.brokers.nodes import replicamq
+from support.clients.xmpp import (
     PASSWORD,
     STARTTLS,
     LoginFailed,

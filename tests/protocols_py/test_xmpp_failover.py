@@ -6,11 +6,11 @@ from contextlib import closing, suppress
 
 import pytest
 
-from brokers import WAIT_SECONDS, until
 from cluster_handle import free_ports
-from network import StreamingClient
-from servers import ProtocolCluster, accepts
-from xmpp_clients import Raw, Slix, message
+from support.brokers.nodes import WAIT_SECONDS, until
+from support.brokers.servers import ProtocolCluster, accepts
+from support.clients.xmpp import Raw, Slix, message
+from support.networks.network import StreamingClient
 
 DURABLE = {"activemq.subscriptionName": "ledger"}
 

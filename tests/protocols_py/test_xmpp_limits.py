@@ -7,11 +7,11 @@ from contextlib import ExitStack, closing
 
 import pytest
 
-from brokers import until
 from cluster_handle import binary, clean_environment, free_ports
-from network import StreamingClient
-from servers import accepts
-from xmpp_clients import HEADER, Raw, Slix, XmppBroker, body, condition, message
+from support.brokers.nodes import until
+from support.brokers.servers import accepts
+from support.clients.xmpp import HEADER, Raw, Slix, XmppBroker, body, condition, message
+from support.networks.network import StreamingClient
 
 POLICIES = """
 [[policy]]

@@ -7,8 +7,8 @@ from functools import cache
 from proton import Delivery, Endpoint, Link, Message, ProtonException, _reactor
 from proton.reactor import DurableSubscription
 
-from amqp_client import Amqp, Inbox
 from soak.workload import Context, Steps, Workload
+from support.clients.amqp import Amqp, Inbox
 
 # Each container would load the system's CA certificates, which takes more CPU time than the rest of a connection.
 _reactor.SSLConfig = cache(_reactor.SSLConfig)

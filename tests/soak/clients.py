@@ -1,5 +1,6 @@
 """Starts the client processes, and feeds their events to the ledger."""
 
+import os
 import subprocess
 import sys
 import threading
@@ -8,10 +9,10 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Self
 
-import java
-from soak import ROOT
 from soak.ledger import Ledger
 from soak.runner import WORKLOADS
+from support import ROOT
+from support.java import programs as java
 
 JAVA_WORKLOADS = ("jms-transactions", "jms-requests", "jms-durable", "jms-backlog")
 JAVA = ("java", "-Xmx192m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", java.CLASS_PATH)
@@ -29,10 +30,11 @@ class Clients:
 
     def __enter__(self) -> Self:
         (self.folder / "clients").mkdir()
+        environment = os.environ | {"PYTHONPATH": f"{ROOT}/tests:{ROOT}/deploy"}
         for name, command in self.commands.items():
             with self.log_of(name).open("a") as log:
                 self.processes[name] = subprocess.Popen(
-                    command, cwd=ROOT / "tests", stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log, text=True
+                    command, env=environment, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log, text=True
                 )
             self.readers.append(threading.Thread(target=self.read, args=(name,), daemon=True))
             self.readers[-1].start()

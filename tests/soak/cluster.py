@@ -7,8 +7,8 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
-import doors
-from servers import ProtocolCluster, ProtocolNode
+from support.brokers import doors
+from support.brokers.servers import ProtocolCluster, ProtocolNode
 
 NODES = ("broker-1", "broker-2", "broker-3")
 ROLE_SECONDS = 2

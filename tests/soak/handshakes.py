@@ -5,8 +5,8 @@ import socket
 import struct
 from contextlib import ExitStack
 
-from mqtt_clients import connect_packet
 from soak.workload import FILLER, Context, Steps, Workload
+from support.clients.mqtt import connect_packet
 
 CONNECT_SECONDS = 20
 # The connector's key and scheme, and all that the client sends.

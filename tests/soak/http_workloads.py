@@ -2,9 +2,9 @@
 
 from urllib.parse import urlencode
 
-from brokers import Response
 from soak.stomp_workloads import connected, consume
 from soak.workload import Context, Steps, Workload
+from support.brokers.nodes import Response
 
 READ_MILLISECONDS = 2000
 

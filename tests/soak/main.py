@@ -9,14 +9,14 @@ import time
 from concurrent.futures import Future, ThreadPoolExecutor
 from pathlib import Path
 
-import java
-from servers import ProtocolCluster
 from soak.clients import Clients
 from soak.cluster import NODES, configure, nodes_in
 from soak.failovers import SPARED, Failovers
 from soak.judge import judge
 from soak.report import ledger_table, levels_table
 from soak.sampler import Sampler, is_running
+from support.brokers.servers import ProtocolCluster
+from support.java import programs as java
 
 SAMPLE_SECONDS = 3.0
 SAMPLES_PER_TERM_MIN = 20

@@ -8,8 +8,8 @@ from typing import Any
 
 from paho.mqtt.enums import MQTTProtocolVersion
 
-from mqtt_clients import V3_1_1, V5, Client
 from soak.workload import SMALL_BYTES, Context, Steps, Workload, body_of
+from support.clients.mqtt import V3_1_1, V5, Client
 
 RETAINED_TOPICS = 20
 SESSION_EXPIRY_SECONDS = 5

@@ -8,9 +8,9 @@ from typing import Any
 
 import stomp.adapter.ws
 
-from client import Client
 from soak.workload import Context, Steps, Workload
-from tunnel import through_tls
+from support.clients.stomp import Client
+from support.clients.tunnel import through_tls
 
 HEARTBEATS = (10_000, 10_000)
 DELAY_MILLISECONDS = 3000

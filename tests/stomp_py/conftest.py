@@ -6,23 +6,17 @@ With `--store memory`, one standalone broker with the memory store replaces the 
 
 import itertools
 import os
-import sys
 import time
 from functools import partial
 from pathlib import Path
 
 import pytest
 
-ROOT = Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(ROOT / "deploy"))
-sys.path.insert(0, str(Path(__file__).resolve().parent))
-sys.path += [str(ROOT / "tests/support"), str(ROOT / "tests/benchmarks")]
+from cluster_handle import LocalCluster
 
-from cluster_handle import LocalCluster  # noqa: E402
-
-import doors  # noqa: E402
-from client import Client  # noqa: E402
-from memory_broker import MemoryBroker  # noqa: E402
+from support.brokers import doors
+from support.clients.stomp import Client
+from support.brokers.memory_broker import MemoryBroker
 
 STORES = ("replicated", "memory", "shared", "postgres", "mariadb", "mysql")
 

@@ -8,9 +8,9 @@ from typing import Any
 
 import pytest
 
-import activemq
-from client import WAIT_SECONDS, Bare, Client, tool
 from cluster_handle import binary, clean_environment, free_ports, wait_for_port
+from support.activemq import broker as activemq
+from support.clients.stomp import WAIT_SECONDS, Bare, Client, tool
 
 DEFAULT, COMPATIBLE, ACTIVEMQ = "default", "compatible", "activemq"
 DURABLE = {"activemq.subscriptionName": "d"}

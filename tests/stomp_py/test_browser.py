@@ -10,11 +10,11 @@ import subprocess
 import threading
 from pathlib import Path
 
-import doors
+from support.brokers import doors
 import pytest
-from lacking import not_tested
+from support.lacking import not_tested
 
-from client import WAIT_SECONDS
+from support.clients.stomp import WAIT_SECONDS
 from led import goes_on_with_the_next_master, sends_and_receives
 
 PAGE = Path(__file__).resolve().parent / "browser/page.html"

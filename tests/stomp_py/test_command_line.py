@@ -12,8 +12,8 @@ from pathlib import Path
 
 import pytest
 
-from client import WAIT_SECONDS, Client, tool
 from cluster_handle import binary, clean_environment
+from support.clients.stomp import WAIT_SECONDS, Client, tool
 
 HOSTILE = "a\nSECOND\x1b[2J\x9b\u202e"
 ESCAPED = r"a\nSECOND\u001b[2J\u009b\u202e"

@@ -3,10 +3,10 @@
 import socket
 import time
 
-import doors
+from support.brokers import doors
 import pytest
 
-from client import WAIT_SECONDS, Bare, Client, tool
+from support.clients.stomp import WAIT_SECONDS, Bare, Client, tool
 
 
 @pytest.fixture

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from client import Client
 from cluster_handle import binary, free_ports, wait_for_port
+from support.clients.stomp import Client
 
 HOUR_MS = 3_600_000
 SCHEDULER = "/topic/ActiveMQ.Scheduler.Management"

@@ -6,7 +6,7 @@ import time
 import pytest
 from stomp_failover import Producer, connect, hosts
 
-from client import Inbox
+from support.clients.stomp import Inbox
 
 pytestmark = pytest.mark.restarts_broker
 

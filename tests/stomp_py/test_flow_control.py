@@ -7,7 +7,7 @@ import time
 import pytest
 from cluster_handle import binary, clean_environment, free_ports
 
-from client import WAIT_SECONDS, Client, tool
+from support.clients.stomp import WAIT_SECONDS, Client, tool
 
 POLICIES = """
 [[policy]]

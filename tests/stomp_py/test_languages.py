@@ -6,9 +6,9 @@ import threading
 from pathlib import Path
 
 import pytest
-from lacking import not_tested
+from support.lacking import not_tested
 
-from client import WAIT_SECONDS
+from support.clients.stomp import WAIT_SECONDS
 from led import goes_on_with_the_next_master, sends_and_receives
 
 FOLDER = Path(__file__).resolve().parent / "languages"

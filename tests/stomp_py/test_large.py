@@ -6,8 +6,8 @@ from hashlib import sha256
 
 import pytest
 
-from client import Bare
 from cluster_handle import binary, clean_environment
+from support.clients.stomp import Bare
 
 MIB = 1 << 20
 

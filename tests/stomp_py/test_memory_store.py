@@ -4,7 +4,7 @@ import threading
 
 import pytest
 
-from memory_broker import MemoryBroker
+from support.brokers.memory_broker import MemoryBroker
 
 LIMIT = 256 << 10
 BODY_BYTES = 4 << 10

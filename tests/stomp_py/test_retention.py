@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from client import tool
+from support.clients.stomp import tool
 
 
 @pytest.fixture(scope="module")

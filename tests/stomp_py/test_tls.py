@@ -7,12 +7,12 @@ import ssl
 import subprocess
 import time
 
-import doors
+from support.brokers import doors
 import pytest
 from cluster_handle import binary, clean_environment, free_ports
 
-from client import WAIT_SECONDS, Bare, Client, tool
-from tunnel import through_tls
+from support.clients.stomp import WAIT_SECONDS, Bare, Client, tool
+from support.clients.tunnel import through_tls
 
 
 def address(text):

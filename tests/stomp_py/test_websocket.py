@@ -1,13 +1,13 @@
 """STOMP over WebSocket, with two clients that are not ours: stomp.py's, and websocket-client below it."""
 
-import doors
+from support.brokers import doors
 import pytest
 import stomp.adapter.ws
 import websocket
 from websocket import ABNF
 
-from client import WAIT_SECONDS, Client
-from tunnel import through_tls
+from support.clients.stomp import WAIT_SECONDS, Client
+from support.clients.tunnel import through_tls
 
 CONNECT = "CONNECT\naccept-version:1.2\nhost:/\n\n\0"
 

@@ -5,33 +5,22 @@ A test that takes `database` runs on PostgreSQL, and one that takes `store` on a
 """
 
 import functools
-import sys
 from contextlib import ExitStack, closing
-from pathlib import Path
 
 import pytest
 
-ROOT = Path(__file__).resolve().parents[2]
-FOLDERS = ("deploy", "tests/admin_py", "tests/support", "tests/stomp_py", "tests/benchmarks", "tests/network_py")
-sys.path += [str(ROOT / folder) for folder in FOLDERS]
-
-pytest.register_assert_rewrite("load", "standbys")
+pytest.register_assert_rewrite("load", "support.brokers.standbys")
 
 from database_server import KINDS, is_installed  # noqa: E402
-from databases import Server  # noqa: E402
-from lacking import not_tested  # noqa: E402
-from standbys import Directory, Groups  # noqa: E402
+from support.brokers.standbys import Directory, Groups  # noqa: E402
+from support.lacking import not_tested  # noqa: E402
+from support.services.databases import Server  # noqa: E402
 from tripwire import Tripwire  # noqa: E402
-
-
-def pytest_addoption(parser):
-    parser.addoption("--long", action="store_true", help="run every test on every server, with many more faults")
 
 
 def pytest_configure(config):
     config.addinivalue_line("markers", "mariadb: also runs on MariaDB without --long")
     config.addinivalue_line("markers", "only(*kinds): applies to these database servers only")
-    config.addinivalue_line("markers", "long: runs only with --long")
 
 
 def pytest_generate_tests(metafunc):
@@ -43,12 +32,6 @@ def pytest_generate_tests(metafunc):
         metafunc.parametrize("kind", ["shared", *kinds])
     elif "kind" in metafunc.fixturenames:
         metafunc.parametrize("kind", kinds)
-
-
-def pytest_collection_modifyitems(config, items):
-    if not config.getoption("--long"):
-        config.hook.pytest_deselected(items=[item for item in items if item.get_closest_marker("long")])
-        items[:] = [item for item in items if not item.get_closest_marker("long")]
 
 
 @pytest.fixture(scope="session")

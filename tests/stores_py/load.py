@@ -7,10 +7,10 @@ from typing import Any
 
 import stomp
 
-from brokers import WAIT_SECONDS, until
-from ledger import Receiver, Sender, Worker, duplicates
-from standbys import LONG_LEASE, Broker, Group
 from stomp_failover import Producer, close, connect
+from support.brokers.nodes import WAIT_SECONDS, until
+from support.brokers.standbys import LONG_LEASE, Broker, Group
+from support.networks.ledger import Receiver, Sender, Worker, duplicates
 
 NUMBERS = itertools.count(1)
 PROGRESS = 20

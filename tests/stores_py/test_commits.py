@@ -5,9 +5,9 @@ from contextlib import closing
 
 import pytest
 
-from brokers import until
 from load import Witness
-from traffic import numbered
+from support.brokers.nodes import until
+from support.networks.traffic import numbered
 from tripwire import MARKER
 
 QUEUE = "/queue/orders"

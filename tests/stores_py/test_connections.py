@@ -10,14 +10,14 @@ from pathlib import Path
 
 import pytest
 
-from brokers import until
-from client import Client
 from cluster_handle import free_ports
 from database_server import unprivileged
-from databases import Server
-from faulty_proxy import FaultyProxy, replace
-from lacking import not_tested
-from traffic import numbered
+from support.brokers.nodes import until
+from support.clients.stomp import Client
+from support.faulty_proxy import FaultyProxy, replace
+from support.lacking import not_tested
+from support.networks.traffic import numbered
+from support.services.databases import Server
 from tripwire import MARKER
 
 QUEUE = "/queue/orders"

@@ -7,11 +7,11 @@ from contextlib import closing, contextmanager
 
 import pytest
 
-from brokers import until
-from lacking import not_tested
 from load import Load
-from standbys import Directory
-from traffic import numbered, take_and_leave
+from support.brokers.nodes import until
+from support.brokers.standbys import Directory
+from support.lacking import not_tested
+from support.networks.traffic import numbered, take_and_leave
 
 MASTER_LOCK, STORE_LOCK = "group/master.lock", "LOCK"
 DISK_BYTES = 2 << 30

@@ -6,9 +6,9 @@ import subprocess
 
 import pytest
 
-from brokers import until
-from databases import Server
-from traffic import numbered
+from support.brokers.nodes import until
+from support.networks.traffic import numbered
+from support.services.databases import Server
 
 QUEUE = "/queue/orders"
 WARNING = "can lose confirmed messages"

@@ -9,9 +9,9 @@ from contextlib import closing
 
 import pytest
 
-from brokers import until
 from load import Load, confirm_at
-from standbys import LONG_LEASE
+from support.brokers.nodes import until
+from support.brokers.standbys import LONG_LEASE
 from tripwire import MARKER, Tripwire
 
 LEASE = "1500ms"

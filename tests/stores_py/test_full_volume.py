@@ -12,14 +12,14 @@ from tempfile import TemporaryDirectory
 import pytest
 import stomp
 
-from brokers import WAIT_SECONDS, replicamq, until
-from client import Bare
 from cluster_handle import binary, clean_environment
-from ledger import Worker
 from load import Load
-from network import StreamingClient
-from traffic import numbered
-from volume import Volume
+from support.brokers.nodes import WAIT_SECONDS, replicamq, until
+from support.clients.stomp import Bare
+from support.networks.ledger import Worker
+from support.networks.network import StreamingClient
+from support.networks.traffic import numbered
+from support.volume import Volume
 
 MIB = 1 << 20
 CLOSED = "The store is closed"

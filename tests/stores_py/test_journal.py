@@ -3,9 +3,9 @@
 import shutil
 from contextlib import closing
 
-from brokers import until
 from load import Load
-from traffic import numbered, take_and_leave
+from support.brokers.nodes import until
+from support.networks.traffic import numbered, take_and_leave
 from tripwire import MARKER
 
 OFTEN, NEVER = "200ms", "1h"

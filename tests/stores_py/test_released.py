@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from traffic import numbered
+from support.networks.traffic import numbered
 
 FIXTURE = Path(__file__).resolve().parents[1] / "released" / "0.2.0" / "sql.tar.gz"
 

@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from brokers import until
-from faulty_proxy import FaultyProxy, Reply, corrupt, delay, garbage, replace, stall, truncate
 from load import Witness
+from support.brokers.nodes import until
+from support.faulty_proxy import FaultyProxy, Reply, corrupt, delay, garbage, replace, stall, truncate
 
 pytestmark = pytest.mark.mariadb
 

@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from brokers import until
-from lacking import not_tested
-from traffic import Durable, numbered, remaining, take_and_leave
+from support.brokers.nodes import until
+from support.lacking import not_tested
+from support.networks.traffic import Durable, numbered, remaining, take_and_leave
 
 CHECKS = ("live", "ready", "master")
 

@@ -5,14 +5,14 @@ from urllib.parse import quote
 
 import pytest
 
-from activemq import HOME
-from activemq_jdbc import activemq_on, missing_jars
-from brokers import replicamq, until
-from client import Client
-from databases import TABLES
-from doors import authority
-from lacking import not_tested
-from traffic import numbered
+from support.activemq.broker import HOME
+from support.activemq.jdbc import activemq_on, missing_jars
+from support.brokers.doors import authority
+from support.brokers.nodes import replicamq, until
+from support.clients.stomp import Client
+from support.lacking import not_tested
+from support.networks.traffic import numbered
+from support.services.databases import TABLES
 
 MYSQL = ("mariadb", "mysql")
 INVALID_CONFIGURATION = 2

@@ -5,10 +5,10 @@ import time
 
 import pytest
 
-from brokers import replicamq, until
 from cluster_handle import binary, clean_environment
-from databases import TABLES
-from traffic import Durable, numbered, remaining, take_and_leave
+from support.brokers.nodes import replicamq, until
+from support.networks.traffic import Durable, numbered, remaining, take_and_leave
+from support.services.databases import TABLES
 
 ODD_NAMES = [
     "orders",

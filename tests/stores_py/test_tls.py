@@ -11,9 +11,9 @@ from contextlib import ExitStack
 import pytest
 
 from database_server import is_installed
-from databases import Server
-from doors import authority, issue
-from lacking import not_tested
+from support.brokers.doors import authority, issue
+from support.lacking import not_tested
+from support.services.databases import Server
 
 pytestmark = pytest.mark.mariadb
 

@@ -8,8 +8,8 @@ import threading
 from collections.abc import Callable
 from typing import Any
 
-from databases import Server
-from link import Address, Link, shut_down
+from support.networks.link import Address, Link, shut_down
+from support.services.databases import Server
 
 MARKER = b"-the-marked-message-"
 # PostgreSQL commits a single statement when it gets the Sync message that follows it.

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from contextlib import AbstractContextManager, contextmanager
 from pathlib import Path
 
-from lacking import not_tested
+from support.lacking import not_tested
 
 CLONE_NEWNET = 0x40000000
 # The namespace's address that is not loopback.

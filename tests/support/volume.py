@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Literal
 
-from lacking import not_tested
+from support.lacking import not_tested
 
 Resource = Literal["blocks", "inodes"]
 INODES = 1024

@@ -8,12 +8,12 @@ from collections.abc import Callable, Iterable, Mapping
 from contextlib import closing
 from functools import partial
 
-import grpc_client
-from activemq_http import Jolokia
-from brokers import Response
-from budget.case import MIB, TIMEOUT_SECONDS, Case, Load, Phase, Refusal, Transfer
-from budget.stomp_client import body, fill, queue
-from servers import Broker
+from benchmarks.budget.case import MIB, TIMEOUT_SECONDS, Case, Load, Phase, Refusal, Transfer
+from benchmarks.budget.stomp_client import body, fill, queue
+from support.activemq.http import Jolokia
+from support.brokers.nodes import Response
+from support.brokers.servers import Broker
+from support.clients import grpc as grpc_client
 
 FORM = {"Content-Type": "application/x-www-form-urlencoded"}
 REST = "/api/message/{}?type=queue"

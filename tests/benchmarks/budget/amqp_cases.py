@@ -5,11 +5,11 @@ from functools import cache, partial
 
 from proton import Delivery, Message
 
-from amqp_client import Amqp, LinkError
-from budget.case import MIB, TIMEOUT_SECONDS, Case, Load, Refusal, Transfer
-from budget.openwire_cases import jms
-from budget.stomp_client import body, drain_maps, queue
-from servers import Broker
+from benchmarks.budget.case import MIB, TIMEOUT_SECONDS, Case, Load, Refusal, Transfer
+from benchmarks.budget.openwire_cases import jms
+from benchmarks.budget.stomp_client import body, drain_maps, queue
+from support.brokers.servers import Broker
+from support.clients.amqp import Amqp, LinkError
 
 ENTRY_BYTES = 16 << 10
 Content = Callable[[int], object]

@@ -4,7 +4,7 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor, as_completed
 from dataclasses import dataclass
 
-from servers import Broker
+from support.brokers.servers import Broker
 
 MIB = 1 << 20
 # For each socket operation. A client may have to wait until all others have finished.

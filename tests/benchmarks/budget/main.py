@@ -12,9 +12,9 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from budget.case import MIB, Case, Load, Refusal, Transfer
+from benchmarks.budget.case import MIB, Case, Load, Refusal, Transfer
 from cluster_handle import free_ports
-from servers import Broker, make_certificates
+from support.brokers.servers import Broker, make_certificates
 
 MEMORY_MIB_MAX = 512
 REFUSAL_SECONDS_MAX = 1.0
@@ -26,7 +26,7 @@ HEADINGS = {
 
 def all_cases() -> list[Case]:
     modules = sorted(path.stem for path in Path(__file__).parent.glob("*_cases.py"))
-    return [case for module in modules for case in importlib.import_module(f"budget.{module}").CASES]
+    return [case for module in modules for case in importlib.import_module(f"benchmarks.budget.{module}").CASES]
 
 
 def proc_file(broker: Broker, name: str) -> Path:

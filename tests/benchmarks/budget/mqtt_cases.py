@@ -3,11 +3,11 @@
 from contextlib import suppress
 from functools import partial
 
-from budget.case import MIB, TIMEOUT_SECONDS, Case, Load, Phase, Refusal, Transfer
-from budget.openwire_cases import jms
-from budget.stomp_client import body, queue
-from mqtt_clients import DISCONNECT, PUBACK, Raw, publish_packet
-from servers import Broker
+from benchmarks.budget.case import MIB, TIMEOUT_SECONDS, Case, Load, Phase, Refusal, Transfer
+from benchmarks.budget.openwire_cases import jms
+from benchmarks.budget.stomp_client import body, queue
+from support.brokers.servers import Broker
+from support.clients.mqtt import DISCONNECT, PUBACK, Raw, publish_packet
 
 
 def connect(broker: Broker, client_id: str) -> Raw:

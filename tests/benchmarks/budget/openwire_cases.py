@@ -4,10 +4,10 @@ import subprocess
 from functools import partial
 from pathlib import Path
 
-from budget.case import Case, Load, Phase, Transfer
-from budget.stomp_client import drain, drain_maps, fill
-from servers import Broker
-from udp_clients import JVM_OPTIONS, LIBRARIES
+from benchmarks.budget.case import Case, Load, Phase, Transfer
+from benchmarks.budget.stomp_client import drain, drain_maps, fill
+from support.brokers.servers import Broker
+from support.clients.udp import JVM_OPTIONS, LIBRARIES
 
 SOURCE = Path(__file__).with_name("Transfers.java")
 

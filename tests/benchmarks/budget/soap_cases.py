@@ -9,10 +9,10 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from threading import Thread
 from urllib.parse import urlsplit
 
-from budget.case import MIB, TIMEOUT_SECONDS, Case, Load, Refusal, Transfer
-from budget.stomp_client import body
-from servers import Broker
-from soap_clients import Client, envelope, notification
+from benchmarks.budget.case import MIB, TIMEOUT_SECONDS, Case, Load, Refusal, Transfer
+from benchmarks.budget.stomp_client import body
+from support.brokers.servers import Broker
+from support.clients.soap import Client, envelope, notification
 
 CONNECTOR = 'ws_notification = "http://127.0.0.1:{port}"\nws_notification_push_allow = "http://127.0.0.1:{port}/"'
 ROW = '<row id="12345"><name>abcdefghijklmnopqrstuvwxyz</name><price>12.50</price></row>'

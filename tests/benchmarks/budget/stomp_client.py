@@ -6,8 +6,8 @@ from contextlib import AbstractContextManager
 from functools import cache
 from typing import Protocol
 
-from budget.case import TIMEOUT_SECONDS, Load
-from servers import Broker
+from benchmarks.budget.case import TIMEOUT_SECONDS, Load
+from support.brokers.servers import Broker
 
 
 class Stream(Protocol):

@@ -3,9 +3,9 @@
 from contextlib import ExitStack
 from functools import partial
 
-from budget.case import Case, Load, Transfer
-from budget.stomp_client import Stomp, body, plain
-from servers import Broker
+from benchmarks.budget.case import Case, Load, Transfer
+from benchmarks.budget.stomp_client import Stomp, body, plain
+from support.brokers.servers import Broker
 
 SUBSCRIBERS = 3
 

@@ -7,10 +7,10 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
-from budget.case import MIB, TIMEOUT_SECONDS, Case, Load, Refusal, Transfer
-from budget.stomp_client import body, queue
-from http_transport_clients import PACKAGE, Tunnel, command
-from servers import Broker
+from benchmarks.budget.case import MIB, TIMEOUT_SECONDS, Case, Load, Refusal, Transfer
+from benchmarks.budget.stomp_client import body, queue
+from support.brokers.servers import Broker
+from support.clients.http_transport import PACKAGE, Tunnel, command
 
 CONNECTOR = 'openwire = "http://127.0.0.1:{port}"'
 

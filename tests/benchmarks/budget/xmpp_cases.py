@@ -4,10 +4,10 @@ from collections.abc import Callable
 from contextlib import suppress
 from threading import Barrier
 
-import xmpp_clients as xmpp
-from budget.case import MIB, TIMEOUT_SECONDS, Case, Load, Refusal, Transfer
-from budget.stomp_client import Stomp, body, plain, queue
-from servers import Broker
+from benchmarks.budget.case import MIB, TIMEOUT_SECONDS, Case, Load, Refusal, Transfer
+from benchmarks.budget.stomp_client import Stomp, body, plain, queue
+from support.brokers.servers import Broker
+from support.clients import xmpp
 
 CONNECTOR = 'xmpp = "tcp://127.0.0.1:{port}"'
 

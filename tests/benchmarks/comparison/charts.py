@@ -4,9 +4,9 @@ from pathlib import Path
 from typing import Any
 
 import matplotlib  # type: ignore[import-not-found, unused-ignore]
-from comparison.plan import JMS, LEAN
-from comparison.report import CLIENTS, COMPARISONS, NAMES, Row, rows_of, size_label, size_rows
-from comparison.results import PERCENTILES, Results
+from benchmarks.comparison.plan import JMS, LEAN
+from benchmarks.comparison.report import CLIENTS, COMPARISONS, NAMES, Row, rows_of, size_label, size_rows
+from benchmarks.comparison.results import PERCENTILES, Results
 from matplotlib.figure import Figure  # type: ignore[import-not-found, unused-ignore]
 
 # From Okabe and Ito's palette, which readers with colour blindness can tell apart.

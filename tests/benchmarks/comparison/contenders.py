@@ -10,14 +10,14 @@ from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 from pathlib import Path
 
-import standalone
-from activemq import PLAIN, ActiveMQ
+from benchmarks import standalone
+from benchmarks.comparison.counters import family
+from benchmarks.comparison.generators import compile_program
+from benchmarks.comparison.plan import BACKLOG, Load
+from benchmarks.jetstream import JetStream
+from benchmarks.rabbitmq import RabbitMQ
 from cluster_handle import LocalCluster, NotReached, free_ports, wait_for_port
-from comparison.counters import family
-from comparison.generators import compile_program
-from comparison.plan import BACKLOG, Load
-from jetstream import JetStream
-from rabbitmq import RabbitMQ
+from support.activemq.broker import PLAIN, ActiveMQ
 
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "replicamq"
 PASSWORD = "benchmark"

@@ -6,9 +6,9 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 from subprocess import PIPE
 
+from benchmarks.comparison.plan import Load
 from cluster_handle import NotReached
-from comparison.plan import Load
-from java import CLASS_PATH, compile_sources
+from support.java.programs import CLASS_PATH, compile_sources
 
 SOURCES = Path(__file__).resolve().parents[1] / "load"
 

@@ -7,7 +7,7 @@ import subprocess
 import time
 from pathlib import Path
 
-from comparison.results import Run, percentiles
+from benchmarks.comparison.results import Run, percentiles
 
 PAGE_BYTES = 4096
 SYNCS = 1000

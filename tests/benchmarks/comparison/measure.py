@@ -5,12 +5,12 @@ import time
 from contextlib import ExitStack
 from dataclasses import dataclass, replace
 
+from benchmarks.comparison import counters
+from benchmarks.comparison.contenders import PASSWORD, Contenders
+from benchmarks.comparison.generators import Jms, Lean, Report, Timing
+from benchmarks.comparison.plan import EIGHT, Load, Series, Side, rotated
+from benchmarks.comparison.results import Measured, Run, percentiles
 from cluster_handle import NotReached
-from comparison import counters
-from comparison.contenders import PASSWORD, Contenders
-from comparison.generators import Jms, Lean, Report, Timing
-from comparison.plan import EIGHT, Load, Series, Side, rotated
-from comparison.results import Measured, Run, percentiles
 
 RUN_WARM_UP_SHARE = 0.2
 # The most discarded runs that ActiveMQ gets, before its first load and before each load.

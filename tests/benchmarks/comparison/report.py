@@ -3,9 +3,21 @@
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
-from comparison import plan
-from comparison.plan import ACTIVEMQ, CLUSTER, CLUSTER_JMS, JMS, LEAN, NATS, RABBITMQ, SINGLE, SINGLE_JMS, Series, Side
-from comparison.results import PERCENTILES, Measured, Results
+from benchmarks.comparison import plan
+from benchmarks.comparison.plan import (
+    ACTIVEMQ,
+    CLUSTER,
+    CLUSTER_JMS,
+    JMS,
+    LEAN,
+    NATS,
+    RABBITMQ,
+    SINGLE,
+    SINGLE_JMS,
+    Series,
+    Side,
+)
+from benchmarks.comparison.results import PERCENTILES, Measured, Results
 
 NAMES = {
     "cluster": "ReplicaMQ, 3 nodes",

@@ -1,0 +1,121 @@
+"""The statistics, page rewriting and lean load generator of `make benchmarks`, without any broker."""
+
+import re
+import socket
+import threading
+import time
+from contextlib import suppress
+
+import pytest
+
+from benchmarks.comparison import page, plan, report
+from benchmarks.comparison.generators import Lean, Timing
+from benchmarks.comparison.results import Measured, Ratio, Results, percentiles
+from cluster_handle import NotReached
+from support import ROOT
+
+
+def measured(rates):
+    runs = {side: [{"per_second": rate, "broker_us": 1, "client_us": 1} for rate in one] for side, one in rates.items()}
+    return Measured("abc", 1, runs)
+
+
+def test_a_ratio_is_the_median_of_the_ratios_within_turns():
+    result = measured({"ours": [100, 200, 900], "theirs": [50, 400, 100]})
+    assert result.ratio("ours", "theirs") == Ratio(2, 0.5, 9)
+    result = measured({"ours": [100, 200, 900], "theirs": [400, 50, 300]})
+    assert result.ratio("ours", "theirs").median == 3 != result.median("ours") / result.median("theirs")
+
+
+def test_percentiles_are_by_nearest_rank():
+    assert percentiles(range(1000, 0, -1)) == {"p50": 500, "p99": 990, "p99.9": 999}
+    assert percentiles([7]) == {"p50": 7, "p99": 7, "p99.9": 7}
+
+
+@pytest.mark.parametrize("sides", [plan.JMS, plan.JMS + plan.LEAN, plan.CLEAR_AND_TLS])
+def test_each_turn_starts_with_another_side(sides):
+    orders = [plan.rotated(sides, turn, 3) for turn in range(3)]
+    assert len({order[0] for order in orders}) == 3
+    assert all(len(order) == len(sides) and set(order) == set(sides) for order in orders)
+
+
+def test_saved_results_give_each_ratio_the_same_client_on_both_sides(tmp_path):
+    rates = dict(
+        zip([side.key for side in plan.JMS + plan.LEAN], [[200], [300], [100], [800], [200], [50]], strict=True)
+    )
+    Results("a machine", {"p50": 1, "p99": 2}, series={"targets/8": measured(rates)}).save(tmp_path / "results.json")
+    row = re.search(r"\| 8 producers.*", report.region(Results.load(tmp_path / "results.json")))[0]
+    assert re.findall(r"\| ([\d.]+) \(", row) == ["2.00", "3.00", "4.00", "16.00"]
+
+
+def test_only_the_region_of_the_page_is_rewritten():
+    first = page.with_region(f"before\n{page.BEGIN}\nold\n{page.END}\nafter\n", r"new \1")
+    assert first == f"before\n{page.BEGIN}\n\nnew \\1\n\n{page.END}\nafter\n"
+    assert page.with_region(first, r"new \1") == first
+    assert page.with_region((ROOT / "docs/benchmarks.md").read_text(), "")
+
+
+@pytest.mark.parametrize("text", ["", page.BEGIN, page.END + page.BEGIN, page.BEGIN + page.END + page.END])
+def test_a_page_without_exactly_one_region_is_refused(text):
+    with pytest.raises(ValueError, match="two lines"):
+        page.with_region(text, "new")
+
+
+@pytest.fixture(scope="module")
+def lean(tmp_path_factory):
+    return Lean(tmp_path_factory.mktemp("lean"))
+
+
+def frames(connection):
+    """The headers and the body of each STOMP frame."""
+    stream = connection.makefile("rb")
+    while head := b"".join(iter(lambda: stream.readline().lstrip(b"\n"), b"")).decode():
+        length = re.search(r"content-length:(\d+)", head)
+        yield head, stream.read(int(length[1]) + 1 if length else 1)
+
+
+@pytest.fixture
+def fake_broker():
+    """Starts a STOMP server that confirms everything, and first calls `on_send` with the consumers and the body."""
+    consumers = []
+
+    def serve(listener, on_send):
+        with listener.accept()[0] as connection:
+            for head, body in frames(connection):
+                if head.startswith("SUBSCRIBE"):
+                    consumers.append(connection)
+                elif head.startswith("SEND"):
+                    on_send(consumers, body)
+                if head.startswith("CONNECT"):
+                    connection.sendall(b"CONNECTED\n\n\0")
+                elif receipt := re.search(r"receipt:(.*)", head):
+                    connection.sendall(f"RECEIPT\nreceipt-id:{receipt[1]}\n\n\0".encode())
+
+    def serve_until_closed(*arguments):
+        with suppress(ConnectionError):
+            serve(*arguments)
+
+    def start(connections, on_send):
+        for _ in range(connections):
+            threading.Thread(target=serve_until_closed, args=(listener, on_send), daemon=True).start()
+        return listener.getsockname()[1]
+
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        yield start
+
+
+def test_a_stall_counts_against_every_send_that_was_due_during_it(lean, fake_broker):
+    stalls = iter([0.3])
+    port = fake_broker(1, lambda *_: time.sleep(next(stalls, 0)))
+    result = lean.run("stomp", port, False, plan.Load(consumers=0, rate=100), Timing(0, 0.5))
+    assert len(result.latencies_us) == 50
+    # Measured from the actual send, only the first would be slow.
+    assert sum(latency >= 100_000 for latency in result.latencies_us) >= 20
+
+
+def test_a_duplicate_delivery_fails_the_run(lean, fake_broker):
+    def deliver_twice(consumers, body):
+        consumers[0].sendall(2 * (b"MESSAGE\nack:1\ncontent-length:1024\n\n" + body))
+
+    with pytest.raises(NotReached, match="arrived twice"):
+        lean.run("stomp", fake_broker(2, deliver_twice), False, plan.Load(), Timing(0, 5))

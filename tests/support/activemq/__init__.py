@@ -1,0 +1,1 @@
+"""Debian's ActiveMQ, as a reference and as a peer."""

@@ -1,0 +1,1 @@
+"""Starts ReplicaMQ brokers and clusters."""

@@ -1,0 +1,1 @@
+"""Clients for each protocol and for the console."""

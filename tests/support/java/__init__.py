@@ -1,0 +1,1 @@
+"""Compiles Java programs and runs JUnit suites."""

@@ -1,0 +1,1 @@
+"""Networks of brokers, their links and their traffic."""

@@ -1,0 +1,1 @@
+"""Third-party servers: databases, LDAP, Prometheus and Docker."""
