@@ -14,13 +14,12 @@ import tempfile
 from pathlib import Path
 
 TESTS = Path(__file__).resolve().parents[1]
-FOLDERS = (".", "../deploy", "network_py", "admin_py", "support", "stomp_py", "benchmarks")
-sys.path += [str(TESTS / folder) for folder in FOLDERS]
+sys.path[:0] = [str(TESTS), str(TESTS.parent / "deploy")]
 
-from brokers import until  # noqa: E402
-from network import Network  # noqa: E402
 from released.record import pack, use_neutral_host_name  # noqa: E402
-from traffic import Durable  # noqa: E402
+from support.brokers.nodes import until  # noqa: E402
+from support.networks.network import Network  # noqa: E402
+from support.networks.traffic import Durable  # noqa: E402
 
 
 def record(network: Network, into: Path) -> None:

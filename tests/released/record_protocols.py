@@ -12,13 +12,12 @@ import tempfile
 from pathlib import Path
 
 TESTS = Path(__file__).resolve().parents[1]
-FOLDERS = (".", "../deploy", "protocols_py", "admin_py", "support", "stomp_py")
-sys.path += [str(TESTS / folder) for folder in FOLDERS]
+sys.path[:0] = [str(TESTS), str(TESTS.parent / "deploy")]
 
-from amqp_client import Amqp  # noqa: E402
-from mqtt_clients import PUBREC, PUBREL, Client, Raw, publish_packet  # noqa: E402
 from released.record import pack, use_neutral_host_name  # noqa: E402
-from servers import Broker  # noqa: E402
+from support.brokers.servers import Broker  # noqa: E402
+from support.clients.amqp import Amqp  # noqa: E402
+from support.clients.mqtt import PUBREC, PUBREL, Client, Raw, publish_packet  # noqa: E402
 
 
 def record(broker: Broker) -> None:

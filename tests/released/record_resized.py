@@ -15,10 +15,10 @@ import tempfile
 from pathlib import Path
 
 TESTS = Path(__file__).resolve().parents[1]
-sys.path += [str(TESTS / folder) for folder in (".", "../deploy", "admin_py", "migration_py")]
+sys.path[:0] = [str(TESTS), str(TESTS.parent / "deploy")]
 
 from released.record import pack, use_neutral_host_name  # noqa: E402
-from resizable import Resizable  # noqa: E402
+from support.brokers.resizable import Resizable  # noqa: E402
 
 
 def record(cluster: Resizable) -> None:

@@ -16,14 +16,13 @@ import tempfile
 from pathlib import Path
 
 TESTS = Path(__file__).resolve().parents[1]
-FOLDERS = (".", "../deploy", "stores_py", "network_py", "admin_py", "support", "stomp_py", "benchmarks")
-sys.path += [str(TESTS / folder) for folder in FOLDERS]
+sys.path[:0] = [str(TESTS), str(TESTS.parent / "deploy")]
 
 from cluster_handle import binary  # noqa: E402
-from databases import TABLES, Database, Server  # noqa: E402
 from released.record import pack  # noqa: E402
-from standbys import Groups  # noqa: E402
-from traffic import Durable, numbered, take_and_leave  # noqa: E402
+from support.brokers.standbys import Groups  # noqa: E402
+from support.networks.traffic import Durable, numbered, take_and_leave  # noqa: E402
+from support.services.databases import TABLES, Database, Server  # noqa: E402
 
 
 def dump(database: Database) -> str:
