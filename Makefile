@@ -260,6 +260,7 @@ test-deploy: test-scripts test-manual ## test-scripts and test-manual
 .PHONY: test-scripts
 test-scripts: build-dev ## scripts, systemd units, and the container cluster where Docker is usable
 	$(PYTHON) -m pytest -p no:cacheprovider tests/deploy_py --ignore tests/deploy_py/test_documents.py
+	$(PYTHON) -m pytest tests/benchmarks
 
 .PHONY: test-manual
 test-manual: build-dev ## the commands and links in the documents

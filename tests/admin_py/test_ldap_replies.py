@@ -94,6 +94,7 @@ def test_every_reply_can_be_truncated(node, proxy):
     assert log_in(node, "alice", "secret") == "alice"
 
 
+@pytest.mark.timing
 def test_late_and_corrupt_replies_end_their_connection(node, proxy):
     set_timeout(node, "30s", "2s")
     assert UNAVAILABLE in attempt(node, proxy, stall, USER_ENTRY)

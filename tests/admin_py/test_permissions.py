@@ -198,13 +198,18 @@ def logged(broker, message, **fields):
     return until(f"a log line with {wanted}", lines)
 
 
+def applies(speaks, operation):
+    if speaks == "stomp":
+        return operation not in JMS_ONLY
+    # ActiveMQ 5.17.2 does not say why the commit fails, and lets every user delete a destination.
+    return not (IS_ACTIVEMQ and operation in ("send_transacted", "delete"))
+
+
 @pytest.mark.parametrize(
     ("speaks", "operation", "url", "needs"),
-    [(speaks, *row) for row in TABLE for speaks in ("stomp", "jms") if speaks == "jms" or row[0] not in JMS_ONLY],
+    [(speaks, *row) for row in TABLE for speaks in ("stomp", "jms") if applies(speaks, row[0])],
 )
 def test_an_operation_needs_its_rights(request, secured, stomp, name, speaks, operation, url, needs):
-    if IS_ACTIVEMQ and (speaks, operation) in (("jms", "send_transacted"), ("jms", "delete")):
-        pytest.skip("ActiveMQ 5.17.2 does not say why the commit fails, and lets every user delete a destination")
     protocol, url = request.getfixturevalue(speaks), url.format(name)
     for existing in (f"queue://open.replies,queue://{name},topic://{name}", f"topic://VirtualTopic.{name}"):
         assert stomp.perform("rwa", "send", existing) == "ok"

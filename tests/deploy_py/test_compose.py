@@ -13,6 +13,9 @@ from cluster_handle import NotReached, caught_up, free_ports
 from support.services.containers import docker, require_docker
 from stomp_failover import Deliveries, Producer, connect, hosts
 
+# These tests build container images.
+pytestmark = pytest.mark.timeout(3600)
+
 COUNT = 2000
 SECONDS_MAX = 120
 PROJECT = f"replicamq-test-{os.getpid()}"

@@ -9,6 +9,9 @@ from cluster_handle import NotReached, caught_up
 from support.services.containers import BOOT, IMAGE, docker, require_docker
 from support.lacking import not_tested
 
+# These tests build container images.
+pytestmark = pytest.mark.timeout(3600)
+
 SECONDS_MAX = 120
 NODES = ("broker-1", "broker-2", "broker-3")
 DRILL = ["replicamq", "drill", "kill-master", "--rounds", "2", "--target", "systemd"]

@@ -5,10 +5,14 @@ import re
 import subprocess
 import time
 
+import pytest
 import stomp
 
 from cluster_handle import clean_environment, free_ports
 from support import ROOT
+
+# These tests compile the broker.
+pytestmark = pytest.mark.timeout(7200)
 
 SYSTEM_LIBRARIES = re.compile(r"lib(c|m|gcc_s|stdc\+\+)\.so|ld-linux")
 READY_SECONDS = 30

@@ -6,6 +6,11 @@ import shutil
 import subprocess
 from pathlib import Path
 
+import pytest
+
+# These tests compile the broker.
+pytestmark = pytest.mark.timeout(7200)
+
 ROOT = Path(__file__).resolve().parents[2]
 PACKAGE = '[package]\nname = "scratch"\nversion = "0.1.0"\nedition = "2024"\n\n'
 

@@ -13,6 +13,9 @@ from stomp_failover import Deliveries, Producer, connect
 from support.brokers.nodes import WAIT_SECONDS, until
 from support.services.containers import BOOT, IMAGE, docker, require_docker
 
+# These tests build container images.
+pytestmark = pytest.mark.timeout(3600)
+
 ROOT = Path(__file__).resolve().parents[2]
 DEBIAN = "debian:bookworm-slim"
 CONFIG = "--config /etc/replicamq/standalone.toml"

@@ -3,8 +3,13 @@
 import subprocess
 from pathlib import Path
 
+import pytest
+
 from support.brokers.nodes import Standalone
 from support.services.ldap_faults import EMPTY_ENTRY, USER_ENTRY, proxied_directory
+
+# These tests compile the broker.
+pytestmark = pytest.mark.timeout(7200)
 
 ROOT = Path(__file__).resolve().parents[2]
 

@@ -302,6 +302,7 @@ def test_jobs_with_many_due_times_leave_activemq_and_hidden_ones_stay(network, j
 
 
 @pytest.mark.long
+@pytest.mark.timing
 def test_a_job_that_fires_between_two_runs_is_delivered_once(old, new, jms, queue):
     jms(old, ("send-numbers", queue, 0, 1, "AMQ_SCHEDULED_DELAY=12000"))
     with closing(Gate(old, is_job_removal)) as gate:
@@ -389,6 +390,7 @@ def test_kills_of_the_migration_and_of_both_brokers(network, jms):
 
 
 @pytest.mark.long
+@pytest.mark.timing
 def test_a_full_queue_and_hidden_jobs_are_reported_and_the_rest_moves(network, jms):
     old, new = activemq(network), network.broker("new", table("policy", queue="small", queue_messages_max=10))
     network.start()

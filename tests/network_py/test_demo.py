@@ -32,9 +32,8 @@ def test_the_demo_kills_both_masters_finds_every_message_and_cleans_up(tmp_path)
     assert not (tmp_path / "groups").exists()
 
 
-def test_the_groups_in_containers_forward_across_failovers(request):
-    if not request.config.getoption("--long"):
-        pytest.skip("runs in `make test-long`")
+@pytest.mark.long
+def test_the_groups_in_containers_forward_across_failovers():
     require_docker()
     names = [
         f"{group}_{kind}_PORT_{n}"

@@ -84,6 +84,7 @@ def test_a_broker_announces_its_hostname_until_it_stops(multicast_network):
         assert last == alive.replace(b"alive", b"dead")
 
 
+@pytest.mark.timing
 def test_a_withdrawn_address_is_forgotten_but_keeps_its_bridge(multicast_network):
     a, b, absent = multicast_network.brokers("abc")
     b.start()

@@ -54,6 +54,7 @@ def bridged(request, new_network):
 
 
 @pytest.mark.parametrize("kind", FAULTS)
+@pytest.mark.timing
 def test_a_bad_frame_ends_the_bridge_and_no_message_is_lost(bridged, queue, kind):
     near, proxy, far, is_exactly_once = bridged
     fault, frame_type = FAULTS[kind]

@@ -63,6 +63,7 @@ def test_a_tunnel_is_listed_until_it_shuts_down(broker, tunnel):
     assert tunnel.request("POST", KEEP_ALIVE).status == 410
 
 
+@pytest.mark.timing
 def test_an_idle_tunnel_lives_while_it_polls_and_an_abandoned_one_ends(broker, tunnel, name):
     consumer = Tunnel(broker.urls["brief"]).log_in().subscribe(name)
     # This takes longer than the connector's inactivity duration.
@@ -223,6 +224,7 @@ def test_sockets_without_a_tunnel_are_bounded(broker, tunnel):
         assert idle[0].sock.recv(1) == b""
 
 
+@pytest.mark.timing
 def test_clients_that_do_not_log_in_time_out(start_broker):
     (port,) = free_ports(1)
     broker = start_broker(f'openwire = "http://127.0.0.1:{port}"\nconnect_timeout = "2s"')

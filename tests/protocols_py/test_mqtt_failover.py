@@ -149,6 +149,7 @@ def check_across(interrupt, address, paho, raw_mqtt, name):
             scenario.send(address)
 
 
+@pytest.mark.timing
 def test_state_survives_the_masters_death(cluster, paho, raw_mqtt, name):
     check_across(lambda: cluster.kill_master().mqtt, cluster.master_node().mqtt, paho, raw_mqtt, name)
 
@@ -169,6 +170,7 @@ def test_a_kill_right_after_each_step_of_qos_2(cluster, paho, raw_mqtt, name, sc
 @pytest.mark.parametrize(
     "store", ["disk", pytest.param("postgres", marks=pytest.mark.long), pytest.param("mariadb", marks=pytest.mark.long)]
 )
+@pytest.mark.timing
 def test_state_survives_a_crash(start_broker, paho, raw_mqtt, name, store):
     with ExitStack() as stack:
         keys = {}

@@ -213,6 +213,7 @@ def test_names_above_the_limit_are_refused(broker, paho):
 FULL = '[[policy]]\nqueue = "full"\nqueue_messages_max = 1\n'
 
 
+@pytest.mark.timing
 def test_a_blocked_publisher_gets_pingresp_and_continues(start_broker, raw_mqtt):
     broker = start_broker(FULL)
     blocked = raw_mqtt(broker.mqtt, "blocked", keep_alive=1)

@@ -17,6 +17,7 @@ from support.brokers.nodes import Standalone, until
 from support.brokers.servers import Broker, ProtocolCluster
 from support.clients import udp
 from support.clients.udp import Datagrams, Java, JmsError
+from support.lacking import not_tested
 from support.namespace import network_namespace
 
 RULES = '[[permission]]\nqueue = "orders"\nread = ["billing"]\nwrite = ["shop"]\nadmin = ["billing", "shop"]\n'
@@ -80,7 +81,7 @@ def connect(java, url, *login):
 def need_receive_buffer():
     if int(Path("/proc/sys/net/core/rmem_max").read_text()) < 4 << 20:
         # A setting of the whole machine, which the set-up must not change.
-        pytest.skip("NOT TESTED: bursts need net.core.rmem_max of 4 MiB")
+        not_tested("bursts need a larger receive buffer: sysctl -w net.core.rmem_max=4194304")
 
 
 def test_thousands_of_messages_arrive_once_and_in_order(client, broker, name):
@@ -230,6 +231,7 @@ def test_a_connector_from_activemq_xml(java, tmp_path):
         assert java("request", "xml") == "ping-pong"
 
 
+@pytest.mark.timing
 def test_a_sender_without_a_login_gets_no_more_than_it_sent(tmp_path):
     with UdpBroker(tmp_path, 'connect_timeout = "2s"', USERS) as secured, Datagrams(secured.udp) as guest:
         guest.open(udp.connection_info("guest", "shop", "wrong"))

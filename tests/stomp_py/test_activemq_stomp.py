@@ -11,6 +11,7 @@ import pytest
 from cluster_handle import binary, clean_environment, free_ports, wait_for_port
 from support.activemq import broker as activemq
 from support.clients.stomp import WAIT_SECONDS, Bare, Client, tool
+from support.lacking import not_tested
 
 DEFAULT, COMPATIBLE, ACTIVEMQ = "default", "compatible", "activemq"
 DURABLE = {"activemq.subscriptionName": "d"}
@@ -52,7 +53,7 @@ class Brokers:
 
     def start_activemq(self) -> int:
         if not (activemq.HOME / "bin/activemq.jar").exists():
-            pytest.skip("ActiveMQ is not installed")
+            not_tested("ActiveMQ is not installed")
         broker = activemq.ActiveMQ(self.folder / ACTIVEMQ, activemq.PLAIN, "256m", "openwire", "stomp")
         try:
             broker.start()

@@ -104,6 +104,7 @@ def test_a_message_over_the_limit_is_refused_by_its_announcement(master):
     assert b"99000000000" in answer or b"longer than" in answer
 
 
+@pytest.mark.timing
 def test_heart_beats_go_both_ways(client):
     """The broker's beats keep a client that counts them, and the client's keep the broker."""
     one = client(heartbeats=(500, 500))

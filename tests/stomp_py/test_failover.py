@@ -41,6 +41,7 @@ def receive_all(cluster, queue):
     connection.disconnect()
 
 
+@pytest.mark.timing
 def test_a_killed_master_costs_nothing_that_was_acknowledged(cluster, queue):
     master, gap = send_through(cluster, queue, cluster.kill)
     try:
@@ -54,6 +55,7 @@ def test_a_killed_master_costs_nothing_that_was_acknowledged(cluster, queue):
 
 
 @pytest.mark.replaces_frozen_master
+@pytest.mark.timing
 def test_a_hanging_master_costs_nothing_either(cluster, queue):
     master, gap = send_through(cluster, queue, lambda node: cluster.signal(node, signal.SIGSTOP))
     try:

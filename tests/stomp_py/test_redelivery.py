@@ -14,6 +14,7 @@ def clock_ms():
     return time.time_ns() // 1_000_000
 
 
+@pytest.mark.timing
 def test_what_waits_lets_others_pass(client, queue_with):
     queue = queue_with("patient")
     one = client()

@@ -23,6 +23,7 @@ def ask(client, action, **headers):
     client.with_receipt(lambda receipt: client.connection.send(SCHEDULER, b"", headers={"receipt": receipt, **headers}))
 
 
+@pytest.mark.timing
 def test_a_message_comes_after_its_delay(client, queue):
     one = client()
     one.subscribe(queue)
@@ -49,6 +50,7 @@ def test_a_series_has_as_many_deliveries_as_it_says(client, queue, version):
     assert one.bodies(1) == [b"after"]
 
 
+@pytest.mark.timing
 def test_what_waits_is_listed_and_removed(client, queue):
     one = client()
     one.subscribe(queue)
@@ -72,6 +74,7 @@ def test_a_line_that_is_none_is_explained(client, queue):
 
 
 @pytest.mark.restarts_broker
+@pytest.mark.timing
 def test_a_new_master_delivers_what_the_old_one_was_to_deliver(cluster, client, queue):
     count = 200
     one = client()

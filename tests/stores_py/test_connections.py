@@ -37,6 +37,7 @@ def test_a_reconnection_starts_with_the_host_that_worked_last(groups, database, 
     assert first.connections == 1
 
 
+@pytest.mark.timing
 def test_the_master_moves_on_from_a_host_that_falls_silent(groups, database, link):
     """The master keeps its epoch, so it got to the second host without first becoming a standby."""
     groups.callback(link.restore)
@@ -88,6 +89,7 @@ def start_behind_link(groups, database, link):
     return start
 
 
+@pytest.mark.timing
 def test_a_single_broker_keeps_its_clients_through_a_stall_and_serves_none(database, link, start_behind_link):
     group = start_behind_link()
     group.send(QUEUE, [b"stored"])

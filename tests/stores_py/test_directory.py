@@ -94,6 +94,7 @@ def hanging(mount):
         subprocess.run(["fsfreeze", "--unfreeze", mount], check=True)
 
 
+@pytest.mark.timing
 def test_the_master_closes_its_clients_while_the_mount_hangs(groups, tmp_path):
     mount = groups.beneath.enter_context(loop_mount(tmp_path / "mount"))
     group = groups.start(Directory(mount / "orders"), lease="1500ms")
@@ -108,6 +109,7 @@ def test_the_master_closes_its_clients_while_the_mount_hangs(groups, tmp_path):
     load.check()
 
 
+@pytest.mark.timing
 def test_a_frozen_holder_blocks_the_takeover(groups, directory):
     group = groups.start(directory, lease="1500ms")
     load = groups.enter_context(closing(Load(group)))

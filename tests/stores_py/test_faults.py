@@ -143,17 +143,20 @@ def test_kills_on_a_shared_directory_lose_nothing(groups, directory, is_long):
 @pytest.mark.parametrize(
     "fault", [pytest.param(fault, marks=pytest.mark.long) if fault in VARIANTS else fault for fault in FAULTS]
 )
+@pytest.mark.timing
 def test_a_fault_loses_nothing_and_only_one_master_confirms(groups, database, fault):
     Scene(groups, database).run(fault)
 
 
 @pytest.mark.mariadb
 @pytest.mark.only("mariadb")
+@pytest.mark.timing
 def test_mariadb_removes_a_master_that_is_frozen_in_a_transaction(groups, database):
     Scene(groups, database).run(freeze_before_commit, freeze_in_packet)
 
 
 @pytest.mark.long
+@pytest.mark.timing
 def test_many_faults_in_random_order(groups, database):
     Scene(groups, database).run(*shuffled(FAULTS * LONG_ROUNDS))
 

@@ -7,7 +7,8 @@ from pathlib import Path
 from benchmarks.budget.case import Case, Load, Phase, Transfer
 from benchmarks.budget.stomp_client import drain, drain_maps, fill
 from support.brokers.servers import Broker
-from support.clients.udp import JVM_OPTIONS, LIBRARIES
+from support.clients.udp import JVM_OPTIONS
+from support.java.programs import LIBRARIES
 
 SOURCE = Path(__file__).with_name("Transfers.java")
 

@@ -1,7 +1,6 @@
 """Clients of udp:// connectors: ActiveMQ's own in a JVM, and single datagrams from a socket."""
 
 import functools
-import hashlib
 import select
 import socket
 import struct
@@ -10,10 +9,10 @@ from pathlib import Path
 from typing import Self
 
 from support.brokers.nodes import WAIT_SECONDS
-from support.java.programs import CACHE, JAR_FOLDER, JARS
+from support.java.classes import Classes
+from support.java.programs import LIBRARIES
 
 SOURCE = Path(__file__).with_name("udp_java") / "UdpClient.java"
-LIBRARIES = ":".join(str(JAR_FOLDER / f"{jar}.jar") for jar in JARS)
 JVM_OPTIONS = ("-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC")
 
 CONNECTION_INFO, KEEP_ALIVE, FLUSH, CONNECTION_ERROR, BYTES_MESSAGE = 3, 10, 15, 16, 24
@@ -23,13 +22,7 @@ RESET = b"\0\0\0\1\xff"
 
 @functools.cache
 def classes() -> Path:
-    folder = CACHE.with_name("udp") / hashlib.sha256(SOURCE.read_bytes()).hexdigest()[:16]
-    if not (folder / "UdpClient.class").exists():
-        options = [f"-J{option}" for option in JVM_OPTIONS]
-        subprocess.run(
-            ["javac", *options, "-Xlint:all,-path", "-Werror", "-cp", LIBRARIES, "-d", folder, SOURCE], check=True
-        )
-    return folder
+    return Classes([SOURCE], "-Xlint:all,-path", "-cp", LIBRARIES).compile()
 
 
 class JmsError(Exception):

@@ -10,14 +10,14 @@ import org.apache.activemq.ActiveMQConnection;
 import org.apache.activemq.command.ActiveMQDestination;
 import org.apache.activemq.command.ActiveMQQueue;
 import org.apache.activemq.command.DestinationInfo;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
-import org.junit.jupiter.api.condition.EnabledIfSystemProperty;
 
 /** Closing a connection succeeds, whatever the connection was doing. */
 class CloseTest extends BrokerTest {
     /** ActiveMQ's configuration here fails blocked sends by itself, for every queue. */
     @Test
-    @EnabledIfSystemProperty(named = "operator", matches = ".+")
+    @Tag("replicamq")
     void after_a_send_timeout_the_client_id_is_free_at_once() throws Exception {
         // Without a close timeout, close() returns only if the broker answers.
         ActiveMQConnection connection = connect("jms.sendTimeout=1000", "jms.closeTimeout=0", "jms.clientID=" + name);

@@ -7,8 +7,8 @@ import javax.jms.MessageConsumer;
 import javax.jms.Session;
 import org.apache.activemq.command.ActiveMQQueue;
 import org.apache.activemq.command.ActiveMQTopic;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
-import org.junit.jupiter.api.condition.EnabledIfSystemProperty;
 
 /** Every message that a consumer gives up reaches the consumers of the dead-letter queue. */
 class DeadLetterTest extends BrokerTest {
@@ -18,7 +18,7 @@ class DeadLetterTest extends BrokerTest {
 
     /** ActiveMQ discards the second dead letter. */
     @Test
-    @EnabledIfSystemProperty(named = "operator", matches = ".+")
+    @Tag("replicamq")
     void a_failover_consumer_gets_each_failed_copy_of_a_message() throws Exception {
         Session session = withoutRedelivery();
         MessageConsumer first = session.createConsumer(new ActiveMQQueue("Consumer.a.VirtualTopic." + name));

@@ -17,9 +17,9 @@ import javax.jms.MessageConsumer;
 import javax.jms.MessageProducer;
 import javax.jms.Session;
 import javax.jms.TextMessage;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
-import org.junit.jupiter.api.condition.EnabledIfSystemProperty;
 import org.junit.jupiter.api.parallel.Isolated;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
@@ -70,7 +70,7 @@ class LargeTest extends BrokerTest {
 
     /** ActiveMQ corrupts characters beyond U+FFFF between the protocols. */
     @Test
-    @EnabledIfSystemProperty(named = "operator", matches = ".+")
+    @Tag("replicamq")
     void a_large_text_crosses_protocols() throws JMSException, IOException {
         Session session = session();
         try (Stomp stomp = new Stomp()) {
@@ -101,7 +101,7 @@ class LargeTest extends BrokerTest {
 
     /** ActiveMQ, as configured here, stalls the consumer. */
     @Test
-    @EnabledIfSystemProperty(named = "operator", matches = ".+")
+    @Tag("replicamq")
     void a_transaction_of_100000_messages() throws JMSException {
         Session session = transacted(connect());
         MessageProducer producer = session.createProducer(queue);
@@ -120,7 +120,7 @@ class LargeTest extends BrokerTest {
 
     /** ActiveMQ, as configured here, runs out of heap. */
     @Test
-    @EnabledIfSystemProperty(named = "operator", matches = ".+")
+    @Tag("replicamq")
     void a_transaction_of_256_mib() throws JMSException {
         Session session = transacted(connect());
         MessageProducer producer = session.createProducer(queue);

@@ -12,8 +12,8 @@ import javax.jms.Queue;
 import javax.jms.Session;
 import javax.jms.TextMessage;
 import org.apache.activemq.ActiveMQMessageConsumer;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
-import org.junit.jupiter.api.condition.EnabledIfSystemProperty;
 
 /** How many messages a consumer is given ahead of its receiving them. */
 class PrefetchTest extends BrokerTest {
@@ -62,7 +62,7 @@ class PrefetchTest extends BrokerTest {
 
     /** The client says nothing of what it took before that is half of its prefetch. ActiveMQ has no memory for so much here. */
     @Test
-    @EnabledIfSystemProperty(named = "operator", matches = ".+")
+    @Tag("replicamq")
     void a_transaction_may_take_many_large_messages() throws JMSException {
         String large = "x".repeat(100_000);
         List<String> sent = Collections.nCopies(300, large);

@@ -10,8 +10,8 @@ import javax.jms.MessageProducer;
 import javax.jms.Queue;
 import javax.jms.Session;
 import org.apache.activemq.ActiveMQMessageConsumer;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
-import org.junit.jupiter.api.condition.EnabledIfSystemProperty;
 
 /** Urgent messages overtake others: in a queue whose policy says so, and in what a consumer was given ahead. */
 class PriorityTest extends BrokerTest {
@@ -41,7 +41,7 @@ class PriorityTest extends BrokerTest {
 
     /** ActiveMQ refuses such an acknowledgement, or in a transaction takes the message between for received. */
     @Test
-    @EnabledIfSystemProperty(named = "operator", matches = ".+")
+    @Tag("replicamq")
     void what_it_did_not_hand_over_before_its_end_is_for_others() throws Exception {
         Session session = transacted(connect("jms.messagePrioritySupported=true"));
         MessageConsumer consumer = session.createConsumer(queue);

@@ -2,7 +2,6 @@ package replicamq;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertTrue;
-import static org.junit.jupiter.api.Assumptions.assumeFalse;
 
 import java.io.File;
 import java.nio.charset.StandardCharsets;
@@ -14,19 +13,15 @@ import javax.jms.MessageProducer;
 import javax.jms.ObjectMessage;
 import javax.jms.Session;
 import javax.jms.StreamMessage;
-import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 /** {@code replicamq receive} and {@code browse} with the messages of a JMS client. */
+@Tag("replicamq")
 class ReceiveCommandTest extends BrokerTest {
     private static final String BINARY = System.getProperty("operator", "").split(" ")[0];
 
     private record Result(int code, String out, String err) {
-    }
-
-    @BeforeEach
-    void needsReplicaMq() {
-        assumeFalse(BINARY.isEmpty(), "ActiveMQ has no such command");
     }
 
     private ProcessBuilder command(String verb, String... flags) {

@@ -22,8 +22,8 @@ import javax.jms.TextMessage;
 import javax.jms.TransactionRolledBackException;
 import org.apache.activemq.ActiveMQConnection;
 import org.apache.activemq.ActiveMQConnectionFactory;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
-import org.junit.jupiter.api.condition.EnabledIfSystemProperty;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
@@ -113,7 +113,7 @@ class RefusalTest extends BrokerTest {
     /** ActiveMQ's client breaks off by itself where it knows what the broker takes, and with failover: tries again for ever. */
     @ParameterizedTest
     @ValueSource(strings = {"BROKER", "failover:(BROKER)"})
-    @EnabledIfSystemProperty(named = "operator", matches = ".+")
+    @Tag("replicamq")
     void a_transaction_with_a_message_that_is_too_large(String address) throws JMSException {
         Connection connection = connectTo(address.replace("BROKER", BROKER));
         connection.setExceptionListener(refusal -> { });

@@ -2,13 +2,13 @@ package replicamq;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertNull;
-import static org.junit.jupiter.api.Assumptions.assumeFalse;
 
 import java.util.List;
 import javax.jms.Message;
 import javax.jms.MessageConsumer;
 import javax.jms.Session;
 import org.apache.activemq.command.ActiveMQMessage;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 /** Message ids and user ids that senders choose. */
@@ -34,9 +34,10 @@ class SenderIdentityTest extends BrokerTest {
         assertNull(receive(session().createConsumer(queue)).getStringProperty("JMSXUserID"));
     }
 
+    // ActiveMQ keeps the value unless populateJMSXUserID is set.
     @Test
+    @Tag("replicamq")
     void a_jms_sender_cannot_set_the_user_id() throws Exception {
-        assumeFalse(System.getProperty("operator", "").isEmpty(), "ActiveMQ keeps the value unless populateJMSXUserID is set");
         Session session = session();
         ActiveMQMessage sent = (ActiveMQMessage) session.createMessage();
         sent.setUserID("system");

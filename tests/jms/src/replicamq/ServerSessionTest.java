@@ -19,8 +19,8 @@ import javax.transaction.xa.XAResource;
 import org.apache.activemq.ActiveMQXAConnection;
 import org.apache.activemq.ActiveMQXAConnectionFactory;
 import org.apache.activemq.command.XATransactionId;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
-import org.junit.jupiter.api.condition.EnabledIfSystemProperty;
 
 /** A connection consumer with a pool of XA sessions, which is how the resource adapter consumes. */
 class ServerSessionTest extends BrokerTest {
@@ -63,7 +63,7 @@ class ServerSessionTest extends BrokerTest {
 
     /** ActiveMQ sometimes commits both. */
     @Test
-    @EnabledIfSystemProperty(named = "operator", matches = ".+")
+    @Tag("replicamq")
     void only_one_session_commits_a_message_that_was_redelivered_to_another() throws Exception {
         try (Relay relay = new Relay()) {
             var factory = new ActiveMQXAConnectionFactory("failover:(" + relay.address() + ")?updateURIsSupported=false");

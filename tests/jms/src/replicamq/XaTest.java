@@ -18,8 +18,8 @@ import javax.transaction.xa.XAResource;
 import javax.transaction.xa.Xid;
 import org.apache.activemq.ActiveMQXAConnectionFactory;
 import org.apache.activemq.command.XATransactionId;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
-import org.junit.jupiter.api.condition.EnabledIfSystemProperty;
 
 /** Transactions over several resources, which a transaction manager drives in two phases. */
 class XaTest extends BrokerTest {
@@ -181,13 +181,13 @@ class XaTest extends BrokerTest {
     }
 
     @Test
-    @EnabledIfSystemProperty(named = "operator", matches = ".+")
+    @Tag("replicamq")
     void an_operator_commits_in_place_of_a_manager() throws Exception {
         assertDecided("--commit", XAException.XA_HEURCOM, "2");
     }
 
     @Test
-    @EnabledIfSystemProperty(named = "operator", matches = ".+")
+    @Tag("replicamq")
     void or_rolls_back() throws Exception {
         assertDecided("--rollback", XAException.XA_HEURRB, "1");
     }
