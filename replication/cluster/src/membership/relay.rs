@@ -3,23 +3,25 @@
 //! The library allocates a list of children from the count in the reply, and a failed allocation aborts the process.
 //! It accepts only addresses, so it connects to a loopback port that forwards to one server.
 //!
-//! A relay must add no credentials, because any local process can connect to it. It therefore carries only clear text.
-//! TLS detects corruption by itself.
+//! Any local process can connect to that port, so a relay adds credentials only for a client that it has authenticated.
+
+mod tls;
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Buf;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader, split};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{sleep, timeout};
 
+pub(super) use self::tls::{RelayTls, loopback_pair};
 use crate::quiet::Quiet;
 
 /// Sixteen times ZooKeeper's default `jute.maxbuffer`.
@@ -42,13 +44,14 @@ const STAT_BYTES: usize = 68;
 pub(super) struct Relay {
     listener: TcpListener,
     server: SocketAddr,
+    tls: Option<RelayTls>,
     /// The address that the library connects to.
     pub(super) address: SocketAddr,
 }
 
 impl Relay {
     /// Fails if the process cannot use the loopback interface.
-    pub(super) async fn bind(server: SocketAddr) -> io::Result<Self> {
+    pub(super) async fn bind(server: SocketAddr, tls: Option<RelayTls>) -> io::Result<Self> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
         let address = listener.local_addr()?;
         // A stopped local server's port is free, and a relay on it would connect to itself.
@@ -59,6 +62,7 @@ impl Relay {
         Ok(Self {
             listener,
             server,
+            tls,
             address,
         })
     }
@@ -70,7 +74,7 @@ impl Relay {
             // The connections live in their set, and the other arm only waits.
             tokio::select! {
                 accepted = self.listener.accept(), if connections.len() < CONNECTIONS_MAX => match accepted {
-                    Ok((library, _)) => connections.push(forward(library, self.server)),
+                    Ok((library, _)) => connections.push(self.serve(library)),
                     Err(_) => sleep(ACCEPT_PAUSE).await,
                 },
                 Some(Err(error)) = connections.next() => {
@@ -81,22 +85,43 @@ impl Relay {
             }
         }
     }
+
+    async fn serve(&self, library: TcpStream) -> io::Result<Infallible> {
+        library.set_nodelay(true)?;
+        let connect = async {
+            let server = TcpStream::connect(self.server).await?;
+            server.set_nodelay(true)?;
+            Ok(server)
+        };
+        let Some(tls) = &self.tls else {
+            return forward(library, connect).await;
+        };
+        // A failed handshake is not a malformed reply, so it gets another error kind.
+        let library = timeout(LOCAL_TIMEOUT, tls.acceptor.accept(library)).await?;
+        let connect = async {
+            let config = Arc::clone(&tls.config);
+            let server = crate::tls::handshake(config, &tls.authority, connect.await?).await;
+            server.map_err(io::Error::other)
+        };
+        Box::pin(forward(library.map_err(io::Error::other)?, connect)).await
+    }
 }
 
-async fn forward(mut library: TcpStream, server: SocketAddr) -> io::Result<Infallible> {
-    library.set_nodelay(true)?;
+async fn forward<S: AsyncRead + AsyncWrite + Unpin>(
+    mut library: impl AsyncRead + AsyncWrite + Unpin,
+    connect: impl Future<Output = io::Result<S>>,
+) -> io::Result<Infallible> {
     let handshake = timeout(LOCAL_TIMEOUT, read_frame(&mut library)).await??;
     let mut early = Vec::new();
     let mut until_closed = (&mut library).take(FRAME_BYTES_MAX.into());
     // The library's timeout ends an attempt that hangs. A cancelled `read_to_end` keeps the bytes that it has read.
     let mut server = tokio::select! {
-        connected = TcpStream::connect(server) => connected?,
+        connected = connect => connected?,
         _ = until_closed.read_to_end(&mut early) => return Err(io::ErrorKind::UnexpectedEof.into()),
     };
-    server.set_nodelay(true)?;
-    server.write_all(&handshake).await?;
-    let (from_library, mut to_library) = library.split();
-    let (from_server, mut to_server) = server.split();
+    write_frame(&mut server, &handshake).await?;
+    let (from_library, mut to_library) = split(library);
+    let (from_server, mut to_server) = split(server);
     let reads = Mutex::new(Reads::default());
     let reads = || reads.lock().unwrap_or_else(PoisonError::into_inner);
     let requests = async {
@@ -107,19 +132,19 @@ async fn forward(mut library: TcpStream, server: SocketAddr) -> io::Result<Infal
                 .note_request(&frame[LENGTH_BYTES..])
                 .ok_or(io::ErrorKind::InvalidInput)?;
             // A server that has closed the connection may have sent the reason first, so the replies end the relay.
-            drop(to_server.write_all(&frame).await);
+            drop(write_frame(&mut to_server, &frame).await);
         }
     };
     let replies = async {
         let mut from_server = BufReader::new(from_server);
         let handshake = read_frame(&mut from_server).await?;
-        to_library.write_all(&handshake).await?;
+        write_frame(&mut to_library, &handshake).await?;
         loop {
             let frame = read_frame(&mut from_server).await?;
             reads()
                 .check_reply(&frame[LENGTH_BYTES..])
                 .ok_or_else(malformed)?;
-            to_library.write_all(&frame).await?;
+            write_frame(&mut to_library, &frame).await?;
         }
     };
     // Either end closes both connections.
@@ -147,6 +172,11 @@ async fn read_frame(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Vec<u8>
         return Err(io::ErrorKind::UnexpectedEof.into());
     }
     Ok(frame)
+}
+
+async fn write_frame(stream: &mut (impl AsyncWrite + Unpin), frame: &[u8]) -> io::Result<()> {
+    stream.write_all(frame).await?;
+    stream.flush().await
 }
 
 enum Read {

@@ -16,7 +16,7 @@ use zookeeper_client as zk;
 
 use super::advice::explain_connect;
 use super::driver::{self, Connected};
-use super::relay::Relay;
+use super::relay::{Relay, RelayTls, loopback_pair};
 use super::security::{KeeperSecurity, probe};
 use crate::host::Host;
 use crate::tls::server_name;
@@ -71,34 +71,49 @@ impl Servers {
         connector: zk::Connector,
         time_max: Duration,
     ) -> Result<Connected, String> {
-        let (connector, tls) = self.security.apply(connector).await?;
-        let (mut addresses, mut problems) = (Vec::new(), Vec::new());
-        let mut plain = Vec::new();
+        let (mut connector, tls) = self.security.apply(connector).await?;
+        let pair = tls.is_some().then(loopback_pair).transpose();
+        let (acceptor, options) = pair.map_err(|error| error.to_string())?.unzip();
+        let (mut direct, mut binding, mut problems) = (Vec::new(), Vec::new(), Vec::new());
         for host in &self.hosts {
-            match host.known() {
-                // The library verifies a certificate against the host that it connects to, so it
-                // needs the name. It panics on a name that no certificate can have.
-                Ok(_) if tls.is_some() => match server_name(&host.authority) {
-                    Ok(_) => addresses.push(format!("tcp+tls://{}", host.authority)),
-                    Err(error) => problems.push(error.to_string()),
-                },
-                Ok(known) => plain.extend(known.iter().copied()),
-                Err(problem) => problems.push(problem),
+            let known = match (host.known(), server_name(&host.authority)) {
+                // The library panics on a name that no certificate can have.
+                (Ok(_), Err(error)) if tls.is_some() => Err(error.to_string()),
+                (known, _) => known,
+            };
+            let Ok(known) = known.map_err(|problem| problems.push(problem)) else {
+                continue;
+            };
+            for &server in known.iter() {
+                let both = acceptor.clone().zip(tls.clone());
+                let relay_tls = both.map(|(acceptor, config)| RelayTls {
+                    acceptor,
+                    config,
+                    authority: host.authority.clone(),
+                });
+                binding.push(Relay::bind(server, relay_tls));
+                // The library verifies a certificate against the host that it connects to.
+                direct.push(match tls {
+                    Some(_) => host.authority.clone(),
+                    None => server.to_string(),
+                });
             }
         }
-        let relays = join_all(plain.iter().copied().map(Relay::bind)).await;
-        for (server, relay) in plain.iter().zip(&relays) {
-            // A node without a loopback interface still needs its ensemble.
-            addresses.push(
-                relay
-                    .as_ref()
-                    .map_or(*server, |relay| relay.address)
-                    .to_string(),
-            );
-        }
+        let relays: Vec<Relay> = join_all(binding).await.into_iter().flatten().collect();
+        // A node without a loopback interface still needs its whole ensemble.
+        let (addresses, relays) = if relays.len() < direct.len() {
+            (direct, Vec::new())
+        } else {
+            if let Some(options) = options {
+                connector = connector.with_tls(options);
+            }
+            let local = relays.iter().map(|relay| relay.address.to_string());
+            (local.collect(), relays)
+        };
         if !addresses.is_empty() {
-            let addresses = addresses.join(",");
-            let relays = relays.into_iter().flatten().collect();
+            let scheme = if tls.is_some() { "tcp+tls://" } else { "" };
+            let addresses = addresses.iter().map(|address| format!("{scheme}{address}"));
+            let addresses = addresses.collect::<Vec<_>>().join(",");
             let connecting = Box::pin(driver::connect(
                 connector.with_fail_eagerly(),
                 &addresses,
