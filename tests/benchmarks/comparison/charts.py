@@ -43,7 +43,7 @@ def targets(figure: Any, rows: list[Row]) -> None:
         axes.set_xscale("log")
         axes.set_xticks((0.5, 1, 2, 5, 10, 20, 50), ("0.5", "1", "2", "5", "10", "20", "50"))
         axes.set(title=comparison.title, xlim=(lowest, 3 * widest), ylim=(len(rows) - 0.5, -0.5))
-        axes.set_xlabel("Dashed: equal throughput")
+        axes.set_xlabel("Dashed: equal")
         axes.set_yticks(range(len(rows)), [series.label for series, _ in rows])
 
 
