@@ -121,6 +121,9 @@ def test_man_and_the_shells_find_their_files(packages):
         for install in (INSTALL.format(1) + "; test -z $(dpkg --verify replicamq)", tarball):
             run(install)
             assert "--zk-address" in run("man replicamq-cluster-init")
+            site = f"{'/usr/local' if install == tarball else '/usr'}/share/doc/replicamq/html"
+            assert "Production checklist" in run(f"runuser -u nobody cat {site}/index.html")
+            run(f"test -s {site}/searchindex*.js")
             for shell, command in completions.items():
                 assert expected[shell] in run(command), shell
 
