@@ -14,6 +14,7 @@ from pathlib import Path
 
 import pytest
 
+from authority import Authority
 from cluster_handle import free_ports, wait_for_port
 from stomp_failover import Producer
 from support.brokers.nodes import Cluster, Standalone, replicamq, until
@@ -22,32 +23,6 @@ from support.lacking import not_tested
 
 # A loaded machine must not cause elections.
 PATIENT = 'lease = "2s"\nsuspicion = "3s"'
-
-
-class Authority:
-    """A CA, made with the commands in docs/security.md."""
-
-    def __init__(self, folder):
-        folder.mkdir(parents=True)
-        self.folder = folder
-        self.ca, self.key = self.request("ca")
-
-    def request(self, name, *more):
-        files = self.folder / f"{name}.pem", self.folder / f"{name}.key"
-        command = ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"]
-        command += ["-subj", f"/CN={self.folder.name}-{name}", "-out", files[0], "-keyout", files[1], *more]
-        subprocess.run(command, check=True, capture_output=True)
-        return files
-
-    def issue(self, name, host="IP:127.0.0.1", usage="serverAuth,clientAuth"):
-        extensions = ["basicConstraints=critical,CA:FALSE", f"subjectAltName={host}", f"extendedKeyUsage={usage}"]
-        return self.request(
-            name, "-CA", self.ca, "-CAkey", self.key, *(f for one in extensions for f in ("-addext", one))
-        )
-
-    def keys(self, prefix, name, **options):
-        certificate, key = self.issue(name, **options)
-        return {f"{prefix}_certificate": certificate, f"{prefix}_key": key}
 
 
 @pytest.fixture(scope="module")

@@ -1,10 +1,16 @@
 """A truncated, late or corrupt reply from ZooKeeper ends that connection, and the node connects again."""
 
 import itertools
-from contextlib import closing
+import re
+import socket
+import ssl
+import subprocess
+from contextlib import closing, suppress
 
 import pytest
 
+from authority import Authority
+from cluster_handle import free_ports, wait_for_port
 from support.brokers.nodes import Cluster, Standalone, until
 from support.clients.stomp import Client
 from support.faulty_proxy import FaultyProxy, Reply, delay, garbage, length_prefixed, overwrite, stall, truncate
@@ -90,12 +96,68 @@ def node(proxy, tmp_path):
         yield started
 
 
+@pytest.fixture
+def tls_node(proxy, tmp_path):
+    """HAProxy adds TLS behind the faults, as a faulty server would."""
+    authority, (port,) = Authority(tmp_path / "tls"), free_ports(1)
+    pem, settings = tmp_path / "server.pem", tmp_path / "haproxy.cfg"
+    pem.write_text("".join(file.read_text() for file in authority.issue("server")))
+    settings.write_text(
+        "global\n maxconn 100\nlisten tls\n"
+        f" bind 127.0.0.1:{port} ssl crt {pem} ca-file {authority.ca} verify required\n"
+        f" server zookeeper 127.0.0.1:{proxy.port}\n"
+    )
+    keys = {"zk_address": f"127.0.0.1:{port}", "zk_path": f"/replies-{next(NUMBERS)}", "zk_tls_ca": authority.ca}
+    keys |= authority.keys("zk_tls", "node") | {"bind": "tcp://127.0.0.1:0"}
+    lines = "".join(f'{key} = "{value}"\n' for key, value in keys.items())
+    with subprocess.Popen(["/usr/sbin/haproxy", "-db", "-f", settings]) as haproxy:
+        try:
+            wait_for_port(port, haproxy)
+            with Standalone(tmp_path, lines + "replicas = 1") as started:
+                yield started
+        finally:
+            haproxy.kill()
+
+
 def wait_until_registered(node):
     until("the node is registered", lambda: "replicamq_zookeeper_connected 1" in node.get("/metrics").text)
 
 
 @pytest.mark.parametrize("kind", FAULTS)
 def test_a_bad_reply_ends_the_connection_and_the_node_keeps_serving(node, proxy, kind):
+    assert_survives(node, proxy, kind)
+
+
+@pytest.mark.parametrize("kind", ["huge count", "huge frame", "huge data", "truncated"])
+def test_the_same_holds_over_tls(tls_node, proxy, kind):
+    assert_survives(tls_node, proxy, kind)
+
+
+@pytest.mark.parametrize("client", ["plain", "tls", "certificate"])
+def test_no_other_process_reaches_zookeeper_with_the_certificate_of_the_node(tls_node, tmp_path, client):
+    def sockets(*state):
+        lines = subprocess.check_output(["ss", "-Htnp", *state], text=True).splitlines()
+        return [re.findall(r"127\.0\.0\.1:(\d+)", line) for line in lines if f"pid={tls_node.process.pid}," in line]
+
+    # The node has a connection to only one of its own ports.
+    (relay,) = {ports[0] for ports in sockets("-l")} & {ports[1] for ports in sockets()}
+    context = ssl.create_default_context()
+    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    if client == "certificate":
+        context.load_cert_chain(*Authority(tmp_path / "other").issue("other"))
+    new_session = framed(bytes(12) + (6000).to_bytes(4) + bytes(8) + framed(bytes(16)))
+    reply = b""
+    with (
+        socket.create_connection(("127.0.0.1", int(relay)), timeout=30) as plain,
+        suppress(ssl.SSLError, ConnectionError),
+        plain if client == "plain" else context.wrap_socket(plain) as connection,
+    ):
+        connection.sendall(new_session)
+        reply = connection.recv(100)
+    assert not is_handshake(reply)
+
+
+def assert_survives(node, proxy, kind):
     fault, when = FAULTS[kind]
     with closing(Client(node.address("stomp"))) as client:
         injection = proxy.inject(fault, when=once_rejoining(when))
