@@ -18,7 +18,11 @@ export PYTHONDONTWRITEBYTECODE := 1
 export PATH := $(CACHE)/tools/bin:$(PATH)
 CARGO := deploy/with-rocksdb cargo
 PYTHON := $(CACHE)/venv/bin/python
+PYTEST = $(PYTHON) -m pytest $(if $(MARKED),-m '$(MARKED)')
 CARGO_DENY := 0.19.0
+DENY := $(CACHE)/cargo-deny-$(CARGO_DENY)/bin/cargo-deny
+CARGO_NEXTEST := 0.9.132
+NEXTEST := $(CACHE)/cargo-nextest-$(CARGO_NEXTEST)/bin/cargo-nextest
 CARGO_FUZZ := 0.13.2
 MDBOOK_VERSION := 0.5.2
 MDBOOK_ROOT := $(CACHE)/mdbook-$(MDBOOK_VERSION)
@@ -58,9 +62,9 @@ build-dev: ## build the binary for the demo and the tests, which compiles faster
 	@$(CARGO) build --locked --workspace --bins --examples
 	echo "Built $(DEV_BIN)"
 
-demo demo-network cluster-up drill test test-rust test-clients test-memory test-admin test-network test-network-long test-stores test-stores-long test-protocols test-protocols-long test-jca test-jca-long test-migration test-migration-long test-jms test-scripts test-manual test-soak-long test-upgrade: BIN = $(DEV_BIN)
+demo demo-network cluster-up drill test test-compiled test-stomp test-jms-cluster test-jms-sql test-memory test-admin test-network test-network-long test-stores-py test-stores-long test-protocols test-protocols-long test-jca test-jca-long test-migration test-migration-long test-jms test-scripts test-manual test-soak-long test-upgrade: BIN = $(DEV_BIN)
 # The default depends on the core count, so the suites choose, and together cover both forms on any machine.
-test-clients test-stores: export REPLICAMQ_IO_THREADS ?= 0
+test-stomp test-stores-py test-jms-sql: export REPLICAMQ_IO_THREADS ?= 0
 test-admin test-network test-protocols test-memory: export REPLICAMQ_IO_THREADS ?= 2
 bench nemesis soak: BIN = $(RELEASE_BIN)
 test-install: BIN = $(DIST_BIN)
@@ -99,20 +103,38 @@ cluster-down: ## stop the local cluster; its data stays in CLUSTER
 check: deps lint ## lint and the fast tests
 	$(CARGO) test --locked --workspace --lib --bins --test tidy
 
-# These suites mostly wait and never call cargo, so the Rust tests compile meanwhile.
-WAITING_SUITES := test-clients test-admin test-network test-stores test-protocols test-jca test-migration test-soak-judge test-scripts
 .PHONY: test
-test: deps build-dev ## the full test suite (ALSO="clippy docs": more targets to run in its idle time)
-	@tests/overlap "$(MAKE) --assume-old=build-dev $(WAITING_SUITES)" "$(MAKE) build-tests $(ALSO)"
-	$(MAKE) test-rust test-manual
+test: deps build-dev $(NEXTEST) ## the full test suite (LANES=n: suites at once; ALSO="clippy docs": more targets to run in its idle time)
+	@$(PYTHON) tests/lanes/run $(if $(LANES),--lanes $(LANES)) $(CARGO_TARGET_DIR) $(ALSO)
 
+.PHONY: test-lanes
+test-lanes: ## tests of the runner behind `make test`
+	$(PYTEST) tests/lanes
+
+$(NEXTEST):
+	@deploy/rust-tool $(@D:/bin=) cargo-nextest $(CARGO_NEXTEST)
+
+# With these lists, nextest runs the tests without waiting for cargo's lock.
+TEST_LISTS := $(CARGO_TARGET_DIR)/test-lists
 .PHONY: build-tests
-build-tests: ## compile the Rust tests
-	$(CARGO) test --locked --workspace --no-run
+build-tests: $(NEXTEST) ## compile the Rust tests
+	@mkdir -p $(TEST_LISTS)
+	cargo metadata --locked --format-version 1 >$(TEST_LISTS)/cargo.json
+	deploy/with-rocksdb $(NEXTEST) nextest list --locked --workspace --list-type binaries-only --message-format json >$(TEST_LISTS)/binaries.json
 
 .PHONY: test-rust
-test-rust: build-dev ## unit tests, the simulator and cluster tests with real processes
-	$(CARGO) test --locked --workspace
+test-rust: test-compiled test-doc ## unit tests, the simulator and cluster tests with real processes
+
+.PHONY: test-compiled
+test-compiled: build-dev build-tests ## the Rust tests without the documentation's examples (SUITE=unit, simulation, cluster or nemesis; ONLY=name)
+	@reports=$(abspath $(or $(TEST_REPORTS),$(TEST_LISTS)))
+	printf 'store.dir = "%s"\n' "$$reports" >"$$reports/store.toml"
+	$(NEXTEST) nextest run --config-file tests/nextest.toml --tool-config-file "make:$$reports/store.toml" --profile $(or $(SUITE),default) \
+	    --cargo-metadata $(TEST_LISTS)/cargo.json --binaries-metadata $(TEST_LISTS)/binaries.json $(ONLY)
+
+.PHONY: test-doc
+test-doc: ## the examples in the crates' documentation
+	$(CARGO) test --locked --workspace --doc
 
 .PHONY: test-long
 test-long: deps test-drills test-upgrade test-memory test-network-long test-stores-long test-protocols-long test-jca-long test-migration-long test-soak-long test-install ## slow tests: mixed-version clusters, networks, stores, protocols and migration under many faults, and installation
@@ -131,7 +153,7 @@ test-upgrade: build-dev ## upgrade a running cluster from each earlier release, 
 
 .PHONY: test-install
 test-install: dist ## check the results of `make package`, `make install` and `cargo install --git`, and use the library by git URL
-	$(PYTHON) -m pytest -p no:cacheprovider tests/install_py
+	$(PYTEST) tests/install_py
 
 .PHONY: reference
 reference: ## regenerate docs/cli.md and docs/configuration.md from the code
@@ -168,7 +190,7 @@ soak: deps build ## all protocols, connection churn and failovers for MINUTES=n 
 
 .PHONY: test-soak-judge
 test-soak-judge: ## unit tests of the soak's verdict and ledger
-	$(PYTHON) -m pytest -p no:cacheprovider tests/soak
+	$(PYTEST) tests/soak
 
 .PHONY: test-soak-long
 test-soak-long: build-dev ## three minutes of the soak, which check only its ledger and the progress of its clients
@@ -187,50 +209,60 @@ fuzz: ## fuzz the decoders, MINUTES=n each (TARGET=name: only one; KEEP=1: updat
 	FUZZ_CACHE=$(CACHE)/fuzz MINUTES=$(or $(MINUTES),1) KEEP=$(KEEP) deploy/with-rocksdb tests/fuzz/run $(TARGET)
 
 .PHONY: test-clients
-test-clients: build-dev ## third-party clients in Python, Ruby, PHP, Perl, Java and a browser, against a real cluster
-	$(PYTHON) -m pytest -p no:cacheprovider tests/stomp_py
+test-clients: test-stomp test-jms-cluster ## third-party clients in Python, Ruby, PHP, Perl, Java and a browser, against a real cluster
+
+.PHONY: test-stomp test-jms-cluster
+test-stomp: build-dev
+	$(PYTEST) tests/stomp_py
+
+test-jms-cluster: build-dev
 	REPLICAMQ_IO_THREADS=2 $(PYTHON) tests/jms/run --against replicamq
 
 .PHONY: test-memory
 test-memory: build-dev ## the same clients against one standalone broker with the memory store, without the tests that restart it
-	$(PYTHON) -m pytest -p no:cacheprovider tests/stomp_py --store memory
+	$(PYTEST) tests/stomp_py --store memory
 	$(PYTHON) tests/jms/run --against memory
 
 .PHONY: test-admin
 test-admin: build-dev ## the console in a browser, the HTTP APIs, monitoring and access control
-	$(PYTHON) -m pytest -p no:cacheprovider tests/admin_py
+	$(PYTEST) tests/admin_py
 
 .PHONY: test-network
 test-network: build-dev ## networks of brokers, also with ActiveMQ at the other end
-	$(PYTHON) -m pytest -p no:cacheprovider tests/network_py
+	$(PYTEST) tests/network_py
 
 .PHONY: test-network-long
 test-network-long: build-dev ## two replicated groups under many failovers and broken links
-	$(PYTHON) -m pytest -p no:cacheprovider -s tests/network_py/test_failover.py tests/network_py/test_demo.py --long
+	$(PYTEST) -s tests/network_py/test_failover.py tests/network_py/test_demo.py --long
 
 .PHONY: test-stores
-test-stores: build-dev ## the shared-directory and SQL stores, against real database servers
-	$(PYTHON) -m pytest -p no:cacheprovider tests/stores_py
+test-stores: test-stores-py test-jms-sql ## the shared-directory and SQL stores, against real database servers
+
+.PHONY: test-stores-py test-jms-sql
+test-stores-py: build-dev
+	$(PYTEST) tests/stores_py
+
+test-jms-sql: build-dev
 	$(PYTHON) tests/jms/run --against postgres --only XaTest TimeTest DurableTest TransactionTest Drill --rounds 1
 
 .PHONY: test-stores-long
 test-stores-long: build-dev ## the same under many faults, the client suites against every store, and the stores in containers
 	deploy/deps mysql
 	if [ -x $(CACHE)/mysql/bin/mysqld ]; then MYSQL_SERVER=mysql $(CARGO) test --locked --workspace --test contract mysql; fi
-	$(PYTHON) -m pytest -p no:cacheprovider tests/stores_py --long
+	$(PYTEST) tests/stores_py --long
 	for store in shared postgres mariadb journal $$(if [ -x $(CACHE)/mysql/bin/mysqld ]; then echo mysql; fi); do
 	    $(PYTHON) tests/jms/run --against $$store
 	done
-	for store in shared postgres mariadb; do $(PYTHON) -m pytest -p no:cacheprovider tests/stomp_py --store $$store; done
-	$(PYTHON) -m pytest -p no:cacheprovider tests/deploy_py -m long --long
+	for store in shared postgres mariadb; do $(PYTEST) tests/stomp_py --store $$store; done
+	$(PYTEST) tests/deploy_py -m long --long
 
 .PHONY: test-protocols
 test-protocols: build-dev ## AMQP, MQTT, XMPP and SOAP clients, the HTTP and UDP transports, and messages between all protocols
-	$(PYTHON) -m pytest -p no:cacheprovider tests/protocols_py
+	$(PYTEST) tests/protocols_py
 
 .PHONY: test-protocols-long
 test-protocols-long: build-dev ## the same with the slow tests and many more master kills
-	$(PYTHON) -m pytest -p no:cacheprovider tests/protocols_py --long
+	$(PYTEST) tests/protocols_py --long
 
 .PHONY: test-jca
 test-jca: build-dev ## ActiveMQ's resource adapter with Spring and Bitronix, and SOAP over JMS
@@ -243,11 +275,11 @@ test-jca-long: build-dev ## its ledger through many master kills, and the same s
 
 .PHONY: test-migration
 test-migration: build-dev ## activemq.xml, migrate, export, backup, resizing a cluster, and the commands that set one up
-	$(PYTHON) -m pytest -p no:cacheprovider tests/migration_py
+	$(PYTEST) tests/migration_py
 
 .PHONY: test-migration-long
 test-migration-long: build-dev ## the same with the slow tests and many more kills
-	$(PYTHON) -m pytest -p no:cacheprovider tests/migration_py --long
+	$(PYTEST) tests/migration_py --long
 
 .PHONY: test-jms
 test-jms: deps $(if $(filter-out activemq,$(AGAINST)),build-dev) ## Java programs with ActiveMQ's own client, against ActiveMQ (AGAINST=replicamq, memory, shared, postgres, mariadb, mysql or journal: ours; ONLY=class: its tests; ROUNDS=n: kills)
@@ -259,12 +291,12 @@ test-deploy: test-scripts test-manual ## test-scripts and test-manual
 
 .PHONY: test-scripts
 test-scripts: build-dev ## scripts, systemd units, and the container cluster where Docker is usable
-	$(PYTHON) -m pytest -p no:cacheprovider tests/deploy_py --ignore tests/deploy_py/test_documents.py
+	$(PYTEST) tests/deploy_py --ignore tests/deploy_py/test_documents.py
 	$(PYTHON) -m pytest tests/benchmarks
 
 .PHONY: test-manual
 test-manual: build-dev ## the commands and links in the documents
-	$(PYTHON) -m pytest -p no:cacheprovider tests/deploy_py/test_documents.py
+	$(PYTEST) tests/deploy_py/test_documents.py
 
 .PHONY: lint
 lint: lint-quick clippy ## rustfmt, ruff, mypy, shellcheck and clippy
@@ -284,12 +316,7 @@ docs: ## the crates' documentation, warnings denied
 	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --locked --workspace --no-deps
 
 $(MDBOOK_ROOT)/bin/mdbook:
-	@echo "Installing mdBook $(MDBOOK_VERSION) into $(MDBOOK_ROOT), once"
-	if ! command -v micromamba >/dev/null || ! micromamba create --yes --quiet --prefix $(MDBOOK_ROOT) \
-	    --override-channels --channel conda-forge mdbook=$(MDBOOK_VERSION); then
-	    CARGO_TARGET_DIR=$(CACHE)/tools-target nice cargo install --debug --locked --root $(MDBOOK_ROOT) \
-	        --no-default-features --features search mdbook@$(MDBOOK_VERSION)
-	fi
+	@deploy/rust-tool $(MDBOOK_ROOT) mdbook $(MDBOOK_VERSION) --no-default-features --features search
 
 # Compiling mdBook must not count toward a test's timeout.
 test test-scripts test-install: $(MDBOOK)
@@ -299,23 +326,16 @@ SITE := $(CARGO_TARGET_DIR)/site
 site: $(MDBOOK) ## build the manual as a searchable site (SITE=directory)
 	@deploy/package/site "$(MDBOOK)" "$(SITE)"
 
+$(DENY):
+	@deploy/rust-tool $(@D:/bin=) cargo-deny $(CARGO_DENY)
+
 .PHONY: deny
-deny: ## licences, sources, bans and, where the advisory database can be fetched, advisories
-	@if ! cargo deny --version >/dev/null 2>&1; then
-	    echo "Installing cargo-deny $(CARGO_DENY) into $(CACHE)/tools, once"
-	    if command -v micromamba >/dev/null && micromamba create --yes --quiet --prefix $(CACHE)/cargo-deny \
-	        --override-channels --channel conda-forge cargo-deny=$(CARGO_DENY); then
-	        mkdir -p $(CACHE)/tools/bin
-	        ln -sf $(CACHE)/cargo-deny/bin/cargo-deny $(CACHE)/tools/bin/
-	    else
-	        CARGO_TARGET_DIR=$(CACHE)/tools-target cargo install --debug --locked --root $(CACHE)/tools cargo-deny@$(CARGO_DENY)
-	    fi
-	fi
-	if cargo deny fetch db; then
-	    cargo deny --locked check
+deny: $(DENY) ## licences, sources, bans and, where the advisory database can be fetched, advisories
+	@if $(DENY) fetch db; then
+	    $(DENY) --locked check
 	else
 	    echo "NOT CHECKED: advisories. Their database could not be fetched from here; bans, licences and sources are checked."
-	    cargo deny --locked check bans licenses sources
+	    $(DENY) --locked check bans licenses sources
 	fi
 
 .PHONY: image

@@ -16,8 +16,8 @@ PORT_SECONDS = 90
 PORT_POLL_SECONDS = 0.005
 POLL_SECONDS = 0.02
 SCRIPT = Path(__file__).resolve().parent / "local-cluster"
-# Ports that free_ports has returned, whose servers may not listen yet.
-HANDED_OUT_PORTS: set[int] = set()
+# Ports that free_ports has returned, whose servers may not listen yet. The oldest are reused before a range runs out.
+HANDED_OUT_PORTS: list[int] = []
 
 
 class NotReached(Exception):
@@ -54,7 +54,11 @@ def console_urls(folder: Path) -> list[str]:
 def free_ports(count: int) -> list[int]:
     """Free ports below the range that outgoing connections draw from, so that a port stays free while its node is down."""
     first_ephemeral = int(Path("/proc/sys/net/ipv4/ip_local_port_range").read_text().split()[0])
-    candidates = list(set(range(max(10_000, first_ephemeral - 20_000), first_ephemeral)) - HANDED_OUT_PORTS)
+    first, last = max(10_000, first_ephemeral - 20_000), first_ephemeral - 1
+    # Each lane of `make test` has its own range.
+    if lane := os.environ.get("TEST_PORTS"):
+        first, last = map(int, lane.split("-"))
+    candidates = list(set(range(first, last + 1)) - set(HANDED_OUT_PORTS[-(last - first) * 3 // 4 :]))
     random.shuffle(candidates)
     found = []
     for port in candidates:
@@ -66,7 +70,7 @@ def free_ports(count: int) -> list[int]:
                 continue
         found.append(port)
         if len(found) == count:
-            HANDED_OUT_PORTS.update(found)
+            HANDED_OUT_PORTS.extend(found)
             return found
     raise NotReached("no free loopback ports")
 

@@ -3,6 +3,7 @@
 use std::fs;
 use std::io::{self, Write as _};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
+use std::ops::Range;
 use std::path::Path;
 use std::sync::atomic::{AtomicU16, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -21,7 +22,8 @@ use crate::zookeeper::ZooKeeper;
 pub const TOKEN: &str = "a-token-of-the-tests";
 
 /// Below the ports that the system gives to outgoing connections.
-const PORTS: std::ops::Range<u16> = 10_000..32_000;
+const PORTS: Range<u16> = 10_000..32_000;
+const PORTS_PER_TEST: u16 = 100;
 
 /// STOMP, administration and replication, for a node that has a host to itself.
 const HOST_PORTS: [u16; 3] = [61_613, 8_161, 61_619];
@@ -360,15 +362,32 @@ pub fn shared_zookeeper() -> Arc<Mutex<ZooKeeper>> {
     zookeeper
 }
 
+/// This process's part of the range that `make test` gives its lane. Nextest runs each test in a process of its own.
+fn own_ports() -> Range<u16> {
+    let number = |text: &str| text.parse::<u16>().expect("the runner sets a number");
+    let variable = |name: &str| std::env::var(name).ok();
+    let lane = variable("TEST_PORTS").map_or(PORTS, |range| {
+        let (first, last) = range.split_once('-').expect("TEST_PORTS is FIRST-LAST");
+        number(first)..number(last) + 1
+    });
+    let Some(slot) = variable("NEXTEST_TEST_GLOBAL_SLOT") else {
+        return lane;
+    };
+    let slots = (lane.end - lane.start) / PORTS_PER_TEST;
+    let start = lane.start + number(&slot) % slots * PORTS_PER_TEST;
+    start..start + PORTS_PER_TEST
+}
+
 /// An address that nobody listens on, and that no outgoing connection will take.
 pub fn free_address() -> SocketAddr {
     static NEXT: AtomicU16 = AtomicU16::new(0);
-    let span = u32::from(PORTS.end - PORTS.start);
+    let ports = own_ports();
+    let span = u32::from(ports.end - ports.start);
     let first = std::process::id().wrapping_mul(101) % span;
     wait::until("there is a free port", || {
         let step = u32::from(NEXT.fetch_add(1, Ordering::Relaxed));
         let offset = u16::try_from((first + step) % span).expect("the span is one of ports");
-        let address = SocketAddr::from((Ipv4Addr::LOCALHOST, PORTS.start + offset));
+        let address = SocketAddr::from((Ipv4Addr::LOCALHOST, ports.start + offset));
         TcpListener::bind(address).is_ok().then_some(address)
     })
 }

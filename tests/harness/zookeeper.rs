@@ -6,13 +6,14 @@
 
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
-use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
+use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::mpsc;
 use std::time::Duration;
 
+use crate::cluster::free_address;
 use crate::network::{Host, Network};
 use crate::process::program_in;
 
@@ -65,7 +66,7 @@ impl ZooKeeper {
         // A free port may be taken by somebody else before Java gets to it.
         let mut tries = 3;
         loop {
-            zookeeper.listen_at(Ipv4Addr::LOCALHOST, free_port()?);
+            zookeeper.listen_at(Ipv4Addr::LOCALHOST, free_address().port());
             match zookeeper.start_again() {
                 Err(error) if error.kind() == io::ErrorKind::AddrInUse && tries > 0 => tries -= 1,
                 Err(error) => return Err(error),
@@ -335,9 +336,4 @@ fn jar() -> io::Result<PathBuf> {
         let why = "no ZooKeeper here: install it (on Debian: apt-get install zookeeper default-jre-headless), or set ZOOKEEPER_JAR";
         io::Error::new(io::ErrorKind::NotFound, why)
     })
-}
-
-fn free_port() -> io::Result<u16> {
-    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
-    Ok(listener.local_addr()?.port())
 }
