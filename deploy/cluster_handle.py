@@ -8,6 +8,7 @@ import socket
 import subprocess
 import time
 import tomllib
+from collections.abc import Iterator
 from pathlib import Path
 
 STATUS_SECONDS = 30
@@ -16,8 +17,8 @@ PORT_SECONDS = 90
 PORT_POLL_SECONDS = 0.005
 POLL_SECONDS = 0.02
 SCRIPT = Path(__file__).resolve().parent / "local-cluster"
-# Ports that free_ports has returned, whose servers may not listen yet. The oldest are reused before a range runs out.
-HANDED_OUT_PORTS: list[int] = []
+# Ports that free_ports has returned, whose servers may not listen yet.
+HANDED_OUT_PORTS: set[int] = set()
 
 
 class NotReached(Exception):
@@ -51,15 +52,24 @@ def console_urls(folder: Path) -> list[str]:
     return [node["admin"].replace("tcp://", "http://").replace("ssl://", "https://") + "/admin/" for node in nodes]
 
 
+def lane_ports(lane: str, counter: str) -> Iterator[int]:
+    """The range FIRST-LAST of a lane of `make test`. Its processes share the counter file, so no two get the same port."""
+    first, last = map(int, lane.split("-"))
+    size = last - first + 1
+    with open(counter, "ab", buffering=0) as file:
+        for _ in range(size):
+            # An append is atomic, so each draw sees another offset.
+            file.write(b".")
+            yield first + file.tell() % size
+
+
 def free_ports(count: int) -> list[int]:
     """Free ports below the range that outgoing connections draw from, so that a port stays free while its node is down."""
     first_ephemeral = int(Path("/proc/sys/net/ipv4/ip_local_port_range").read_text().split()[0])
-    first, last = max(10_000, first_ephemeral - 20_000), first_ephemeral - 1
-    # Each lane of `make test` has its own range.
-    if lane := os.environ.get("TEST_PORTS"):
-        first, last = map(int, lane.split("-"))
-    candidates = list(set(range(first, last + 1)) - set(HANDED_OUT_PORTS[-(last - first) * 3 // 4 :]))
+    candidates = list(set(range(max(10_000, first_ephemeral - 20_000), first_ephemeral)) - HANDED_OUT_PORTS)
     random.shuffle(candidates)
+    if lane := os.environ.get("TEST_PORTS"):
+        candidates = lane_ports(lane, os.environ["TEST_PORT_COUNTER"])
     found = []
     for port in candidates:
         with socket.socket() as probe:
@@ -70,7 +80,7 @@ def free_ports(count: int) -> list[int]:
                 continue
         found.append(port)
         if len(found) == count:
-            HANDED_OUT_PORTS.extend(found)
+            HANDED_OUT_PORTS.update(found)
             return found
     raise NotReached("no free loopback ports")
 

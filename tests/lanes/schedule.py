@@ -53,7 +53,11 @@ class Running:
         self.suite, self.ports = suite, ports
         self._started = time.monotonic()
         folder.mkdir(parents=True)
-        variables = {"TEST_PORTS": f"{ports[0]}-{ports[-1]}", "TEST_REPORTS": str(folder)}
+        variables = {
+            "TEST_PORTS": f"{ports[0]}-{ports[-1]}",
+            "TEST_PORT_COUNTER": str(folder.parent / f"ports-{ports[0]}"),
+            "TEST_REPORTS": str(folder),
+        }
         command = f"{WHEN_IDLE}; {suite.command}" if suite.lane is Lane.IDLE else suite.command
         with (folder / "log").open("w") as log:
             self._process = subprocess.Popen(

@@ -5,7 +5,7 @@ import subprocess
 
 import pytest
 
-from cluster_handle import free_ports
+from cluster_handle import lane_ports
 from schedule import Lane, Suite, next_suite, run
 from summary import summary
 
@@ -34,16 +34,17 @@ def test_the_timing_lane_runs_beside_the_idle_lane_only(busy, free):
     assert {lane for lane in Lane if next_suite([Suite("next", "", lane)], running, 2)} == free
 
 
-def test_concurrent_suites_get_separate_ports(tmp_path, monkeypatch):
+def test_concurrent_suites_get_separate_ports(tmp_path):
     os.mkfifo("pipe")
     writer, reader = Suite("a", "echo $TEST_PORTS >pipe"), Suite("b", "cat pipe; echo $TEST_PORTS")
     assert failures(tmp_path, writer, reader) == {"a": None, "b": None}
-    drawn = []
-    for ports in (tmp_path / "b/log").read_text().split():
-        monkeypatch.setenv("TEST_PORTS", ports)
-        drawn.append(sorted(free_ports(20)))
-    lower, upper = sorted(drawn)
-    assert lower[-1] < upper[0]
+    lower, upper = sorted(list(lane_ports(lane, "counter")) for lane in (tmp_path / "b/log").read_text().split())
+    assert max(lower) < min(upper)
+
+
+def test_the_processes_of_a_lane_never_draw_the_same_port():
+    first, second = lane_ports("100-109", "counter"), lane_ports("100-109", "counter")
+    assert sorted(next(each) for each in [first, second] * 5) == list(range(100, 110))
 
 
 def test_a_failure_is_not_retried_and_cancels_only_what_needs_it(tmp_path):

@@ -244,7 +244,7 @@ def cluster_on_unused_ports(folder: Path, configuration: str) -> Cluster:
         text = "".join(node.configuration.read_text() for node in cluster.nodes.values())
         ports = {int(port) for port in re.findall(r'(?m)^(?:bind|stomp|openwire|admin|zk_address) = ".*:(\d+)"', text)}
         if ports.isdisjoint(HANDED_OUT_PORTS):
-            HANDED_OUT_PORTS.extend(ports)
+            HANDED_OUT_PORTS.update(ports)
             return cluster
         shutil.rmtree(folder)
 
