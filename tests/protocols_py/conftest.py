@@ -1,12 +1,15 @@
 """Brokers for the AMQP and MQTT tests."""
 
 import itertools
+import shutil
 from contextlib import ExitStack
 
 import pytest
 
 from support.brokers.servers import Broker, ProtocolCluster, make_certificates
+from support.clients.http_transport import DEBIAN_CLIENT, LIBRARIES, Java, activemq_jars
 from support.clients.mqtt import Client, Raw
+from support.lacking import not_tested
 
 NUMBERS = itertools.count(1)
 
@@ -68,6 +71,14 @@ def raw_mqtt():
     """Creates `mqtt.Raw` connections, and closes them after the test."""
     with ExitStack() as stack:
         yield lambda *arguments, **options: stack.enter_context(Raw(*arguments, **options))
+
+
+@pytest.fixture(scope="session")
+def http_client(tmp_path_factory):
+    """The compiled Java client of the HTTP transport."""
+    if not shutil.which("javac") or not all(jar.exists() for jar in DEBIAN_CLIENT + LIBRARIES):
+        not_tested("no JDK, ActiveMQ client, XStream or HttpClient: run `make deps DEPS=tests`")
+    return Java(tmp_path_factory.mktemp("java"), activemq_jars())
 
 
 @pytest.hookimpl(wrapper=True)

@@ -14,7 +14,7 @@ from cluster_handle import free_ports, wait_for_port
 from support.brokers import doors
 from support.brokers.nodes import until
 from support.brokers.servers import Broker, ProtocolCluster, accepts
-from support.clients.http_transport import DEBIAN_CLIENT, LIBRARIES, TRUSTED, Java, Tunnel, activemq_jars
+from support.clients.http_transport import TRUSTED, Tunnel
 from support.lacking import not_tested
 
 MANUAL = Path(__file__).resolve().parents[2] / "docs/http-transport.md"
@@ -33,17 +33,10 @@ read = ["*"]
 
 
 @pytest.fixture(scope="module")
-def compiled(tmp_path_factory):
-    if not shutil.which("javac") or not all(jar.exists() for jar in DEBIAN_CLIENT + LIBRARIES):
-        not_tested("no JDK, ActiveMQ client, XStream or HttpClient: run `make deps DEPS=tests`")
-    return Java(tmp_path_factory.mktemp("java"), activemq_jars())
-
-
-@pytest.fixture(scope="module")
-def java(compiled, certificates):
+def java(http_client, certificates):
     store = ("-inkey", "orders.key", "-in", "orders.pem", "-out", "orders.p12", "-passout", "pass:secret")
     doors.openssl(certificates, "pkcs12", "-export", *store)
-    with compiled.start() as started:
+    with http_client.start() as started:
         started.run("trust", "-", certificates)
         yield started
 
@@ -112,10 +105,10 @@ def test_a_default_client_gets_exceptions_that_it_accepts(java, urls, name):
     assert java.run("xa", urls["http"], name) == XAER_RMFAIL
 
 
-def test_a_client_can_ask_for_the_exact_exceptions(compiled, urls, name):
-    url = f"{urls['http']}/{compiled.jms}"
-    with compiled.start(f"{TRUSTED},{compiled.jms}.jms,javax.transaction.xa") as trusting:
-        assert trusting.run("duplicate", url, name).startswith(f"{compiled.jms}.jms.InvalidClientIDException")
+def test_a_client_can_ask_for_the_exact_exceptions(http_client, urls, name):
+    url = f"{urls['http']}/{http_client.jms}"
+    with http_client.start(f"{TRUSTED},{http_client.jms}.jms,javax.transaction.xa") as trusting:
+        assert trusting.run("duplicate", url, name).startswith(f"{http_client.jms}.jms.InvalidClientIDException")
         assert trusting.run("xa", url, name) == XAER_NOTA
 
 

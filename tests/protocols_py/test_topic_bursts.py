@@ -1,12 +1,16 @@
 """Topic subscribers of every protocol that fall behind, under both `slow_subscriber` policies."""
 
+import itertools
 import random
+import threading
 from contextlib import ExitStack, closing
 
 import pytest
 from proton.reactor import AtMostOnce
 
+from cluster_handle import free_ports
 from support.brokers.nodes import until
+from support.clients import soap, udp
 from support.clients.amqp import Amqp
 from support.clients.matrix_peers import Mqtt
 from support.clients.xmpp import Slix, XmppBroker
@@ -29,8 +33,14 @@ topic = "*.impatient.>"
 slow_subscriber_timeout = "500ms"
 """
 BODIES = [f"{number:08}".encode() * 1_000 for number in range(3_000)]
+# For clients that spend more time on each message: twice the default pending limits of 1,000 messages and 4 MiB.
+SHORTER_BODIES = [body[:4_200] for body in BODIES[:2_000]]
 ONE_AT_A_TIME = {"ack": "client", "activemq.prefetchSize": "1"}
+# Well below the time after which the broker repeats a push.
+PUSH_HOLD_SECONDS = 1
 policies = pytest.mark.parametrize("policy", ["drop", pytest.param("block", marks=pytest.mark.long)])
+# With the JMS client's default prefetch of 32,767, the transport holds the backlog instead of the subscription.
+prefetches = pytest.mark.parametrize("prefetch", [20, pytest.param(32_767, marks=pytest.mark.long)])
 
 
 @pytest.fixture(scope="module")
@@ -139,6 +149,58 @@ def test_rest(broker, name, policy):
     assert broker.get(path).status == 204
     publish(broker, f"/topic/{policy}.{name}", BODIES[:900])
     expect(lambda: broker.get(path).body, BODIES[:900])
+
+
+@policies
+@prefetches
+def test_the_udp_transport(start_broker, policy, prefetch):
+    address = f"127.0.0.1:{free_ports(1)[0]}"
+    broker = start_broker(f'openwire = "tcp://{address},udp://{address}"{CONFIGURATION}')
+    with udp.Java() as java:
+        java("connect", f"udp://{address}?jms.prefetchPolicy.all={prefetch}")
+        java("subscribe", f"{policy}.t")
+        publish(broker, f"/topic/{policy}.t", SHORTER_BODIES)
+        expect(lambda: java("take", f"{policy}.t").encode(), SHORTER_BODIES)
+
+
+@policies
+@prefetches
+def test_the_http_transport(start_broker, http_client, policy, prefetch):
+    url = f"http://127.0.0.1:{free_ports(1)[0]}"
+    broker = start_broker(f'openwire = "{url}"{CONFIGURATION}')
+    with http_client.start() as java:
+        java.run("subscribe", f"{url}?jms.prefetchPolicy.all={prefetch}", f"{policy}.t")
+        publish(broker, f"/topic/{policy}.t", SHORTER_BODIES)
+        expect(lambda: java.run("take").encode(), SHORTER_BODIES)
+
+
+@policies
+def test_ws_notification_push(tmp_path, policy):
+    published = threading.Event()
+
+    def answer_after_the_burst(_path):
+        published.wait(PUSH_HOLD_SECONDS)
+        return 202
+
+    with (
+        soap.Receiver() as receiver,
+        soap.SoapBroker(tmp_path, f'ws_notification_push_allow = "{receiver.url}/hooks"{CONFIGURATION}') as broker,
+    ):
+        receiver.answer = answer_after_the_burst
+        soap.Client(broker.soap).subscribe(f"{policy}.t", f"{receiver.url}/hooks")
+        publish(broker, f"/topic/{policy}.t", SHORTER_BODIES)
+        published.set()
+        expect(lambda: receiver.take().text.encode(), SHORTER_BODIES)
+
+
+@policies
+def test_a_ws_notification_pull_point(tmp_path, policy):
+    with soap.SoapBroker(tmp_path, CONFIGURATION) as broker:
+        client = soap.Client(broker.soap)
+        point = client.pull_point(f"{policy}.t")
+        publish(broker, f"/topic/{policy}.t", SHORTER_BODIES)
+        texts = (text for _ in itertools.count() for text in client.texts(point, 100))
+        expect(lambda: next(texts).encode(), SHORTER_BODIES)
 
 
 @policies

@@ -2,6 +2,7 @@ import java.io.BufferedReader;
 import java.io.FileInputStream;
 import java.io.InputStream;
 import java.io.InputStreamReader;
+import java.nio.charset.StandardCharsets;
 import java.lang.reflect.InvocationTargetException;
 import java.security.KeyStore;
 import java.security.cert.CertificateFactory;
@@ -44,6 +45,7 @@ public final class Scenarios {
     private static final String AWKWARD = " <a b=\"&amp;\">]]>\0\u0001\r\n\t\u0085ü中😀 ";
 
     private static Scenarios ledger;
+    private static MessageConsumer subscriber;
 
     private final String url;
     private final String name;
@@ -143,6 +145,20 @@ public final class Scenarios {
         SSLContext context = SSLContext.getInstance("TLS");
         context.init(keys.getKeyManagers(), trust.getTrustManagers(), null);
         SSLContext.setDefault(context);
+    }
+
+    /** Subscribes to the topic NAME, on a connection that stays open until the JVM ends. */
+    public void subscribe() throws JMSException {
+        subscriber = session().createConsumer(new ActiveMQTopic(name));
+        connections.clear();
+    }
+
+    /** Returns the body of the latest subscriber's next message. */
+    public String take() throws JMSException {
+        BytesMessage message = (BytesMessage) next(subscriber);
+        byte[] body = new byte[(int) message.getBodyLength()];
+        message.readBytes(body);
+        return new String(body, StandardCharsets.US_ASCII);
     }
 
     /** Sends every type of message, and receives it on the URL in the first argument if there is one. */

@@ -1,10 +1,12 @@
 import java.io.BufferedReader;
 import java.io.InputStreamReader;
+import java.nio.charset.StandardCharsets;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Objects;
 import java.util.Random;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.Callable;
@@ -58,6 +60,10 @@ public final class UdpClient {
             case "send-in-threads" -> sendInThreads(words[1], numbers[0], numbers[1], numbers[2]);
             case "receive" -> {
                 return receive(words[1], numbers[0]);
+            }
+            case "subscribe" -> consumers.put(words[1], session.createConsumer(session.createTopic(words[1])));
+            case "take" -> {
+                return take(words[1]);
             }
             case "select" -> session.createConsumer(session.createQueue(words[1]), words[2]).close();
             case "request" -> {
@@ -153,6 +159,15 @@ public final class UdpClient {
             numbers.append(number).append(message.getJMSRedelivered() ? "r " : " ");
         }
         return numbers.toString();
+    }
+
+    /** Returns the body of the next message of a subscribed topic. */
+    private String take(String topic) throws JMSException {
+        BytesMessage message = (BytesMessage) consumers.get(topic).receive(WAIT_MS);
+        Objects.requireNonNull(message, () -> "no message arrived; " + failures);
+        byte[] body = new byte[(int) message.getBodyLength()];
+        message.readBytes(body);
+        return new String(body, StandardCharsets.US_ASCII);
     }
 
     /** Sends a request to a topic, answers it on a temporary queue, and returns the answer. */
