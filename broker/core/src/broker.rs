@@ -33,9 +33,9 @@ use crate::state::transaction::Transaction;
 use crate::state::transaction::branch::Branches;
 use crate::util::names::Names;
 use crate::util::slab::{Key, Slab};
-use admin::advisory::{Advisories, Change};
 use admin::operate::Operating;
 use admin::request::Requests;
+use advisory::{Advisories, Change};
 use body::Transfers;
 use destinations::temporary::Temporaries;
 use inbound::produce::Producers;
@@ -46,6 +46,7 @@ use transactions::staging::Staging;
 
 mod access;
 mod admin;
+mod advisory;
 mod body;
 mod boot;
 mod commit;

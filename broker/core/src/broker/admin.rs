@@ -1,8 +1,6 @@
-//! Administrative operations, status, statistics and advisories.
+//! Administrative operations and status.
 
-pub(super) mod advisory;
 mod inspect;
 pub(super) mod operate;
 pub(super) mod request;
-pub(super) mod statistics;
 pub(super) mod status;

@@ -10,8 +10,8 @@ use bytes::Bytes;
 use thiserror::Error;
 
 use crate::api::address::{Address, DestinationKind};
-use crate::broker::admin::advisory::Advisories;
 use crate::broker::admin::request::Requests;
+use crate::broker::advisory::Advisories;
 use crate::broker::body::Transfers;
 use crate::broker::destinations::evict::Eviction;
 use crate::broker::destinations::temporary::Temporaries;

@@ -3,7 +3,7 @@
 use crate::api::address::{Address, DestinationKind};
 use crate::api::refusal::Refusal;
 use crate::broker::Broker;
-use crate::broker::admin::advisory::Change;
+use crate::broker::advisory::Change;
 use crate::keyspace::{queue, topic};
 use crate::pattern::is_wild;
 use crate::state::outbox::Safe;

@@ -11,7 +11,7 @@
 
 use crate::api::effect::Effect;
 use crate::broker::Broker;
-use crate::broker::admin::advisory::Change;
+use crate::broker::advisory::Change;
 use crate::broker::outbound::expiry::LOOKS_MAX;
 use crate::keyspace::{failure, queue, topic};
 use crate::state::connection::Subscription;

@@ -18,7 +18,7 @@ use crate::api::effect::Effect;
 use crate::api::refusal::Refusal;
 use crate::broker::Broker;
 use crate::broker::access::authorize_temporary;
-use crate::broker::admin::advisory::Change;
+use crate::broker::advisory::Change;
 use crate::broker::inbound::route::Route;
 use crate::keyspace::message::Log;
 use crate::keyspace::{queue, topic};

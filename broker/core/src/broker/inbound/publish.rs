@@ -7,7 +7,7 @@ use replicamq_proto::store::v1::Message;
 
 use crate::api::effect::Effect;
 use crate::broker::Broker;
-use crate::broker::admin::advisory::Fate;
+use crate::broker::advisory::Fate;
 use crate::broker::subscriptions::retention::Retained;
 use crate::keyspace::format;
 use crate::keyspace::message::Log;

@@ -9,7 +9,7 @@ use crate::api::effect::Effect;
 use crate::api::ids::{DeliveryId, SubscriptionId};
 use crate::api::refusal::Refusal;
 use crate::broker::Broker;
-use crate::broker::admin::advisory::Fate;
+use crate::broker::advisory::Fate;
 use crate::broker::subscriptions::retention::Retained;
 use crate::message::priority::level;
 use crate::state::connection::{Connection, Source, Subscription};

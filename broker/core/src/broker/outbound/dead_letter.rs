@@ -9,7 +9,7 @@ use replicamq_proto::store::v1::{Header, Message};
 use crate::api::address::{Address, DestinationKind};
 use crate::api::command::Disposition;
 use crate::broker::Broker;
-use crate::broker::admin::advisory::Fate;
+use crate::broker::advisory::Fate;
 use crate::broker::destinations::temporary::is_temporary;
 use crate::message::header::header;
 use crate::policy::Policy;

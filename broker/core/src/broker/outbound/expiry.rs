@@ -2,7 +2,7 @@
 
 use crate::api::effect::Effect;
 use crate::broker::Broker;
-use crate::broker::admin::advisory::Fate;
+use crate::broker::advisory::Fate;
 use crate::broker::outbound::dead_letter::Cause;
 use crate::state::connection::Source;
 use crate::state::entry::Entry;

@@ -13,7 +13,7 @@ use bytes::Bytes;
 use replicamq_proto::store::v1::Message;
 
 use crate::api::effect::{Effect, LoadRequest};
-use crate::broker::admin::advisory::Fate;
+use crate::broker::advisory::Fate;
 use crate::broker::commit::read;
 use crate::broker::outbound::dead_letter::Cause;
 use crate::broker::outbound::expiry::LOOKS_MAX;

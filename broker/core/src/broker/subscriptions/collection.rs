@@ -10,7 +10,7 @@ use crate::api::command::Subscribe;
 use crate::api::effect::Effect;
 use crate::api::refusal::Refusal;
 use crate::broker::Broker;
-use crate::broker::admin::advisory::is_meant;
+use crate::broker::advisory::is_meant;
 use crate::broker::subscriptions::durable::Terms;
 use crate::keyspace::collection::{self, Record};
 use crate::keyspace::{Damage, durable, format};

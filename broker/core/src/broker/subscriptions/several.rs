@@ -10,7 +10,7 @@ use crate::api::command::Subscribe;
 use crate::api::effect::Effect;
 use crate::api::refusal::Refusal;
 use crate::broker::Broker;
-use crate::broker::admin::advisory::{Change, is_meant};
+use crate::broker::advisory::{Change, is_meant};
 use crate::broker::destinations::temporary::is_temporary;
 use crate::broker::subscriptions::subscribe::mismatch;
 use crate::pattern::{Pattern, PatternIndex, is_wild};

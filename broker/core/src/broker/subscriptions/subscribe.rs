@@ -9,7 +9,7 @@ use crate::api::effect::Effect;
 use crate::api::ids::SubscriptionId;
 use crate::api::refusal::Refusal;
 use crate::broker::Broker;
-use crate::broker::admin::advisory::Change;
+use crate::broker::advisory::Change;
 use crate::broker::destinations::temporary;
 use crate::broker::subscriptions::durable::Terms;
 use crate::compatibility::Compatibility;

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use super::{Temporary, Written};
 use crate::broker::Broker;
-use crate::broker::admin::advisory::Change;
+use crate::broker::advisory::Change;
 use crate::limits::identity::{AMQP_CONNECTION_PREFIX, ID_PREFIX};
 use crate::state::network::destination::Destination;
 

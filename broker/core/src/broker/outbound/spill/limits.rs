@@ -7,7 +7,7 @@ use replicamq_proto::store::v1::Message;
 use crate::api::command::AcknowledgeMode;
 use crate::api::effect::{Effect, Note};
 use crate::broker::Broker;
-use crate::broker::admin::advisory::Fate;
+use crate::broker::advisory::Fate;
 use crate::keyspace::format;
 use crate::limits::Limits;
 use crate::policy::Policy;

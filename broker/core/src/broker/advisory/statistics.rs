@@ -5,7 +5,7 @@ use replicamq_proto::store::v1::{BodyType, Format, Header, Message};
 use crate::api::address::DestinationKind;
 use crate::api::effect::Effect;
 use crate::api::refusal::Refusal;
-use crate::broker::admin::advisory::Fate;
+use crate::broker::advisory::Fate;
 use crate::broker::{Broker, DestinationStatus};
 use crate::message::header::header;
 use crate::message::primitive::PrimitiveWriter;

@@ -22,6 +22,7 @@ use crate::state::transaction::Target;
 use crate::util::slab::Key;
 
 mod present;
+pub(super) mod statistics;
 
 const FAMILY: &str = "ActiveMQ";
 
