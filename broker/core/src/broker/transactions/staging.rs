@@ -191,6 +191,13 @@ impl Broker {
 
     /// Commits staged sends with the batch being built. The receipt is handled by `await_release`.
     pub(in crate::broker) fn commit_staged(&mut self, staged: Staged) -> Safe {
+        self.begin_release(staged);
+        self.staging.has_new_release = true;
+        Safe::Later
+    }
+
+    /// Writes the commit record to the batch being built. Publishing starts once that batch is committed.
+    fn begin_release(&mut self, staged: Staged) {
         self.put_staged_record(&staged, true);
         self.staging.releases.push_back(Release {
             staged,
@@ -199,8 +206,6 @@ impl Broker {
             is_resumed: false,
             waiter: None,
         });
-        self.staging.has_new_release = true;
-        Safe::Later
     }
 
     /// If the command just performed committed staged sends, sends its receipt when they are published.

@@ -159,13 +159,12 @@ impl Broker {
         template.id.clone_from(&prepared.message.id);
         self.note_format(format::RELEASE_0_3);
         let mut staged = Staged {
-            number: self.staging.next,
+            number: self.staging.reserve_number(),
             from: prepared.from,
             is_restored: self.staging.releases.len() >= TRACKED_RELEASES_MAX,
             is_fan_out: true,
             ..Staged::default()
         };
-        self.staging.next += 1;
         if !staged.is_restored {
             staged.targets = prepared
                 .targets()
@@ -197,15 +196,8 @@ impl Broker {
             staged.sends += 1;
             self.put_page(&mut staged, &key, &page);
         }
-        self.put_staged_record(&staged, true);
+        self.begin_release(staged);
         self.outbox.urge();
-        self.staging.releases.push_back(Release {
-            staged,
-            next: 0,
-            batch: self.outbox.number(),
-            is_resumed: false,
-            waiter: None,
-        });
         if page.template.persistent {
             self.outbox.this_batch()
         } else {
