@@ -1,12 +1,12 @@
 //! The limit on the messages that wait for one subscriber.
 
-/// What a topic does when a non-durable subscriber stays behind.
+/// A topic's policy for a non-durable subscriber that cannot keep up with the producers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum SlowSubscriber {
-    /// The subscriber loses its oldest messages once it stalls or its spill is full.
+    /// Drop the subscriber's oldest messages when it stops reading or its backlog reaches the limit.
     Drop,
-    /// Producers block once the spill is full.
+    /// Block producers when the subscriber's backlog reaches the limit.
     Block,
 }
 
