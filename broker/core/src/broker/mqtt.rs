@@ -6,6 +6,7 @@
 
 mod handshake;
 mod inspect;
+mod publish;
 mod queue;
 mod restore;
 mod retained;
@@ -22,6 +23,7 @@ use crate::state::connection::Connection;
 use crate::state::outbox::Safe;
 use crate::util::slab::Key;
 
+pub(in crate::broker) use publish::clear_packet_id;
 pub(in crate::broker) use restore::StoredMqtt;
 pub(in crate::broker) use route::{SessionCopy, is_retained};
 

@@ -11,6 +11,7 @@ use crate::api::refusal::Refusal;
 use crate::broker::Broker;
 use crate::broker::inbound::route::Route;
 use crate::broker::inbound::schedule::is_errand;
+use crate::broker::mqtt::clear_packet_id;
 use crate::compatibility::Compatibility;
 use crate::keyspace::format;
 use crate::message::view::{MessageView, StoredFormat};
@@ -21,6 +22,15 @@ use crate::state::duplicate::digest;
 use crate::state::outbox::Safe;
 use crate::state::transaction::{Prepared, Target, Transaction, Weight};
 use crate::util::slab::Key;
+
+/// The result of a send that was not refused, with the point at which it may be confirmed.
+#[derive(Debug, Clone, Copy)]
+pub(in crate::broker) enum SendOutcome {
+    /// The message was published or discarded.
+    Done(Safe),
+    /// The message waits for capacity or for its transaction's commit.
+    Deferred(Safe),
+}
 
 impl Broker {
     pub(in crate::broker) fn send(
@@ -39,50 +49,59 @@ impl Broker {
         if let Some(answered) = self.answer_statistics(&send.message, effects) {
             return answered;
         }
-        let packet = self.packet_of(connection, &send.message);
-        if packet.is_some_and(|packet| self.has_packet(packet)) {
-            self.count_discard(DiscardReason::Duplicate, &send.message);
-            return Ok(self.outbox.everything());
+        if let Some(packet) = self.packet_of(connection, &send.message) {
+            return self.publish_exactly_once(connection, packet, send, effects);
         }
+        let (SendOutcome::Done(safe) | SendOutcome::Deferred(safe)) =
+            self.route_send(connection, send, effects)?;
+        Ok(safe)
+    }
+
+    /// Finds the recipients of a send, applies flow control, and publishes it or adds it to its transaction.
+    pub(in crate::broker) fn route_send(
+        &mut self,
+        connection: Key<Connection>,
+        mut send: Box<Send>,
+        effects: &mut Vec<Effect>,
+    ) -> Result<SendOutcome, Refusal> {
         self.check_retained(&send.message)?;
         let transaction = send.transaction;
         let Some(named) = self.route(connection, &send.message.destination)? else {
             let safe = gone(&send.message, self.limits.compatibility)?;
             self.count_discard(DiscardReason::TemporaryGone, &send.message);
-            return Ok(packet.map_or(safe, |packet| self.record_packet(packet)));
+            return Ok(SendOutcome::Done(safe));
         };
         let delivery_mode = self.policy_of(named.target).delivery_mode;
         delivery_mode.apply(&mut send.message);
         let arrived_at = named.target;
         let Some(route) = self.expand_send(connection, named, &send)? else {
             self.count_discard(DiscardReason::Unmatched, &send.message);
-            return Ok(packet.map_or(Safe::Now, |packet| self.record_packet(packet)));
+            return Ok(SendOutcome::Done(Safe::Now));
         };
         let copies = self.bridged_copies(connection, &send, arrived_at, &route);
         let Some(mut route) = copies.without_duplicates(route) else {
-            return Ok(self.remember_copies(copies));
+            return Ok(SendOutcome::Done(self.remember_copies(copies)));
         };
-        let session = self.clients.connections[connection].mqtt;
-        self.route_to_sessions(&mut route, &send.message, session);
+        self.route_to_sessions(&mut route, &send.message, Some(connection));
         if transaction.is_none()
             && let Some(full) = self.full_for_send(&route, &send)
             && !self.is_repetition(&send)
         {
-            return self.wait(connection, Command::Send(send), full, effects);
+            let safe = self.wait(connection, Command::Send(send), full, effects)?;
+            return Ok(SendOutcome::Deferred(safe));
         }
-        if let Some(fields) = &mut send.message.mqtt {
-            fields.packet_id = 0;
-        }
+        clear_packet_id(&mut send.message);
         let mut prepared = self.prepare(connection, route, send)?;
         if let Some(transaction) = transaction {
             self.name_queues(&mut prepared.copies);
-            return self.buffer(connection, transaction, prepared);
+            let safe = self.buffer(connection, transaction, prepared)?;
+            return Ok(SendOutcome::Deferred(safe));
         }
         self.check_planned(std::slice::from_ref(&prepared))?;
         let safe = self
             .publish(prepared, effects)
             .max(self.remember_copies(copies));
-        Ok(packet.map_or(safe, |packet| safe.max(self.record_packet(packet))))
+        Ok(SendOutcome::Done(safe))
     }
 
     fn expand_send(

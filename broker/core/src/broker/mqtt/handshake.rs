@@ -1,7 +1,5 @@
 //! The packet ids of QoS 2. Each is stored in the batch that stores or deletes its message.
 
-use replicamq_proto::store::v1::Message;
-
 use crate::api::command::{Acknowledge, Disposition};
 use crate::api::effect::Effect;
 use crate::api::ids::DeliveryId;
@@ -14,29 +12,7 @@ use crate::state::mqtt::Session;
 use crate::state::outbox::Safe;
 use crate::util::slab::Key;
 
-/// The session and packet id of a QoS 2 publication.
-pub(in crate::broker) type Packet = (Key<Session>, u16);
-
 impl Broker {
-    pub(in crate::broker) fn packet_of(
-        &self,
-        connection: Key<Connection>,
-        message: &Message,
-    ) -> Option<Packet> {
-        let fields = message.mqtt.as_ref().filter(|fields| fields.qos == 2)?;
-        let session = self.clients.connections[connection].mqtt?;
-        Some((session, fields.packet_id.try_into().ok()?))
-    }
-
-    pub(in crate::broker) fn has_packet(&self, (session, id): Packet) -> bool {
-        self.mqtt.sessions[session].received.contains(&id)
-    }
-
-    pub(in crate::broker) fn record_packet(&mut self, (session, id): Packet) -> Safe {
-        self.mqtt.sessions[session].received.insert(id);
-        self.put_part(session, Part::Received(id), Some(&[]))
-    }
-
     pub(super) fn release_packet(&mut self, key: Key<Session>, id: u16) -> Result<Safe, Refusal> {
         let session = &mut self.mqtt.sessions[key];
         // A deletion by an earlier connection is committed: this one's `Open` waited for it.

@@ -10,6 +10,7 @@ use crate::broker::inbound::route::Route;
 use crate::keyspace::mqtt::SubscriptionRecord;
 use crate::message::primitive::Primitive;
 use crate::message::view::{MessageView, Property};
+use crate::state::connection::Connection;
 use crate::state::connection::flow::Place;
 use crate::state::discard::DiscardReason;
 use crate::state::mqtt::{Group, Member, Session};
@@ -128,16 +129,17 @@ struct Published {
 }
 
 impl Broker {
-    /// Adds the MQTT queues that get a message to its route. `from` is the session that publishes it.
+    /// Adds the MQTT queues that get a message to its route. `sender` is the connection that publishes it.
     pub(in crate::broker) fn route_to_sessions(
         &mut self,
         route: &mut Route,
         message: &Message,
-        from: Option<Key<Session>>,
+        sender: Option<Key<Connection>>,
     ) {
         if self.mqtt.subscriptions == 0 || route.temporary.is_some() {
             return;
         }
+        let from = sender.and_then(|key| self.clients.connections[key].mqtt);
         for target in std::iter::once(&route.target).chain(&route.others) {
             let Target::Topic(topic) = *target else {
                 continue;
