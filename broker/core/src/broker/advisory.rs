@@ -234,7 +234,7 @@ impl Broker {
     }
 
     pub(in crate::broker) fn tell_destination(&mut self, target: Target, change: Change) {
-        if !self.is_advised() || self.is_mqtt_queue(target) {
+        if !self.is_advised() || self.is_hidden(target) {
             return;
         }
         let about = self.about_target(target);
@@ -368,8 +368,7 @@ impl Broker {
         // Of several, each is told of by itself. A shared subscription may outlive its topic, if a
         // transaction has something of it.
         let target = self.target_of(source);
-        let target =
-            target.filter(|target| self.is_known(*target) && !self.is_mqtt_queue(*target))?;
+        let target = target.filter(|target| self.is_known(*target) && !self.is_hidden(*target))?;
         let about = self.about_target(target);
         (!about.is_advisory).then_some(about)
     }

@@ -8,4 +8,5 @@ pub(super) mod evict;
 pub(super) mod forget;
 pub(super) mod name_syntax;
 pub(super) mod temporary;
+pub(super) mod visible;
 pub(super) mod wildcard_queue;

@@ -36,7 +36,7 @@ impl Broker {
     /// Of all that is there.
     fn present_subjects(&self) -> Vec<String> {
         let kinds = ["Connection", "Queue", "Topic", "TempQueue", "TempTopic"];
-        let queues = self.queues_by_name.keys().copied().map(Source::Feed);
+        let queues = self.visible_queues().keys().map(Source::Feed);
         let topics = self.topics_by_name.keys().copied().map(Source::Topic);
         let consumed = queues
             .chain(topics)
@@ -94,13 +94,7 @@ impl Broker {
                     .map(|key| self.of_connection(*key, Change::Made))
                     .collect();
             }
-            "Queue" => self
-                .queues_by_name
-                .keys()
-                .copied()
-                .map(Target::Queue)
-                .filter(|queue| !self.is_mqtt_queue(*queue))
-                .collect(),
+            "Queue" => self.visible_queues().keys().map(Target::Queue).collect(),
             "Topic" => self
                 .topics_by_name
                 .keys()

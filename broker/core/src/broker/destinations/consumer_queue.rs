@@ -6,11 +6,12 @@ use std::sync::Arc;
 use crate::broker::Broker;
 use crate::pattern::PatternIndex;
 use crate::state::queue::feed::Feed;
+use crate::state::transaction::Target;
 use crate::util::slab::Key;
 
 impl Broker {
     pub(in crate::broker) fn index_consumer_queue(&mut self, key: Key<Feed>, name: &str) {
-        if self.feeds[key].is_mqtt() {
+        if self.is_hidden(Target::Queue(key)) {
             return;
         }
         for topics in self.limits.policies.collected_topics(name) {

@@ -27,7 +27,7 @@ impl Broker {
 
     pub(in crate::broker) fn queue(&mut self, name: &str) -> Result<Key<Feed>, Refusal> {
         if let Some(key) = self.queues_by_name.get(name) {
-            if self.feeds[key].is_mqtt() {
+            if self.is_hidden(Target::Queue(key)) {
                 return Err(Refusal::WrongKind {
                     address: format!("/queue/{name}"),
                     reason: "it belongs to an MQTT session; `replicamq queue browse` shows its messages",

@@ -50,7 +50,7 @@ impl Broker {
     }
 
     fn destination_count(&self) -> usize {
-        self.queues_by_name.len() - self.mqtt.queues + self.topics_by_name.len()
+        self.visible_queues().len() + self.topics_by_name.len()
     }
 
     fn select_victims(&mut self, more: usize) -> Result<(), Refusal> {
@@ -76,7 +76,7 @@ impl Broker {
     }
 
     fn next_queue_victim(&mut self) -> Option<Target> {
-        if self.queues_by_name.len() == self.mqtt.queues {
+        if self.visible_queues().len() == 0 {
             return None;
         }
         let mut next = self.eviction.next_queue;
@@ -104,7 +104,7 @@ impl Broker {
 
     /// Whether `forget_after` would delete the destination, and a client can create it again.
     fn is_evictable(&self, target: Target) -> bool {
-        if self.is_temporary(target) || self.is_mqtt_queue(target) || !self.is_unused(target) {
+        if self.is_temporary(target) || self.is_hidden(target) || !self.is_unused(target) {
             return false;
         }
         let policy = self.policy_of(target);

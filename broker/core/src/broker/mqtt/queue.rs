@@ -64,10 +64,6 @@ impl Broker {
         self.add_queue(number, record)
     }
 
-    pub(in crate::broker) fn is_mqtt_queue(&self, target: Target) -> bool {
-        matches!(target, Target::Queue(key) if self.feeds.get(key).is_some_and(Feed::is_mqtt))
-    }
-
     /// A publisher must not wait for its own queue: its acknowledgements would be among its unread packets.
     pub(in crate::broker) fn is_own_session_queue(
         &self,

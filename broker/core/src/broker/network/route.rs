@@ -106,8 +106,7 @@ impl Broker {
         match destination.kind {
             _ if destination.is_temporary => self.temporary_target(&destination.canonical()),
             _ if destination.pattern().is_some() => None,
-            DestinationKind::Queue => (self.queues_by_name.get(name).map(Target::Queue))
-                .filter(|queue| !self.is_mqtt_queue(*queue)),
+            DestinationKind::Queue => self.visible_queues().get(name).map(Target::Queue),
             DestinationKind::Topic => self.topics_by_name.get(name).map(Target::Topic),
         }
     }

@@ -23,7 +23,6 @@ use crate::state::queue::feed::Feed;
 use crate::state::topic::Topic;
 use crate::state::topic::collection::Collection;
 use crate::state::transaction::Target;
-use crate::util::names::Names;
 use crate::util::slab::Key;
 
 /// Subscriptions that want to hear of new destinations.
@@ -171,17 +170,15 @@ impl Broker {
     }
 
     fn add_matching(&self, kind: DestinationKind, pattern: &Pattern, named: &mut Named) {
+        let prefix = pattern.prefix();
         match kind {
             DestinationKind::Queue => {
-                let queues = matching(&self.queues_by_name, pattern).into_iter();
-                let name = |queue: &Key<Feed>| self.address(Target::Queue(*queue)).name;
-                let queues = queues.filter(|queue| !self.feeds[*queue].is_mqtt());
-                named
-                    .queues
-                    .extend(queues.filter(|queue| !is_wild(name(queue))));
+                let queues = self.visible_queues().beginning_with(&prefix);
+                let queues = queues.filter(|(name, _)| !is_wild(name));
+                named.queues.extend(matching(queues, pattern));
             }
             DestinationKind::Topic => {
-                let topics = matching(&self.topics_by_name, pattern).into_iter();
+                let topics = matching(self.topics_by_name.beginning_with(&prefix), pattern);
                 let name = |topic: &Key<Topic>| &self.topics[*topic].record.name;
                 let meant = topics.filter(|topic| is_meant(pattern, name(topic)));
                 named.topics.extend(meant);
@@ -423,10 +420,11 @@ fn check(subscribe: &Subscribe, addresses: &[Address<'_>]) -> Result<(), Refusal
 }
 
 /// Looks only at names that begin as the pattern does.
-fn matching<T>(by_name: &Names<T>, pattern: &Pattern) -> Vec<Key<T>> {
-    by_name
-        .beginning_with(&pattern.prefix())
+fn matching<'a, T: 'a>(
+    candidates: impl Iterator<Item = (&'a Arc<str>, &'a Key<T>)>,
+    pattern: &Pattern,
+) -> impl Iterator<Item = Key<T>> {
+    candidates
         .filter(|(name, _)| pattern.matches(name))
         .map(|(_, key)| *key)
-        .collect()
 }

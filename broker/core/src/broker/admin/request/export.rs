@@ -40,14 +40,14 @@ impl Broker {
     #[doc(hidden)]
     pub fn export_targets(&self, after: Option<&wire::Target>) -> ListTargetsResponse {
         let last_durable = after.filter(|last| last.kind() == TargetKind::Durable);
-        let queues = self.queues_by_name.after(after.map(|last| &*last.name));
+        let queues = self.visible_queues().after(after.map(|last| &*last.name));
         let queues = last_durable
             .is_none()
             .then_some(queues)
             .into_iter()
             .flatten();
         let queues = queues
-            .filter(|(name, key)| !self.feeds[**key].is_mqtt() && !is_wild(name))
+            .filter(|(name, _)| !is_wild(name))
             .map(|(name, _)| wire::Target {
                 kind: TargetKind::Queue.into(),
                 name: name.to_string(),
