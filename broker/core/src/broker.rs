@@ -15,6 +15,7 @@ use crate::broker::outbound::slow::Keepers;
 use crate::keyspace;
 use crate::limits::Limits;
 use crate::state::agenda::{Agenda, Reading};
+use crate::state::connection::behavior::OnRefusal;
 use crate::state::connection::flow::Flow;
 use crate::state::connection::origin::Origin;
 use crate::state::connection::{Clients, Connection, Subscription};
@@ -264,9 +265,7 @@ impl Broker {
         self.evict_destinations();
     }
 
-    /// Says why something is not done. Clients of JMS go on. Those of STOMP get an ERROR, after which they
-    /// connect again: they would repeat what they had sent meanwhile, and it must not have been done.
-    /// With ActiveMQ compatibility, STOMP clients go on too.
+    /// Reports a refusal to the client, and ends the connection if its behavior says so.
     fn refuse(
         &mut self,
         id: ConnectionId,
@@ -281,8 +280,7 @@ impl Broker {
         });
         if let Some(connection) = self.clients.by_id.get(&id) {
             let connection = &mut self.clients.connections[*connection];
-            connection.is_over =
-                connection.name.is_none() && !self.limits.compatibility.is_activemq();
+            connection.is_over = connection.behavior.refusal == OnRefusal::EndConnection;
         }
     }
 

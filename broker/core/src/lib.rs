@@ -31,12 +31,12 @@ pub use api::address::{Address, DestinationKind};
 pub use api::admin;
 #[doc(hidden)]
 pub use api::audit::{Actor, AuditEvent, AuditOutcome, ClientAction, Denial};
-#[doc(hidden)]
-pub use api::command::BodyStep;
 pub use api::command::{
     Absent, Acknowledge, AcknowledgeMode, Command, Credit, Decision, Disposition, IdKind, Peer,
     Seen, Send, Subscribe, Xa, XaStep,
 };
+#[doc(hidden)]
+pub use api::command::{BodyStep, ClientKind};
 pub use api::cron::{Cron, CronError};
 pub use api::effect::{Delivery, Effect, LoadRequest, Note};
 pub use api::ids::DeliveryId;

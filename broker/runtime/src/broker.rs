@@ -7,7 +7,7 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use replicamq_config::{Config, Language};
-use replicamq_core::{Peer, Principal};
+use replicamq_core::{ClientKind, Peer, Principal};
 use tokio::runtime::Runtime;
 use tokio::sync::{mpsc, watch};
 
@@ -113,6 +113,7 @@ impl Broker {
         let peer = Peer {
             principal: Some(Arc::new(Principal::system("system"))),
             protocol: "in-process",
+            kind: ClientKind::InProcess,
             ..Peer::default()
         };
         Connection::open(&connector, client_id, peer).await

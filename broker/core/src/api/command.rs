@@ -28,8 +28,8 @@ pub enum Command {
         client_id: Option<String>,
         /// The connection's own name, if it has one: unique, and the same when its client connects
         /// again. A later connection with it takes the place of this one
-        /// ([`Effect::Replaced`](crate::Effect::Replaced)). One without a name is a session that ends with the first
-        /// refusal: nothing that comes behind it is done.
+        /// ([`Effect::Replaced`](crate::Effect::Replaced)). Unless `peer` has a client kind, one without a name is
+        /// a session that ends with the first refusal: nothing that comes behind it is done.
         name: Option<String>,
         /// Told to those who listen to advisories.
         peer: Peer,
@@ -198,6 +198,31 @@ pub struct DurableRequest {
 /// So much is kept of a user's name, to be told.
 const USER_BYTES_MAX: usize = 256;
 
+/// The kind of session behind a connection. `state/connection/behavior.rs` has the behavior of each kind.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ClientKind {
+    /// A program that drives the core directly. The `name` in [`Command::Connect`] selects its behavior.
+    #[default]
+    Unspecified,
+    /// A STOMP client.
+    Stomp,
+    /// An OpenWire client, on any transport.
+    OpenWire,
+    /// An AMQP client.
+    Amqp,
+    /// An MQTT client.
+    Mqtt,
+    /// A network bridge.
+    Bridge,
+    /// The program that embeds the broker.
+    InProcess,
+    /// A client that sends or receives through the admin port.
+    Http,
+    /// The XMPP or WS-Notification gateway.
+    Gateway,
+}
+
 /// Who is at the other end of a connection.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Peer {
@@ -214,6 +239,9 @@ pub struct Peer {
     /// The scheme of its connector; empty without a client socket.
     #[doc(hidden)]
     pub transport: &'static str,
+    /// Selects how the broker treats the connection. `protocol` is only a label.
+    #[doc(hidden)]
+    pub kind: ClientKind,
 }
 
 impl Peer {
@@ -227,6 +255,13 @@ impl Peer {
             user: shown.map(str::to_owned),
             ..Self::default()
         }
+    }
+
+    /// Sets the kind of client.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_kind(self, kind: ClientKind) -> Self {
+        Self { kind, ..self }
     }
 }
 

@@ -11,6 +11,7 @@ use crate::api::ids::{ConnectionId, DeliveryId, Receipt, SubscriptionId, Transac
 use crate::policy::pending_max::PendingLimits;
 use crate::policy::permission::Rights;
 use crate::selector::{Selector, wants};
+use crate::state::connection::behavior::Behavior;
 use crate::state::connection::bundle::Bundle;
 use crate::state::connection::flow::Waiting;
 use crate::state::connection::origin::Origin;
@@ -24,6 +25,7 @@ use crate::state::transaction::{Target, Transaction};
 use crate::util::ring::Standing;
 use crate::util::slab::{Key, Slab};
 
+pub(crate) mod behavior;
 pub(crate) mod bundle;
 pub(crate) mod flow;
 pub(crate) mod origin;
@@ -50,6 +52,7 @@ pub(crate) struct Connection {
     /// Its own name, if it has one.
     pub(crate) name: Option<String>,
     pub(crate) peer: Peer,
+    pub(crate) behavior: Behavior,
     /// `None` if no permission rules restrict it.
     pub(crate) rights: Option<Arc<Rights>>,
     pub(crate) origin: Origin,
@@ -350,6 +353,7 @@ impl Clients {
             id,
             client_id,
             name: name.clone(),
+            behavior: Behavior::of(peer.kind, name.as_deref(), origin.compatibility),
             peer,
             rights: None,
             origin,

@@ -5,7 +5,7 @@ mod large;
 use std::sync::Arc;
 
 use bytes::BytesMut;
-use replicamq_core::Command;
+use replicamq_core::{ClientKind, Command};
 
 use super::*;
 
@@ -52,6 +52,26 @@ fn ends_of_lines_in_front_are_not_kept() {
         talk.out.commands.as_slice(),
         [Command::Connect { .. }]
     ));
+}
+
+#[test]
+fn a_session_states_its_kind_of_client() {
+    let mqtt = b"\x10\x0d\0\x04MQTT\x04\x02\0\0\0\x01c";
+    let amqp = b"AMQP\0\x01\0\0\0\0\0\x11\x02\0\0\0\0\x53\x10\xc0\x04\x01\xa1\x01c";
+    for (bytes, kind) in [
+        (b"CONNECT\n\n\0".as_slice(), ClientKind::Stomp),
+        (mqtt, ClientKind::Mqtt),
+        (amqp, ClientKind::Amqp),
+    ] {
+        let mut talk = Talk::new();
+        talk.says(bytes);
+        // A session may pause after the protocol header.
+        talk.says(b"");
+        let Some(Command::Connect { peer, .. }) = talk.out.commands.first() else {
+            panic!("{kind:?} did not connect: {:?}", talk.session.fault());
+        };
+        assert_eq!(peer.kind, kind);
+    }
 }
 
 #[test]

@@ -14,9 +14,10 @@ pub(crate) fn show(command: &Command) -> String {
         Command::Connect {
             client_id,
             name,
-            peer: _,
+            peer,
             receipt,
         } => {
+            assert_ne!(peer.kind, replicamq_core::ClientKind::Unspecified);
             let (name, client) = (
                 field("name", name.as_ref()),
                 field("client", client_id.as_ref()),

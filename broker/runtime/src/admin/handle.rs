@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use prost::Message;
 use replicamq_config::Config;
-use replicamq_core::{Peer, Principal};
+use replicamq_core::{ClientKind, Peer, Principal};
 use replicamq_panics::inherit;
 use replicamq_proto::admin::v1 as wire;
 use replicamq_proto::admin::v1::admin_client::AdminClient;
@@ -235,6 +235,7 @@ impl AdminHandle {
             address: self.caller.address,
             principal: Some(Arc::clone(&self.caller.principal)),
             protocol: "http",
+            kind: ClientKind::Http,
             ..Peer::of(Some(&self.caller.principal.name))
         };
         let connector = self.shared.state.borrow().connector()?;

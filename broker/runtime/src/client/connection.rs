@@ -35,7 +35,6 @@ impl Connection {
         let session = Arc::new(connector.connect().await?);
         let connect = |receipt| Command::Connect {
             client_id,
-            // A connection with a name survives refusals.
             name: Some(unique_name()),
             peer,
             receipt,

@@ -145,7 +145,7 @@ impl Conversation<'_> {
             if let Command::Connect { peer, .. } = command {
                 let principal = self.identity.map(Identity::principal).transpose()?;
                 if let Some(principal) = &principal {
-                    *peer = Peer::of(Some(&principal.name));
+                    *peer = Peer::of(Some(&principal.name)).with_kind(peer.kind);
                 }
                 peer.address = Some(self.address);
                 peer.protocol = self.session.protocol();

@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use replicamq_config::{ClientPort, Config, Language};
-use replicamq_core::{Peer, Principal};
+use replicamq_core::{ClientKind, Peer, Principal};
 use replicamq_panics::{Scope, contain};
 use replicamq_proto::archive::v1::{Target, TargetKind};
 use replicamq_protocols::detect::TLS_FIRST_BYTE;
@@ -347,6 +347,7 @@ impl Context {
             Language::Xmpp => ("xmpp", self.port().name()),
             _ => ("ws-notification", self.port().name()),
         };
+        peer.kind = ClientKind::Gateway;
         Connection::open(&self.0.connector, client_id, peer).await
     }
 }

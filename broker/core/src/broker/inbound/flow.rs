@@ -101,7 +101,7 @@ impl Broker {
         // A large body has been stored already, and the next one must not follow it.
         let is_large =
             matches!(&command, Command::Send(send) if send.message.external_body.is_some());
-        let is_awaited = connection.name.is_some() && owed(&command).is_some();
+        let is_awaited = connection.behavior.awaits_receipts && owed(&command).is_some();
         let delayed = Delayed {
             since_ms: self.now_ms,
             command,

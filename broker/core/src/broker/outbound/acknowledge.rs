@@ -12,6 +12,7 @@ use crate::broker::Broker;
 use crate::broker::advisory::Fate;
 use crate::broker::subscriptions::retention::Retained;
 use crate::message::priority::level;
+use crate::state::connection::behavior::OnLateAcknowledgement;
 use crate::state::connection::{Connection, Source, Subscription};
 use crate::state::discard::DiscardReason;
 use crate::state::entry::{Entry, Held};
@@ -126,9 +127,10 @@ impl Broker {
     ) -> Result<(), Refusal> {
         let subscription = &self.clients.subscriptions[key];
         let connection = subscription.connection;
+        let behavior = self.clients.connections[connection].behavior;
         let applies = acknowledge.absent == Absent::Settled
             && matches!(subscription.source, Source::Feed(_) | Source::Several)
-            && self.clients.connections[connection].name.is_some();
+            && behavior.late_acknowledgement == OnLateAcknowledgement::Refuse;
         let id = acknowledge.transaction.filter(|_| applies);
         let Some(transaction) = id.and_then(|id| self.opened(connection, id)) else {
             return Ok(());

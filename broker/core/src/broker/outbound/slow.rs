@@ -164,7 +164,7 @@ impl Broker {
     ) -> BTreeSet<Key<Feed>> {
         let connection = &self.clients.connections[self.clients.subscriptions[key].connection];
         let id = connection.id;
-        if connection.name.is_some() {
+        if connection.behavior.logs_aborted_consumers {
             // Others' connections end with it, and the log says why.
             effects.push(Effect::Note(Note::CutOff {
                 connection: id,

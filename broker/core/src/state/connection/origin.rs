@@ -18,7 +18,7 @@ use crate::state::connection::Connection;
 pub(crate) struct Origin {
     /// Unique in the cluster. It starts with a control character so that it equals no client id.
     tag: String,
-    compatibility: Compatibility,
+    pub(super) compatibility: Compatibility,
     /// Whether the connection has opened a durable no-local subscription.
     pub(crate) has_no_local_durable: bool,
 }
@@ -71,7 +71,7 @@ impl Connection {
     pub(crate) fn view_of(&self, message: &Arc<Message>) -> Arc<Message> {
         let is_own =
             |header: &Header| header.name == "reply-to" && self.temporaries.contains(&header.value);
-        let applies = self.origin.compatibility.is_activemq() && self.name.is_none();
+        let applies = self.behavior.sees_own_temporary_names;
         if !applies || !message.headers.iter().any(is_own) {
             return Arc::clone(message);
         }

@@ -1,7 +1,7 @@
 //! Opens and closes the connection (OASIS AMQP 1.0, section 2.4).
 
 use bytes::BytesMut;
-use replicamq_core::{AMQP_CONNECTION_PREFIX, Command, Peer, Refusal};
+use replicamq_core::{AMQP_CONNECTION_PREFIX, ClientKind, Command, Peer, Refusal};
 
 use super::{Answer, Failure, Phase, Session, sasl};
 use crate::amqp::descriptor;
@@ -75,7 +75,7 @@ impl Session {
         self.commands.push(Command::Connect {
             client_id,
             name: Some(self.name.clone()),
-            peer: Peer::of(self.user.as_deref()),
+            peer: Peer::of(self.user.as_deref()).with_kind(ClientKind::Amqp),
             receipt: self.owed.push(Answer::Connected),
         });
     }

@@ -4,7 +4,7 @@ use std::hash::{BuildHasher, RandomState};
 
 use bytes::{Bytes, BytesMut};
 use replicamq_core::mqtt::{NEVER_EXPIRES, Open, Opened, Step, Will, connection_name};
-use replicamq_core::{Command, Peer, Refusal};
+use replicamq_core::{ClientKind, Command, Peer, Refusal};
 
 use super::publish::ALIASES_MAX;
 use super::replies::Awaited;
@@ -72,7 +72,7 @@ impl Session {
         commands.push(Command::Connect {
             client_id: Some(client_id.to_owned()),
             name: Some(connection_name(client_id)),
-            peer: Peer::of(connect.user),
+            peer: Peer::of(connect.user).with_kind(ClientKind::Mqtt),
             receipt: Awaited::Connect.receipt(),
         });
         commands.push(request(Step::Open(Box::new(open)), Some(Awaited::Open)));

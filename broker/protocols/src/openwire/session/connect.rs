@@ -1,7 +1,7 @@
 //! Who speaks to whom, and how: `WireFormatInfo`, `BrokerInfo`, `ConnectionInfo`.
 
 use bytes::BytesMut;
-use replicamq_core::{Command, Peer};
+use replicamq_core::{ClientKind, Command, Peer};
 
 use super::failover::keeps_own_servers;
 use super::{Answer, Failure, Fault, Phase, Session, wanted};
@@ -116,7 +116,7 @@ impl Session {
         commands.push(Command::Connect {
             client_id: info.client_id.filter(|id| !id.is_empty()),
             name: Some(connection.value.to_string()),
-            peer: Peer::of(info.user_name.as_deref()),
+            peer: Peer::of(info.user_name.as_deref()).with_kind(ClientKind::OpenWire),
             receipt: self.owed.push(Answer::Connected(wanted(info.base))),
         });
         if info.failover_reconnect {

@@ -1,7 +1,7 @@
 //! CONNECT, STOMP and CONNECTED: which version, who beats when.
 
 use bytes::BytesMut;
-use replicamq_core::{Command, Peer};
+use replicamq_core::{ClientKind, Command, Peer};
 
 use super::owed::Answer;
 use super::{Fault, Phase, Session, invalid};
@@ -45,7 +45,7 @@ impl Session {
         commands.push(Command::Connect {
             client_id: client_id.map(str::to_owned),
             name: None,
-            peer: Peer::of(frame.header("login")),
+            peer: Peer::of(frame.header("login")).with_kind(ClientKind::Stomp),
             receipt: self
                 .owed
                 .push(Answer::Connected(request_id.map(str::to_owned))),

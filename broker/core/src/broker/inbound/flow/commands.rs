@@ -5,34 +5,38 @@ use prost::Message as _;
 use crate::api::command::Command;
 use crate::api::mqtt::Step;
 use crate::state::connection::Connection;
+use crate::state::connection::behavior::OnBlockedSend;
 use crate::state::entry::cost;
 
 /// Behind which of a connection's lines a command waits.
 pub(super) fn line(connection: &Connection, command: &Command) -> Option<usize> {
-    if connection.mqtt.is_some() {
-        // Its publications stay in order across topics. A PUBREL must not overtake a repetition of its PUBLISH.
-        let mut waiting = connection.waiting.first()?.commands.iter();
-        let is_behind = match released_id(command) {
-            Some(id) => waiting.any(|one| has_packet_id(&one.command, id)),
-            None => sends_to(command).is_some(),
-        };
-        return is_behind.then_some(0);
+    match connection.behavior.blocked_send {
+        OnBlockedSend::Publications => {
+            // Its publications stay in order across topics. A PUBREL must not overtake a repetition of its PUBLISH.
+            let mut waiting = connection.waiting.first()?.commands.iter();
+            let is_behind = match released_id(command) {
+                Some(id) => waiting.any(|one| has_packet_id(&one.command, id)),
+                None => sends_to(command).is_some(),
+            };
+            is_behind.then_some(0)
+        }
+        OnBlockedSend::SameDestination => {
+            let destination = sends_to(command)?;
+            let mut lines = connection.waiting.iter();
+            lines.position(|line| {
+                let first = line.first().and_then(sends_to);
+                first == Some(destination)
+            })
+        }
+        OnBlockedSend::AllCommands => {
+            // A consumer may be what makes room, too.
+            let is_consumer = matches!(
+                command,
+                Command::Credit { subscription, .. } if connection.subscriptions.contains_key(subscription)
+            );
+            (!connection.waiting.is_empty() && !is_consumer).then_some(0)
+        }
     }
-    if connection.name.is_some() {
-        // That of a JMS client.
-        let destination = sends_to(command)?;
-        let mut lines = connection.waiting.iter();
-        return lines.position(|line| {
-            let first = line.first().and_then(sends_to);
-            first == Some(destination)
-        });
-    }
-    // A consumer may be what makes room, too.
-    let is_consumer = matches!(
-        command,
-        Command::Credit { subscription, .. } if connection.subscriptions.contains_key(subscription)
-    );
-    (!connection.waiting.is_empty() && !is_consumer).then_some(0)
 }
 
 fn released_id(command: &Command) -> Option<u16> {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use replicamq_core::network::{Bridge, BridgeCommand, RemoteBroker};
-use replicamq_core::{Command, Peer};
+use replicamq_core::{ClientKind, Command, Peer};
 
 use super::{BridgeState, Bridging, Dial, for_core, properties, reason};
 use crate::openwire::session::{Answer, Failure, Fault, Phase, Session, wanted};
@@ -161,7 +161,7 @@ impl Session {
         commands.push(Command::Connect {
             client_id: None,
             name: Some(connection_name(bridge)),
-            peer: Peer::of(Some(&login.user)),
+            peer: Peer::of(Some(&login.user)).with_kind(ClientKind::Bridge),
             receipt: self.owed.push(Answer::Connected(request)),
         });
         self.login = Some(login);

@@ -54,7 +54,10 @@ impl Pair {
             end.receive();
             for command in std::mem::take(&mut end.out.commands) {
                 match command {
-                    Command::Connect { receipt, .. } => end.receipt(receipt.0),
+                    Command::Connect { receipt, peer, .. } => {
+                        assert_eq!(peer.kind, replicamq_core::ClientKind::Bridge);
+                        end.receipt(receipt.0);
+                    }
                     Command::Bridge(command) => {
                         if let BridgeCommand::Open { receipt, .. } = *command {
                             end.receipt(receipt.0);

@@ -1,0 +1,157 @@
+//! How the broker treats each kind of client, decided once when it connects.
+//!
+//! Other code reads a connection's [`Behavior`], and never infers it from the name or the protocol.
+
+use crate::api::command::ClientKind;
+use crate::api::mqtt::connection_name;
+use crate::compatibility::Compatibility;
+
+/// What happens to a connection when one of its commands is refused.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum OnRefusal {
+    /// Later commands run as usual.
+    Continue,
+    /// Later commands are ignored, because the client reconnects and repeats them.
+    EndConnection,
+}
+
+/// Which later commands wait behind a send that flow control has blocked.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum OnBlockedSend {
+    /// All commands except those that can free capacity.
+    AllCommands,
+    /// Sends to the same destination, because the connection carries independent sessions.
+    SameDestination,
+    /// Sends to any destination, and the PUBREL of a waiting PUBLISH.
+    Publications,
+}
+
+/// What happens when a transaction acknowledges a delivery that was settled elsewhere.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum OnLateAcknowledgement {
+    /// The transaction can still commit.
+    Ignore,
+    /// The acknowledgement is refused, which makes the transaction rollback-only.
+    Refuse,
+}
+
+/// The rules that differ between kinds of client.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Behavior {
+    pub(crate) refusal: OnRefusal,
+    pub(crate) blocked_send: OnBlockedSend,
+    pub(crate) late_acknowledgement: OnLateAcknowledgement,
+    /// The client limits its unconfirmed sends itself, so the broker keeps reading while they are blocked.
+    pub(crate) awaits_receipts: bool,
+    /// Aborting a slow consumer emits `Note::CutOff` in addition to the refusal.
+    pub(crate) logs_aborted_consumers: bool,
+    /// `reply-to` shows the client's own temporary destination under the name that the client chose.
+    pub(crate) sees_own_temporary_names: bool,
+}
+
+impl Behavior {
+    /// A connection that carries independent sessions, as in JMS.
+    const MULTIPLEXED: Self = Self {
+        refusal: OnRefusal::Continue,
+        blocked_send: OnBlockedSend::SameDestination,
+        late_acknowledgement: OnLateAcknowledgement::Refuse,
+        awaits_receipts: true,
+        logs_aborted_consumers: true,
+        sees_own_temporary_names: false,
+    };
+
+    /// A connection that is one ordered stream of commands.
+    const SEQUENTIAL: Self = Self {
+        refusal: OnRefusal::EndConnection,
+        blocked_send: OnBlockedSend::AllCommands,
+        late_acknowledgement: OnLateAcknowledgement::Ignore,
+        awaits_receipts: false,
+        logs_aborted_consumers: false,
+        sees_own_temporary_names: false,
+    };
+
+    /// The connection's `name` matters only for [`ClientKind::Unspecified`].
+    #[expect(clippy::match_same_arms, reason = "each kind has its own row")]
+    pub(crate) fn of(kind: ClientKind, name: Option<&str>, compatibility: Compatibility) -> Self {
+        match kind {
+            ClientKind::Stomp if compatibility.is_activemq() => Self {
+                refusal: OnRefusal::Continue,
+                sees_own_temporary_names: true,
+                ..Self::SEQUENTIAL
+            },
+            ClientKind::Stomp => Self::SEQUENTIAL,
+            ClientKind::OpenWire => Self::MULTIPLEXED,
+            ClientKind::Amqp => Self::MULTIPLEXED,
+            ClientKind::Mqtt => Self {
+                blocked_send: OnBlockedSend::Publications,
+                ..Self::MULTIPLEXED
+            },
+            ClientKind::Bridge => Self::MULTIPLEXED,
+            ClientKind::InProcess => Self::MULTIPLEXED,
+            ClientKind::Http => Self::MULTIPLEXED,
+            ClientKind::Gateway => Self::MULTIPLEXED,
+            ClientKind::Unspecified => Self::of(default_kind(name), name, compatibility),
+        }
+    }
+}
+
+/// Keeps the public contract of `Command::Connect` for callers that state no kind. Every protocol states one.
+fn default_kind(name: Option<&str>) -> ClientKind {
+    match name {
+        None => ClientKind::Stomp,
+        Some(name) if name.starts_with(&connection_name("")) => ClientKind::Mqtt,
+        Some(_) => ClientKind::OpenWire,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::ClientKind::*;
+    use super::Compatibility::{ActiveMq, Native};
+    use super::OnBlockedSend::*;
+    use super::OnLateAcknowledgement::*;
+    use super::OnRefusal::*;
+    use super::{Behavior, connection_name};
+
+    #[test]
+    fn each_kind_has_its_behavior_whatever_its_name() {
+        let both = [Native, ActiveMq].as_slice();
+        for (kind, modes, refusal, blocked_send, late_acknowledgement) in [
+            (Stomp, &[Native][..], EndConnection, AllCommands, Ignore),
+            (Stomp, &[ActiveMq], Continue, AllCommands, Ignore),
+            (OpenWire, both, Continue, SameDestination, Refuse),
+            (Amqp, both, Continue, SameDestination, Refuse),
+            (Mqtt, both, Continue, Publications, Refuse),
+            (Bridge, both, Continue, SameDestination, Refuse),
+            (InProcess, both, Continue, SameDestination, Refuse),
+            (Http, both, Continue, SameDestination, Refuse),
+            (Gateway, both, Continue, SameDestination, Refuse),
+        ] {
+            for &mode in modes {
+                let expected = Behavior {
+                    refusal,
+                    blocked_send,
+                    late_acknowledgement,
+                    awaits_receipts: kind != Stomp,
+                    logs_aborted_consumers: kind != Stomp,
+                    sees_own_temporary_names: kind == Stomp && mode == ActiveMq,
+                };
+                for name in [None, Some("ID:a"), Some(&*connection_name("a"))] {
+                    let found = Behavior::of(kind, name, mode);
+                    assert_eq!(found, expected, "{kind:?}, {name:?}, {mode:?}");
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn the_name_selects_the_behavior_of_an_unspecified_kind() {
+        let mqtt = connection_name("a");
+        for (name, kind) in [(None, Stomp), (Some("ID:a"), OpenWire), (Some(&mqtt), Mqtt)] {
+            for mode in [Native, ActiveMq] {
+                let found = Behavior::of(Unspecified, name, mode);
+                assert_eq!(found, Behavior::of(kind, None, mode), "{name:?}");
+            }
+        }
+    }
+}
