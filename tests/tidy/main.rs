@@ -1,5 +1,6 @@
 //! The house rules that a compiler does not know, checked over the checkout.
 
+mod broker_fields;
 mod layers;
 
 use std::collections::{BTreeMap, BTreeSet};

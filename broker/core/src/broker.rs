@@ -10,8 +10,6 @@ use crate::api::ids::{ConnectionId, Receipt, TransactionId};
 use crate::api::mqtt::Step;
 use crate::api::network::BridgeCommand;
 use crate::api::refusal::Refusal;
-use crate::broker::outbound::gather::Gathering;
-use crate::broker::outbound::slow::Keepers;
 use crate::keyspace;
 use crate::limits::Limits;
 use crate::state::agenda::{Agenda, Reading};
@@ -22,28 +20,36 @@ use crate::state::connection::{Clients, Connection, Subscription};
 use crate::state::discard::{DiscardReason, Discards};
 use crate::state::duplicate::Duplicates;
 use crate::state::entry::Memory;
-use crate::state::import::Imports;
 use crate::state::mqtt::Mqtt;
 use crate::state::network::Network;
 use crate::state::outbox::{Outbox, Safe};
-use crate::state::queue::feed::{Feed, Lane, SharedName};
+use crate::state::queue::feed::{Feed, Lane};
 use crate::state::statistics::Traffic;
 use crate::state::topic::Topic;
-use crate::state::topic::collection::{Collection, DurableKey};
 use crate::state::transaction::Transaction;
 use crate::state::transaction::branch::Branches;
 use crate::util::names::Names;
 use crate::util::slab::{Key, Slab};
-use admin::operate::Operating;
-use admin::request::Requests;
+use admin::Admin;
 use advisory::{Advisories, Change};
 use body::Transfers;
+use destinations::consumer_queue::ConsumerQueues;
+use destinations::evict::Eviction;
 use destinations::temporary::Temporaries;
+use identity::Ids;
 use inbound::produce::Producers;
+use inbound::publish::IdleFeeds;
+use outbound::dispatch::Dispatcher;
+use outbound::expiry::Expiry;
+use outbound::redeliver::Redeliveries;
+use outbound::slow::SlowConsumers;
 use outbound::spill::Spills;
-use outbound::sweep::Sweep;
+use outbound::sweep::Sweeps;
+use subscriptions::durable::DurableSubscriptions;
 use subscriptions::several::Listeners;
+use subscriptions::share::SharedSubscriptions;
 use transactions::staging::Staging;
+use upgrade::Formats;
 
 mod access;
 mod admin;
@@ -78,97 +84,51 @@ pub use outbound::dead_letter::{DEAD_LETTER_COPY, DEAD_LETTER_HEADERS};
 /// ([`committed`](Self::committed)).
 #[derive(Debug)]
 pub struct Broker {
+    // State that all features share.
     limits: Limits,
     epoch: u64,
-    /// The broker id.
-    id: Option<String>,
-    /// As it is noted in the store.
-    format: u32,
-    /// The newest format that every member of the cluster can read.
-    cluster_format: u32,
-    /// Whether the store had no records when this broker was built.
-    was_empty: bool,
-    /// Messages that got their id from this broker.
-    ids_made: u64,
     now_ms: u64,
     feeds: Slab<Feed>,
     topics: Slab<Topic>,
     queues_by_name: Names<Feed>,
     topics_by_name: Names<Topic>,
-    /// By client id and name.
-    durables_by_name: BTreeMap<(String, String), DurableKey>,
-    /// Those of them that are to several topics.
-    collections: Slab<Collection>,
-    /// By the name of the topic that feeds them, if it is virtual.
-    consumer_queues: BTreeMap<Box<str>, BTreeSet<Key<Feed>>>,
-    temporaries: Temporaries,
-    advisories: Advisories,
-    network: Network,
-    mqtt: Mqtt,
-    /// Those that are shared and not durable.
-    shared_by_name: BTreeMap<SharedName, Key<Feed>>,
     numbers: Numbers,
-    listeners: Listeners,
     clients: Clients,
     transactions: Slab<Transaction>,
-    branches: Branches,
-    staging: Staging,
-    transfers: Transfers,
     outbox: Outbox,
+    loads: Loads,
     memory: Memory,
+
+    // One field for each feature, whose type holds all its state.
+    admin: Admin,
+    advisories: Advisories,
+    agenda: Agenda,
+    branches: Branches,
+    consumer_queues: ConsumerQueues,
+    discards: Discards,
+    dispatcher: Dispatcher,
+    duplicates: Duplicates,
+    durables: DurableSubscriptions,
+    eviction: Eviction,
+    expiry: Expiry,
     /// Who waits for room.
     flow: Flow,
-    /// Queues that just got what waits for no commit.
-    fresh: Vec<Key<Feed>>,
-    /// Those who wait until they are drained, and may be now.
-    drains: BTreeSet<Key<Subscription>>,
+    formats: Formats,
+    idle: IdleFeeds,
+    ids: Ids,
+    listeners: Listeners,
+    mqtt: Mqtt,
+    network: Network,
     producers: Producers,
-    duplicates: Duplicates,
-    discards: Discards,
-    agenda: Agenda,
-    /// What the reads under way are for.
-    loads: BTreeMap<u64, LoadFor>,
-    last_load: u64,
-    /// Feeds without a consumer that keep messages in memory: the first to
-    /// give them up when memory is short.
-    idle: BTreeSet<Key<Feed>>,
-    /// The one that was looked at last.
-    idle_last: Option<Key<Feed>>,
-    /// Failed messages that wait: until when, and which.
-    waits: BTreeSet<(u64, Key<Feed>, u64)>,
-    gathering: Gathering,
-    /// Subscribers of topics who are far behind: since when, and of which topic first.
-    slow: BTreeMap<Key<Subscription>, (u64, Key<Topic>)>,
-    keepers: Keepers,
+    redeliveries: Redeliveries,
+    shared: SharedSubscriptions,
+    slow: SlowConsumers,
     spills: Spills,
-    expiry_next_ms: u64,
-    /// Where the search for what has expired in memory goes on.
-    expired_next: usize,
-    /// Where the search for what nobody uses goes on.
-    unused_next: Places,
-    eviction: destinations::evict::Eviction,
-    recounts: subscriptions::recount::Recounts,
-    /// Durable subscriptions whose consumers were there when an earlier master died: their records are too far ahead.
-    listened: Vec<Key<Feed>>,
-    /// What operators wait for.
-    operations: Vec<Operating>,
-    requests: Requests,
-    imports: Imports,
+    staging: Staging,
+    sweeps: Sweeps,
+    temporaries: Temporaries,
     traffic: Traffic,
-    sweep: Option<Sweep>,
-    /// Others that were begun, and whose turn was last.
-    sweeps: BTreeMap<Key<Feed>, Sweep>,
-    swept_last: Option<Key<Feed>>,
-    /// Where the search for queues to sweep goes on.
-    swept_next: usize,
-}
-
-/// Where a look at some of each ended.
-#[derive(Debug, Default)]
-struct Places {
-    feeds: usize,
-    topics: usize,
-    collections: usize,
+    transfers: Transfers,
 }
 
 /// The next numbers to give to destinations and durable subscriptions.
@@ -180,6 +140,14 @@ struct Numbers {
     free_topics: Vec<u32>,
     durable: u32,
     collection: u32,
+}
+
+/// The store reads of all features, which share one sequence of tokens.
+#[derive(Debug, Default)]
+struct Loads {
+    /// What the reads under way are for.
+    pending: BTreeMap<u64, LoadFor>,
+    last_token: u64,
 }
 
 #[derive(Debug, Clone, Copy)]

@@ -4,3 +4,26 @@ mod inspect;
 pub(super) mod operate;
 pub(super) mod request;
 pub(super) mod status;
+
+use crate::state::import::Imports;
+use operate::Operating;
+use request::Requests;
+
+/// Administrative work in progress.
+#[derive(Debug)]
+pub(super) struct Admin {
+    /// What operators wait for.
+    pub(super) operations: Vec<Operating>,
+    requests: Requests,
+    pub(super) imports: Imports,
+}
+
+impl Admin {
+    pub(super) fn new(imports: Imports) -> Self {
+        Self {
+            operations: Vec::new(),
+            requests: Requests::default(),
+            imports,
+        }
+    }
+}

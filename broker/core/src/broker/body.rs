@@ -246,11 +246,12 @@ impl Broker {
         for (_, read) in reads.extract_if(.., |(batch, _)| *batch <= committed) {
             // The range of exactly one key, which the store can look up.
             let to = Bytes::from([&chunk_key(read.body, read.index)[..], &[0]].concat());
-            self.last_load += 1;
+            self.loads.last_token += 1;
             self.loads
-                .insert(self.last_load, LoadFor::Chunk(read.connection));
+                .pending
+                .insert(self.loads.last_token, LoadFor::Chunk(read.connection));
             effects.push(Effect::Load(LoadRequest {
-                token: self.last_load,
+                token: self.loads.last_token,
                 from: to.slice(..to.len() - 1),
                 to,
                 pairs_max: 1,
@@ -270,7 +271,13 @@ impl Broker {
     pub(super) fn collect_bodies(&mut self) {
         let orphans = self.outbox.encoder.bodies.orphans.iter();
         let orphans: Vec<(u64, Orphan)> = orphans.map(|(id, state)| (*id, *state)).collect();
-        let oldest_load = self.loads.keys().next().copied().unwrap_or(u64::MAX);
+        let oldest_load = self
+            .loads
+            .pending
+            .keys()
+            .next()
+            .copied()
+            .unwrap_or(u64::MAX);
         for (id, mut state) in orphans {
             if let Orphan::New = state {
                 state = Orphan::Committing(match self.outbox.everything() {
@@ -279,7 +286,7 @@ impl Broker {
                 });
             }
             if matches!(state, Orphan::Committing(batch) if batch <= self.outbox.committed()) {
-                state = Orphan::Reading(self.last_load);
+                state = Orphan::Reading(self.loads.last_token);
             }
             let is_unread = matches!(state, Orphan::Reading(token) if token < oldest_load);
             if is_unread && !self.outbox.encoder.bodies.is_pinned(id) && !self.is_batch_full() {

@@ -3,28 +3,37 @@
 //! Each page is worked on as it comes: a node that stood still for all of them would not be
 //! heard, and be taken for dead.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use thiserror::Error;
 
 use crate::api::address::{Address, DestinationKind};
-use crate::broker::admin::request::Requests;
+use crate::broker::admin::Admin;
 use crate::broker::advisory::Advisories;
 use crate::broker::body::Transfers;
+use crate::broker::destinations::consumer_queue::ConsumerQueues;
 use crate::broker::destinations::evict::Eviction;
 use crate::broker::destinations::temporary::Temporaries;
+use crate::broker::identity::Ids;
 use crate::broker::inbound::produce::Producers;
+use crate::broker::inbound::publish::IdleFeeds;
 use crate::broker::mqtt::StoredMqtt;
 use crate::broker::network::StoredNetwork;
-use crate::broker::outbound::slow::Keepers;
+use crate::broker::outbound::dispatch::Dispatcher;
+use crate::broker::outbound::expiry::Expiry;
+use crate::broker::outbound::redeliver::Redeliveries;
+use crate::broker::outbound::slow::SlowConsumers;
 use crate::broker::outbound::spill::Spills;
-use crate::broker::subscriptions::recount::Recounts;
+use crate::broker::outbound::sweep::Sweeps;
+use crate::broker::subscriptions::durable::DurableSubscriptions;
 use crate::broker::subscriptions::several::Listeners;
+use crate::broker::subscriptions::share::SharedSubscriptions;
 use crate::broker::transactions::branch::Stored;
 use crate::broker::transactions::staging::Staging;
-use crate::broker::{Broker, Numbers, Places};
+use crate::broker::upgrade::Formats;
+use crate::broker::{Broker, Loads, Numbers};
 use crate::compatibility::Compatibility;
 use crate::keyspace::message::Log;
 use crate::keyspace::{
@@ -233,24 +242,24 @@ impl Broker {
         limits.policies.adapt_to(&limits.permissions);
         let mut broker = Self {
             epoch,
-            id: records.id.take(),
-            format: boot.format,
-            cluster_format: format::FORMAT,
-            was_empty: boot.is_empty,
-            ids_made: 0,
+            ids: Ids {
+                broker: records.id.take(),
+                messages: 0,
+            },
+            formats: Formats {
+                stored: boot.format,
+                cluster: format::FORMAT,
+                was_empty: boot.is_empty,
+            },
             now_ms: 0,
             feeds: Slab::new(),
             topics: Slab::new(),
             queues_by_name: Names::new(),
             topics_by_name: Names::new(),
-            durables_by_name: BTreeMap::new(),
-            collections: Slab::new(),
-            consumer_queues: BTreeMap::new(),
             temporaries: Temporaries::new(),
             advisories: Advisories::default(),
             network: Network::default(),
             mqtt: Mqtt::default(),
-            shared_by_name: BTreeMap::new(),
             numbers: free_numbers(&records),
             listeners: Listeners::default(),
             clients: Clients::new(epoch),
@@ -261,35 +270,24 @@ impl Broker {
             outbox: Outbox::new(),
             memory: Memory::default(),
             flow: Flow::default(),
-            fresh: Vec::new(),
-            drains: BTreeSet::new(),
             producers: Producers::default(),
             duplicates,
             discards: Discards::default(),
             agenda: Agenda::new(std::mem::take(&mut records.scheduled)),
-            loads: BTreeMap::new(),
-            last_load: 0,
-            idle: BTreeSet::new(),
-            idle_last: None,
-            waits: BTreeSet::new(),
-            gathering: BTreeSet::new(),
-            slow: BTreeMap::new(),
-            keepers: Keepers::default(),
             spills: Spills::default(),
-            expiry_next_ms: 0,
-            expired_next: 0,
-            unused_next: Places::default(),
             eviction: Eviction::default(),
-            recounts: Recounts::default(),
-            listened: Vec::new(),
-            operations: Vec::new(),
-            requests: Requests::default(),
-            imports: std::mem::take(&mut records.imports),
             traffic: Traffic::default(),
-            sweep: None,
-            sweeps: BTreeMap::new(),
-            swept_last: None,
-            swept_next: 0,
+            admin: Admin::new(std::mem::take(&mut records.imports)),
+            loads: Loads::default(),
+            consumer_queues: ConsumerQueues::default(),
+            dispatcher: Dispatcher::default(),
+            durables: DurableSubscriptions::default(),
+            expiry: Expiry::default(),
+            idle: IdleFeeds::default(),
+            redeliveries: Redeliveries::default(),
+            shared: SharedSubscriptions::default(),
+            slow: SlowConsumers::default(),
+            sweeps: Sweeps::default(),
             limits,
         };
         broker.restore(records)?;
@@ -314,9 +312,9 @@ impl Broker {
         self.note_listened();
         self.assign_id();
         // The cluster's format is not known yet. Names that need a newer one wait for the first tick.
-        let assumed = std::mem::replace(&mut self.cluster_format, format::FIRST);
+        let assumed = std::mem::replace(&mut self.formats.cluster, format::FIRST);
         self.create_startup_destinations();
-        self.cluster_format = assumed;
+        self.formats.cluster = assumed;
         Ok(())
     }
 
@@ -367,9 +365,9 @@ impl Broker {
         let is_taken = match collection {
             None => {
                 let name = (record.client_id.clone(), record.name.clone());
-                self.durables_by_name.contains_key(&name)
+                self.durables.by_name.contains_key(&name)
             }
-            Some(key) => self.collections[key].parts.contains_key(&topic),
+            Some(key) => self.durables.collections[key].parts.contains_key(&topic),
         };
         if is_taken {
             return Err(damaged());
@@ -378,7 +376,7 @@ impl Broker {
             marks,
             selector: match collection {
                 None => stored_selector(&key, &record.selector, record.activemq_selector)?,
-                Some(key) => self.collections[key].selector.clone(),
+                Some(key) => self.durables.collections[key].selector.clone(),
             },
             collection,
         };
@@ -482,10 +480,13 @@ impl Broker {
         let key = self.feeds.insert(feed);
         let lowest = self.feeds[key].backlog.lowest(next);
         if let Some(collection) = collection {
-            self.collections[collection].parts.insert(topic, key);
+            self.durables.collections[collection]
+                .parts
+                .insert(topic, key);
             self.listeners.joined += 1;
         } else {
-            self.durables_by_name
+            self.durables
+                .by_name
                 .insert(name.clone(), DurableKey::ToOne(key));
             self.announce_durable(&name);
         }
@@ -499,7 +500,7 @@ impl Broker {
             topic.awake.push(key);
         }
         if listened {
-            self.listened.push(key);
+            self.durables.listened.push(key);
         }
         key
     }

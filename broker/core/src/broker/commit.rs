@@ -105,7 +105,7 @@ impl Broker {
         self.sweep_committed(effects);
         self.requests_committed(effects);
         self.network_committed(effects);
-        if !self.operations.is_empty() {
+        if !self.admin.operations.is_empty() {
             self.operate_on(effects);
         }
         self.wake_starved(effects);
@@ -139,7 +139,7 @@ impl Broker {
         feed.backlog.visible = feed.backlog.visible.max(seen);
         feed.views.stir_waiting();
         feed.gone.forget(committed);
-        self.drains.append(&mut feed.drains);
+        self.dispatcher.drains.append(&mut feed.drains);
         for browser in std::mem::take(&mut feed.browsers) {
             self.refill(browser, effects);
         }
@@ -160,7 +160,7 @@ impl Broker {
         effects: &mut Vec<Effect>,
     ) {
         self.now_ms = now_ms;
-        match self.loads.remove(&token) {
+        match self.loads.pending.remove(&token) {
             // Who asked is gone.
             None => {}
             Some(LoadFor::Feed(key, lane)) => {
@@ -182,7 +182,7 @@ impl Broker {
             Some(LoadFor::Request) => self.request_loaded(token, (pairs, more), effects),
             Some(LoadFor::Operation) => self.operation_loaded(token, pairs, more, effects),
         }
-        if !self.operations.is_empty() {
+        if !self.admin.operations.is_empty() {
             self.operate_on(effects);
         }
         self.wake_starved(effects);
@@ -219,7 +219,7 @@ impl Broker {
         {
             self.outbox.touch_feed(key, feed);
         }
-        self.drains.append(&mut feed.drains);
+        self.dispatcher.drains.append(&mut feed.drains);
         feed.gone.read_ends(token, self.outbox.committed());
         if !is_batch_full && !feed.takes_all() && feed.may_expire(self.now_ms) {
             // It may have been read for this alone, and memory may soon be short again.
@@ -233,8 +233,8 @@ impl Broker {
 
     /// From now on the store holds what older builds would misread.
     pub(super) fn note_format(&mut self, format: u32) {
-        if format > self.format {
-            self.format = format;
+        if format > self.formats.stored {
+            self.formats.stored = format;
             let encoder = &mut self.outbox.encoder;
             encoder.put(&[format::KIND], &format.to_be_bytes());
         }
@@ -302,10 +302,14 @@ impl Broker {
         }
         let topic = &self.topics[key];
         let encoder = &mut self.outbox.encoder;
-        let uncounted = self.recounts.has_unstored(key).then(|| topic::Record {
-            messages: None,
-            ..topic.record.clone()
-        });
+        let uncounted = self
+            .durables
+            .recounts
+            .has_unstored(key)
+            .then(|| topic::Record {
+                messages: None,
+                ..topic.record.clone()
+            });
         let record = uncounted.as_ref().unwrap_or(&topic.record);
         encoder.put_encoded(&topic::key(topic.number), record, record.encoded_len());
         self.outbox.note(Touched::Topic(key));

@@ -6,22 +6,31 @@ use crate::broker::Broker;
 use crate::keyspace::identity;
 use crate::limits::identity::ID_PREFIX;
 
+/// The ids that the broker assigns.
+#[derive(Debug)]
+pub(super) struct Ids {
+    /// The broker id.
+    pub(super) broker: Option<String>,
+    /// Messages that got their id from this broker.
+    pub(super) messages: u64,
+}
+
 impl Broker {
     /// The id in the store. `None` only if the store has none and the limits have no identity.
     #[doc(hidden)]
     pub fn broker_id(&self) -> Option<&str> {
-        self.id.as_deref()
+        self.ids.broker.as_deref()
     }
 
     /// Gives a store its id. The id is part of the first batch, so nothing that a client stores can
     /// be committed without it.
     pub(super) fn assign_id(&mut self) {
-        if let (None, Some(identity)) = (&self.id, &self.limits.identity) {
+        if let (None, Some(identity)) = (&self.ids.broker, &self.limits.identity) {
             let id = identity.new_id();
             self.outbox.encoder.put(&[identity::KIND], id.as_bytes());
             self.outbox.urge();
             self.outbox.id_batch = self.outbox.number();
-            self.id = Some(id);
+            self.ids.broker = Some(id);
         }
     }
 

@@ -56,14 +56,16 @@ impl Broker {
             self.apply_to_feed(key);
         }
         for key in self
+            .durables
             .collections
             .iter()
             .map(|(key, _)| key)
             .collect::<Vec<_>>()
         {
-            let topics = Address::parse_all(&self.collections[key].record.topics, usize::MAX);
+            let topics =
+                Address::parse_all(&self.durables.collections[key].record.topics, usize::MAX);
             let after_ms = self.forget_collection_after(&topics.unwrap_or_default());
-            self.collections[key].forget_after_ms = after_ms;
+            self.durables.collections[key].forget_after_ms = after_ms;
         }
     }
 

@@ -4,25 +4,36 @@ use crate::api::refusal::Refusal;
 use crate::broker::Broker;
 use crate::keyspace::format;
 
+/// The keyspace formats of the store and the cluster.
+#[derive(Debug)]
+pub(super) struct Formats {
+    /// As it is noted in the store.
+    pub(super) stored: u32,
+    /// The newest format that every member of the cluster can read.
+    pub(super) cluster: u32,
+    /// Whether the store had no records when this broker was built.
+    pub(super) was_empty: bool,
+}
+
 impl Broker {
     /// Sets the newest keyspace format that every member of the cluster can read. It can go down
     /// again; a format that the store already has stays writable.
     #[doc(hidden)]
     pub fn set_cluster_format(&mut self, format: u32) {
-        self.cluster_format = format;
+        self.formats.cluster = format;
     }
 
     /// The newest keyspace format whose records may be written.
     #[doc(hidden)]
     pub fn writable_format(&self) -> u32 {
-        self.format.max(self.cluster_format)
+        self.formats.stored.max(self.formats.cluster)
     }
 
     /// Records this release's format in a store that started empty, once every member can read it.
     /// The format then stays writable while a member is absent.
     #[doc(hidden)]
     pub fn adopt_format_if_empty(&mut self) {
-        if self.was_empty && self.may_write(format::FORMAT) {
+        if self.formats.was_empty && self.may_write(format::FORMAT) {
             self.note_format(format::FORMAT);
         }
     }

@@ -18,7 +18,7 @@ use retained::Retained;
 /// A subscription: its session, and its number there.
 pub(crate) type Member = (Key<Session>, u32);
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Mqtt {
     pub(crate) sessions: Slab<Session>,
     pub(crate) by_client_id: BTreeMap<String, Key<Session>>,
@@ -43,30 +43,6 @@ pub(crate) struct Mqtt {
     /// The subscriptions that have a `replay_from`.
     pub(crate) replays: BTreeSet<Member>,
     pub(crate) retained: Retained,
-}
-
-impl Default for Mqtt {
-    fn default() -> Self {
-        Self {
-            sessions: Slab::new(),
-            by_client_id: BTreeMap::new(),
-            persistent_sessions: 0,
-            subscriptions: 0,
-            levels: 0,
-            will_bytes: 0,
-            queues: 0,
-            next_session: 0,
-            next_queue: 0,
-            index: PatternIndex::default(),
-            groups: Slab::new(),
-            groups_by_filter: BTreeMap::new(),
-            group_index: PatternIndex::default(),
-            timers: BTreeSet::new(),
-            restored: Vec::new(),
-            replays: BTreeSet::new(),
-            retained: Retained::default(),
-        }
-    }
 }
 
 impl Mqtt {

@@ -92,7 +92,7 @@ pub(crate) struct Release {
     pub(crate) count: u64,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Network {
     pub(crate) links: BTreeMap<Key<Connection>, Link>,
     pub(crate) peers: Slab<Remote>,
@@ -121,32 +121,6 @@ pub(crate) struct Network {
     /// The peers with accepted numbers for the batch being built.
     pub(crate) dirty: BTreeSet<Key<Remote>>,
     pub(crate) releases: VecDeque<Release>,
-}
-
-impl Default for Network {
-    fn default() -> Self {
-        Self {
-            links: BTreeMap::new(),
-            peers: Slab::new(),
-            peers_by_id: BTreeMap::new(),
-            last_peer: 0,
-            demands: Demands::default(),
-            streams: Slab::new(),
-            streams_by_destination: BTreeMap::new(),
-            bytes: 0,
-            last_subscription: 0,
-            held: BTreeSet::new(),
-            lingering: BTreeMap::new(),
-            announcements: VecDeque::new(),
-            stale: BTreeSet::new(),
-            arrived: VecDeque::new(),
-            stirred: BTreeSet::new(),
-            committing: BTreeSet::new(),
-            paused: BTreeSet::new(),
-            dirty: BTreeSet::new(),
-            releases: VecDeque::new(),
-        }
-    }
 }
 
 impl Network {

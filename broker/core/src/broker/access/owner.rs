@@ -86,7 +86,7 @@ impl Broker {
             return Ok(());
         };
         let key = (connection.scope(client_id).map(str::to_owned), name.clone());
-        let feed = self.shared_by_name.get(&key).map(|feed| &self.feeds[*feed]);
+        let feed = self.shared.by_name.get(&key).map(|feed| &self.feeds[*feed]);
         match feed.map(|feed| &feed.owner) {
             Some(Owner::Shared(shared)) if !rights.may_act_for(&shared.user) => {
                 Err(denied(rights, action, label(connection, (client_id, name))))
@@ -120,7 +120,7 @@ impl Broker {
         let addresses = match key {
             DurableKey::ToOne(feed) => vec![self.address(self.target_of(Source::Feed(feed))?)],
             DurableKey::ToSeveral(key) => {
-                Address::parse_all(&self.collections[key].record.topics, usize::MAX)
+                Address::parse_all(&self.durables.collections[key].record.topics, usize::MAX)
                     .expect("the topics were parsed when the subscription was loaded")
             }
         };
@@ -135,12 +135,12 @@ impl Broker {
     ) -> Option<DurableKey> {
         let client_id = connection.scope(client_id).unwrap_or_default().to_owned();
         let key = (client_id, name.to_owned());
-        self.durables_by_name.get(&key).copied()
+        self.durables.by_name.get(&key).copied()
     }
 
     pub(super) fn durable_owner(&self, key: DurableKey) -> &str {
         match key {
-            DurableKey::ToSeveral(key) => &self.collections[key].record.owner,
+            DurableKey::ToSeveral(key) => &self.durables.collections[key].record.owner,
             DurableKey::ToOne(key) => match &self.feeds[key].owner {
                 Owner::Durable(durable) => &durable.record.owner,
                 Owner::Queue(_) | Owner::Shared(_) => "",
@@ -194,7 +194,7 @@ impl Broker {
         let is_claimable =
             |owner: &str| owner.is_empty() || system.as_ref().is_some_and(|it| it.name == owner);
         if let Some(key) = subscription.collection() {
-            let owner = &mut self.collections[key].record.owner;
+            let owner = &mut self.durables.collections[key].record.owner;
             if is_claimable(owner) {
                 *owner = user;
                 self.put_collection(key);
@@ -222,7 +222,7 @@ impl Broker {
         let messages = match key {
             DurableKey::ToOne(feed) => self.depth_of(feed),
             DurableKey::ToSeveral(key) => {
-                let parts = self.collections[key].parts.values();
+                let parts = self.durables.collections[key].parts.values();
                 parts.map(|feed| self.depth_of(*feed)).sum()
             }
         };

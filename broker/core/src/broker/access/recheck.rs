@@ -88,7 +88,7 @@ impl Broker {
     /// The owner and name of a consumer's durable or shared subscription.
     fn ownership(&self, subscription: &Subscription) -> Option<(&str, &str)> {
         if let Some(key) = subscription.collection() {
-            let record = &self.collections[key].record;
+            let record = &self.durables.collections[key].record;
             return Some((&record.owner, &record.name));
         }
         let Source::Feed(feed) = subscription.source else {

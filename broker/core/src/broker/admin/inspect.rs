@@ -128,11 +128,11 @@ impl Broker {
     #[doc(hidden)]
     pub fn durable_details(&self, status: &DurableStatus) -> DurableDetails {
         let name = (status.client_id.clone(), status.name.clone());
-        let (feeds, consumer): (Vec<Key<Feed>>, _) = match self.durables_by_name.get(&name) {
+        let (feeds, consumer): (Vec<Key<Feed>>, _) = match self.durables.by_name.get(&name) {
             None => return DurableDetails::default(),
             Some(DurableKey::ToOne(key)) => (vec![*key], self.feeds[*key].consumers.get(0)),
             Some(DurableKey::ToSeveral(key)) => {
-                let collection = &self.collections[*key];
+                let collection = &self.durables.collections[*key];
                 let parts = collection.parts.values().copied();
                 (parts.collect(), collection.consumers.first().copied())
             }
@@ -158,7 +158,7 @@ impl Broker {
         let mut totals = Totals {
             queues: self.queues_by_name.len() as u64,
             topics: self.topics_by_name.len() as u64,
-            durables: self.durables_by_name.len() as u64,
+            durables: self.durables.by_name.len() as u64,
             connections: self.clients.connections.len() as u64,
             connections_opened: self.traffic.connections,
             enqueued: self.traffic.enqueued,

@@ -61,7 +61,7 @@ impl Broker {
         self.now_ms = now_ms;
         let token = operation.token;
         match self.begin_operation(operation, effects) {
-            Ok(operating) => self.operations.push(operating),
+            Ok(operating) => self.admin.operations.push(operating),
             Err(refusal) => effects.push(Effect::Operated {
                 token,
                 outcome: Err(refusal),
@@ -78,7 +78,7 @@ impl Broker {
         mut operation: Operation,
         effects: &mut Vec<Effect>,
     ) -> Result<Operating, Refusal> {
-        if self.operations.len() >= OPERATIONS_MAX {
+        if self.admin.operations.len() >= OPERATIONS_MAX {
             return Err(Refusal::LimitReached {
                 what: "the number of concurrent operations",
                 limit: OPERATIONS_MAX as u64,
@@ -128,8 +128,8 @@ impl Broker {
             }
             Action::EndDurable { .. } => unreachable!("it is about no queue"),
             Action::Delete | Action::Move { .. } | Action::Copy { .. } | Action::Retry => {
-                self.last_load += 1;
-                let token = self.last_load;
+                self.loads.last_token += 1;
+                let token = self.loads.last_token;
                 let committed = self.outbox.committed();
                 // From now on the feed knows what is deleted while it is read.
                 self.feeds[feed].gone.read_begins(token, committed);
@@ -186,7 +186,7 @@ impl Broker {
     /// Operations go on, or are answered.
     pub(in crate::broker) fn operate_on(&mut self, effects: &mut Vec<Effect>) {
         let committed = self.outbox.committed();
-        for mut operating in std::mem::take(&mut self.operations) {
+        for mut operating in std::mem::take(&mut self.admin.operations) {
             match operating.next {
                 Next::Read { token, after } if after <= committed => {
                     operating.next = Next::Loaded { token };
@@ -201,7 +201,7 @@ impl Broker {
                 }
                 Next::Read { .. } | Next::Loaded { .. } | Next::Committed { .. } => {}
             }
-            self.operations.push(operating);
+            self.admin.operations.push(operating);
         }
     }
 
@@ -211,7 +211,7 @@ impl Broker {
         let feed = operating.feed.and_then(|feed| self.feeds.get(feed));
         let log = feed.map(|feed| feed.log);
         let log = log.unwrap_or(Log::Queue(u32::MAX));
-        self.loads.insert(token, LoadFor::Operation);
+        self.loads.pending.insert(token, LoadFor::Operation);
         effects.push(Effect::Load(LoadRequest {
             token,
             from: log.key_bytes(from),
@@ -231,10 +231,10 @@ impl Broker {
     ) {
         let is_asked =
             |one: &Operating| matches!(one.next, Next::Loaded { token: asked } if asked == token);
-        let Some(at) = self.operations.iter().position(is_asked) else {
+        let Some(at) = self.admin.operations.iter().position(is_asked) else {
             return;
         };
-        let mut operating = self.operations.remove(at);
+        let mut operating = self.admin.operations.remove(at);
         let mut progress = Progress {
             is_done: true,
             ..Progress::default()
@@ -252,7 +252,7 @@ impl Broker {
             self.dispatch(key, effects);
         }
         operating.next = self.done(progress);
-        self.operations.push(operating);
+        self.admin.operations.push(operating);
         self.outbox.urge();
     }
 
@@ -355,7 +355,9 @@ impl Broker {
     fn take_out(&mut self, key: Key<Feed>, entry: &Entry) {
         let feed = &mut self.feeds[key];
         if let Some(due_ms) = feed.failed.end_wait(entry.sequence) {
-            self.waits.remove(&(due_ms, key, entry.sequence));
+            self.redeliveries
+                .waits
+                .remove(&(due_ms, key, entry.sequence));
         } else {
             feed.backlog.taken(entry.sequence, &mut self.memory);
             feed.views
@@ -377,7 +379,7 @@ impl Broker {
         let feed = &mut self.feeds[key];
         let (waiting, mut volatile, due) = feed.failed.end_waits();
         for (sequence, due_ms) in &waiting {
-            self.waits.remove(&(*due_ms, key, *sequence));
+            self.redeliveries.waits.remove(&(*due_ms, key, *sequence));
         }
         for sequence in waiting.into_keys().chain(due) {
             match volatile.remove(&sequence) {

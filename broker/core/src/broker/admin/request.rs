@@ -67,7 +67,8 @@ impl Broker {
         request: Request,
         effects: &mut Vec<Effect>,
     ) -> Result<Step, Failure> {
-        if self.requests.committing.len() + self.requests.loading.len() >= REQUESTS_MAX {
+        if self.admin.requests.committing.len() + self.admin.requests.loading.len() >= REQUESTS_MAX
+        {
             return Err(Failure::Busy);
         }
         let count = match request {
@@ -126,7 +127,7 @@ impl Broker {
         match self.outbox.everything() {
             Safe::Committed(batch) => {
                 self.outbox.urge();
-                self.requests.committing.push((token, batch, step));
+                self.admin.requests.committing.push((token, batch, step));
             }
             Safe::Now | Safe::Later => self.take_step(token, step, effects),
         }
@@ -135,7 +136,7 @@ impl Broker {
     /// Continues the requests whose batches are committed.
     pub(in crate::broker) fn requests_committed(&mut self, effects: &mut Vec<Effect>) {
         let committed = self.outbox.committed();
-        let waiting = &mut self.requests.committing;
+        let waiting = &mut self.admin.requests.committing;
         let ready = waiting.extract_if(.., |(_, batch, _)| *batch <= committed);
         for (token, _, step) in ready.collect::<Vec<_>>() {
             self.take_step(token, step, effects);
@@ -146,8 +147,11 @@ impl Broker {
         match step {
             Step::Answer(response) => effects.push(answered(token, Ok(response))),
             Step::Load(load, read) => {
-                self.loads.insert(load.token, LoadFor::Request);
-                self.requests.loading.insert(load.token, (token, read));
+                self.loads.pending.insert(load.token, LoadFor::Request);
+                self.admin
+                    .requests
+                    .loading
+                    .insert(load.token, (token, read));
                 effects.push(Effect::Load(load));
             }
             Step::Errand => {}
@@ -160,7 +164,7 @@ impl Broker {
         page: (Vec<(Bytes, Bytes)>, bool),
         effects: &mut Vec<Effect>,
     ) {
-        if let Some((token, read)) = self.requests.loading.remove(&load) {
+        if let Some((token, read)) = self.admin.requests.loading.remove(&load) {
             let response = self.finish_read(load, read, page);
             effects.push(answered(token, Ok(response)));
         }

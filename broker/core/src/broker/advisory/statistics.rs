@@ -298,7 +298,11 @@ impl Broker {
     fn new_reply(&self) -> Reply {
         let name = self.limits.identity.as_ref().map(|own| own.name.clone());
         let name = name.map(|name| ("brokerName", Field::Text(name)));
-        let id = self.id.clone().map(|id| ("brokerId", Field::Text(id)));
+        let id = self
+            .ids
+            .broker
+            .clone()
+            .map(|id| ("brokerId", Field::Text(id)));
         name.into_iter().chain(id).collect()
     }
 }

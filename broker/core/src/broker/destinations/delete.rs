@@ -112,7 +112,7 @@ impl Broker {
             self.outbox.encoder.delete_range(&from, &to);
         }
         if let Some(token) = feed.backlog.loading() {
-            self.loads.remove(&token);
+            self.loads.pending.remove(&token);
         }
         feed.backlog.drop_from(&mut self.memory);
         if let Owner::Queue(queue) = &feed.owner {

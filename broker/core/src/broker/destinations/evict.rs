@@ -7,6 +7,7 @@ use std::collections::{BTreeSet, VecDeque};
 
 use crate::api::refusal::Refusal;
 use crate::broker::Broker;
+use crate::broker::destinations::forget::Places;
 use crate::state::topic::Topic;
 use crate::state::transaction::Target;
 use crate::util::slab::Key;
@@ -26,6 +27,8 @@ pub(in crate::broker) struct Eviction {
     prefers_queue: bool,
     /// Topics whose first message was retained, oldest first.
     retaining: VecDeque<Key<Topic>>,
+    /// Where the search for what nobody uses goes on.
+    pub(super) unused_next: Places,
 }
 
 impl Eviction {

@@ -21,10 +21,20 @@ use crate::state::topic::collection::Collection;
 use crate::state::transaction::{Prepared, Target};
 use crate::util::slab::Key;
 
+/// Where a look at some of each ended.
+#[derive(Debug, Default)]
+pub(super) struct Places {
+    feeds: usize,
+    topics: usize,
+    collections: usize,
+}
+
 impl Broker {
     /// Looks at some destinations and durable subscriptions, each time at the next ones.
     pub(in crate::broker) fn forget_unused(&mut self, effects: &mut Vec<Effect>) {
-        let feeds = self.feeds.look_on(&mut self.unused_next.feeds, LOOKS_MAX);
+        let feeds = self
+            .feeds
+            .look_on(&mut self.eviction.unused_next.feeds, LOOKS_MAX);
         for key in feeds.map(|(key, _)| key).collect::<Vec<Key<Feed>>>() {
             match self.feeds[key].owner {
                 Owner::Queue(_) if self.feeds[key].is_mqtt() => self.delete_if_abandoned(key),
@@ -33,15 +43,17 @@ impl Broker {
                 Owner::Shared(_) => {}
             }
         }
-        let places = &mut self.unused_next.collections;
-        let collections = self.collections.look_on(places, LOOKS_MAX);
+        let places = &mut self.eviction.unused_next.collections;
+        let collections = self.durables.collections.look_on(places, LOOKS_MAX);
         for key in collections
             .map(|(key, _)| key)
             .collect::<Vec<Key<Collection>>>()
         {
             self.forget_unused_collection(key, effects);
         }
-        let topics = self.topics.look_on(&mut self.unused_next.topics, LOOKS_MAX);
+        let topics = self
+            .topics
+            .look_on(&mut self.eviction.unused_next.topics, LOOKS_MAX);
         for key in topics.map(|(key, _)| key).collect::<Vec<Key<Topic>>>() {
             self.trim_recovery(key);
             self.trim_for_room(key);
@@ -146,12 +158,12 @@ impl Broker {
         let Owner::Queue(owner) = feed.owner else {
             unreachable!("durable subscriptions have a map of their own")
         };
-        self.drains.extend(feed.drains);
+        self.dispatcher.drains.extend(feed.drains);
         self.mqtt.queues -= usize::from(owner.record.is_mqtt);
         let name = owner.record.name.as_str();
         self.queues_by_name.remove(name);
         self.unindex_consumer_queue(key, name);
-        self.idle.remove(&key);
+        self.idle.feeds.remove(&key);
         self.outbox.encoder.delete(&queue::key(feed.number));
         self.drop_failures(failure::Of::Queue(feed.number), &feed.failed);
     }
@@ -176,7 +188,7 @@ impl Broker {
         self.wake_spill_producers(key);
         let topic = self.topics.remove(key).expect("a named topic exists");
         self.topics_by_name.remove(topic.record.name.as_str());
-        self.recounts.remove_topic(key);
+        self.durables.recounts.remove_topic(key);
         self.advisories.topic_gone(&topic.record.name);
     }
 

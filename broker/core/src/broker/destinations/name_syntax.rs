@@ -26,7 +26,7 @@ impl Broker {
         } else {
             return Ok(());
         };
-        if self.format >= format::RELEASE_0_2 || !text.contains(['#', '*', '>']) {
+        if self.formats.stored >= format::RELEASE_0_2 || !text.contains(['#', '*', '>']) {
             return Ok(());
         }
         let is_new = |address: &Address<'_>| {

@@ -87,8 +87,8 @@ impl Broker {
     }
 
     pub(in crate::broker) fn next_message_id(&mut self) -> String {
-        self.ids_made += 1;
-        self.unique_id(self.ids_made)
+        self.ids.messages += 1;
+        self.unique_id(self.ids.messages)
     }
 }
 

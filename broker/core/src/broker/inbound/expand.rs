@@ -173,7 +173,10 @@ impl Broker {
         }
         let selected = message.filter(|_| policy.virtual_topic_selector_aware);
         self.expand_wildcard_queues(Target::Topic(topic))?;
-        let queues = self.consumer_queues.get(&*self.topics[topic].record.name);
+        let queues = self
+            .consumer_queues
+            .by_topic
+            .get(&*self.topics[topic].record.name);
         let queues: Vec<Target> = (queues.into_iter().flatten())
             .filter(|queue| selected.is_none_or(|message| self.has_consumer_for(**queue, message)))
             .map(|queue| Target::Queue(*queue))

@@ -1,5 +1,6 @@
 //! A checked message goes to where it belongs.
 
+use std::collections::BTreeSet;
 use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
 
@@ -23,6 +24,15 @@ use crate::util::slab::Key;
 
 /// Feeds looked at when memory is short.
 const EVICTIONS_MAX: usize = 4;
+
+/// Feeds without a consumer that keep messages in memory: the first to
+/// give them up when memory is short.
+#[derive(Debug, Default)]
+pub(in crate::broker) struct IdleFeeds {
+    pub(in crate::broker) feeds: BTreeSet<Key<Feed>>,
+    /// The one that was looked at last.
+    last: Option<Key<Feed>>,
+}
 
 impl Broker {
     /// Cannot fail: whatever could be refused was checked before.
@@ -194,19 +204,19 @@ impl Broker {
         feed.volatile_bytes += entry.bytes;
         feed.views.put(&entry, &mut self.memory);
         feed.backlog.push_volatile(entry);
-        if self.fresh.last() != Some(&key) {
-            self.fresh.push(key);
+        if self.dispatcher.fresh.last() != Some(&key) {
+            self.dispatcher.fresh.push(key);
         }
         Safe::Now
     }
 
     /// Consumers get what waits for no commit.
     pub(in crate::broker) fn hand_out_fresh(&mut self, effects: &mut Vec<Effect>) {
-        let mut fresh = std::mem::take(&mut self.fresh);
+        let mut fresh = std::mem::take(&mut self.dispatcher.fresh);
         for key in fresh.drain(..) {
             self.dispatch(key, effects);
         }
-        self.fresh = fresh;
+        self.dispatcher.fresh = fresh;
     }
 
     /// A non-persistent message for which memory is short: the store keeps it as long as this master
@@ -356,18 +366,19 @@ impl Broker {
 
     /// Frees the memory of a few feeds without consumers, each time of others.
     pub(in crate::broker) fn evict_idle(&mut self) {
-        for _ in 0..EVICTIONS_MAX.min(self.idle.len()) {
-            let last = self.idle_last.take();
-            let next = last.and_then(|last| self.idle.range((Excluded(last), Unbounded)).next());
-            let Some(key) = next.or_else(|| self.idle.first()).copied() else {
+        for _ in 0..EVICTIONS_MAX.min(self.idle.feeds.len()) {
+            let last = self.idle.last.take();
+            let next =
+                last.and_then(|last| self.idle.feeds.range((Excluded(last), Unbounded)).next());
+            let Some(key) = next.or_else(|| self.idle.feeds.first()).copied() else {
                 break;
             };
-            self.idle_last = Some(key);
+            self.idle.last = Some(key);
             let feed = &mut self.feeds[key];
             let is_clean = feed.last_batch <= self.outbox.committed();
             if is_clean && feed.backlog.loading().is_none() {
                 feed.backlog.evict(&mut self.memory);
-                self.idle.remove(&key);
+                self.idle.feeds.remove(&key);
             }
         }
     }
@@ -376,7 +387,7 @@ impl Broker {
     pub(in crate::broker) fn note_idle(&mut self, key: Key<Feed>) {
         let feed = &self.feeds[key];
         if !feed.takes_all() && feed.backlog.is_keeping() {
-            self.idle.insert(key);
+            self.idle.feeds.insert(key);
         }
     }
 }

@@ -214,11 +214,12 @@ impl Broker {
             Reading::Next => (from, end, 1),
             Reading::Errand => self.errand_range(),
         };
-        self.last_load += 1;
+        self.loads.last_token += 1;
         self.loads
-            .insert(self.last_load, LoadFor::Schedule(reading));
+            .pending
+            .insert(self.loads.last_token, LoadFor::Schedule(reading));
         effects.push(Effect::Load(LoadRequest {
-            token: self.last_load,
+            token: self.loads.last_token,
             from,
             to,
             pairs_max,

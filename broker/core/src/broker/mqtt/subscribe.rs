@@ -272,7 +272,7 @@ impl Broker {
                 name: format!("MQTT:{share}/{}", record.pattern),
             }
         } else {
-            let broker = self.id.as_deref().unwrap_or("ID:replicamq");
+            let broker = self.ids.broker.as_deref().unwrap_or("ID:replicamq");
             let (epoch, session, number) = (self.epoch, session.number, member.1);
             DemandId::Consumer(format!("{broker}-mqtt-{epoch}-{session}:1:{number}"))
         };

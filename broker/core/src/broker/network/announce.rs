@@ -63,7 +63,7 @@ impl Broker {
         let consumers = connections
             .flat_map(|(_, connection)| connection.subscriptions.values())
             .filter_map(|key| self.consumer_demand(*key));
-        let durables = self.durables_by_name.iter();
+        let durables = self.durables.by_name.iter();
         let durables = durables.filter_map(|(name, key)| self.durable_demand(name, *key));
         let remote = self.network.demands.all_best();
         let remote = remote.filter(|demand| demand.wants_messages());
@@ -116,7 +116,7 @@ impl Broker {
     fn durable_demand(&self, name: &(String, String), key: DurableKey) -> Option<Demand> {
         let (topics, selector) = match key {
             DurableKey::ToSeveral(key) => {
-                let record = &self.collections[key].record;
+                let record = &self.durables.collections[key].record;
                 (record.topics.clone(), &record.selector)
             }
             DurableKey::ToOne(key) => match &self.feeds[key].owner {
@@ -165,7 +165,7 @@ impl Broker {
         if !self.network.is_watched() {
             return;
         }
-        match self.durables_by_name.get(name) {
+        match self.durables.by_name.get(name) {
             None => self.retract(durable_id(name)),
             Some(key) => {
                 if let Some(demand) = self.durable_demand(name, *key) {

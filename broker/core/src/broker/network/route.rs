@@ -309,7 +309,7 @@ impl Broker {
     }
 
     pub(super) fn proxy_of(&self, key: Key<Stream>) -> Option<Key<Feed>> {
-        let DurableKey::ToOne(feed) = *self.durables_by_name.get(&self.proxy_name(key))? else {
+        let DurableKey::ToOne(feed) = *self.durables.by_name.get(&self.proxy_name(key))? else {
             return None;
         };
         let is_proxy = matches!(&self.feeds[feed].owner, Owner::Durable(it) if it.record.is_proxy);
@@ -323,7 +323,7 @@ impl Broker {
             return Ok(feed);
         }
         let name = self.proxy_name(key);
-        if self.durables_by_name.contains_key(&name) {
+        if self.durables.by_name.contains_key(&name) {
             return Err(Refusal::DurableInUse { name: name.1 });
         }
         let terms = Terms {

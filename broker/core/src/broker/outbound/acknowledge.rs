@@ -389,7 +389,7 @@ impl Broker {
     pub(in crate::broker) fn put_back(&mut self, key: Key<Feed>, entry: Entry) {
         let feed = &mut self.feeds[key];
         if entry.held == Held::Stored && !feed.takes_all() {
-            self.idle.insert(key);
+            self.idle.feeds.insert(key);
         }
         let owner = groups::group(&entry.message).and_then(|group| feed.groups.owner(group));
         let subscriptions = &self.clients.subscriptions;

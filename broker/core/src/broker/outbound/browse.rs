@@ -101,12 +101,14 @@ impl Broker {
             self.feeds[feed].browsers.insert(key);
             return;
         }
-        self.last_load += 1;
-        browse.loading = Some((self.last_load, browse.end));
-        self.loads.insert(self.last_load, LoadFor::Browse(key));
+        self.loads.last_token += 1;
+        browse.loading = Some((self.loads.last_token, browse.end));
+        self.loads
+            .pending
+            .insert(self.loads.last_token, LoadFor::Browse(key));
         let log = self.feeds[feed].log;
         effects.push(Effect::Load(LoadRequest {
-            token: self.last_load,
+            token: self.loads.last_token,
             from: log.key_bytes(browse.cursor),
             to: log.key_bytes(browse.end),
             pairs_max: self.limits.browse_page_messages,
@@ -125,7 +127,7 @@ impl Broker {
         let Source::Browse(queue) = subscription.source else {
             unreachable!("only browsers read for themselves")
         };
-        self.drains.append(&mut self.feeds[queue].drains);
+        self.dispatcher.drains.append(&mut self.feeds[queue].drains);
         let feed = &self.feeds[queue];
         let browse = subscription
             .browse

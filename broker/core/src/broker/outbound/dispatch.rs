@@ -1,7 +1,10 @@
 //! Ready messages meet consumers with credit.
 
+use std::collections::BTreeSet;
+
 use crate::api::effect::{Delivery, Effect, LoadRequest};
 use crate::broker::commit::BATCH_BYTES_ENOUGH;
+use crate::broker::outbound::gather::Gathering;
 use crate::broker::outbound::redeliver::mark_retry;
 use crate::broker::{Broker, LoadFor};
 use crate::state::connection::{Connection, Room, Source, Subscription};
@@ -20,6 +23,16 @@ enum Next {
     /// It is over, or not to be delivered twice.
     Expired,
     Wait,
+}
+
+/// Dispatch work that is deferred to the end of a step or to a deadline.
+#[derive(Debug, Default)]
+pub(in crate::broker) struct Dispatcher {
+    /// Queues that just got what waits for no commit.
+    pub(in crate::broker) fresh: Vec<Key<Feed>>,
+    /// Those who wait until they are drained, and may be now.
+    pub(in crate::broker) drains: BTreeSet<Key<Subscription>>,
+    pub(super) gathering: Gathering,
 }
 
 impl Broker {
@@ -369,13 +382,13 @@ impl Broker {
             feed.views.wait_for_commit(key);
             return;
         }
-        let token = self.last_load + 1;
+        let token = self.loads.last_token + 1;
         let Some(page) = feed.page(lane, token, &self.limits, &mut self.memory) else {
             return;
         };
-        self.last_load = token;
+        self.loads.last_token = token;
         feed.gone.read_begins(token, self.outbox.committed());
-        self.loads.insert(token, LoadFor::Feed(key, lane));
+        self.loads.pending.insert(token, LoadFor::Feed(key, lane));
         effects.push(Effect::Load(LoadRequest {
             token,
             from: feed.log.key_bytes(page.from),
@@ -416,9 +429,9 @@ impl Broker {
                 self.pass_delivery(key, delivery, effects);
             }
         }
-        if !self.slow.is_empty() && self.clients.subscriptions[key].pending.is_empty() {
+        if !self.slow.subscribers.is_empty() && self.clients.subscriptions[key].pending.is_empty() {
             // It has caught up.
-            self.slow.remove(&key);
+            self.slow.subscribers.remove(&key);
             self.clients.subscriptions[key].pending.is_losing = false;
         }
         self.browse_on(key, effects);

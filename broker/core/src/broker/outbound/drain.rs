@@ -35,7 +35,7 @@ impl Broker {
         if let Some(bundle) = &mut self.clients.subscriptions[key].bundle {
             bundle.drained_to = None;
         }
-        self.drains.insert(key);
+        self.dispatcher.drains.insert(key);
         Ok(Safe::Later)
     }
 
@@ -62,7 +62,7 @@ impl Broker {
 
     /// Answers those who are drained by now; the others wait on.
     pub(in crate::broker) fn answer_drained(&mut self, effects: &mut Vec<Effect>) {
-        while let Some(key) = self.drains.pop_first() {
+        while let Some(key) = self.dispatcher.drains.pop_first() {
             let subscription = self.clients.subscriptions.get(key);
             if subscription.is_none_or(|subscription| subscription.drained.is_none()) {
                 continue;

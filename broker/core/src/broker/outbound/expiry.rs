@@ -13,6 +13,15 @@ use crate::util::slab::Key;
 /// Destinations looked at in one tick: where there are more, each has its turn.
 pub(in crate::broker) const LOOKS_MAX: usize = 2_000;
 
+/// The periodic scan for expired messages in memory.
+#[derive(Debug, Default)]
+pub(in crate::broker) struct Expiry {
+    /// When the next scan is due; 0 before the first.
+    next_ms: u64,
+    /// Where the search for what has expired in memory goes on.
+    next_feed: usize,
+}
+
 impl Broker {
     /// Time passes. Costs nothing most of the time, and else what is due, or a look at some
     /// destinations and one read of messages that are only in the store.
@@ -23,7 +32,7 @@ impl Broker {
         self.end_gathering(effects);
         self.note_listened();
         self.release_on(effects);
-        self.imports.expire_uploads(now_ms);
+        self.admin.imports.expire_uploads(now_ms);
         self.collect_bodies();
         self.mqtt_tick(effects);
         self.evict_destinations();
@@ -31,14 +40,14 @@ impl Broker {
         self.network_tick(effects);
         self.spills_tick(effects);
         let every_ms = self.limits.expiry_interval_ms;
-        if !is_due(self.expiry_next_ms, every_ms, now_ms) {
+        if !is_due(self.expiry.next_ms, every_ms, now_ms) {
             return;
         }
-        if self.expiry_next_ms == 0 {
+        if self.expiry.next_ms == 0 {
             self.create_startup_destinations();
         }
-        self.expiry_next_ms = now_ms.saturating_add(every_ms);
-        let some = self.feeds.look_on(&mut self.expired_next, LOOKS_MAX);
+        self.expiry.next_ms = now_ms.saturating_add(every_ms);
+        let some = self.feeds.look_on(&mut self.expiry.next_feed, LOOKS_MAX);
         let mortal = some.filter(|(_, feed)| feed.may_expire(now_ms));
         let feeds: Vec<Key<Feed>> = mortal.map(|(key, _)| key).collect();
         for key in feeds {
@@ -71,8 +80,8 @@ impl Broker {
     /// What comes now was not delivered by an earlier master. So many records at a time: all together may be too much
     /// for the log.
     pub(in crate::broker) fn note_listened(&mut self) {
-        let left = self.listened.len().saturating_sub(LOOKS_MAX);
-        for key in self.listened.split_off(left) {
+        let left = self.durables.listened.len().saturating_sub(LOOKS_MAX);
+        for key in self.durables.listened.split_off(left) {
             if let Some(feed) = self.feeds.get_mut(key) {
                 self.outbox.touch_feed(key, feed);
             }

@@ -29,22 +29,22 @@ impl Broker {
         };
         if let Some(until_ms) = until_ms {
             feed.gathers_until_ms = Some(until_ms);
-            self.gathering.insert((until_ms, key));
+            self.dispatcher.gathering.insert((until_ms, key));
         }
     }
 
     /// Those that have waited long enough, or for enough consumers, deliver. Costs nothing while none waits.
     pub(in crate::broker) fn end_gathering(&mut self, effects: &mut Vec<Effect>) {
-        while let Some((until_ms, key)) = self.gathering.first().copied() {
+        while let Some((until_ms, key)) = self.dispatcher.gathering.first().copied() {
             let feed = self.feeds.get_mut(key);
             let Some(feed) = feed.filter(|feed| feed.gathers_until_ms == Some(until_ms)) else {
-                self.gathering.pop_first();
+                self.dispatcher.gathering.pop_first();
                 continue;
             };
             if !is_due(until_ms, feed.policy.gathering_ms(), self.now_ms) {
                 break;
             }
-            self.gathering.pop_first();
+            self.dispatcher.gathering.pop_first();
             feed.gathers_until_ms = None;
             self.serve_all(key, effects);
         }
@@ -54,7 +54,7 @@ impl Broker {
     pub(in crate::broker) fn serve_all(&mut self, key: Key<Feed>, effects: &mut Vec<Effect>) {
         let feed = &mut self.feeds[key];
         feed.views.stir_all();
-        self.drains.append(&mut feed.drains);
+        self.dispatcher.drains.append(&mut feed.drains);
         let consumers: Vec<Key<Subscription>> = feed.consumers.iter().copied().collect();
         for consumer in consumers {
             self.refill(consumer, effects);

@@ -44,6 +44,13 @@ pub(super) fn mark_retry(
     }
 }
 
+/// The timers of delayed redeliveries.
+#[derive(Debug, Default)]
+pub(in crate::broker) struct Redeliveries {
+    /// Failed messages that wait: until when, and which.
+    pub(in crate::broker) waits: BTreeSet<(u64, Key<Feed>, u64)>,
+}
+
 impl Broker {
     /// A failed message is to be delivered again. What fails beside too many others comes back at
     /// once, and is not counted on by a new master.
@@ -83,7 +90,9 @@ impl Broker {
             self.give_back(source, subscription, entry);
             return safe;
         }
-        self.waits.insert((due_ms, key, entry.sequence));
+        self.redeliveries
+            .waits
+            .insert((due_ms, key, entry.sequence));
         let feed = &mut self.feeds[key];
         feed.in_flight -= 1;
         feed.failed.hold(entry, due_ms);
@@ -152,7 +161,9 @@ impl Broker {
                     feed.backlog.hold(sequence);
                     feed.failed.rest(0);
                     feed.failed.wait(sequence, record.due_ms);
-                    self.waits.insert((record.due_ms, key, sequence));
+                    self.redeliveries
+                        .waits
+                        .insert((record.due_ms, key, sequence));
                 }
             }
         }
@@ -162,18 +173,18 @@ impl Broker {
     pub(in crate::broker) fn end_waits(&mut self, effects: &mut Vec<Effect>) {
         let mut feeds = BTreeSet::new();
         for _ in 0..ENDED_MAX {
-            let Some((due_ms, key, sequence)) = self.waits.first().copied() else {
+            let Some((due_ms, key, sequence)) = self.redeliveries.waits.first().copied() else {
                 break;
             };
             let Some(feed) = self.feeds.get_mut(key) else {
-                self.waits.pop_first();
+                self.redeliveries.waits.pop_first();
                 continue;
             };
             let longest_ms = feed.failed.delay_longest(&feed.policy);
             if !is_due(due_ms, longest_ms, self.now_ms) {
                 break;
             }
-            self.waits.pop_first();
+            self.redeliveries.waits.pop_first();
             if let Some(entry) = feed.failed.fall_due(sequence) {
                 self.put_back(key, entry);
             }
@@ -186,13 +197,13 @@ impl Broker {
     }
 
     fn read_failed(&mut self, key: Key<Feed>, effects: &mut Vec<Effect>) {
-        let token = self.last_load + 1;
+        let token = self.loads.last_token + 1;
         let feed = &mut self.feeds[key];
         let Some(page) = feed.failed.page(token, &self.limits, &mut self.memory) else {
             return;
         };
-        self.last_load = token;
-        self.loads.insert(token, LoadFor::Failed(key));
+        self.loads.last_token = token;
+        self.loads.pending.insert(token, LoadFor::Failed(key));
         effects.push(Effect::Load(LoadRequest {
             token,
             from: feed.log.key_bytes(page.from),
@@ -225,7 +236,7 @@ impl Broker {
             self.forget_failure(key, gone);
         }
         self.read_failed(key, effects);
-        self.drains.append(&mut self.feeds[key].drains);
+        self.dispatcher.drains.append(&mut self.feeds[key].drains);
         self.dispatch(key, effects);
     }
 
@@ -240,7 +251,7 @@ impl Broker {
     /// The feed is no more.
     pub(in crate::broker) fn drop_failures(&mut self, of: failure::Of, failed: &Failed) {
         if let Some(token) = failed.drop_from(&mut self.memory) {
-            self.loads.remove(&token);
+            self.loads.pending.remove(&token);
         }
         if !failed.is_empty() {
             let encoder = &mut self.outbox.encoder;

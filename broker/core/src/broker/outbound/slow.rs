@@ -10,6 +10,7 @@ use crate::broker::Broker;
 use crate::broker::outbound::expiry::LOOKS_MAX;
 use crate::state::connection::{Source, Subscription};
 use crate::state::queue::feed::{Feed, Owner};
+use crate::state::topic::Topic;
 use crate::state::transaction::Target;
 use crate::util::slab::Key;
 
@@ -21,7 +22,7 @@ const KEPT_LOOKS_MAX: usize = 1_000;
 
 /// Consumers who may be cut off for what they keep.
 #[derive(Debug, Default)]
-pub(in crate::broker) struct Keepers {
+struct Keepers {
     /// The oldest message that each has, and since when it has been seen to be that.
     seen: BTreeMap<Key<Subscription>, (DeliveryId, u64)>,
     /// Where the next look begins.
@@ -31,9 +32,18 @@ pub(in crate::broker) struct Keepers {
     awaited: Option<u64>,
 }
 
-impl Keepers {
+/// The consumers that may be aborted for being slow.
+#[derive(Debug, Default)]
+pub(in crate::broker) struct SlowConsumers {
+    /// Subscribers of topics who are far behind: since when, and of which topic first.
+    pub(in crate::broker) subscribers: BTreeMap<Key<Subscription>, (u64, Key<Topic>)>,
+    keepers: Keepers,
+}
+
+impl SlowConsumers {
     pub(in crate::broker) fn forget(&mut self, key: Key<Subscription>) {
-        self.seen.remove(&key);
+        self.subscribers.remove(&key);
+        self.keepers.seen.remove(&key);
     }
 }
 
@@ -45,8 +55,8 @@ impl Broker {
             return;
         }
         if !self.has_listened() {
-            self.keepers.seen.clear();
-            for (since_ms, _) in self.slow.values_mut() {
+            self.slow.keepers.seen.clear();
+            for (since_ms, _) in self.slow.subscribers.values_mut() {
                 *since_ms = self.now_ms;
             }
         }
@@ -69,7 +79,7 @@ impl Broker {
     /// Whether clients could acknowledge anything since the last look: not if the broker stood still, the
     /// calendar jumped, or the log is so slow that no commands may be taken.
     fn has_listened(&mut self) -> bool {
-        let (keepers, now_ms) = (&mut self.keepers, self.now_ms);
+        let (keepers, now_ms) = (&mut self.slow.keepers, self.now_ms);
         let looked_ms = std::mem::replace(&mut keepers.looked_ms, now_ms);
         let awaited = self.outbox.awaited();
         let before = std::mem::replace(&mut keepers.awaited, awaited);
@@ -79,7 +89,7 @@ impl Broker {
 
     /// Subscribers of topics who have been behind for too long.
     fn late_subscribers(&self) -> BTreeMap<Key<Subscription>, Refusal> {
-        let slow = self.slow.iter();
+        let slow = self.slow.subscribers.iter();
         let late = slow.filter_map(|(key, (since_ms, topic))| {
             let after_ms = self.topics.get(*topic)?.policy.abort_slow_after_ms;
             let subscription = &self.clients.subscriptions[*key];
@@ -98,20 +108,20 @@ impl Broker {
     /// Looks at some consumers: who has had one message for too long that others could have.
     fn late_keepers(&mut self) -> BTreeMap<Key<Subscription>, Refusal> {
         let mut late = Vec::new();
-        let mut next = self.keepers.next;
+        let mut next = self.slow.keepers.next;
         for (key, subscription) in self.clients.subscriptions.look_on(&mut next, LOOKS_MAX) {
             let connection = &self.clients.connections[subscription.connection];
             if !connection.waiting.is_empty() {
                 // It may be working on that message, and wait for us.
-                self.keepers.seen.remove(&key);
+                self.slow.keepers.seen.remove(&key);
                 continue;
             }
             let Some((delivery, feed, after_ms)) = self.kept(subscription) else {
-                self.keepers.seen.remove(&key);
+                self.slow.keepers.seen.remove(&key);
                 continue;
             };
             let new = (delivery, self.now_ms);
-            let seen = self.keepers.seen.entry(key).or_insert(new);
+            let seen = self.slow.keepers.seen.entry(key).or_insert(new);
             if seen.0 != delivery {
                 *seen = new;
             }
@@ -119,7 +129,7 @@ impl Broker {
                 late.push((key, delivery, feed, after_ms));
             }
         }
-        self.keepers.next = next;
+        self.slow.keepers.next = next;
         let blamed = late.into_iter().map(|(key, delivery, feed, after_ms)| {
             let source = Source::Feed(feed);
             self.tell_slow_consumer(source, key);

@@ -235,12 +235,14 @@ impl Broker {
         }
         match subscriber {
             Subscriber::Plain(key) => {
-                self.drains.insert(key);
+                self.dispatcher.drains.insert(key);
                 self.refill(key, effects);
             }
             Subscriber::Shared(key) => {
                 if let Some(feed) = self.feeds.get(key) {
-                    self.drains.extend(feed.consumers.iter().copied());
+                    self.dispatcher
+                        .drains
+                        .extend(feed.consumers.iter().copied());
                     self.dispatch(key, effects);
                 }
             }

@@ -7,6 +7,7 @@
 //! A subscription needs marks for the expired messages behind a live one. Its sweep therefore ends at
 //! a live message that expires soon, or when it has too many marks.
 
+use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Unbounded};
 
 use bytes::Bytes;
@@ -31,7 +32,7 @@ const SOON_MS: u64 = 60_000;
 
 /// The sweep of one feed, from its first message that is only in the store to its last.
 #[derive(Debug)]
-pub(in crate::broker) struct Sweep {
+struct Sweep {
     feed: Key<Feed>,
     /// The next sequence to look at.
     cursor: u64,
@@ -47,17 +48,29 @@ pub(in crate::broker) struct Sweep {
     batch: u64,
 }
 
+/// The sweeps in progress, which take turns reading the store.
+#[derive(Debug, Default)]
+pub(in crate::broker) struct Sweeps {
+    current: Option<Sweep>,
+    /// Others that were begun, and whose turn was last.
+    paused: BTreeMap<Key<Feed>, Sweep>,
+    last: Option<Key<Feed>>,
+    /// Where the search for queues to sweep goes on.
+    next_feed: usize,
+}
+
 impl Broker {
     /// Reads on, or begins with the next feed.
     pub(in crate::broker) fn sweep_on(&mut self, effects: &mut Vec<Effect>) {
         if self
-            .sweep
+            .sweeps
+            .current
             .as_ref()
             .is_some_and(|sweep| sweep.reading.is_some())
         {
             return;
         }
-        let Some(mut sweep) = self.sweep.take().or_else(|| self.next_turn()) else {
+        let Some(mut sweep) = self.sweeps.current.take().or_else(|| self.next_turn()) else {
             return;
         };
         let Some(feed) = self.feeds.get_mut(sweep.feed) else {
@@ -79,26 +92,27 @@ impl Broker {
             // Consumers had what is before it read. They may not be done with it.
             sweep.dead_from = Some(from);
         }
-        self.last_load += 1;
+        self.loads.last_token += 1;
         self.loads
-            .insert(self.last_load, LoadFor::Sweep(sweep.feed));
+            .pending
+            .insert(self.loads.last_token, LoadFor::Sweep(sweep.feed));
         feed.gone
-            .read_begins(self.last_load, self.outbox.committed());
+            .read_begins(self.loads.last_token, self.outbox.committed());
         effects.push(Effect::Load(LoadRequest {
-            token: self.last_load,
+            token: self.loads.last_token,
             from: feed.log.key_bytes(from),
             to: feed.log.key_bytes(to),
             pairs_max: self.limits.sweep_page_messages,
             bytes_max: self.limits.sweep_page_bytes,
         }));
         sweep.reading = Some((from, to));
-        self.sweep = Some(sweep);
+        self.sweeps.current = Some(sweep);
     }
 
     /// What was found last is deleted: the next page may follow.
     pub(in crate::broker) fn sweep_committed(&mut self, effects: &mut Vec<Effect>) {
         let committed = self.outbox.committed();
-        let sweep = self.sweep.as_ref();
+        let sweep = self.sweeps.current.as_ref();
         if sweep.is_some_and(|sweep| sweep.reading.is_none() && sweep.batch <= committed) {
             self.sweep_on(effects);
         }
@@ -107,14 +121,14 @@ impl Broker {
     /// The next of those that were begun, and of a feed that is due.
     fn next_turn(&mut self) -> Option<Sweep> {
         if let Some(next) = self.next_sweep() {
-            self.sweeps.insert(next.feed, next);
+            self.sweeps.paused.insert(next.feed, next);
         }
-        let after = self.swept_last.map_or(Unbounded, Excluded);
-        let next = self.sweeps.range((after, Unbounded)).next();
-        let (key, _) = next.or_else(|| self.sweeps.first_key_value())?;
+        let after = self.sweeps.last.map_or(Unbounded, Excluded);
+        let next = self.sweeps.paused.range((after, Unbounded)).next();
+        let (key, _) = next.or_else(|| self.sweeps.paused.first_key_value())?;
         let key = *key;
-        self.swept_last = Some(key);
-        self.sweeps.remove(&key)
+        self.sweeps.last = Some(key);
+        self.sweeps.paused.remove(&key)
     }
 
     fn next_sweep(&mut self) -> Option<Sweep> {
@@ -137,12 +151,12 @@ impl Broker {
                 }
             }
         };
-        let (key, feed) =
-            self.feeds
-                .look_on(&mut self.swept_next, LOOKS_MAX)
-                .find(|(key, feed)| {
-                    !is_read(feed) && is_due(*key, feed) && !self.sweeps.contains_key(key)
-                })?;
+        let (key, feed) = self
+            .feeds
+            .look_on(&mut self.sweeps.next_feed, LOOKS_MAX)
+            .find(|(key, feed)| {
+                !is_read(feed) && is_due(*key, feed) && !self.sweeps.paused.contains_key(key)
+            })?;
         let end = end(key, feed);
         let feed = &mut self.feeds[key];
         feed.catch_up(end, &mut self.memory);
@@ -183,27 +197,27 @@ impl Broker {
         if let Some(feed) = self.feeds.get_mut(key) {
             feed.gone.read_ends(token, self.outbox.committed());
         }
-        let Some(mut sweep) = self.sweep.take() else {
+        let Some(mut sweep) = self.sweeps.current.take() else {
             return;
         };
         if is_any {
             sweep.batch = self.outbox.number();
-            self.sweep = Some(sweep);
+            self.sweeps.current = Some(sweep);
         } else {
             // Others have their turn.
-            self.sweeps.insert(sweep.feed, sweep);
+            self.sweeps.paused.insert(sweep.feed, sweep);
         }
     }
 
     /// Gives what had expired, and is deleted now.
     fn sweep_read(&mut self, pairs: Vec<(Bytes, Bytes)>, more: bool) -> Vec<(u64, Message)> {
         let mut expired = Vec::new();
-        let Some(sweep) = &mut self.sweep else {
+        let Some(sweep) = &mut self.sweeps.current else {
             return expired;
         };
         let (from, to) = sweep.reading.take().expect("an answer follows a question");
         let Some(feed) = self.feeds.get_mut(sweep.feed) else {
-            self.sweep = None;
+            self.sweeps.current = None;
             return expired;
         };
         if is_read(feed) || feed.backlog.loading().is_some() {
@@ -260,7 +274,7 @@ impl Broker {
 
     /// A durable subscription finishes the expired messages of a page. Returns those it would have got.
     fn pass_expired(&mut self, loaded: Vec<Loaded>) -> Vec<(u64, Message)> {
-        let mut sweep = self.sweep.take().expect("it has just read");
+        let mut sweep = self.sweeps.current.take().expect("it has just read");
         let (key, mut expired) = (sweep.feed, Vec::new());
         self.outbox.touch_feed(key, &mut self.feeds[key]);
         for (sequence, encoded_bytes, message) in loaded {
@@ -310,7 +324,7 @@ impl Broker {
             let from = std::mem::replace(from, sweep.cursor);
             self.feeds[key].backlog.swept_through(from, sweep.cursor);
         }
-        self.sweep = Some(sweep);
+        self.sweeps.current = Some(sweep);
         expired
     }
 }

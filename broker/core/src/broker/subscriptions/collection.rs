@@ -38,13 +38,13 @@ impl Broker {
         };
         let (key, safe) = self.collection(connection, addresses, (name, terms))?;
         let new = NewSubscription {
-            selector: self.collections[key].selector.clone(),
+            selector: self.durables.collections[key].selector.clone(),
             ..NewSubscription::new(connection, subscribe)
         };
         let head = self.clients.subscribe(new, &mut self.memory);
         self.clients.bundle_up(head);
         self.clients.bundle(head).collection = Some(key);
-        let collection = &mut self.collections[key];
+        let collection = &mut self.durables.collections[key];
         collection.consumers.push(head);
         let parts: Vec<Key<Feed>> = collection.parts.values().copied().collect();
         if collection.record.left_ms != 0 {
@@ -70,9 +70,9 @@ impl Broker {
         let (name, known) = self.durable_named(connection, name, terms)?;
         let topics = written(addresses);
         if let Some(DurableKey::ToSeveral(key)) = known
-            && self.collections[key].is_same(&topics, terms)
+            && self.durables.collections[key].is_same(&topics, terms)
         {
-            self.check_joins(self.collections[key].parts.len())?;
+            self.check_joins(self.durables.collections[key].parts.len())?;
             // A new one may still be waiting for its commit.
             return Ok((key, self.outbox.everything()));
         }
@@ -129,11 +129,11 @@ impl Broker {
         let topics = Topics::of(&addresses).ok_or(Damage::Value)?;
         let forget_after_ms = self.forget_collection_after(&addresses);
         let name = (record.client_id.clone(), record.name.clone());
-        if self.durables_by_name.contains_key(&name) {
+        if self.durables.by_name.contains_key(&name) {
             return Err(Damage::Value);
         }
         self.memory.selectors += Selector::bytes(selector.as_ref());
-        let key = self.collections.insert(Collection {
+        let key = self.durables.collections.insert(Collection {
             number,
             record,
             selector,
@@ -142,11 +142,12 @@ impl Broker {
             consumers: Vec::new(),
             forget_after_ms,
         });
-        for pattern in &self.collections[key].topics.patterns {
+        for pattern in &self.durables.collections[key].topics.patterns {
             self.listeners.collections.insert(pattern, key);
             self.advisories.pattern_made(pattern);
         }
-        self.durables_by_name
+        self.durables
+            .by_name
             .insert(name.clone(), DurableKey::ToSeveral(key));
         self.announce_durable(&name);
         Ok(key)
@@ -161,7 +162,7 @@ impl Broker {
     }
 
     pub(in crate::broker) fn put_collection(&mut self, key: Key<Collection>) {
-        let collection = &self.collections[key];
+        let collection = &self.durables.collections[key];
         let (number, record) = (collection.number, &collection.record);
         let encoder = &mut self.outbox.encoder;
         encoder.put_encoded(&collection::key(number), record, record.encoded_len());
@@ -175,7 +176,7 @@ impl Broker {
             selector,
             consumers,
             ..
-        } = &self.collections[key];
+        } = &self.durables.collections[key];
         let part = durable::Record {
             client_id: record.client_id.clone(),
             name: record.name.clone(),
@@ -195,7 +196,7 @@ impl Broker {
     pub(in crate::broker) fn collectors(&self, name: &str) -> Vec<Key<Collection>> {
         let mut collectors = self.listeners.collections.find(name);
         collectors.retain(|key| {
-            let mut patterns = self.collections[*key].topics.patterns.iter();
+            let mut patterns = self.durables.collections[*key].topics.patterns.iter();
             patterns.any(|pattern| is_meant(pattern, name))
         });
         collectors
@@ -214,7 +215,7 @@ impl Broker {
             return 0;
         }
         let collectors = self.collectors(address.name).into_iter();
-        let joins = collectors.map(|key| 1 + self.collections[key].consumers.len());
+        let joins = collectors.map(|key| 1 + self.durables.collections[key].consumers.len());
         joins.sum()
     }
 
@@ -223,7 +224,7 @@ impl Broker {
         key: Key<Collection>,
         head: Key<Subscription>,
     ) {
-        let collection = &mut self.collections[key];
+        let collection = &mut self.durables.collections[key];
         collection.consumers.retain(|consumer| *consumer != head);
         if collection.consumers.is_empty() {
             collection.record.left_ms = self.now_ms;
@@ -232,11 +233,15 @@ impl Broker {
     }
 
     pub(in crate::broker) fn remove_collection(&mut self, key: Key<Collection>) {
-        let parts: Vec<Key<Feed>> = self.collections[key].parts.values().copied().collect();
+        let parts: Vec<Key<Feed>> = self.durables.collections[key]
+            .parts
+            .values()
+            .copied()
+            .collect();
         for part in parts {
             self.remove_durable(part);
         }
-        let collection = self.collections.remove(key);
+        let collection = self.durables.collections.remove(key);
         let collection = collection.expect("a named collection exists");
         for pattern in &collection.topics.patterns {
             self.listeners.collections.remove(pattern, key);
@@ -244,7 +249,7 @@ impl Broker {
         }
         self.memory.selectors -= Selector::bytes(collection.selector.as_ref());
         let name = (collection.record.client_id, collection.record.name);
-        self.durables_by_name.remove(&name);
+        self.durables.by_name.remove(&name);
         let encoder = &mut self.outbox.encoder;
         encoder.delete(&collection::key(collection.number));
         self.announce_durable(&name);

@@ -1,5 +1,6 @@
 //! Durable subscriptions: made, found again and deleted.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::api::address::Address;
@@ -8,6 +9,7 @@ use crate::api::effect::{DurableTerms, Effect, Note};
 use crate::api::refusal::Refusal;
 use crate::broker::Broker;
 use crate::broker::boot::Beside;
+use crate::broker::subscriptions::recount::Recounts;
 use crate::keyspace::{durable, failure, format, mark};
 use crate::selector::{Selector, as_written};
 use crate::state::connection::{Connection, Source};
@@ -17,7 +19,7 @@ use crate::state::queue::feed::{Durable, Feed, Owner};
 use crate::state::queue::marks::Marks;
 use crate::state::topic::Topic;
 use crate::state::topic::collection::{Collection, DurableKey};
-use crate::util::slab::Key;
+use crate::util::slab::{Key, Slab};
 
 /// What makes it another one if it changes, besides its topics.
 #[derive(Clone, Copy)]
@@ -38,6 +40,18 @@ impl Terms<'_> {
     pub(in crate::broker) fn has_activemq_selector(self) -> bool {
         self.selector.is_some_and(|selector| selector.is_activemq())
     }
+}
+
+/// The durable subscriptions of all topics.
+#[derive(Debug, Default)]
+pub(in crate::broker) struct DurableSubscriptions {
+    /// By client id and name.
+    pub(in crate::broker) by_name: BTreeMap<(String, String), DurableKey>,
+    /// Those of them that are to several topics.
+    pub(in crate::broker) collections: Slab<Collection>,
+    pub(in crate::broker) recounts: Recounts,
+    /// Durable subscriptions whose consumers were there when an earlier master died: their records are too far ahead.
+    pub(in crate::broker) listened: Vec<Key<Feed>>,
 }
 
 impl Broker {
@@ -79,7 +93,7 @@ impl Broker {
     ) -> Result<((String, String), Option<DurableKey>), Refusal> {
         let key = self.durable_name(connection, (terms.client_id, name), terms.shared)?;
         self.check_name("the length of a durable subscription's name", name)?;
-        let known = self.durables_by_name.get(&key).copied();
+        let known = self.durables.by_name.get(&key).copied();
         if let Some(known) = known {
             self.check_sharing(known, name, terms)?;
         }
@@ -95,7 +109,7 @@ impl Broker {
     ) -> Result<(), Refusal> {
         let (is_shared, is_read) = match known {
             DurableKey::ToSeveral(key) => {
-                let collection = &self.collections[key];
+                let collection = &self.durables.collections[key];
                 (collection.record.shared, !collection.consumers.is_empty())
             }
             DurableKey::ToOne(key) => {
@@ -141,7 +155,7 @@ impl Broker {
                 });
             }
             Some(known) => self.remove_named(known),
-            None if self.durables_by_name.len() >= self.limits.durables_max => {
+            None if self.durables.by_name.len() >= self.limits.durables_max => {
                 return Err(Refusal::LimitReached {
                     what: "the number of durable subscriptions",
                     limit: self.limits.durables_max as u64,
@@ -162,7 +176,7 @@ impl Broker {
         match key {
             DurableKey::ToOne(key) => is_used(&key),
             DurableKey::ToSeveral(key) => {
-                let collection = &self.collections[key];
+                let collection = &self.durables.collections[key];
                 !collection.consumers.is_empty() || collection.parts.values().any(is_used)
             }
         }
@@ -321,7 +335,7 @@ impl Broker {
         effects: &mut Vec<Effect>,
     ) {
         let is_in_use = self.is_in_use(DurableKey::ToSeveral(key));
-        let (collection, now_ms) = (&mut self.collections[key], self.now_ms);
+        let (collection, now_ms) = (&mut self.durables.collections[key], self.now_ms);
         let (record, after_ms) = (&mut collection.record, collection.forget_after_ms);
         if !is_in_use && is_late(&mut record.left_ms, after_ms, now_ms) {
             effects.push(Effect::Note(Note::DurableForgotten {
@@ -347,7 +361,7 @@ impl Broker {
             );
         }
         let key = (request.client_id, request.name);
-        let known = self.durables_by_name.get(&key);
+        let known = self.durables.by_name.get(&key);
         let terms = known.and_then(|known| self.durable_terms(*known));
         effects.push(Effect::Durable {
             connection: self.clients.connections[connection].id,
@@ -360,7 +374,7 @@ impl Broker {
     pub(in crate::broker) fn durable_terms(&self, key: DurableKey) -> Option<DurableTerms> {
         let (destination, selector, no_local, is_shared) = match key {
             DurableKey::ToSeveral(key) => {
-                let record = &self.collections[key].record;
+                let record = &self.durables.collections[key].record;
                 (
                     record.topics.clone(),
                     &record.selector,
@@ -397,7 +411,7 @@ impl Broker {
         effects: &mut Vec<Effect>,
     ) -> Result<Safe, Refusal> {
         let key = self.durable_name(connection, (client_id, &name), true)?;
-        let Some(known) = self.durables_by_name.get(&key).copied() else {
+        let Some(known) = self.durables.by_name.get(&key).copied() else {
             return Err(Refusal::DurableUnknown { name });
         };
         if self.is_in_use(known) {
@@ -423,9 +437,9 @@ impl Broker {
         let Owner::Durable(durable) = feed.owner else {
             unreachable!("durable subscriptions have a map of their own")
         };
-        self.idle.remove(&key);
+        self.idle.feeds.remove(&key);
         if let Some(token) = feed.backlog.loading() {
-            self.loads.remove(&token);
+            self.loads.pending.remove(&token);
         }
         feed.backlog.drop_from(&mut self.memory);
         self.flow.free_volatile(key);
@@ -435,12 +449,14 @@ impl Broker {
         }
         let mut removed = None;
         if let Some(collection) = durable.collection {
-            self.collections[collection].parts.remove(&durable.topic);
+            self.durables.collections[collection]
+                .parts
+                .remove(&durable.topic);
             self.listeners.joined -= 1;
         } else {
             self.memory.selectors -= Selector::bytes(durable.selector.as_ref());
             let name = (durable.record.client_id, durable.record.name);
-            self.durables_by_name.remove(&name);
+            self.durables.by_name.remove(&name);
             removed = Some(name);
         }
         let topic = &mut self.topics[durable.topic];
@@ -466,7 +482,9 @@ impl Broker {
     /// Whether its client named its topic in full, and so counts on that to be there.
     pub(in crate::broker) fn names_topic(&self, durable: &Durable) -> bool {
         let name = &*self.topics[durable.topic].record.name;
-        let collection = durable.collection.map(|key| &self.collections[key]);
+        let collection = durable
+            .collection
+            .map(|key| &self.durables.collections[key]);
         !durable.record.is_proxy
             && collection.is_none_or(|collection| collection.topics.named.contains(name))
     }

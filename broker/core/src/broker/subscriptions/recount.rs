@@ -123,18 +123,22 @@ impl Broker {
     /// Declares the counts of a topic unknown. A recount of it that is in progress starts again.
     pub(in crate::broker) fn request_recount(&mut self, key: Key<Topic>) {
         self.topics[key].record.messages = None;
-        self.recounts.queued.insert(key);
-        let stale = self.recounts.current.take_if(|one| one.topic == key);
+        self.durables.recounts.queued.insert(key);
+        let stale = self
+            .durables
+            .recounts
+            .current
+            .take_if(|one| one.topic == key);
         if let Some(token) = stale.and_then(|stale| stale.reading) {
-            self.loads.remove(&token);
+            self.loads.pending.remove(&token);
         }
     }
 
     /// Requests the next page, and completes the recounts that have none left.
     pub(in crate::broker) fn continue_recount(&mut self, effects: &mut Vec<Effect>) {
         while !self.is_batch_full() {
-            let Some(recount) = &mut self.recounts.current else {
-                let Some(key) = self.recounts.queued.pop_first() else {
+            let Some(recount) = &mut self.durables.recounts.current else {
+                let Some(key) = self.durables.recounts.queued.pop_first() else {
                     return;
                 };
                 self.start_recount(key);
@@ -149,11 +153,13 @@ impl Broker {
                 continue;
             };
             let log = Log::Topic(topic.number);
-            self.last_load += 1;
-            recount.reading = Some(self.last_load);
-            self.loads.insert(self.last_load, LoadFor::Recount);
+            self.loads.last_token += 1;
+            recount.reading = Some(self.loads.last_token);
+            self.loads
+                .pending
+                .insert(self.loads.last_token, LoadFor::Recount);
             effects.push(Effect::Load(LoadRequest {
-                token: self.last_load,
+                token: self.loads.last_token,
                 from: log.key_bytes(recount.unread.start),
                 to: log.key_bytes(recount.unread.end),
                 pairs_max: self.limits.sweep_page_messages,
@@ -184,7 +190,7 @@ impl Broker {
                 self.outbox.encoder.delete(&message_key);
             }
         }
-        self.recounts.current = Some(Recount {
+        self.durables.recounts.current = Some(Recount {
             topic: key,
             unread: lowest..topic.seen,
             reading: None,
@@ -211,7 +217,7 @@ impl Broker {
         (pairs, more): (Vec<(Bytes, Bytes)>, bool),
         effects: &mut Vec<Effect>,
     ) {
-        if let Some(mut recount) = self.recounts.current.take()
+        if let Some(mut recount) = self.durables.recounts.current.take()
             && let Some(topic) = self.topics.get(recount.topic)
         {
             let log = Log::Topic(topic.number);
@@ -232,7 +238,7 @@ impl Broker {
                 recount.unread.start = recount.unread.end;
             }
             recount.reading = None;
-            self.recounts.current = Some(recount);
+            self.durables.recounts.current = Some(recount);
         }
         self.continue_recount(effects);
     }
@@ -240,7 +246,7 @@ impl Broker {
     fn complete_recount(&mut self) {
         let Some(Recount {
             topic: key, tally, ..
-        }) = self.recounts.current.take()
+        }) = self.durables.recounts.current.take()
         else {
             return;
         };
@@ -258,7 +264,8 @@ impl Broker {
                 && durable.record.pending != pending
             {
                 durable.record.pending = pending;
-                self.recounts
+                self.durables
+                    .recounts
                     .store_count(subscription, feed, &mut self.outbox);
             }
         }

@@ -59,7 +59,7 @@ impl Broker {
         if retained.message.expires_ms != 0 {
             topic.expires_first_ms = topic.expires_first_ms.min(retained.message.expires_ms);
         }
-        if let Some(tally) = self.recounts.covering(key, retained.sequence) {
+        if let Some(tally) = self.durables.recounts.covering(key, retained.sequence) {
             tally.add(retained.bytes);
         }
         for subscription in topic.durables.selective() {
@@ -72,10 +72,11 @@ impl Broker {
             {
                 *pending += 1;
             }
-            if let Some(tally) = self.recounts.covering(key, retained.sequence) {
+            if let Some(tally) = self.durables.recounts.covering(key, retained.sequence) {
                 tally.add_pending(subscription);
             }
-            self.recounts
+            self.durables
+                .recounts
                 .store_count(subscription, feed, &mut self.outbox);
         }
         // A message is also written to make its producer wait for the log.
@@ -94,7 +95,7 @@ impl Broker {
             return;
         };
         let (marks, encoder) = (&mut durable.marks, &mut self.outbox.encoder);
-        if !may_merge || self.format < format::RELEASE_0_2 && marks.len() < singles_max {
+        if !may_merge || self.formats.stored < format::RELEASE_0_2 && marks.len() < singles_max {
             marks.insert(sequence..sequence + 1);
             encoder.put(&mark::key(feed.number, sequence), &[]);
             return;
@@ -117,7 +118,7 @@ impl Broker {
         if let Some(pending) = &mut durable.record.pending {
             *pending = pending.saturating_sub(1);
         }
-        if let Some(tally) = self.recounts.covering(topic, retained.sequence) {
+        if let Some(tally) = self.durables.recounts.covering(topic, retained.sequence) {
             tally.remove_pending(key);
         }
         self.delete_unless_needed(topic, retained, Some(key));
@@ -139,7 +140,7 @@ impl Broker {
         self.outbox.encoder.delete(&message_key);
         let freed = topic.record.remove(retained.bytes);
         self.flow.free_of_topic(key, freed);
-        if let Some(tally) = self.recounts.covering(key, retained.sequence) {
+        if let Some(tally) = self.durables.recounts.covering(key, retained.sequence) {
             tally.remove(retained.bytes);
         }
         self.outbox.touch_topic(key, &mut self.topics);

@@ -1,6 +1,7 @@
 //! Subscriptions to a topic that several consumers share, and that are not durable: they begin
 //! with the first consumer and end with the last. Nothing of them survives the master.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::api::address::Address;
@@ -19,6 +20,12 @@ use crate::state::spill::Subscriber;
 use crate::state::topic::{Publication, Topic};
 use crate::util::slab::Key;
 
+/// The shared subscriptions that are not durable.
+#[derive(Debug, Default)]
+pub(in crate::broker) struct SharedSubscriptions {
+    pub(in crate::broker) by_name: BTreeMap<SharedName, Key<Feed>>,
+}
+
 impl Broker {
     pub(in crate::broker) fn shared_source(
         &mut self,
@@ -32,7 +39,7 @@ impl Broker {
         self.check_name("the length of a client id", client_id.unwrap_or_default())?;
         let known = (client_id.map(str::to_owned), name.to_owned());
         let topic = self.topic(address.name)?;
-        let feed = match self.shared_by_name.get(&known) {
+        let feed = match self.shared.by_name.get(&known) {
             None => self.make_shared(known, topic, selector),
             Some(feed) if self.is_shared_so(*feed, topic, selector) => *feed,
             Some(_) => {
@@ -79,7 +86,7 @@ impl Broker {
         let feed = Feed::new(Log::Topic(number), (number, owner), policy, nothing);
         let key = self.feeds.insert(feed);
         self.topics[topic].shared.push(key);
-        self.shared_by_name.insert(name, key);
+        self.shared.by_name.insert(name, key);
         key
     }
 
@@ -134,7 +141,7 @@ impl Broker {
         let Owner::Shared(shared) = &feed.owner else {
             return;
         };
-        self.shared_by_name.remove(&shared.name);
+        self.shared.by_name.remove(&shared.name);
         let topic = &mut self.topics[shared.topic];
         topic.shared.remove(key);
         topic.dequeued += feed.dequeued;
@@ -154,7 +161,7 @@ impl Broker {
         let is_over = matches!(feed.owner, Owner::Shared(_)) && feed.in_flight == 0;
         if is_over {
             self.discard_copies(key);
-            self.idle.remove(&key);
+            self.idle.feeds.remove(&key);
             self.feeds.remove(key);
         }
         is_over

@@ -198,7 +198,7 @@ impl Broker {
         self.note_consumers(key);
         let feed = &mut self.feeds[key];
         if feed.takes_all() {
-            self.idle.remove(&key);
+            self.idle.feeds.remove(&key);
         }
         let subscription = &mut self.clients.subscriptions[consumer];
         if !subscription.is_exclusive {
@@ -347,8 +347,7 @@ impl Broker {
         };
         self.count_copies_of(&subscription);
         self.close_spill(Subscriber::Plain(key));
-        self.slow.remove(&key);
-        self.keepers.forget(key);
+        self.slow.forget(key);
         for target in self.named_by(&subscription) {
             self.let_go(target);
         }
@@ -370,7 +369,7 @@ impl Broker {
             Source::Browse(_) => {
                 let browse = subscription.browse.as_ref();
                 if let Some((token, _)) = browse.and_then(|browse| browse.loading) {
-                    self.loads.remove(&token);
+                    self.loads.pending.remove(&token);
                 }
                 BTreeSet::new()
             }
@@ -394,7 +393,7 @@ impl Broker {
         if let Lane::Selected(view) = left.lane
             && let Some(token) = feed.views.leave(view, &mut self.memory)
         {
-            self.loads.remove(&token);
+            self.loads.pending.remove(&token);
             feed.gone.read_ends(token, self.outbox.committed());
         }
         for entry in feed.groups.forget(consumer, &mut self.memory) {

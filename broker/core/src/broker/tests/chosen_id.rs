@@ -44,7 +44,7 @@ fn only_the_same_content_is_a_duplicate() {
     for body in ["a", "b", "a", "b"] {
         send(&mut harness, body);
     }
-    assert!(harness.broker.format < format::RELEASE_0_2);
+    assert!(harness.broker.formats.stored < format::RELEASE_0_2);
     // The old master is absent, so the new one may not write the new format.
     fail_over(&mut harness, format::COLLECTIONS);
     for body in ["a", "b", "c", "c"] {

@@ -177,5 +177,5 @@ fn what_an_older_node_would_misread_waits_for_its_upgrade() {
     assert!(!harness.broker.may_write(format::RELEASE_0_2));
     harness.broker.set_cluster_format(format::RELEASE_0_2);
     schedule(&mut harness, "0 12 * * ?");
-    assert_eq!(harness.broker.format, format::RELEASE_0_2);
+    assert_eq!(harness.broker.formats.stored, format::RELEASE_0_2);
 }

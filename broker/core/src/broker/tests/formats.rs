@@ -24,7 +24,7 @@ fn a_new_format_waits_until_every_node_can_read_it() {
         harness.run();
         harness.fail_over(0);
         assert_eq!(harness.depth("q"), 1);
-        assert_eq!(harness.broker.format, format::RELEASE_0_2);
+        assert_eq!(harness.broker.formats.stored, format::RELEASE_0_2);
     }
 }
 

@@ -359,7 +359,7 @@ fn an_expired_qos_2_message_is_dropped_only_if_it_was_never_sent() {
     harness.publish(A, expiring("unsent", 2));
     harness.publish(A, expiring("QoS 1", 1));
     harness.elapse(10_000);
-    while !harness.broker.idle.is_empty() {
+    while !harness.broker.idle.feeds.is_empty() {
         harness.broker.evict_idle();
     }
     harness.open(B, "b", persistent());

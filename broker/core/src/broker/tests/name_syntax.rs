@@ -19,5 +19,5 @@ fn a_new_name_waits_until_every_node_can_read_it() {
     harness.run();
     harness.fail_over(0);
     assert_eq!(harness.depth("a.#"), 1);
-    assert_eq!(harness.broker.format, format::RELEASE_0_2);
+    assert_eq!(harness.broker.formats.stored, format::RELEASE_0_2);
 }

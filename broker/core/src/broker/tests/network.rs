@@ -32,7 +32,7 @@ fn delete_durable(net: &mut Net, broker: usize) {
 }
 
 fn durables(net: &Net, broker: usize) -> usize {
-    net.brokers[broker].broker.durables_by_name.len()
+    net.brokers[broker].broker.durables.by_name.len()
 }
 
 #[test]
@@ -111,7 +111,7 @@ fn demand_dies_out_in_a_ring() {
     for broker in &net.brokers {
         assert_eq!(broker.broker.network.demands.all.len(), 0);
         assert_eq!(broker.broker.network.streams.len(), 0);
-        assert_eq!(broker.broker.durables_by_name.len(), 0);
+        assert_eq!(broker.broker.durables.by_name.len(), 0);
         assert_eq!(broker.broker.clients.subscriptions.len(), 0);
     }
 }
@@ -231,7 +231,7 @@ fn an_activemq_that_restarts_with_a_new_id_gets_what_was_collected() {
         for id in ["ID:second", "ID:third"] {
             net.fail_over(1);
             net.fail_over(0);
-            net.brokers[1].broker.id = Some(id.to_owned());
+            net.brokers[1].broker.ids.broker = Some(id.to_owned());
             net.produce(0, "/topic/t", &[id]);
             if dials_first {
                 net.join(1, 0);

@@ -125,6 +125,6 @@ fn a_startup_destination_does_not_raise_the_format_of_a_mixed_cluster() {
         harness.broker.set_cluster_format(cluster);
         harness.tick(2_000);
         assert_eq!(names(&harness).len(), count);
-        assert!(harness.broker.format <= cluster);
+        assert!(harness.broker.formats.stored <= cluster);
     }
 }

@@ -139,7 +139,7 @@ fn ranges_of_marks_wait_until_every_node_can_read_them() {
     assert_eq!(consume_behind_one(&mut harness), 10);
     let mut marks = harness.store.iter().filter(|(key, _)| key[0] == b'a');
     assert!(marks.all(|(_, value)| value.is_empty()));
-    assert!(harness.broker.format < format::RELEASE_0_2);
+    assert!(harness.broker.formats.stored < format::RELEASE_0_2);
 }
 
 #[test]

@@ -95,7 +95,7 @@ fn the_log_hears_once_each_time_it_begins() {
         assert_eq!(harness.notes, vec![slow.clone(); times]);
         drain(&mut harness);
     }
-    assert!(harness.broker.slow.is_empty());
+    assert!(harness.broker.slow.subscribers.is_empty());
 }
 
 #[test]

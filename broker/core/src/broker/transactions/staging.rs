@@ -229,11 +229,13 @@ impl Broker {
             return;
         }
         self.staging.is_reading = true;
-        self.last_load += 1;
-        self.loads.insert(self.last_load, LoadFor::Release);
+        self.loads.last_token += 1;
+        self.loads
+            .pending
+            .insert(self.loads.last_token, LoadFor::Release);
         let key = |index| Bytes::copy_from_slice(&staged::send_key(release.staged.number, index));
         effects.push(Effect::Load(LoadRequest {
-            token: self.last_load,
+            token: self.loads.last_token,
             from: key(release.next),
             to: key(u64::MAX),
             pairs_max: PAGE_SENDS_MAX,

@@ -39,7 +39,7 @@ pub(crate) struct StoredDemand {
     pub(crate) filter: Filter,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Demands {
     pub(crate) all: Slab<RemoteDemand>,
     by_name: BTreeMap<Destination, BTreeSet<Key<RemoteDemand>>>,
@@ -47,17 +47,6 @@ pub(crate) struct Demands {
     wildcards: [PatternIndex<Key<RemoteDemand>>; 2],
     /// The routes to each consumer: the shortest first, and among equals the oldest.
     routes: BTreeMap<DemandId, Vec<Key<RemoteDemand>>>,
-}
-
-impl Default for Demands {
-    fn default() -> Self {
-        Self {
-            all: Slab::new(),
-            by_name: BTreeMap::new(),
-            wildcards: Default::default(),
-            routes: BTreeMap::new(),
-        }
-    }
 }
 
 impl Demands {

@@ -86,7 +86,7 @@ impl Broker {
         match (target, bundle.collection) {
             (Target::Queue(key), _) => bundle.members.contains_key(&key),
             (Target::Topic(key), Some(durable)) => {
-                self.collections[durable].parts.contains_key(&key)
+                self.durables.collections[durable].parts.contains_key(&key)
             }
             (Target::Topic(key), None) => bundle.topics.contains(&key),
         }
@@ -130,7 +130,7 @@ impl Broker {
         {
             return Some((&durable.record.name, self.depth_of(key)));
         }
-        let collection = &self.collections[consumer.bundle.as_ref()?.collection?];
+        let collection = &self.durables.collections[consumer.bundle.as_ref()?.collection?];
         let depths = collection.parts.values().map(|key| self.depth_of(*key));
         Some((&collection.record.name, depths.sum()))
     }
@@ -144,7 +144,7 @@ impl Broker {
             let patterns = bundle.patterns.iter();
             parts.extend(patterns.map(|(kind, pattern)| (*kind, pattern.to_string())));
             if let Some(key) = bundle.collection {
-                let topics = self.collections[key].record.topics.split(',');
+                let topics = self.durables.collections[key].record.topics.split(',');
                 let names = topics.map(|one| one.strip_prefix("/topic/").unwrap_or(one));
                 parts = names
                     .map(|name| (DestinationKind::Topic, name.to_owned()))

@@ -166,7 +166,9 @@ impl Broker {
             stalls.extend(match &feed.owner {
                 Owner::Durable(durable) if feed.consumers.is_empty() => {
                     let own = (&durable.record.client_id, &durable.record.name);
-                    let whole = durable.collection.map(|key| &self.collections[key].record);
+                    let whole = durable
+                        .collection
+                        .map(|key| &self.durables.collections[key].record);
                     let (client_id, name) = whole.map_or(own, |one| (&one.client_id, &one.name));
                     (messages > 0).then(|| Stall::InactiveDurable {
                         client_id: client_id.clone(),

@@ -89,7 +89,7 @@ impl Broker {
             no_local: false,
             shared: false,
         };
-        match (self.durables_by_name.get(&key), self.existing(&topic)) {
+        match (self.durables.by_name.get(&key), self.existing(&topic)) {
             (None, _) => {}
             (Some(DurableKey::ToOne(feed)), Ok(Target::Topic(topic)))
                 if self.is_same(*feed, topic, terms) =>

@@ -56,7 +56,7 @@ impl Broker {
         let start = last_durable.map_or(Unbounded, |last| {
             Excluded((last.client_id.clone(), last.name.clone()))
         });
-        let durables = self.durables_by_name.range((start, Unbounded));
+        let durables = self.durables.by_name.range((start, Unbounded));
         let durables = durables.filter_map(|(name, key)| self.durable_target(name, *key));
         ListTargetsResponse {
             targets: queues.chain(durables).take(TARGETS_MAX).collect(),
@@ -70,7 +70,7 @@ impl Broker {
     fn durable_target(&self, name: &(String, String), key: DurableKey) -> Option<wire::Target> {
         let (activemq_selector, owner, is_provisioned) = match key {
             DurableKey::ToSeveral(key) => {
-                let record = &self.collections[key].record;
+                let record = &self.durables.collections[key].record;
                 (record.activemq_selector, &record.owner, false)
             }
             DurableKey::ToOne(key) => match &self.feeds[key].owner {
@@ -107,12 +107,14 @@ impl Broker {
         let feeds: Vec<Key<Feed>> = match target.kind() {
             TargetKind::Queue => self.queues_by_name.get(&target.name).into_iter().collect(),
             TargetKind::Durable => {
-                match self.durables_by_name.get(&(target.client_id, target.name)) {
+                match self.durables.by_name.get(&(target.client_id, target.name)) {
                     None => Vec::new(),
                     Some(DurableKey::ToOne(key)) => vec![*key],
-                    Some(DurableKey::ToSeveral(key)) => {
-                        self.collections[*key].parts.values().copied().collect()
-                    }
+                    Some(DurableKey::ToSeveral(key)) => self.durables.collections[*key]
+                        .parts
+                        .values()
+                        .copied()
+                        .collect(),
                 }
             }
             TargetKind::Scheduled => {
@@ -139,7 +141,7 @@ impl Broker {
             Read::Export(key, cursor),
         );
         // The feed remembers deletions from here on, because the read may not reflect them.
-        (self.feeds[key].gone).read_begins(self.last_load, self.outbox.committed());
+        (self.feeds[key].gone).read_begins(self.loads.last_token, self.outbox.committed());
         Ok(step)
     }
 

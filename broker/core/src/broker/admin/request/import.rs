@@ -64,9 +64,11 @@ impl Broker {
         self.require_format(format::RELEASE_0_2, "an import")?;
         let target = request.target.take().unwrap_or_default();
         self.check_import(&request, &target)?;
-        self.imports.prune(self.now_ms, &mut self.outbox.encoder);
-        let before = self.imports.progress(&request.source, &target);
-        self.imports.check_capacity(&before)?;
+        self.admin
+            .imports
+            .prune(self.now_ms, &mut self.outbox.encoder);
+        let before = self.admin.imports.progress(&request.source, &target);
+        self.admin.imports.check_capacity(&before)?;
         let mut keys = before.key_set();
         for key in &request.release {
             keys.remove(key);
@@ -101,14 +103,14 @@ impl Broker {
         }
         record.keys = keys.into_iter().collect();
         if blocked.is_none() {
-            self.imports.uploads.remove(&request.upload);
+            self.admin.imports.uploads.remove(&request.upload);
         }
         response.accepted = u32::try_from(accepted).expect("the entries are limited");
         response.blocked = blocked.map(|limit| limit.to_string()).unwrap_or_default();
         response.progress = Some(progress(&record, request.entries.is_empty()));
         if record != before {
             record.changed_ms = self.now_ms;
-            self.imports.put(record, &mut self.outbox.encoder);
+            self.admin.imports.put(record, &mut self.outbox.encoder);
         }
         Ok(response)
     }

@@ -53,9 +53,9 @@ impl Broker {
         pairs_max: usize,
         read: Read,
     ) -> Step {
-        self.last_load += 1;
+        self.loads.last_token += 1;
         let load = LoadRequest {
-            token: self.last_load,
+            token: self.loads.last_token,
             from,
             to,
             pairs_max: pairs_max.max(1),
@@ -93,7 +93,7 @@ impl Broker {
         let committed = self.outbox.committed();
         // The feed remembers deletions from here on, because the read may not reflect them.
         let feed = &mut self.feeds[queue];
-        feed.gone.read_begins(self.last_load, committed);
+        feed.gone.read_begins(self.loads.last_token, committed);
         Ok(step)
     }
 

@@ -35,7 +35,7 @@ impl Broker {
         let behind = last.map_or(Unbounded, |last| {
             Excluded((last.client_id.clone(), last.name.clone()))
         });
-        let known = self.durables_by_name.range((behind, Unbounded));
+        let known = self.durables.by_name.range((behind, Unbounded));
         known
             .take(most)
             .map(|(_, key)| self.durable_status(*key))
@@ -64,7 +64,7 @@ impl Broker {
                 }
             }
             DurableKey::ToSeveral(key) => {
-                let collection = &self.collections[key];
+                let collection = &self.durables.collections[key];
                 let record = &collection.record;
                 DurableStatus {
                     client_id: record.client_id.clone(),
@@ -106,7 +106,7 @@ impl Broker {
     ) -> Result<u64, Refusal> {
         let key = (client_id.to_owned(), name.to_owned());
         let name = || name.to_owned();
-        let known = self.durables_by_name.get(&key).copied();
+        let known = self.durables.by_name.get(&key).copied();
         let known = known.ok_or_else(|| Refusal::DurableUnknown { name: name() })?;
         if self.is_in_use(known) {
             return Err(Refusal::DurableInUse { name: name() });

@@ -168,9 +168,9 @@ impl Broker {
     }
 
     pub(super) fn mark_slow(&mut self, key: Key<Subscription>, topic: Key<Topic>) {
-        if !self.slow.contains_key(&key) {
+        if !self.slow.subscribers.contains_key(&key) {
             self.tell_slow_consumer(Source::Topic(topic), key);
-            self.slow.insert(key, (self.now_ms, topic));
+            self.slow.subscribers.insert(key, (self.now_ms, topic));
         }
     }
 

@@ -76,10 +76,12 @@ impl Broker {
         });
         let pages = (spills.by_subscriber.len() * 4).clamp(1, PAGES_MAX);
         let bytes_max = (self.limits.window_bytes_max / pages).clamp(1, PAGE_BYTES_MAX);
-        self.last_load += 1;
-        self.loads.insert(self.last_load, LoadFor::Spill);
+        self.loads.last_token += 1;
+        self.loads
+            .pending
+            .insert(self.loads.last_token, LoadFor::Spill);
         effects.push(Effect::Load(LoadRequest {
-            token: self.last_load,
+            token: self.loads.last_token,
             from: Bytes::copy_from_slice(&spills.log.key(from)),
             to: Bytes::copy_from_slice(&spills.log.key(to.max(from + 1))),
             pairs_max: bytes_max.div_ceil(cost(0)),

@@ -119,7 +119,7 @@ proptest! {
             prop_assert_eq!((network.streams.len(), network.demands.all.len(), network.bytes), (0, 0, 0));
             prop_assert!(network.held.is_empty() && network.lingering.is_empty());
             prop_assert_eq!((broker.clients.subscriptions.len(), broker.memory.outstanding), (0, 0));
-            prop_assert!(broker.durables_by_name.keys().all(|(client, _)| client == "d"));
+            prop_assert!(broker.durables.by_name.keys().all(|(client, _)| client == "d"));
             prop_assert!(broker.feeds.iter().all(|(_, feed)| feed.in_flight == 0));
         }
     }

@@ -69,7 +69,7 @@ impl Broker {
             );
         }
         let name = (target.client_id.clone(), target.name.clone());
-        let Some(known) = self.durables_by_name.get(&name).copied() else {
+        let Some(known) = self.durables.by_name.get(&name).copied() else {
             return self.create_imported(target, &addresses);
         };
         let is_same = self.durable_terms(known).is_some_and(|terms| {
@@ -124,7 +124,7 @@ impl Broker {
             return Ok(DurableKey::ToOne(feed));
         }
         let key = self.make_collection(addresses, (name, None), terms)?;
-        let record = &mut self.collections[key].record;
+        let record = &mut self.durables.collections[key].record;
         record.left_ms = self.now_ms;
         record.owner.clone_from(&target.owner);
         self.put_collection(key);
@@ -154,7 +154,7 @@ impl Broker {
             None if !self.collectors(address.name).contains(&collection) => None,
             None | Some(_) => Some(self.ensure_topic(address.name)?),
         };
-        let parts = &self.collections[collection].parts;
+        let parts = &self.durables.collections[collection].parts;
         let part = topic.and_then(|topic| Some((topic, *parts.get(&topic)?)));
         let problem = "was sent to a destination that the durable subscription does not cover";
         part.ok_or_else(|| unfit_message(message, problem).into())

@@ -22,7 +22,7 @@ impl Broker {
         });
         let plans: Vec<Plan> = plans.collect::<Result<_, _>>()?;
         for (index, (arrival, plan)) in arrivals.into_iter().zip(&plans).enumerate() {
-            let upload = self.imports.uploads.get(&arrival.upload);
+            let upload = self.admin.imports.uploads.get(&arrival.upload);
             let uploaded = upload.map_or(0, |upload| upload.survey.body.length);
             let bytes = arrival.message.encoded_len() as u64 + uploaded;
             if let Err(limit) = self.check_schedule_capacity(1, bytes) {

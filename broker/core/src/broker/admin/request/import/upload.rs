@@ -34,7 +34,7 @@ impl Broker {
         }
         check_length(part.offset.saturating_add(bytes as u64))?;
         self.check_overdraft()?;
-        let mut upload = match self.imports.uploads.remove(&part.upload) {
+        let mut upload = match self.admin.imports.uploads.remove(&part.upload) {
             Some(upload) if upload.survey.body.length >= part.offset => upload,
             None if part.offset == 0 => self.begin_upload(part.is_java_text)?,
             Some(_) | None => return Ok(false),
@@ -45,12 +45,12 @@ impl Broker {
             }
         }
         upload.used_ms = self.now_ms;
-        self.imports.uploads.insert(part.upload, upload);
+        self.admin.imports.uploads.insert(part.upload, upload);
         Ok(true)
     }
 
     fn begin_upload(&mut self, is_java_text: bool) -> Result<Upload, Refusal> {
-        if self.imports.uploads.len() >= UPLOADS_MAX {
+        if self.admin.imports.uploads.len() >= UPLOADS_MAX {
             return Err(Refusal::LimitReached {
                 what: "the number of large messages that are being imported",
                 limit: UPLOADS_MAX as u64,
@@ -71,7 +71,8 @@ impl Broker {
 
     /// Checks that an entry can complete an upload. Returns false if the upload is unknown; 0 means no upload.
     pub(super) fn resume_upload(&mut self, number: u64, entry: &Entry) -> Result<bool, Refusal> {
-        let (Some(upload), Some(message)) = (self.imports.uploads.get_mut(&number), &entry.message)
+        let (Some(upload), Some(message)) =
+            (self.admin.imports.uploads.get_mut(&number), &entry.message)
         else {
             return Ok(number == 0);
         };
@@ -88,7 +89,7 @@ impl Broker {
 
     /// Joins a message to its upload, if it has one, and gives it an id if it has none.
     pub(super) fn with_body(&mut self, mut message: Message, upload: u64) -> Message {
-        if let Some(upload) = self.imports.uploads.remove(&upload) {
+        if let Some(upload) = self.admin.imports.uploads.remove(&upload) {
             self.finish_body(upload.survey, &mut message);
         }
         self.detach_encoded_body(&mut message);

@@ -35,7 +35,7 @@ impl World {
             self.look();
             let mut subscribed = self.subscribed.values_mut();
             let Some(delivery) = subscribed.find_map(|one| one.outstanding.pop()) else {
-                let is_waiting = !self.harness.broker.waits.is_empty();
+                let is_waiting = !self.harness.broker.redeliveries.waits.is_empty();
                 if !is_waiting && self.harness.stored(b's') == 0 {
                     break;
                 }
