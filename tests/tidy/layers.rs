@@ -1,4 +1,4 @@
-//! Checks that imports between the top-level modules of `broker/core` point one way.
+//! Checks that imports between the top-level modules of `broker/core` and of `broker/runtime` point one way.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -8,29 +8,57 @@ use syn::buffer::{Cursor, TokenBuffer};
 use syn::visit::{self, Visit};
 use syn::{Attribute, Item, UseTree};
 
-/// The top-level modules of core. Code outside tests may use only its own and earlier ones.
-const LAYERS: &[&str] = &[
-    "util",
-    "compatibility",
-    "message",
-    "pattern",
-    "selector",
-    "keyspace",
-    "access",
-    "api",
-    "policy",
-    "limits",
-    "state",
-    "broker",
-    "fuzz",
-];
+/// A crate whose top-level modules are layers.
+struct Layered {
+    sources: &'static str,
+    /// Code outside tests may use only its own layer and earlier ones.
+    layers: &'static [&'static str],
+}
+
+const CORE: Layered = Layered {
+    sources: "broker/core/src",
+    layers: &[
+        "util",
+        "compatibility",
+        "message",
+        "pattern",
+        "selector",
+        "keyspace",
+        "access",
+        "api",
+        "policy",
+        "limits",
+        "state",
+        "broker",
+        "fuzz",
+    ],
+};
+
+const RUNTIME: Layered = Layered {
+    sources: "broker/runtime/src",
+    layers: &[
+        "error",
+        "base",
+        "http",
+        "auth",
+        "config",
+        "local",
+        "connection",
+        "client",
+        "progress",
+        "network",
+        "admin",
+        "gateway",
+        "listener",
+        "run",
+        "broker",
+        "host",
+        "sql",
+    ],
+};
 
 /// A path as its segments. A glob import ends with `*`.
 type Segments = Vec<String>;
-
-fn source_root() -> PathBuf {
-    crate::root().join("broker/core/src")
-}
 
 fn parse(file: &Path) -> syn::File {
     let text = fs::read_to_string(file).unwrap_or_else(|e| panic!("{}: {e}", file.display()));
@@ -179,60 +207,99 @@ impl Visit<'_> for References {
     }
 }
 
-/// Maps each name at the crate root, whether a module or a re-export, to its index in [`LAYERS`].
-fn layers_by_name() -> BTreeMap<String, usize> {
-    let mut layers: BTreeMap<_, _> = LAYERS.iter().map(ToString::to_string).zip(0..).collect();
-    for item in parse(&source_root().join("lib.rs")).items {
-        let Item::Use(item) = item else { continue };
-        for (path, name) in flatten(&item.tree, &[]) {
-            let is_module = |segment: &&String| !matches!(segment.as_str(), "crate" | "self");
-            let module = path.iter().find(is_module);
-            if let Some(&layer) = module.and_then(|module| layers.get(module)) {
-                layers.insert(name, layer);
+impl Layered {
+    fn source_root(&self) -> PathBuf {
+        crate::root().join(self.sources)
+    }
+
+    /// Maps each name at the crate root, whether a module or a re-export, to its index in `layers`.
+    fn layers_by_name(&self) -> BTreeMap<String, usize> {
+        let mut layers: BTreeMap<_, _> = self
+            .layers
+            .iter()
+            .map(ToString::to_string)
+            .zip(0..)
+            .collect();
+        for item in parse(&self.source_root().join("lib.rs")).items {
+            let Item::Use(item) = item else { continue };
+            for (path, name) in flatten(&item.tree, &[]) {
+                let is_module = |segment: &&String| !matches!(segment.as_str(), "crate" | "self");
+                let module = path.iter().find(is_module);
+                if let Some(&layer) = module.and_then(|module| layers.get(module)) {
+                    layers.insert(name, layer);
+                }
             }
         }
+        layers
     }
-    layers
+
+    fn assert_every_module_is_a_layer(&self) {
+        let entries = fs::read_dir(self.source_root()).expect("the crate has sources");
+        let found: BTreeSet<String> = entries
+            .map(|entry| entry.expect("the folder is readable").path())
+            .filter(|path| path.is_dir() || path.extension().is_some_and(|ending| ending == "rs"))
+            .filter_map(|path| Some(path.file_stem()?.to_str()?.to_owned()))
+            .filter(|name| name != "lib")
+            .collect();
+        let listed: BTreeSet<String> = self.layers.iter().map(ToString::to_string).collect();
+        assert_eq!(
+            found, listed,
+            "each module of {} must be a layer",
+            self.sources
+        );
+    }
+
+    fn assert_no_layer_uses_a_later_one(&self) {
+        let layers = self.layers_by_name();
+        let mut violations = Vec::new();
+        let mut modules: Vec<Segments> = self
+            .layers
+            .iter()
+            .map(|name| vec![(*name).to_owned()])
+            .collect();
+        while let Some(module) = modules.pop() {
+            let file = format!("{}.rs", module.join("/"));
+            let references = References::of(&parse(&self.source_root().join(&file)), &module);
+            modules.extend(references.children);
+            for name in references.names {
+                match layers.get(&name) {
+                    Some(&layer) if layer <= layers[&module[0]] => {}
+                    Some(&layer) => {
+                        let later = self.layers[layer];
+                        violations.push(format!("{file} uses crate::{name}, of the layer {later}"));
+                    }
+                    None => {
+                        violations.push(format!("{file} uses crate::{name}, which has no layer"));
+                    }
+                }
+            }
+        }
+        assert!(
+            violations.is_empty(),
+            "move the definition to an earlier layer, or its user to a later one:\n{}",
+            violations.join("\n")
+        );
+    }
 }
 
 #[test]
 fn every_top_level_module_of_core_is_a_layer() {
-    let entries = fs::read_dir(source_root()).expect("core has sources");
-    let found: BTreeSet<String> = entries
-        .map(|entry| entry.expect("the folder is readable").path())
-        .filter(|path| path.is_dir() || path.extension().is_some_and(|ending| ending == "rs"))
-        .filter_map(|path| Some(path.file_stem()?.to_str()?.to_owned()))
-        .filter(|name| name != "lib")
-        .collect();
-    let listed: BTreeSet<String> = LAYERS.iter().map(ToString::to_string).collect();
-    assert_eq!(found, listed, "LAYERS must list broker/core/src");
+    CORE.assert_every_module_is_a_layer();
 }
 
 #[test]
 fn no_layer_of_core_uses_a_later_one() {
-    let layers = layers_by_name();
-    let mut violations = Vec::new();
-    let mut modules: Vec<Segments> = LAYERS.iter().map(|name| vec![(*name).to_owned()]).collect();
-    while let Some(module) = modules.pop() {
-        let file = format!("{}.rs", module.join("/"));
-        let references = References::of(&parse(&source_root().join(&file)), &module);
-        modules.extend(references.children);
-        for name in references.names {
-            match layers.get(&name) {
-                Some(&layer) if layer <= layers[&module[0]] => {}
-                Some(&layer) => {
-                    let later = LAYERS[layer];
-                    violations.push(format!("{file} uses crate::{name}, of the layer {later}"));
-                }
-                None => violations.push(format!("{file} uses crate::{name}, which has no layer")),
-            }
-        }
-    }
-    assert!(
-        violations.is_empty(),
-        "move the definition to an earlier layer, or its user to a later one:\n{}",
-        violations.join("\n")
-    );
+    CORE.assert_no_layer_uses_a_later_one();
+}
+
+#[test]
+fn every_top_level_module_of_runtime_is_a_layer() {
+    RUNTIME.assert_every_module_is_a_layer();
+}
+
+#[test]
+fn no_layer_of_runtime_uses_a_later_one() {
+    RUNTIME.assert_no_layer_uses_a_later_one();
 }
 
 #[test]

@@ -6,15 +6,14 @@
 mod addresses;
 mod audit;
 mod backup;
-mod board;
 pub mod budget;
 mod caller;
 mod calls;
 mod containment;
-mod convert;
+pub(crate) mod convert;
 #[cfg(feature = "rocksdb")]
 mod directory;
-mod drift;
+pub(crate) mod drift;
 mod grpc;
 mod guard;
 mod handle;
@@ -22,6 +21,7 @@ mod health;
 mod inspect;
 pub(crate) mod library;
 mod monitor;
+mod node_loop;
 mod operate;
 mod password;
 mod query;
@@ -36,15 +36,14 @@ use replicamq_proto::admin::v1 as wire;
 use replicamq_quorum::NodeId;
 use tokio::sync::oneshot;
 
-use crate::run::engine::Engine;
-
-pub(crate) use self::board::Board;
 pub use self::caller::{Caller, Role};
 pub(crate) use self::convert::role_name;
 pub use self::handle::{AdminError, AdminHandle};
 pub(crate) use self::library::Admin;
 pub use self::monitor::{DiskSpace, HistogramSnapshot, NodeMetrics, increase};
 pub(crate) use self::monitor::{Monitor, Outlook, Readiness};
+pub(crate) use self::node_loop::NodeLoop;
+pub(crate) use self::reload::Reloads;
 pub(crate) use self::server::listen;
 pub use self::server::{HttpRoutes, PeerInfo};
 pub use self::source::{Host, Source, parse_authorization};
@@ -54,10 +53,10 @@ pub(crate) use self::transactions::Decisions;
 pub(crate) const ASKED_MAX: usize = 64;
 
 /// The role of a node that is not there.
-const ABSENT: &str = "absent";
+pub(crate) const ABSENT: &str = "absent";
 
 /// The code of the problem that a node reports while its store is closed for lack of space.
-const VOLUME_FULL: &str = "volume_full";
+pub(crate) const VOLUME_FULL: &str = "volume_full";
 
 /// The node loop's way to answer a request. The requester may have gone away.
 pub(crate) type Reply<T> = oneshot::Sender<Result<T, AdminError>>;
@@ -86,7 +85,7 @@ pub(crate) enum Asked {
 /// A short piece of work on the node's thread. It is given an error instead if the node has not started.
 pub(crate) struct Job(pub(crate) Box<Work>);
 
-type Work = dyn FnOnce(Result<&mut Engine, AdminError>) + Send;
+type Work = dyn FnOnce(Result<&mut dyn NodeLoop, AdminError>) + Send;
 
 impl std::fmt::Debug for Job {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {

@@ -1,28 +1,26 @@
 //! The handle of a running broker, and the thread that runs it.
 
+mod builder;
+
 use std::net::SocketAddr;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::thread::{self, JoinHandle};
-use std::time::Duration;
 
 use replicamq_config::{Config, Language};
 use replicamq_core::{ClientKind, Peer, Principal};
 use tokio::runtime::Runtime;
 use tokio::sync::{mpsc, watch};
 
+pub use self::builder::Builder;
 use crate::admin::{ASKED_MAX, Admin, AdminHandle, HttpRoutes};
 use crate::auth::Authenticator;
+use crate::base::io_threads::{SHUTDOWN_MAX, STACK_BYTES};
+use crate::config::ConfigSource;
+use crate::progress::{Observer, Progress, State};
 use crate::run::moderation::Moderation;
-use crate::run::progress::{Progress, State};
 use crate::run::{self, Controls};
-use crate::{Builder, Connection, Error, Gateways};
-
-/// How long a stopped node waits for blocking work, such as the verification of a snapshot.
-pub(crate) const SHUTDOWN_MAX: Duration = Duration::from_secs(2);
-
-/// The usual size of a main thread's stack.
-pub(crate) const STACK_BYTES: usize = 8 << 20;
+use crate::{Connection, Error, Gateways};
 
 /// A running broker.
 ///
@@ -46,10 +44,10 @@ impl Broker {
 
     pub(crate) fn launch(
         config: Config,
-        observer: Option<Arc<dyn crate::host::Observer>>,
+        observer: Option<Arc<dyn Observer>>,
         http: Option<HttpRoutes>,
         gateways: Gateways,
-        source: Arc<dyn crate::host::ConfigSource>,
+        source: Arc<dyn ConfigSource>,
     ) -> Result<Self, Error> {
         for port in &config.clients {
             gateways.for_port(port).map_err(Error::Config)?;

@@ -14,7 +14,7 @@ mod reader;
 mod subscription;
 mod transaction;
 
-pub(crate) use accept::{Connector, InProcess, start};
+pub(crate) use accept::{Connector, start};
 pub use connection::Connection;
 pub use consumer::{Consumer, Delivery, Pulled};
 pub use message::Message;

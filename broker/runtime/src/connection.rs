@@ -14,6 +14,7 @@ mod download;
 mod entry;
 mod keep_alive;
 mod login;
+mod pipe;
 mod refusals;
 pub(crate) mod reject;
 mod room;
@@ -37,16 +38,17 @@ use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use crate::gateway::{Pipe, Remote};
+use crate::base::addresses::Addresses;
+use crate::base::inbox::{InboxSender, Retired};
 use crate::local::{Effects, LocalConnection, next_id};
-use crate::run::addresses::Addresses;
-use crate::run::inbox::{InboxSender, Retired};
 use ahead::Ahead;
 use carrier::Carrier;
+pub use carrier::Remote;
 use entry::{Entered, Rejected, enter};
 use keep_alive::KeepAlive;
 pub(crate) use login::FAILURE_PAUSE;
 use login::Identity;
+pub use pipe::Pipe;
 use refusals::RefusalLog;
 use replicamq_config::Transport;
 use replicamq_transport::clock;
@@ -569,5 +571,4 @@ async fn write_last(stream: &mut Carrier, output: &mut BytesMut) -> Result<(), E
 }
 
 #[cfg(test)]
-#[path = "connection_test.rs"]
 mod tests;

@@ -6,20 +6,19 @@
 mod context;
 mod identity;
 mod listener;
-mod pipe;
 
 use futures::future::BoxFuture;
 use replicamq_config::{ClientPort, Language, Transport};
 use tokio::net::UdpSocket;
 
 pub use crate::auth::{Login, LoginError};
+pub use crate::base::supervise::supervise;
 pub use crate::client::{Reader, Stored};
-pub use crate::supervise::supervise;
-pub use context::{Context, Durable, Remote, Reservation, Slot};
-pub(crate) use context::{SYSTEM, Setup};
+pub use crate::connection::{Pipe, Remote};
+pub use context::{Context, Durable, Reservation, Slot};
+pub(crate) use context::{PortResources, SYSTEM, Setup};
 pub use identity::Identity;
 pub use listener::Listener;
-pub use pipe::Pipe;
 
 /// Serves a TCP port until the future is dropped.
 pub type ServeTcp = fn(Listener, Context) -> BoxFuture<'static, ()>;

@@ -48,9 +48,10 @@
 
 mod admin;
 mod auth;
+mod base;
 mod broker;
-mod builder;
 mod client;
+mod config;
 mod connection;
 mod error;
 #[doc(hidden)]
@@ -62,15 +63,14 @@ pub mod http;
 mod listener;
 mod local;
 mod network;
+mod progress;
 mod run;
 #[cfg(feature = "sql")]
 #[doc(hidden)]
 pub mod sql;
-mod supervise;
 
 pub use admin::library::{Admin, ClusterStatus, DestinationStatus, DurableStatus, MemberStatus};
-pub use broker::Broker;
-pub use builder::Builder;
+pub use broker::{Broker, Builder};
 pub use client::{Connection, Consumer, Delivery, Message, Subscription, Transaction};
 pub use error::Error;
 pub use gateway::Gateways;

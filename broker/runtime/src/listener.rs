@@ -4,6 +4,7 @@
 //! no other process can take it.
 
 mod bound;
+mod in_process;
 mod refused;
 
 use std::io;
@@ -14,54 +15,21 @@ use futures::FutureExt;
 use replicamq_core::ConnectionId;
 use replicamq_panics::{Scope, contain};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::OwnedSemaphorePermit;
 use tokio::task::{JoinError, JoinSet};
 
+use crate::base::inbox::InboxSender;
+use crate::base::io_threads::Spawner;
+use crate::base::places::Places;
+use crate::base::supervise::note;
+use crate::connection::socket::ACCEPT_PAUSE;
 use crate::connection::{self, Accepted, Settings};
-use crate::gateway::{Context, Listener, Serve, Setup};
+use crate::gateway::{Context, Listener, PortResources, Serve, Setup};
 use crate::local::next_id;
-use crate::run::inbox::InboxSender;
-use crate::run::io_threads::Spawner;
 use bound::Bound;
+pub(crate) use in_process::InProcess;
 use refused::Refused;
 use replicamq_config::{Endpoint, Language, Transport};
-
-/// Places for clients.
-#[derive(Debug, Clone)]
-pub(crate) struct Places {
-    free: Arc<Semaphore>,
-    /// What one too many is told.
-    full: String,
-}
-
-impl Places {
-    /// Of all ports together.
-    pub(crate) fn of_broker(count: usize) -> Self {
-        let limit = "connections_max";
-        Self::new(count, "this broker", limit)
-    }
-
-    pub(crate) fn of_connector(count: usize) -> Self {
-        let limit = "maximumConnections";
-        Self::new(count, "this connector", limit)
-    }
-
-    fn new(count: usize, whose: &str, limit: &str) -> Self {
-        Self {
-            free: Arc::new(Semaphore::new(count)),
-            full: format!(
-                "{whose} has reached its limit of {count} client connections ({limit}): close other connections, or raise the limit"
-            ),
-        }
-    }
-
-    /// # Errors
-    /// There is none, and why.
-    pub(crate) fn take(&self) -> Result<OwnedSemaphorePermit, &str> {
-        let free = Arc::clone(&self.free);
-        free.try_acquire_owned().map_err(|_| self.full.as_str())
-    }
-}
 
 /// What is so at one port, whether it is open or not.
 #[derive(Debug, Clone)]
@@ -150,7 +118,13 @@ impl Reserved {
         };
         let mut tasks = JoinSet::new();
         if let Some(setup) = &port.gateway {
-            let context = Context::new((setup, &port), places, inbox, &mut tasks);
+            let resources = PortResources {
+                setup: Arc::clone(setup),
+                settings: Arc::clone(&port.settings),
+                spawner: port.spawner.clone(),
+                connections_max: port.connections_max,
+            };
+            let context = Context::new(resources, places, inbox, &mut tasks);
             tasks.spawn(match setup.serve {
                 Serve::Tcp(serve) => {
                     serve(Listener(self.socket.listen().map_err(failed)?), context)
@@ -219,16 +193,6 @@ async fn accept(listener: TcpListener, port: Port, places: Places, inbox: InboxS
         }
     }
 }
-
-/// Passes a panic that was not contained on to the parent task, and from there to the node.
-pub(crate) fn note(ended: Result<(), JoinError>) {
-    if let Err(Ok(panic)) = ended.map_err(JoinError::try_into_panic) {
-        std::panic::resume_unwind(panic);
-    }
-}
-
-/// After a failed accept, so that the failure does not become a busy loop.
-pub(crate) const ACCEPT_PAUSE: std::time::Duration = std::time::Duration::from_millis(50);
 
 /// An accepted socket on its way to the thread that will serve it.
 struct Client {

@@ -8,7 +8,7 @@ use replicamq_proto::store::v1::ExternalBody;
 use replicamq_transport::clock;
 use tokio::sync::{mpsc, watch};
 
-use crate::run::inbox::{InboxSender, OUTBOX_GROUPS_MAX, Retired};
+use crate::base::inbox::{InboxSender, OUTBOX_GROUPS_MAX, Retired};
 
 /// The broker's effects for one connection, in order, a group for each turn of the node loop. The channel closes when
 /// the node is no longer master.

@@ -22,12 +22,11 @@ use replicamq_panics::Scope;
 use tokio::sync::watch;
 use tokio::task::{JoinError, JoinSet};
 
+use crate::base::inbox::InboxSender;
+use crate::base::supervise::supervise;
 use crate::connection::Settings;
-use crate::run::inbox::InboxSender;
-use crate::supervise::supervise;
 use board::{DialBoard, DialStatus};
 use bridges::Bridges;
-pub(crate) use dial::explain_tls;
 use report::LogBudget;
 use route::Route;
 

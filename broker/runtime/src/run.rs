@@ -3,38 +3,31 @@
 //! A process lives several lives: when a checkpoint replaces the store, all
 //! that was built on the old one is taken down and built anew.
 
-pub(crate) mod addresses;
 mod attempts;
 mod bind;
+mod board;
 mod client_audit;
 mod clients;
 mod damage;
 mod discards;
 mod disk;
-pub(crate) mod engine;
-pub(crate) mod formats;
-pub(crate) mod free_ports;
+mod engine;
+mod formats;
 pub(crate) mod frozen;
 mod full_volume;
-pub(crate) mod group;
+mod group;
 mod group_commit;
-pub(crate) mod identity;
-pub(crate) mod inbox;
-pub(crate) mod io_threads;
 mod machine;
-pub(crate) mod memory;
 pub(crate) mod moderation;
-pub(crate) mod network;
+mod network;
 mod observe;
 mod operators;
 mod ports;
-pub(crate) mod progress;
 mod rejoin;
-pub(crate) mod reloads;
-pub(crate) mod repeats;
+mod reloads;
 mod size;
 pub(crate) mod start;
-pub(crate) mod without_master;
+mod without_master;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -45,12 +38,14 @@ use replicamq_transport::tls::Acceptor;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
-use crate::admin::{self, AdminHandle, Asked, HttpRoutes, Monitor};
+use crate::admin::{self, AdminHandle, Asked, HttpRoutes, Monitor, Reloads};
+use crate::base::addresses::Addresses;
+use crate::base::free_ports::{self, resolve};
+use crate::base::identity;
+use crate::base::io_threads::IoThreads;
 use crate::listener::Reserved;
-use addresses::Addresses;
-use io_threads::IoThreads;
+use crate::progress::{Listeners, Progress};
 use moderation::Moderation;
-use progress::{Listeners, Progress};
 
 /// The node's ends of the channels to its [`Broker`](crate::Broker) handle.
 pub(crate) struct Controls {
@@ -78,7 +73,7 @@ struct Process {
     moderation: Arc<Moderation>,
     monitor: Arc<Monitor>,
     progress: Progress,
-    reloads: reloads::Reloads,
+    reloads: Reloads,
     /// The life before this one ended because its store was damaged.
     damaged: bool,
 }
@@ -161,14 +156,4 @@ pub(crate) async fn serve(
     tasks.shutdown().await;
     tracing::info!("stopped");
     Ok(())
-}
-
-/// The first address that a name stands for.
-async fn resolve(address: &Address) -> anyhow::Result<SocketAddr> {
-    let authority = address.authority();
-    tokio::net::lookup_host(&authority)
-        .await
-        .with_context(|| format!("look up {authority}"))?
-        .next()
-        .with_context(|| format!("{authority} has no address"))
 }

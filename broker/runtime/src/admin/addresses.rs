@@ -1,7 +1,7 @@
 //! The broker's name and addresses, which need no role.
 
 use super::{AdminError, AdminHandle};
-use crate::run::identity;
+use crate::base::identity;
 
 impl AdminHandle {
     /// ActiveMQ's `brokerName`, which is the same on all nodes.

@@ -9,11 +9,11 @@ use replicamq_storage::Usage;
 use super::ABSENT;
 use super::monitor::LAG_MS_MAX;
 
-pub(super) fn name(node: &NodeId) -> String {
+pub(crate) fn name(node: &NodeId) -> String {
     node.as_str().to_owned()
 }
 
-pub(super) fn absent(node: &NodeId) -> wire::MemberStatus {
+pub(crate) fn absent(node: &NodeId) -> wire::MemberStatus {
     wire::MemberStatus {
         node: name(node),
         role: ABSENT.to_owned(),
@@ -21,7 +21,7 @@ pub(super) fn absent(node: &NodeId) -> wire::MemberStatus {
     }
 }
 
-pub(super) fn fill_own(own: &mut wire::MemberStatus, node: &Node, sizes: Usage) {
+pub(crate) fn fill_own(own: &mut wire::MemberStatus, node: &Node, sizes: Usage) {
     let (last, durable, committed, applied) = node.quorum().positions();
     role_name(node).clone_into(&mut own.role);
     own.connected = true;
@@ -46,7 +46,7 @@ pub(crate) fn role_name(node: &Node) -> &'static str {
     }
 }
 
-pub(super) fn fill_replica(
+pub(crate) fn fill_replica(
     member: &mut wire::MemberStatus,
     replica: &replicamq_quorum::ReplicaStatus,
     committed: u64,
@@ -104,7 +104,7 @@ pub(super) fn durable(status: DurableStatus) -> wire::DurableStatus {
     }
 }
 
-pub(super) fn waiting(node: &Node) -> Vec<wire::WaitingProducer> {
+pub(crate) fn waiting(node: &Node) -> Vec<wire::WaitingProducer> {
     let waiting = node.waiting().into_iter();
     let waiting = waiting.map(|status| {
         let Peer { user, address, .. } = status.peer;
@@ -122,7 +122,7 @@ pub(super) fn waiting(node: &Node) -> Vec<wire::WaitingProducer> {
     waiting.collect()
 }
 
-pub(super) fn discarded(node: &Node) -> Vec<wire::DiscardCount> {
+pub(crate) fn discarded(node: &Node) -> Vec<wire::DiscardCount> {
     let counts = node.discarded().iter().map(|counter| wire::DiscardCount {
         reason: counter.reason.name().to_owned(),
         count: counter.count,

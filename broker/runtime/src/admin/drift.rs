@@ -59,7 +59,7 @@ pub(super) fn digest(config: &Config, users: UsersSummary) -> AccessDigest {
 }
 
 /// The protection that `master` enforces and `successor` does not share.
-pub(super) fn missing(master: &MemberInfo, successor: &MemberInfo) -> Option<&'static str> {
+pub(crate) fn missing(master: &MemberInfo, successor: &MemberInfo) -> Option<&'static str> {
     let enforced = master.access.as_ref()?;
     // Release 0.1.0 has no rules, and its users cannot be compared.
     if successor.keyspace_format.is_none() && enforced.has_rules != Some(true) {
@@ -79,7 +79,7 @@ fn is_more_open(node: &AccessDigest, other: &AccessDigest) -> bool {
 
 /// Compares each member with the master, or with the first member, unless another has the logins or rules that this one
 /// lacks. Release 0.1.0 advertises no digest and is left out.
-pub(super) fn problems(
+pub(crate) fn problems(
     members: &BTreeMap<NodeId, MemberInfo>,
     master: Option<&NodeId>,
 ) -> Vec<wire::Problem> {

@@ -11,7 +11,7 @@ use subtle::ConstantTimeEq;
 use super::password::{self, Hashed};
 use super::{Caller, Role, Source};
 use crate::auth::{Authenticator, Credentials, LoginError, Operator};
-use crate::run::repeats::Repeats;
+use crate::base::repeats::Repeats;
 
 /// The built-in user, whose password is the token, the generated password or `admin`.
 pub(super) const ADMIN: &str = "admin";

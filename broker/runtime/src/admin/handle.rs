@@ -20,10 +20,9 @@ use super::grpc::{CALLER, TOKEN};
 use super::guard::Guard;
 use super::reload::Reloader;
 use super::tls::{self, PeerTrust};
-use super::{Asked, Caller, Job, Monitor, Reply, Role, Source, transactions};
+use super::{Asked, Caller, Job, Monitor, NodeLoop, Reply, Role, Source, transactions};
 use crate::auth::{Authenticator, LoginError};
-use crate::run::engine::Engine;
-use crate::run::progress::State;
+use crate::progress::State;
 use crate::{Connection, Error};
 
 /// How long a replica waits for the master's answer.
@@ -124,7 +123,7 @@ impl AdminHandle {
         config: &Config,
         state: watch::Receiver<State>,
         authenticator: Arc<Authenticator>,
-        source: Arc<dyn crate::host::ConfigSource>,
+        source: Arc<dyn crate::config::ConfigSource>,
     ) -> Self {
         let shared = Shared {
             asked,
@@ -332,7 +331,7 @@ impl AdminHandle {
     /// Runs `work` on the node's thread. It must be short, because clients wait meanwhile.
     pub(crate) async fn on_node<T: Send + 'static>(
         &self,
-        work: impl FnOnce(&mut Engine) -> Result<T, AdminError> + Send + 'static,
+        work: impl FnOnce(&mut dyn NodeLoop) -> Result<T, AdminError> + Send + 'static,
     ) -> Result<T, AdminError> {
         let job =
             |answer: Reply<T>| Job(Box::new(|engine| drop(answer.send(engine.and_then(work)))));
@@ -342,7 +341,7 @@ impl AdminHandle {
     /// Like [`Self::on_node`], but fails with [`AdminError::NotMaster`] on a replica.
     pub(crate) async fn on_master<T: Send + 'static>(
         &self,
-        work: impl FnOnce(&mut Engine) -> Result<T, AdminError> + Send + 'static,
+        work: impl FnOnce(&mut dyn NodeLoop) -> Result<T, AdminError> + Send + 'static,
     ) -> Result<T, AdminError> {
         self.on_node(|engine| engine.require_master().and_then(|()| work(engine)))
             .await

@@ -44,7 +44,7 @@ impl AdminHandle {
         &self,
         query: impl FnOnce(&Broker) -> Result<T, AdminError> + Send + 'static,
     ) -> Result<T, AdminError> {
-        self.on_master(|engine| query(engine.node.broker().ok_or_else(AdminError::no_master)?))
+        self.on_master(|engine| query(engine.node().broker().ok_or_else(AdminError::no_master)?))
             .await
     }
 

@@ -17,8 +17,7 @@ use tokio::time::{sleep, timeout};
 use super::handle::forwarded;
 use super::{AdminError, AdminHandle, drift};
 use crate::auth::Sources;
-use crate::host::{self, ConfigSource};
-use crate::run::reloads::Reloads;
+use crate::config::{self, ConfigSource};
 
 /// How long a node has for each of the two steps, and its loop for an answer.
 const NODE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -54,10 +53,28 @@ struct Prepared {
     warnings: Vec<String>,
 }
 
+/// The process keeps one that it never reads, so each clone sees all changes since the start.
+#[derive(Debug, Clone)]
+pub(crate) struct Reloads {
+    pub(crate) config: watch::Receiver<Arc<Config>>,
+    pub(crate) digest: watch::Receiver<Option<AccessDigest>>,
+}
+
+impl Reloads {
+    fn new(
+        mut config: watch::Receiver<Arc<Config>>,
+        mut digest: watch::Receiver<Option<AccessDigest>>,
+    ) -> Self {
+        config.mark_changed();
+        digest.mark_changed();
+        Self { config, digest }
+    }
+}
+
 /// Blocks while it reads files.
 fn prepare(source: &dyn ConfigSource, running: &Config) -> anyhow::Result<Prepared> {
     let mut loaded = source.load()?;
-    host::prepare(&mut loaded)?;
+    config::prepare(&mut loaded)?;
     let reloaded = running.reloaded(loaded.config);
     let reloaded = reloaded.map_err(anyhow::Error::msg)?;
     Ok(Prepared {
@@ -242,7 +259,7 @@ impl AdminHandle {
         self.update_digest().await;
         // The node loop takes the rules at its next tick anyway. Waiting means that they apply once the caller has its answer.
         let applied = self.on_node(|engine| {
-            engine.apply_reloads();
+            engine.reload();
             Ok(())
         });
         drop(timeout(LOOP_TIMEOUT, applied).await);

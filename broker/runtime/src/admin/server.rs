@@ -28,8 +28,8 @@ use tower::ServiceExt;
 use super::budget::Budget;
 use super::containment::{ContainingExecutor, respond};
 use super::{AdminHandle, grpc, tls};
+use crate::base::supervise::supervise;
 use crate::http::{Responses, Socket, Watched, watch};
-use crate::supervise::supervise;
 
 /// A connection without an authenticated request is closed after this time, to free its slot.
 const ADMISSION_TIMEOUT: Duration = Duration::from_secs(5);

@@ -3,18 +3,17 @@
 use std::sync::Arc;
 
 use futures::FutureExt;
-use replicamq_config::Config;
 use replicamq_panics::{Scope, contain};
 use tokio::sync::{mpsc, oneshot, watch};
-use tokio::task::{JoinError, JoinSet};
+use tokio::task::JoinSet;
 
 use super::driver::Driver;
 use super::mailbox::{Mailbox, Session};
 use crate::Error;
-use crate::listener::{Places, note};
+use crate::base::inbox::InboxSender;
+use crate::base::places::Places;
+use crate::base::supervise::note;
 use crate::local::{LocalConnection, next_id};
-use crate::run::inbox::InboxSender;
-use crate::run::progress::Progress;
 
 /// Connection requests that wait to be accepted.
 const BACKLOG: usize = 64;
@@ -30,43 +29,6 @@ impl Connector {
         let (accepted, session) = oneshot::channel();
         self.0.send(accepted).await.map_err(|_| Error::NotMaster)?;
         session.await.map_err(|_| Error::NotMaster)?
-    }
-}
-
-/// The node's end of the in-process transport.
-#[derive(Debug)]
-pub(crate) struct InProcess {
-    message_bytes_max: usize,
-    lease: watch::Receiver<u64>,
-    progress: Progress,
-    tasks: JoinSet<()>,
-}
-
-impl InProcess {
-    pub(crate) fn new(config: &Config, lease: watch::Receiver<u64>, progress: Progress) -> Self {
-        Self {
-            message_bytes_max: config.limits.frame_bytes_max,
-            lease,
-            progress,
-            tasks: JoinSet::new(),
-        }
-    }
-
-    pub(crate) fn open(&mut self, slots: Places, inbox: InboxSender) {
-        let limits = (slots, self.message_bytes_max);
-        let connector = start(limits, inbox, self.lease.clone(), &mut self.tasks);
-        self.progress.serving(Some(connector));
-    }
-
-    /// Closes all connections.
-    pub(crate) async fn close(&mut self) {
-        self.progress.serving(None);
-        self.tasks.shutdown().await;
-    }
-
-    /// The error of a connection that has panicked.
-    pub(crate) fn take_panic(&mut self) -> Option<JoinError> {
-        self.tasks.try_join_next()?.err()
     }
 }
 

@@ -13,8 +13,8 @@ use tokio::sync::OwnedSemaphorePermit;
 
 use super::mailbox::{Confirm, Mailbox, NOTHING_TAKEN, Request, Route};
 use crate::Error;
+use crate::base::inbox::Retired;
 use crate::local::{Effects, LocalConnection};
-use crate::run::inbox::Retired;
 
 /// Sends are submitted in groups of about this size, and effects are handled between two groups.
 const GROUP_BYTES: usize = 64 << 10;

@@ -1,5 +1,6 @@
 //! The dialing end of a network bridge. After the socket is connected, it is a conversation like any other.
 
+use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -9,12 +10,12 @@ use replicamq_protocols::session::{BridgeState, Dial, Session};
 use replicamq_transport::clock;
 use replicamq_transport::stream::Stream;
 use replicamq_transport::tls;
+use tokio_rustls::rustls::{CertificateError, Error as TlsError};
 
 use super::login::Identity;
 use super::{Conversation, End, Established, Settings, Wire, socket};
+use crate::base::inbox::InboxSender;
 use crate::local::{LocalConnection, next_id};
-use crate::network::explain_tls;
-use crate::run::inbox::InboxSender;
 
 /// A connection to a remote broker, after any TLS handshake.
 #[derive(Debug)]
@@ -119,4 +120,20 @@ impl Conversation<'_> {
             }
         }
     }
+}
+
+pub(crate) fn explain_tls(error: &io::Error) -> String {
+    let hint = match tls::refusal_behind(error) {
+        Some(TlsError::InvalidCertificate(
+            CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. },
+        )) => "dial the broker by a name in its certificate",
+        Some(TlsError::InvalidCertificate(_)) => {
+            "check that its certificate is valid and signed by tls_ca"
+        }
+        Some(TlsError::AlertReceived(_)) => {
+            "set tls_certificate and tls_key to a client certificate that the broker accepts"
+        }
+        _ => "check that this is a TLS port",
+    };
+    format!("the TLS handshake failed: {error}; {hint}")
 }

@@ -1,13 +1,23 @@
 //! The byte stream of a session: a socket, or the pipe of a tunnel.
 
 use std::io;
+use std::net::SocketAddr;
 
 use bytes::BytesMut;
 use replicamq_transport::stream::Stream;
 use tokio_rustls::TlsStream;
 
+use super::Pipe;
 use super::socket;
-use crate::gateway::{Pipe, Remote};
+
+/// The other end of a client's socket.
+#[derive(Debug, Clone)]
+pub struct Remote {
+    /// Its network address.
+    pub address: SocketAddr,
+    /// The client certificate that the TLS handshake has verified, in DER.
+    pub certificate: Option<Vec<u8>>,
+}
 
 /// The methods are those of [`Stream`].
 pub(super) enum Carrier {

@@ -1,7 +1,7 @@
 //! Heartbeats under back-pressure and without a lease.
 
 use super::*;
-use crate::run::inbox::Signals;
+use crate::base::inbox::Signals;
 
 const SUBSCRIBE: &[u8] = b"SUBSCRIBE\nid:s\ndestination:/queue/a\n\n\0";
 

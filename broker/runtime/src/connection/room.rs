@@ -14,7 +14,7 @@ use replicamq_proto::store::v1::Message;
 use replicamq_protocols::session::{Body, Conversion};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use crate::run::memory::Shares;
+use crate::base::memory::Shares;
 
 /// Bodies that are inflated at the same time: each takes a thread, and up to 32 MiB twice.
 pub(super) const INFLATING_MAX: usize = 2;

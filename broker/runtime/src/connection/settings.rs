@@ -9,8 +9,8 @@ use tokio::sync::watch;
 
 use super::room::Budget;
 use crate::auth::Authenticator;
-use crate::run::addresses::Addresses;
-use crate::run::memory::Shares;
+use crate::base::addresses::Addresses;
+use crate::base::memory::Shares;
 
 /// What all connections of a port have in common.
 #[derive(Debug, Clone)]

@@ -10,6 +10,9 @@ use tokio::time::{sleep, timeout};
 
 use replicamq_transport::stream::Stream;
 
+/// After a failed accept, so that the failure does not become a busy loop.
+pub(crate) const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+
 /// A machine that has said nothing for so long is asked whether it is still there, …
 const KEEPALIVE_IDLE: Duration = Duration::from_mins(1);
 /// … again after so long, …

@@ -2,7 +2,6 @@
 
 use std::any::Any;
 use std::io;
-use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -19,13 +18,13 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinSet;
 use tokio_rustls::server::TlsStream;
 
-use super::{Identity, Login, LoginError, Pipe, Serve};
+use super::{Identity, Login, LoginError, Pipe, Remote, Serve};
 use crate::admin::{AdminError, AdminHandle};
+use crate::base::inbox::InboxSender;
+use crate::base::io_threads::Spawner;
+use crate::base::places::Places;
 use crate::client::{self, Connector};
 use crate::connection::{self, Settings};
-use crate::listener::{Places, Port};
-use crate::run::inbox::InboxSender;
-use crate::run::io_threads::Spawner;
 use crate::{Connection, Error};
 
 /// The part of a gateway's port that outlives a term as master.
@@ -42,6 +41,15 @@ pub(crate) struct Setup {
     pub(crate) state: Arc<Mutex<Vec<Arc<dyn Any + Send + Sync>>>>,
 }
 
+/// The parts of a client port that its gateway uses.
+pub(crate) struct PortResources {
+    pub(crate) setup: Arc<Setup>,
+    pub(crate) settings: Arc<Settings>,
+    pub(crate) spawner: Spawner,
+    /// The connector's `maximumConnections`.
+    pub(crate) connections_max: usize,
+}
+
 /// A durable subscription, from [`Context::durables_of`].
 #[doc(hidden)]
 #[derive(Debug)]
@@ -55,15 +63,6 @@ pub struct Durable {
 /// The user name of [`Context::connect_system`]. An account of this name could forge a gateway's records, and many ActiveMQ
 /// installations have one named `system`.
 pub(crate) const SYSTEM: &str = Principal::GATEWAY;
-
-/// The other end of a client's socket.
-#[derive(Debug, Clone)]
-pub struct Remote {
-    /// Its network address.
-    pub address: SocketAddr,
-    /// The client certificate that the TLS handshake has verified, in DER.
-    pub certificate: Option<Vec<u8>>,
-}
 
 /// One client's count toward `connections_max` and the connector's `maximumConnections`, until it is dropped.
 #[derive(Debug)]
@@ -94,20 +93,20 @@ struct Shared {
 impl Context {
     /// Starts the task that serves the gateway's in-process connections in `tasks`.
     pub(crate) fn new(
-        (setup, port): (&Arc<Setup>, &Port),
+        port: PortResources,
         slots: Places,
         inbox: InboxSender,
         tasks: &mut JoinSet<()>,
     ) -> Self {
         // A client is counted once, by `admit`. This second limit bounds the connections that have no client.
-        let connections = Places::of_broker(setup.config.limits.connections_max);
+        let connections = Places::of_broker(port.setup.config.limits.connections_max);
         let lease = port.settings.lease().clone();
-        let bytes_max = setup.port.frame_bytes_max;
+        let bytes_max = port.setup.port.frame_bytes_max;
         Self(Arc::new(Shared {
             connector: client::start((connections, bytes_max), inbox.clone(), lease, tasks),
-            setup: Arc::clone(setup),
-            settings: Arc::clone(&port.settings),
-            spawner: port.spawner.clone(),
+            setup: port.setup,
+            settings: port.settings,
+            spawner: port.spawner,
             inbox,
             slots: [slots, Places::of_connector(port.connections_max)],
         }))
@@ -304,7 +303,7 @@ impl Context {
                 ..Target::default()
             };
             let page = self.0.setup.admin.on_master(move |engine| {
-                let broker = engine.node.broker().ok_or_else(AdminError::no_master)?;
+                let broker = engine.node().broker().ok_or_else(AdminError::no_master)?;
                 Ok(broker.export_targets(Some(&after)).targets)
             });
             let page = page

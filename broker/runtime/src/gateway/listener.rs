@@ -6,8 +6,8 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
 use super::Context;
-use crate::connection::socket;
-use crate::listener::{ACCEPT_PAUSE, note};
+use crate::base::supervise::note;
+use crate::connection::socket::{self, ACCEPT_PAUSE};
 
 /// An open TCP port.
 #[derive(Debug)]

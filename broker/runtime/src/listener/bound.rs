@@ -7,7 +7,7 @@ use std::time::Duration;
 use replicamq_config::Transport;
 use tokio::net::{TcpListener, TcpSocket, UdpSocket};
 
-use crate::run::free_ports::reserve;
+use crate::base::free_ports::reserve;
 
 /// Connections that the system may hold ready for us.
 const BACKLOG: u32 = 1_024;

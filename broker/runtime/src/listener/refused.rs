@@ -138,10 +138,10 @@ mod tests {
     use replicamq_protocols::session::SessionConfig;
 
     use super::*;
+    use crate::base::inbox::inbox;
+    use crate::base::io_threads::Spawner;
     use crate::connection::Settings;
     use crate::listener::{Open, Places, Port, Reserved};
-    use crate::run::inbox::inbox;
-    use crate::run::io_threads::Spawner;
 
     /// Connects and says CONNECT, before the listener can do anything: everything in a
     /// test runs on one thread.

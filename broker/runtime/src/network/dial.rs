@@ -13,9 +13,9 @@ use socket2::{SockRef, Socket};
 use tokio::net::{TcpStream, lookup_host};
 use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsConnector;
-use tokio_rustls::rustls::{CertificateError, Error as TlsError};
 
 use super::admission::{Admission, NOT_LISTED, allows_ip};
+use crate::connection::bridge::explain_tls;
 
 /// For each of lookup, TCP and TLS. It also bounds how long the kernel's growing pauses between SYNs can hide a host
 /// that has come back.
@@ -123,20 +123,4 @@ async fn secure(connector: &NetworkConnector, host: &str, tcp: TcpStream) -> io:
     let name = tls::server_name(host)?;
     let stream = TlsConnector::from(config).connect(name, tcp).await?;
     Ok(Stream::Tls(Box::new(stream.into())))
-}
-
-pub(crate) fn explain_tls(error: &io::Error) -> String {
-    let hint = match tls::refusal_behind(error) {
-        Some(TlsError::InvalidCertificate(
-            CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. },
-        )) => "dial the broker by a name in its certificate",
-        Some(TlsError::InvalidCertificate(_)) => {
-            "check that its certificate is valid and signed by tls_ca"
-        }
-        Some(TlsError::AlertReceived(_)) => {
-            "set tls_certificate and tls_key to a client certificate that the broker accepts"
-        }
-        _ => "check that this is a TLS port",
-    };
-    format!("the TLS handshake failed: {error}; {hint}")
 }

@@ -16,7 +16,7 @@ use super::report::Logged;
 use super::roster::ADDRESSES_MAX;
 use super::route::Route;
 use super::{Connector, announced, multicast, zookeeper};
-use crate::supervise::supervise;
+use crate::base::supervise::{note, supervise};
 
 /// Leaves room for the withdrawn addresses that still have a bridge.
 const ROUTES_MAX: usize = 2 * ADDRESSES_MAX;
@@ -78,7 +78,7 @@ impl Routes {
                 Ok(()) = found.changed() => {}
                 Some(ended) = self.tasks.join_next() => match ended {
                     Ok(endpoint) => drop(self.running.remove(&endpoint)),
-                    Err(error) => crate::listener::note(Err(error)),
+                    Err(error) => note(Err(error)),
                 },
             }
         }

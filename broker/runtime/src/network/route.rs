@@ -24,8 +24,8 @@ use super::bridges::{Bridges, Slot};
 use super::dial::{self, Failure, Opened};
 use super::discovery::Found;
 use super::report::Report;
+use crate::base::supervise::supervise;
 use crate::connection::bridge::{self, BridgeEnd, Dialed};
-use crate::supervise::supervise;
 
 /// How long an attempt keeps the route's other addresses waiting.
 const TURN_MAX: Duration = Duration::from_millis(300);

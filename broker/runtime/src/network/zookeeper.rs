@@ -19,7 +19,7 @@ pub(super) fn registry(config: &Config, servers: Option<ZkAddress>, path: String
     let timeout = cluster.map_or(SESSION_TIMEOUT, |cluster| cluster.zk_session_timeout);
     #[cfg(feature = "rocksdb")]
     if let (None, Some(cluster)) = (&servers, cluster) {
-        let own = crate::host::keeper_access(cluster, timeout);
+        let own = crate::base::zookeeper::keeper_access(cluster, timeout);
         return Registry::new(KeeperAccess { path, ..own });
     }
     let servers = servers.expect("only a cluster node may leave the servers out");

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::net::lookup_host;
 use tokio::time::timeout;
 
-use super::resolve;
+use crate::base::free_ports::resolve;
 use replicamq_config::{Address, Listen};
 
 /// The longest that a name server may delay a node's start for this check.

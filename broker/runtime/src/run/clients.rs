@@ -9,11 +9,11 @@ use replicamq_core::{ConnectionId, Effect};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinError;
 
-use crate::client::InProcess;
-use crate::listener::{ListenError, Open, Places, Reserved};
+use crate::base::inbox::{Input, Signals, inbox};
+use crate::base::places::Places;
+use crate::listener::{InProcess, ListenError, Open, Reserved};
 use crate::network::Connectors;
 use crate::network::board::DialStatus;
-use crate::run::inbox::{Input, Signals, inbox};
 use crate::run::moderation::Moderation;
 
 /// The client ports in their two states, and the connections behind them.

@@ -24,9 +24,12 @@ use tokio::task::JoinSet;
 use tokio::task::coop::cooperative;
 use tokio::time::{Interval, timeout};
 
-use crate::admin::{self, Asked, Board, Decisions, Reply};
-use crate::run::addresses::Addresses;
+use crate::admin::{self, Asked, Decisions, Reloads, Reply};
+use crate::base::addresses::Addresses;
+use crate::base::repeats::Repeats;
+use crate::progress::Progress;
 use crate::run::attempts::Attempts;
+use crate::run::board::Board;
 use crate::run::client_audit::ClientAudit;
 use crate::run::clients::Clients;
 use crate::run::discards::DiscardLog;
@@ -35,8 +38,6 @@ use crate::run::group::{LockLost, Seat};
 use crate::run::group_commit::GroupCommit;
 use crate::run::network::{Happened, Network};
 use crate::run::observe::Probe;
-use crate::run::progress::Progress;
-use crate::run::repeats::Repeats;
 use crate::run::without_master::{self, Reminder};
 
 /// Events of one kind that one turn takes; the other kinds wait no longer than that.
@@ -99,7 +100,7 @@ pub(crate) struct Engine {
     pub(super) client_audit: ClientAudit,
     pub(super) reminder: Reminder,
     pub(super) repeats: Repeats,
-    pub(super) reloads: super::reloads::Reloads,
+    pub(super) reloads: Reloads,
     /// What a scrub found, while the others cannot do without this copy.
     pub(super) rotten: Option<Fault>,
     /// What ends this life of the node, and how long a master waits first for others to be known that can fill it.

@@ -4,7 +4,7 @@ use std::cell::Cell;
 
 use replicamq_transport::clock;
 
-use crate::host::Observer;
+use crate::progress::Observer;
 
 thread_local! {
     /// Each broker's node loop has a thread of its own.

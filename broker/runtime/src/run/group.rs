@@ -25,9 +25,9 @@ pub(crate) use self::roster::GroupView;
 use self::roster::Record;
 pub(crate) use self::seat::{LockLost, Seat};
 use super::engine::stopped;
-use super::progress::Progress;
 use super::start::Backend;
 use crate::admin::Monitor;
+use crate::progress::Progress;
 
 /// The time between two attempts to take the lock.
 const ATTEMPT_INTERVAL: Duration = Duration::from_millis(100);

@@ -9,7 +9,7 @@ use replicamq_quorum::{Effect, Event, Message, Role, Sequence};
 use replicamq_transport::clock;
 
 use super::engine::{Engine, now};
-use crate::admin::{Monitor, Outlook, Readiness};
+use crate::admin::{Monitor, NodeLoop, Outlook, Readiness};
 
 /// Uncommitted entries whose time is measured. Further ones are not counted.
 const TIMED_MAX: usize = 4_096;

@@ -2,11 +2,14 @@
 
 use replicamq_core::admin::{Request, Response};
 use replicamq_core::{Operation, Progress};
+use replicamq_node::Node;
 use replicamq_proto::admin::v1::TransferResponse;
 use replicamq_quorum::{NodeId, TransferError};
+use replicamq_storage::Storage;
 use tokio::sync::oneshot;
 
-use crate::admin::{AdminError, Asked, Reply};
+use crate::admin::{AdminError, Asked, NodeLoop, Reply};
+use crate::network::board::DialStatus;
 use crate::run::engine::{Engine, now};
 
 impl Engine {
@@ -40,38 +43,6 @@ impl Engine {
 
     fn is_serving(&self) -> bool {
         self.node.writable_format() > 0
-    }
-
-    /// Fails unless this node serves clients.
-    pub(crate) fn require_master(&self) -> Result<(), AdminError> {
-        match self.board.master() {
-            Some(master) => Err(AdminError::NotMaster(master)),
-            None if self.is_serving() => Ok(()),
-            None => Err(AdminError::no_master()),
-        }
-    }
-
-    pub(crate) fn is_member(&self, node: &NodeId, process: &str) -> bool {
-        match &self.seat {
-            Some(seat) => seat.is_member(node, process),
-            None => self.network.is_member(node, process),
-        }
-    }
-
-    /// Begins a request to the broker. The answer is dropped if this node steps down first.
-    pub(crate) fn request(
-        &mut self,
-        request: Request,
-    ) -> oneshot::Receiver<Result<Response, AdminError>> {
-        let (answer, pending) = oneshot::channel();
-        self.last_operator += 1;
-        let token = self.last_operator;
-        if self.node.request(token, request, now(), &mut self.effects) {
-            self.requests.insert(token, answer);
-        } else {
-            drop(answer.send(Err(AdminError::no_master())));
-        }
-        pending
     }
 
     fn operate(&mut self, mut operation: Operation, answer: Reply<Progress>) {
@@ -116,5 +87,71 @@ impl Engine {
                 .map_err(refused)?;
         }
         Ok(self.board.handover(&self.node, &to))
+    }
+}
+
+impl NodeLoop for Engine {
+    fn node(&self) -> &Node {
+        &self.node
+    }
+
+    fn storage(&self) -> &dyn Storage {
+        &*self.storage
+    }
+
+    fn dial_status(&self) -> Vec<DialStatus> {
+        self.clients.dial_status()
+    }
+
+    fn require_master(&self) -> Result<(), AdminError> {
+        match self.board.master() {
+            Some(master) => Err(AdminError::NotMaster(master)),
+            None if self.is_serving() => Ok(()),
+            None => Err(AdminError::no_master()),
+        }
+    }
+
+    fn is_member(&self, node: &NodeId, process: &str) -> bool {
+        match &self.seat {
+            Some(seat) => seat.is_member(node, process),
+            None => self.network.is_member(node, process),
+        }
+    }
+
+    fn request(&mut self, request: Request) -> oneshot::Receiver<Result<Response, AdminError>> {
+        let (answer, pending) = oneshot::channel();
+        self.last_operator += 1;
+        let token = self.last_operator;
+        if self.node.request(token, request, now(), &mut self.effects) {
+            self.requests.insert(token, answer);
+        } else {
+            drop(answer.send(Err(AdminError::no_master())));
+        }
+        pending
+    }
+
+    fn peers(&self) -> Option<Vec<(String, Option<String>)>> {
+        if self.board.group().is_some_and(|group| !group.is_complete) {
+            return None;
+        }
+        let listed = self.board.group().into_iter();
+        let listed = listed.flat_map(|group| group.members.keys());
+        let others = self.node.quorum().voters().chain(listed);
+        let others = others.filter(|node| *node != self.board.node());
+        let peer = |node| (ToString::to_string(node), self.board.admin_address(node));
+        Some(others.map(peer).collect())
+    }
+
+    fn reload(&mut self) {
+        self.apply_reloads();
+    }
+
+    /// The lease proves that no other master has confirmed anything that this one lacks.
+    fn apply_committed(&mut self) -> Result<(), AdminError> {
+        if !self.node.quorum().lease_held(now().monotonic_ms) {
+            return Err(AdminError::no_master());
+        }
+        self.node.apply_committed(&mut self.effects);
+        Ok(())
     }
 }

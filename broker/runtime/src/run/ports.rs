@@ -7,13 +7,13 @@ use replicamq_protocols::stomp;
 use replicamq_protocols::websocket::Origins;
 use tokio::sync::{Semaphore, watch};
 
-use super::addresses::Addresses;
-use super::identity::broker_name;
-use super::io_threads::IoThreads;
-use super::memory::Shares;
-use super::resolve;
 use crate::admin::AdminHandle;
 use crate::auth::Authenticator;
+use crate::base::addresses::Addresses;
+use crate::base::free_ports::resolve;
+use crate::base::identity::broker_name;
+use crate::base::io_threads::IoThreads;
+use crate::base::memory::Shares;
 use crate::connection::Settings;
 use crate::gateway::{Gateways, Setup};
 use crate::listener::{Port, Reserved};

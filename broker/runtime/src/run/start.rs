@@ -24,6 +24,7 @@ use tokio::time::timeout;
 
 use super::Process;
 use super::attempts::Attempts;
+use super::board::Board;
 use super::client_audit::ClientAudit;
 use super::clients::Clients;
 use super::discards::DiscardLog;
@@ -32,15 +33,14 @@ use super::engine::{Ended, Engine, now};
 use super::group::{Group, LockLost, Seat};
 use super::group_commit::GroupCommit;
 use super::machine::{disk_bytes, memory_bytes};
-use super::memory::Shares;
 use super::network::Network;
 use super::observe::Probe;
 use super::rejoin::superseded;
-use super::repeats::Repeats;
 use super::without_master::Reminder;
-use crate::admin::{Board, Decisions};
-use crate::client::InProcess;
-use crate::listener::Reserved;
+use crate::admin::Decisions;
+use crate::base::memory::Shares;
+use crate::base::repeats::Repeats;
+use crate::listener::{InProcess, Reserved};
 use crate::network::Connectors;
 
 /// The node does what is due at least so often: a scheduled message comes no later than that.
@@ -321,8 +321,8 @@ impl Process {
             transaction_operations_max: config.limits.transaction_acks_max,
             outstanding_bytes_max: shares.deliveries,
             waiting_memory_bytes: shares.blocked,
-            identity: Some(super::identity::identity(config)),
-            time_zone: super::identity::time_zone(config),
+            identity: Some(crate::base::identity::identity(config)),
+            time_zone: crate::base::identity::time_zone(config),
             volatile_bytes_max: half,
             volatile_queue_bytes_max: half / 4,
             windows_bytes_max: half,

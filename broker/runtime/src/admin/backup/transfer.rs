@@ -20,9 +20,8 @@ use tokio::task::{JoinSet, spawn_blocking};
 
 use super::{BACKUPS_MAX, BackupStream};
 use crate::admin::audit::Change;
-use crate::admin::{AdminError, AdminHandle};
-use crate::run::engine::{Engine, now};
-use crate::run::identity::broker_name;
+use crate::admin::{AdminError, AdminHandle, NodeLoop};
+use crate::base::identity::broker_name;
 
 const CHUNK_BYTES: usize = 256 << 10;
 
@@ -48,7 +47,7 @@ impl AdminHandle {
         change: &Change,
     ) -> Result<BackupStream, AdminError> {
         // The store gets the entries at the end of the node's turn, so the handle is taken in a later one.
-        self.on_master(apply_committed).await?;
+        self.on_master(|engine| engine.apply_committed()).await?;
         let checkpoints = self.on_master(|engine| checkpoints(engine)).await?;
         let slot = Arc::clone(&self.shared.backups).try_acquire_owned();
         let slot = slot.map_err(|_| {
@@ -89,21 +88,15 @@ impl AdminHandle {
     }
 }
 
-/// The lease proves that no other master has confirmed anything that this one lacks.
-fn apply_committed(engine: &mut Engine) -> Result<(), AdminError> {
-    if !engine.node.quorum().lease_held(now().monotonic_ms) {
-        return Err(AdminError::no_master());
-    }
-    engine.node.apply_committed(&mut engine.effects);
-    Ok(())
-}
-
-fn checkpoints(engine: &Engine) -> Result<Checkpoints, AdminError> {
-    if engine.storage.space() == Space::Exhausted {
+fn checkpoints(engine: &dyn NodeLoop) -> Result<Checkpoints, AdminError> {
+    if engine.storage().space() == Space::Exhausted {
         let refusal = "the master's disk is too full for a checkpoint: free some space, or use `replicamq export`";
         return Err(AdminError::Refused(refusal.to_owned()));
     }
-    let replica = engine.storage.replica().ok_or_else(AdminError::no_master)?;
+    let replica = engine
+        .storage()
+        .replica()
+        .ok_or_else(AdminError::no_master)?;
     Ok(replica.checkpoints())
 }
 

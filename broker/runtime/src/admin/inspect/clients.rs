@@ -35,7 +35,7 @@ impl AdminHandle {
     ) -> Result<wire::Affected, AdminError> {
         let wire::CloseConnectionRequest { id, epoch } = *request;
         let pending = self.on_master(move |engine| {
-            if epoch != 0 && engine.node.broker().is_some_and(|one| one.epoch() != epoch) {
+            if epoch != 0 && engine.node().broker().is_some_and(|one| one.epoch() != epoch) {
                 return Err(AdminError::NotFound(format!(
                     "connection {id} of epoch {epoch} ended when the master changed: list the connections again"
                 )));

@@ -17,8 +17,8 @@ impl AdminHandle {
         _: &wire::NetworkRequest,
     ) -> Result<wire::NetworkStatus, AdminError> {
         let both = self.on_master(|engine| {
-            let broker = engine.node.broker().ok_or_else(AdminError::no_master)?;
-            Ok((broker.network_status(), engine.clients.dial_status()))
+            let broker = engine.node().broker().ok_or_else(AdminError::no_master)?;
+            Ok((broker.network_status(), engine.dial_status()))
         });
         let (status, dialed) = both.await?;
         let distant = status.distant_bridges.into_iter();

@@ -7,7 +7,7 @@ use replicamq_quorum::majority;
 use replicamq_transport::clock;
 
 use crate::admin::{ABSENT, AdminHandle, VOLUME_FULL};
-use crate::run::identity::broker_name;
+use crate::base::identity::broker_name;
 
 /// A replica that is behind for longer is reported as lagging.
 pub(in crate::admin) const LAG_MS_MAX: u64 = 5_000;

@@ -5,7 +5,7 @@ use replicamq_node::Event;
 
 use super::{Engine, now};
 use crate::admin::AdminError;
-use crate::run::inbox::Input;
+use crate::base::inbox::Input;
 use replicamq_transport::clock;
 
 impl Engine {

@@ -8,7 +8,7 @@ use subtle::ConstantTimeEq;
 use tokio::sync::watch;
 
 use super::roster::{GroupView, Record};
-use crate::run::addresses::Addresses;
+use crate::base::addresses::Addresses;
 use crate::run::engine::Engine;
 
 /// A master whose lease has lapsed keeps its clients for so long, in case the store was only slow.

@@ -23,11 +23,10 @@ use replicamq_store::{
 use tokio::sync::RwLock;
 
 use self::join::Joined;
-pub use self::join::keeper_access;
-pub use self::security::keeper_security;
 use super::{Backend, Opening, sync_mode};
-use crate::admin::{Board, Monitor};
+use crate::admin::Monitor;
 use crate::run::Process;
+use crate::run::board::Board;
 use crate::run::engine::Ended;
 use crate::run::machine::disk_bytes;
 use crate::run::rejoin::superseded;

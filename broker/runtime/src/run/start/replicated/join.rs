@@ -10,10 +10,10 @@ use std::time::Duration;
 
 use anyhow::{Context, anyhow};
 use replicamq_cluster::{
-    Checkpoint, CheckpointSource, KeeperAccess, LinkConfig, Links, Membership, MembershipConfig,
-    MembershipEvent, Past, Standing,
+    Checkpoint, CheckpointSource, LinkConfig, Links, Membership, MembershipConfig, MembershipEvent,
+    Past, Standing,
 };
-use replicamq_config::{self as config, Address, Cluster, Secret};
+use replicamq_config::{self as config, Cluster, Secret};
 use replicamq_core::KEYSPACE_FORMAT;
 use replicamq_quorum::{Epoch, NodeId, Position, Recovered};
 use replicamq_store::{BATCH_BYTES_MAX, Store, outgoing_directory, staging_directory, verify};
@@ -22,8 +22,9 @@ use tonic::service::Routes;
 
 use super::checkpoint_info;
 use super::founding::Founding;
-use super::security::{keeper_security, link_tls};
-use crate::admin::Board;
+use super::security::link_tls;
+use crate::base::zookeeper::{keeper_security, zk_address};
+use crate::run::board::Board;
 use crate::run::engine::stopped;
 use crate::run::network::{ClusterNetwork, Network};
 use crate::run::{Process, bind};
@@ -224,24 +225,6 @@ fn past(store: &Store, recovered: &Recovered) -> Past {
         promised: recovered.promised,
         joins: store.identity().joins,
     }
-}
-
-/// The parameters for a connection to the cluster's ZooKeeper.
-pub fn keeper_access(cluster: &Cluster, timeout: Duration) -> KeeperAccess {
-    let password = cluster.zk_password.as_ref().map(Secret::reveal);
-    KeeperAccess {
-        address: zk_address(cluster),
-        path: cluster.zk_path.clone(),
-        password: password.map(str::to_owned),
-        security: keeper_security(&cluster.zk_security),
-        timeout,
-    }
-}
-
-/// `host:port,host:port`.
-fn zk_address(cluster: &Cluster) -> String {
-    let servers: Vec<String> = cluster.zk_servers.iter().map(Address::authority).collect();
-    servers.join(",")
 }
 
 /// Makes checkpoints for replicas, each in a directory of its own that goes

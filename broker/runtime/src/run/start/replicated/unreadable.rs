@@ -10,7 +10,7 @@ use replicamq_quorum::{NodeId, majority};
 use replicamq_store::{Notify, OpenError, Opened, give_up};
 use tokio::time::sleep;
 
-use super::keeper_access;
+use crate::base::zookeeper::keeper_access;
 use crate::run::Process;
 use crate::run::engine::stopped;
 

@@ -4,15 +4,13 @@ use std::io;
 use std::net::SocketAddr;
 
 use anyhow::Context;
+use replicamq_config::{Address, Config};
 use tokio::net::TcpSocket;
-
-use super::resolve;
-use replicamq_config::Config;
 
 /// Replaces port 0 in every listen address and advertised address.
 ///
 /// The returned sockets reserve the chosen ports until they are dropped, so a listener can close and reopen on its port.
-pub(super) async fn choose(config: &mut Config) -> anyhow::Result<Vec<TcpSocket>> {
+pub(crate) async fn choose(config: &mut Config) -> anyhow::Result<Vec<TcpSocket>> {
     let clients = config.clients.iter_mut().map(|port| &mut port.listen);
     let replication = config
         .cluster
@@ -42,4 +40,14 @@ pub(crate) fn reserve(address: SocketAddr) -> io::Result<TcpSocket> {
     socket.set_reuseaddr(true)?;
     socket.bind(address)?;
     Ok(socket)
+}
+
+/// The first address that a name stands for.
+pub(crate) async fn resolve(address: &Address) -> anyhow::Result<SocketAddr> {
+    let authority = address.authority();
+    tokio::net::lookup_host(&authority)
+        .await
+        .with_context(|| format!("look up {authority}"))?
+        .next()
+        .with_context(|| format!("{authority} has no address"))
 }

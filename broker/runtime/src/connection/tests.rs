@@ -17,11 +17,11 @@ use tokio::time::timeout;
 
 use super::room::INFLATING_MAX;
 use super::*;
-use crate::run::inbox::{Input, inbox};
+use crate::base::inbox::{Input, inbox};
 
-#[path = "connection/entry_test.rs"]
+#[path = "entry_test.rs"]
 mod entry;
-#[path = "connection/keep_alive_test.rs"]
+#[path = "keep_alive_test.rs"]
 mod keep_alive;
 
 /// A client or a node that waits for ever would hide what is wrong.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use replicamq_config::{Embedded, StoreKind};
 
-use crate::{Broker, Error, Gateways, host};
+use crate::{Broker, Error, Gateways, config};
 
 /// Configures a [`Broker`].
 ///
@@ -145,9 +145,10 @@ impl Builder {
             let problem = "a data directory needs the `rocksdb` feature of the replicamq crate: enable it, or call memory()";
             return Err(Error::Config(problem.to_owned()));
         }
-        host::prepare(&mut loaded).map_err(invalid)?;
+        config::prepare(&mut loaded).map_err(invalid)?;
         for warning in &loaded.warnings {
-            tracing::warn!("{warning}");
+            // Log filters select these lines by their released target.
+            tracing::warn!(target: "replicamq::builder", "{warning}");
         }
         let is_standalone = loaded.config.cluster.is_none() && !loaded.config.has_standbys();
         let broker = Broker::launch(

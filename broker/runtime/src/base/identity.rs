@@ -20,7 +20,7 @@ pub(crate) fn broker_name(config: &Config) -> String {
 }
 
 /// The client ports in the order in which they are announced: OpenWire first.
-pub(super) fn announced_ports(config: &Config) -> impl Iterator<Item = &ClientPort> {
+pub(crate) fn announced_ports(config: &Config) -> impl Iterator<Item = &ClientPort> {
     let mut ports: Vec<&ClientPort> = config.clients.iter().collect();
     ports.sort_by_key(|port| port.language != Language::OpenWire);
     ports.into_iter()
@@ -42,7 +42,7 @@ pub(crate) fn identity(config: &Config) -> Identity {
 }
 
 /// The zone of new cron schedules: that of `TZ` or the machine in ActiveMQ mode. `None` is UTC.
-pub(super) fn time_zone(config: &Config) -> Option<TimeZone> {
+pub(crate) fn time_zone(config: &Config) -> Option<TimeZone> {
     if !config.compatibility.is_activemq() {
         return None;
     }
@@ -51,7 +51,9 @@ pub(super) fn time_zone(config: &Config) -> Option<TimeZone> {
     };
     let zone = named_zone(&name);
     if zone.is_none() && !matches!(&*name, "" | "UTC") {
+        // Log filters select this line by its released target.
         tracing::warn!(
+            target: "replicamq::run::identity",
             "TZ={name:?} is not a known time zone, so cron schedules use UTC; install tzdata or set TZ to a POSIX rule"
         );
     }

@@ -1,5 +1,6 @@
 //! Publishes a node's state to its handle, and to the binary's service manager.
 
+use std::fmt::Debug;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -8,7 +9,15 @@ use tokio::sync::watch;
 
 use crate::Error;
 use crate::client::Connector;
-use crate::host::Observer;
+
+/// Receives a node's progress, on the node's thread. The methods must not block.
+pub trait Observer: Debug + Send + Sync {
+    /// The store is open, and a cluster node has registered with ZooKeeper.
+    fn ready(&self);
+
+    /// A line for operators that describes the node's state.
+    fn status(&self, text: &str);
+}
 
 /// The addresses that a node has bound, with the ports that the system chose.
 #[derive(Debug, Clone, Default)]
@@ -48,15 +57,15 @@ pub(crate) struct Progress {
 }
 
 impl Progress {
-    pub(super) fn listening(&self, listeners: Listeners) {
+    pub(crate) fn listening(&self, listeners: Listeners) {
         self.state.send_modify(|state| state.listeners = listeners);
     }
 
-    pub(super) fn opened(&self) {
+    pub(crate) fn opened(&self) {
         self.state.send_modify(|state| state.is_opened = true);
     }
 
-    pub(super) fn volume_full(&self, reason: &str) {
+    pub(crate) fn volume_full(&self, reason: &str) {
         self.status(reason);
         let reason = Some(reason.to_owned());
         self.state.send_modify(|state| state.volume_full = reason);
@@ -73,13 +82,13 @@ impl Progress {
         });
     }
 
-    pub(super) fn ready(&self) {
+    pub(crate) fn ready(&self) {
         if let Some(observer) = &self.observer {
             observer.ready();
         }
     }
 
-    pub(super) fn status(&self, text: &str) {
+    pub(crate) fn status(&self, text: &str) {
         if let Some(observer) = &self.observer {
             observer.status(text);
         }

@@ -9,8 +9,8 @@ use replicamq_proto::admin::v1 as wire;
 use replicamq_quorum::{NodeId, Quorum, Role};
 use replicamq_storage::Usage;
 
-use super::convert::{self, absent, fill_own, fill_replica, name, waiting};
-use super::{ABSENT, AdminError, Answer, Asked, VOLUME_FULL};
+use crate::admin::convert::{self, absent, fill_own, fill_replica, name, waiting};
+use crate::admin::{ABSENT, AdminError, Answer, Asked, VOLUME_FULL, drift};
 use crate::run::group::{GroupView, STANDBY};
 use crate::run::network::Network;
 use crate::run::{formats, without_master};
@@ -170,7 +170,7 @@ impl Board {
             no_master: without_master::reason(quorum),
             writable_format: node.writable_format(),
             discarded: convert::discarded(node),
-            problems: super::drift::problems(&self.members, serving.as_ref()),
+            problems: drift::problems(&self.members, serving.as_ref()),
             ..Default::default()
         };
         if let Some(group) = &self.group {
@@ -205,7 +205,7 @@ impl Board {
 
     /// The protection that this node enforces and `node` does not share.
     pub(crate) fn missing_protection(&self, node: &NodeId) -> Option<&'static str> {
-        super::drift::missing(self.members.get(&self.node)?, self.members.get(node)?)
+        drift::missing(self.members.get(&self.node)?, self.members.get(node)?)
     }
 
     /// What is told of a handover that has begun.

@@ -5,12 +5,17 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread::{self, JoinHandle};
+use std::time::Duration;
 
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 
-use crate::broker::{SHUTDOWN_MAX, STACK_BYTES};
+/// How long a stopped node waits for blocking work, such as the verification of a snapshot.
+pub(crate) const SHUTDOWN_MAX: Duration = Duration::from_secs(2);
+
+/// The usual size of a main thread's stack.
+pub(crate) const STACK_BYTES: usize = 8 << 20;
 
 /// Owns the threads. Dropping it cancels their tasks and waits until they have ended.
 #[derive(Debug, Default)]

@@ -1,0 +1,38 @@
+//! The interface through which administrative jobs use the node loop, on the node's thread.
+
+use replicamq_core::admin::{Request, Response};
+use replicamq_node::Node;
+use replicamq_quorum::NodeId;
+use replicamq_storage::Storage;
+use tokio::sync::oneshot;
+
+use super::AdminError;
+use crate::network::board::DialStatus;
+
+/// No method blocks, because clients wait while a job runs.
+pub(crate) trait NodeLoop {
+    fn node(&self) -> &Node;
+
+    fn storage(&self) -> &dyn Storage;
+
+    /// The state of each address that a network connector dials.
+    fn dial_status(&self) -> Vec<DialStatus>;
+
+    /// Fails unless this node serves clients.
+    fn require_master(&self) -> Result<(), AdminError>;
+
+    /// Whether `process` is the registered process of the member `node`.
+    fn is_member(&self, node: &NodeId, process: &str) -> bool;
+
+    /// Begins a request to the broker. The answer is dropped if this node steps down first.
+    fn request(&mut self, request: Request) -> oneshot::Receiver<Result<Response, AdminError>>;
+
+    /// The other nodes of the cluster, with the admin address of each that is present. `None` if they are unknown.
+    fn peers(&self) -> Option<Vec<(String, Option<String>)>>;
+
+    /// Applies the configuration and the access digest that were published since the last call.
+    fn reload(&mut self);
+
+    /// Passes all committed entries to the store at the end of this turn. Fails without the master's lease.
+    fn apply_committed(&mut self) -> Result<(), AdminError>;
+}

@@ -1,0 +1,13 @@
+//! Building blocks that the other layers share. Nothing here may use a connection, a port or the node loop.
+
+pub(crate) mod addresses;
+pub(crate) mod free_ports;
+pub(crate) mod identity;
+pub(crate) mod inbox;
+pub(crate) mod io_threads;
+pub(crate) mod memory;
+pub(crate) mod places;
+pub(crate) mod repeats;
+pub(crate) mod supervise;
+#[cfg(feature = "rocksdb")]
+pub(crate) mod zookeeper;

@@ -1,0 +1,42 @@
+//! Counts client connections against the limit of the broker or of one connector.
+
+use std::sync::Arc;
+
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+/// Places for clients.
+#[derive(Debug, Clone)]
+pub(crate) struct Places {
+    free: Arc<Semaphore>,
+    /// What one too many is told.
+    full: String,
+}
+
+impl Places {
+    /// Of all ports together.
+    pub(crate) fn of_broker(count: usize) -> Self {
+        let limit = "connections_max";
+        Self::new(count, "this broker", limit)
+    }
+
+    pub(crate) fn of_connector(count: usize) -> Self {
+        let limit = "maximumConnections";
+        Self::new(count, "this connector", limit)
+    }
+
+    fn new(count: usize, whose: &str, limit: &str) -> Self {
+        Self {
+            free: Arc::new(Semaphore::new(count)),
+            full: format!(
+                "{whose} has reached its limit of {count} client connections ({limit}): close other connections, or raise the limit"
+            ),
+        }
+    }
+
+    /// # Errors
+    /// There is none, and why.
+    pub(crate) fn take(&self) -> Result<OwnedSemaphorePermit, &str> {
+        let free = Arc::clone(&self.free);
+        free.try_acquire_owned().map_err(|_| self.full.as_str())
+    }
+}
