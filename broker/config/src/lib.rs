@@ -12,6 +12,7 @@ mod broker_name;
 mod clients;
 mod compatibility;
 mod connector;
+mod core_limits;
 mod dn;
 mod embedded;
 mod endpoint;
@@ -65,6 +66,8 @@ pub use authentication::{Authentication, CertificateLogin, ConsoleUsers, Ldap};
 pub use clients::ANY_ORIGIN;
 #[doc(hidden)]
 pub use connector::ProtocolOptions;
+#[doc(hidden)]
+pub use core_limits::{CoreInputs, core_limits};
 pub use dn::Dn;
 pub use embedded::Embedded;
 pub use endpoint::{Endpoint, Transport};

@@ -12,8 +12,7 @@ use std::time::Duration;
 use anyhow::Context;
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use replicamq_config::{self as config, Durability, StoreKind};
-use replicamq_core::{Limits as CoreLimits, MESSAGE_BYTES_MAX};
+use replicamq_config::{self as config, CoreInputs, Durability, StoreKind, core_limits};
 use replicamq_node::{Config as NodeConfig, Node};
 use replicamq_quorum::{
     Config as QuorumConfig, Copy, Limits as QuorumLimits, NodeId, Recovered, SyncMode,
@@ -38,6 +37,7 @@ use super::observe::Probe;
 use super::rejoin::superseded;
 use super::without_master::Reminder;
 use crate::admin::Decisions;
+use crate::base::identity::{identity, time_zone};
 use crate::base::memory::Shares;
 use crate::base::repeats::Repeats;
 use crate::listener::{InProcess, Reserved};
@@ -295,41 +295,15 @@ impl Process {
                 .capacity_bytes
                 .map_or_else(|| disk_bytes(&config.directory), Ok)
         };
-        let memory = config.limits.memory_bytes_max.of(memory_bytes)?;
-        let half = usize::try_from(memory / 2).unwrap_or(usize::MAX);
         let shares = Shares::of(config.limits.connection_bytes_max);
-        let store_bytes_max = config.limits.store_bytes_max.of(capacity)?;
-        let usual_overdraft = CoreLimits::default().overdraft_bytes_max;
-        let limits = CoreLimits {
-            overdraft_bytes_max: match config.store {
-                StoreKind::Replicated | StoreKind::Shared | StoreKind::Sql => usual_overdraft,
-                StoreKind::Memory => usual_overdraft.min(store_bytes_max),
-            },
-            message_bytes_max: MESSAGE_BYTES_MAX.min(backend.message_bytes_max),
-            connections_max: config.limits.connections_max,
-            duplicate_window: config.limits.duplicate_window,
-            destinations_max: config.limits.destinations_max,
-            durables_max: config.limits.durables_max,
-            retained_bytes_max: config.limits.mqtt_retained_bytes_max,
-            policies: config.policies.clone(),
-            permissions: config.permissions.clone(),
-            populates_user_id: config.populate_jmsx_user_id,
-            compatibility: config.compatibility,
-            selector_bytes_max: config.limits.selector_bytes_max,
-            transaction_sends_max: config.limits.transaction_messages_max,
-            transaction_sent_bytes_max: config.limits.transaction_bytes_max,
-            transaction_operations_max: config.limits.transaction_acks_max,
+        let inputs = CoreInputs {
+            message_bytes_max: backend.message_bytes_max,
             outstanding_bytes_max: shares.deliveries,
             waiting_memory_bytes: shares.blocked,
-            identity: Some(crate::base::identity::identity(config)),
-            time_zone: crate::base::identity::time_zone(config),
-            volatile_bytes_max: half,
-            volatile_queue_bytes_max: half / 4,
-            windows_bytes_max: half,
-            store_bytes_max,
-            temp_bytes_max: config.limits.temp_bytes_max.of(capacity)?,
-            ..CoreLimits::default()
+            identity: identity(config),
+            time_zone: time_zone(config),
         };
+        let limits = core_limits(config, inputs, memory_bytes, capacity)?;
         Ok(NodeConfig { quorum, limits })
     }
 }
