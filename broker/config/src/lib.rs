@@ -35,6 +35,7 @@ mod permission;
 mod policy;
 mod quoted;
 mod refusal;
+mod reported;
 mod resolve;
 mod secrets;
 mod settings;
@@ -88,6 +89,8 @@ pub use network::{
 };
 pub use policy::reference as policy_reference;
 pub use refusal::Refusal;
+#[doc(hidden)]
+pub use reported::{MemberRole, ReportedStore, ZooKeeperState};
 pub use resolve::REPLICAS_MAX;
 pub use settings::{Reloaded, Settings};
 pub use sql::{Database, DatabaseTls, DatabaseTlsMode, Dialect, Sql, SqlUrl, TablePrefix};

@@ -52,9 +52,6 @@ pub(crate) use self::transactions::Decisions;
 /// Questions that wait for the node loop.
 pub(crate) const ASKED_MAX: usize = 64;
 
-/// The role of a node that is not there.
-pub(crate) const ABSENT: &str = "absent";
-
 /// The code of the problem that a node reports while its store is closed for lack of space.
 pub(crate) const VOLUME_FULL: &str = "volume_full";
 

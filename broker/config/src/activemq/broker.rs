@@ -3,6 +3,7 @@
 use super::document::Document;
 use super::output::{Output, Table, duration};
 use super::tree::Element;
+use crate::StoreKind;
 use crate::broker_name::BrokerName;
 use crate::value::Bytes;
 
@@ -157,7 +158,7 @@ pub(super) fn system_usage(
     if let Some(memory) = document.first(usage, "memoryUsage", "memoryUsage") {
         memory_usage(document, memory, out);
     }
-    if out.has_store("memory") {
+    if out.has_store(StoreKind::Memory) {
         return out.skip(
             usage,
             "storeUsage tempUsage",
@@ -179,7 +180,7 @@ pub(super) fn system_usage(
         if let Some((limit, attribute)) = out.size(disk, "limit") {
             out.set(key, limit.to_string(), attribute);
         }
-        if out.has_store("sql") {
+        if out.has_store(StoreKind::Sql) {
             out.skip(disk, "percentLimit", "a database has no known size");
         } else if let Some((percent @ 1.., attribute)) = out.number(disk, "percentLimit") {
             out.set(key, format!("{percent}%"), attribute);
@@ -225,7 +226,7 @@ fn memory_usage(document: &Document, memory: &Element, out: &mut Output) {
             &format!("raised to the minimum, {MEMORY_BYTES_MIN}"),
         );
     }
-    let key = if out.has_store("memory") {
+    let key = if out.has_store(StoreKind::Memory) {
         "store_bytes_max"
     } else {
         "memory_bytes_max"

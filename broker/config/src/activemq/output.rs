@@ -10,6 +10,7 @@ use toml::Value;
 
 use super::report::{Effect, Entry, Outcome};
 use super::tree::{Attribute, Element, Node, Source};
+use crate::StoreKind;
 use crate::value::{Bytes, Interval};
 
 #[derive(Debug, Clone, PartialEq)]
@@ -94,8 +95,9 @@ impl Output {
         }
     }
 
-    pub(super) fn has_store(&self, kind: &str) -> bool {
-        self.get("store").and_then(Value::as_str) == Some(kind)
+    pub(super) fn has_store(&self, kind: StoreKind) -> bool {
+        let store = self.get("store").and_then(Value::as_str);
+        store.is_some_and(|text| text.parse() == Ok(kind))
     }
 
     /// Reads a boolean that turns on a lacking feature which affects security or routing.

@@ -12,6 +12,7 @@ use super::document::Document;
 use super::output::Output;
 use super::spring::ACTIVEMQ_PACKAGE;
 use super::tree::{Attribute, Element, Node};
+use crate::StoreKind;
 use crate::address::{Address, HostName, NODE_NAME_BYTES_MAX, ZkAddress, ZkPath};
 use crate::value::{Interval, Secret, SyncMode};
 
@@ -277,7 +278,9 @@ pub(super) fn dismiss_tuning(adapter: &Element, out: &mut Output) {
                 .is_some_and(|class| !class.starts_with(ACTIVEMQ_PACKAGE))
         };
         let custom = child.descendants().find(is_foreign);
-        if let Some(locker) = custom.filter(|_| child.name == "locker" && !out.has_store("sql")) {
+        if let Some(locker) =
+            custom.filter(|_| child.name == "locker" && !out.has_store(StoreKind::Sql))
+        {
             // Brokers that it keeps apart may have directories of their own, and would all become masters.
             child.dismiss();
             out.blocking(
@@ -287,7 +290,7 @@ pub(super) fn dismiss_tuning(adapter: &Element, out: &mut Output) {
         } else if child
             .descendants()
             .any(|it| it.name.ends_with("database-locker"))
-            && !out.has_store("sql")
+            && !out.has_store(StoreKind::Sql)
         {
             out.blocking(
                 child,

@@ -1,6 +1,7 @@
 //! The overview and the page of the nodes. Both work without a master.
 
 use askama::Template;
+use replicamq_config::{MemberRole, ReportedStore, ZooKeeperState};
 use replicamq_proto::admin::v1 as wire;
 
 use super::chart::{Chart, charts};
@@ -102,7 +103,8 @@ async fn patience<T, E>(call: impl Future<Output = Result<T, E>>) -> Option<T> {
 }
 
 fn is_clustered(status: &wire::StatusResponse) -> bool {
-    status.zookeeper != "standalone" && !store::is_locked(status)
+    ZooKeeperState::parse(&status.zookeeper) != ZooKeeperState::Standalone
+        && !store::is_locked(status)
 }
 
 /// Whether the master role can pass from one node to another.
@@ -128,35 +130,38 @@ fn help(problem: &wire::Problem) -> Option<(Link, &'static str)> {
 
 /// The label and the CSS class of a member's role.
 fn role(member: &wire::MemberStatus) -> (&str, &'static str) {
-    match member.role.as_str() {
-        "master" => ("Master", "accent"),
-        "replica" if member.connected => ("Replica", "good"),
-        "replica" => ("Replica", "plain"),
-        "standby" => ("Standby", "good"),
-        "unfilled" => ("Resynchronizing", "warning"),
-        "candidate" => ("Candidate", "warning"),
-        "electing" => ("Electing", "warning"),
-        "absent" => ("Down", "critical"),
-        other => (other, "plain"),
+    match MemberRole::parse(&member.role) {
+        MemberRole::Master => ("Master", "accent"),
+        MemberRole::Replica if member.connected => ("Replica", "good"),
+        MemberRole::Replica => ("Replica", "plain"),
+        MemberRole::Standby => ("Standby", "good"),
+        MemberRole::Resynchronizing => ("Resynchronizing", "warning"),
+        MemberRole::Candidate => ("Candidate", "warning"),
+        MemberRole::Electing => ("Electing", "warning"),
+        MemberRole::Absent => ("Down", "critical"),
+        other => (other.as_str(), "plain"),
     }
 }
 
 /// The state of a broker with respect to the lock of a shared directory or a database.
 fn lock_state(member: &wire::MemberStatus) -> &'static str {
-    match member.role.as_str() {
-        "master" => "Holds the lock",
-        "standby" => "Waits for the lock",
-        "absent" => "Not reachable",
+    match MemberRole::parse(&member.role) {
+        MemberRole::Master => "Holds the lock",
+        MemberRole::Standby => "Waits for the lock",
+        MemberRole::Absent => "Not reachable",
         _ => "Opening the store",
     }
 }
 
 fn lag(member: &wire::MemberStatus) -> String {
+    let role = MemberRole::parse(&member.role);
     match (member.connected, member.lag_entries) {
-        _ if member.role == "absent" => "Not reachable".to_owned(),
+        _ if role == MemberRole::Absent => "Not reachable".to_owned(),
         (false, _) => "Not connected to a master".to_owned(),
-        _ if !matches!(member.role.as_str(), "replica" | "unfilled") => "No master".to_owned(),
-        (true, 0) if member.role == "unfilled" => "Receiving a snapshot".to_owned(),
+        _ if !matches!(role, MemberRole::Replica | MemberRole::Resynchronizing) => {
+            "No master".to_owned()
+        }
+        (true, 0) if role == MemberRole::Resynchronizing => "Receiving a snapshot".to_owned(),
         (true, 0) => "Caught up".to_owned(),
         (true, _) => {
             let (bytes, time) = (member.lag_bytes, member.lag_ms);

@@ -14,6 +14,7 @@ use prometheus_client::encoding::{DescriptorEncoder, NoLabelSet, prometheus_text
 use prometheus_client::metrics::MetricType::{self, Counter, Gauge};
 use prometheus_client::registry::Registry;
 use replicamq::host::{HistogramSnapshot, NodeMetrics};
+use replicamq_config::{MemberRole, ReportedStore, ZooKeeperState};
 use replicamq_panics::Scope;
 use replicamq_proto::admin::v1::{
     BrokerTotals, DestinationStatus, MemberStatus, NetworkStatus, StatusResponse,
@@ -21,13 +22,13 @@ use replicamq_proto::admin::v1::{
 
 use crate::store;
 
-const ROLES: [&str; 6] = [
-    "master",
-    "replica",
-    "standby",
-    "candidate",
-    "electing",
-    "resyncing",
+const ROLES: [MemberRole<'static>; 6] = [
+    MemberRole::Master,
+    MemberRole::Replica,
+    MemberRole::Standby,
+    MemberRole::Candidate,
+    MemberRole::Electing,
+    MemberRole::Resynchronizing,
 ];
 const SEVERITIES: [&str; 3] = ["critical", "warning", "info"];
 
@@ -214,7 +215,7 @@ impl Writer<'_> {
         ];
         let help = "The kind of store, and the shared directory or database.";
         self.family(("store_info", Gauge, help), [(labels, Count(1))])?;
-        if status.store.starts_with("sql") {
+        if ReportedStore::parse(&status.store).is_sql() {
             let help = "Whether the broker has seen its database lose committed transactions.";
             let is_reported = status
                 .problems
@@ -222,12 +223,13 @@ impl Writer<'_> {
                 .any(|one| one.code == "store_rolled_back");
             self.gauge("store_rolled_back", help, flag(is_reported))?;
         }
-        if status.zookeeper != "standalone" && !store::is_locked(status) {
+        let zookeeper = ZooKeeperState::parse(&status.zookeeper);
+        if zookeeper != ZooKeeperState::Standalone && !store::is_locked(status) {
             let help = "Whether the node has a session with ZooKeeper.";
             self.gauge(
                 "zookeeper_connected",
                 help,
-                flag(status.zookeeper == "connected"),
+                flag(zookeeper == ZooKeeperState::Connected),
             )?;
         }
         let problems = SEVERITIES.map(|level| {
@@ -245,12 +247,8 @@ impl Writer<'_> {
         let Some(own) = status.members.iter().find(|one| one.node == status.node) else {
             return Ok(());
         };
-        let role = if own.role == "unfilled" {
-            "resyncing"
-        } else {
-            &own.role
-        };
-        let roles = ROLES.map(|one| ([("role", one)], flag(one == role)));
+        let role = MemberRole::parse(&own.role);
+        let roles = ROLES.map(|one| ([("role", one.label())], flag(one == role)));
         self.family(("role", Gauge, "Whether the node has this role."), roles)?;
         if !store::is_locked(status) {
             self.table(LOG, &[([], own)])?;

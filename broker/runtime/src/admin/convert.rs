@@ -1,12 +1,12 @@
 //! What is told of nodes, destinations and clients, in the words of the wire.
 
+use replicamq_config::MemberRole;
 use replicamq_core::{DestinationKind, DestinationStatus, DurableStatus, Peer};
 use replicamq_node::Node;
 use replicamq_proto::admin::v1 as wire;
 use replicamq_quorum::{NodeId, Role};
 use replicamq_storage::Usage;
 
-use super::ABSENT;
 use super::monitor::LAG_MS_MAX;
 
 pub(crate) fn name(node: &NodeId) -> String {
@@ -16,7 +16,7 @@ pub(crate) fn name(node: &NodeId) -> String {
 pub(crate) fn absent(node: &NodeId) -> wire::MemberStatus {
     wire::MemberStatus {
         node: name(node),
-        role: ABSENT.to_owned(),
+        role: MemberRole::Absent.to_string(),
         ..Default::default()
     }
 }
@@ -37,13 +37,16 @@ pub(crate) fn fill_own(own: &mut wire::MemberStatus, node: &Node, sizes: Usage) 
 }
 
 pub(crate) fn role_name(node: &Node) -> &'static str {
-    match node.quorum().role() {
-        Role::Electing | Role::Replica { .. } if !node.quorum().is_filled() => "unfilled",
-        Role::Electing => "electing",
-        Role::Candidate { .. } | Role::Rising { .. } => "candidate",
-        Role::Replica { .. } => "replica",
-        Role::Master { .. } => "master",
-    }
+    let role = match node.quorum().role() {
+        Role::Electing | Role::Replica { .. } if !node.quorum().is_filled() => {
+            MemberRole::Resynchronizing
+        }
+        Role::Electing => MemberRole::Electing,
+        Role::Candidate { .. } | Role::Rising { .. } => MemberRole::Candidate,
+        Role::Replica { .. } => MemberRole::Replica,
+        Role::Master { .. } => MemberRole::Master,
+    };
+    role.as_str()
 }
 
 pub(crate) fn fill_replica(
@@ -53,12 +56,12 @@ pub(crate) fn fill_replica(
 ) {
     member.is_in_sync =
         replica.is_available && (replica.is_caught_up || replica.lag_ms < LAG_MS_MAX);
-    (if replica.filling {
-        "unfilled"
+    let role = if replica.filling {
+        MemberRole::Resynchronizing
     } else {
-        "replica"
-    })
-    .clone_into(&mut member.role);
+        MemberRole::Replica
+    };
+    member.role = role.to_string();
     member.connected = true;
     member.appended = replica.appended.sequence.0;
     member.durable = replica.durable.sequence.0;

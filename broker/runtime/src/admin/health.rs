@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use replicamq_config::ZooKeeperState;
 use replicamq_proto::admin::v1 as wire;
 use replicamq_quorum::majority;
 use replicamq_transport::clock;
@@ -47,7 +48,8 @@ impl AdminHandle {
 
 /// Why stopping the answering node would interrupt the service, or why that cannot be ruled out.
 fn obstacle_to_stop(status: &wire::StatusResponse) -> Option<String> {
-    if status.zookeeper == "unused" {
+    let zookeeper = ZooKeeperState::parse(&status.zookeeper);
+    if zookeeper == ZooKeeperState::Unused {
         let is_alone = status.master == status.node && status.members.len() == 1;
         return is_alone.then(|| "it is the master, and there is no standby".to_owned());
     }
@@ -64,7 +66,7 @@ fn obstacle_to_stop(status: &wire::StatusResponse) -> Option<String> {
             status.incomplete
         ));
     }
-    if is_master && status.zookeeper != "connected" {
+    if is_master && zookeeper != ZooKeeperState::Connected {
         return Some("ZooKeeper is unreachable, so no other master can be elected".to_owned());
     }
     let others = status.members.iter().filter(|one| one.node != status.node);

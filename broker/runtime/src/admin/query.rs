@@ -1,5 +1,6 @@
 //! The read-only queries: the status of the cluster, and pages of destinations and durable subscriptions.
 
+use replicamq_config::MemberRole;
 use replicamq_core::{DestinationStatus, DurableStatus};
 use replicamq_proto::admin::v1 as wire;
 
@@ -232,7 +233,7 @@ fn complete(status: &mut wire::StatusResponse, told: wire::StatusResponse) {
     for mut member in told.members {
         member.is_in_sync |= is_old_release
             && member.connected
-            && member.role != "unfilled"
+            && MemberRole::parse(&member.role) != MemberRole::Resynchronizing
             && member.lag_ms < LAG_MS_MAX;
         match status
             .members

@@ -3,15 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use replicamq_cluster::MemberInfo;
-use replicamq_config::Config;
+use replicamq_config::{Config, MemberRole, ZooKeeperState};
 use replicamq_node::Node;
 use replicamq_proto::admin::v1 as wire;
 use replicamq_quorum::{NodeId, Quorum, Role};
 use replicamq_storage::Usage;
 
 use crate::admin::convert::{self, absent, fill_own, fill_replica, name, waiting};
-use crate::admin::{ABSENT, AdminError, Answer, Asked, VOLUME_FULL, drift};
-use crate::run::group::{GroupView, STANDBY};
+use crate::admin::{AdminError, Answer, Asked, VOLUME_FULL, drift};
+use crate::run::group::GroupView;
 use crate::run::network::Network;
 use crate::run::{formats, without_master};
 
@@ -154,7 +154,7 @@ impl Board {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             replicas: self.replicas,
             sync: self.sync.clone(),
-            zookeeper: network.keeper_state().to_owned(),
+            zookeeper: network.keeper_state().to_string(),
             zk_session_timeout_ms: u64::try_from(network.session_timeout().as_millis())
                 .unwrap_or(u64::MAX),
             epoch: epoch.0,
@@ -238,9 +238,9 @@ impl Board {
         let mut answer = self.waiting("this node's store is closed, because its volume is full");
         let status = &mut answer.status;
         if config.sql.is_some() || config.has_standbys() {
-            "unused".clone_into(&mut status.zookeeper);
+            status.zookeeper = ZooKeeperState::Unused.to_string();
         } else if config.cluster.is_none() {
-            "standalone".clone_into(&mut status.zookeeper);
+            status.zookeeper = ZooKeeperState::Standalone.to_string();
         }
         for own in &mut status.members {
             own.is_short_of_space = true;
@@ -258,7 +258,7 @@ impl Board {
     fn waiting(&self, reason: &str) -> Answer {
         let own = wire::MemberStatus {
             node: self.node.as_str().to_owned(),
-            role: "electing".to_owned(),
+            role: MemberRole::Electing.to_string(),
             ..Default::default()
         };
         let status = wire::StatusResponse {
@@ -266,7 +266,7 @@ impl Board {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             replicas: self.replicas,
             sync: self.sync.clone(),
-            zookeeper: "disconnected".to_owned(),
+            zookeeper: ZooKeeperState::Disconnected.to_string(),
             members: vec![own],
             incomplete: reason.to_owned(),
             no_master: reason.to_owned(),
@@ -279,12 +279,13 @@ impl Board {
     }
 
     fn member(id: &NodeId, info: &MemberInfo, serving: Option<&NodeId>) -> wire::MemberStatus {
+        let role = MemberRole::parse(&info.role);
         // A znode outlives its node by up to a session.
-        let gone = info.role == "master" && serving != Some(id);
-        let role = if gone { ABSENT } else { &info.role };
+        let gone = role == MemberRole::Master && serving != Some(id);
+        let role = if gone { MemberRole::Absent } else { role };
         wire::MemberStatus {
             node: name(id),
-            role: role.to_owned(),
+            role: role.to_string(),
             replication_address: info.replication_address.clone(),
             client_addresses: info.client_addresses.clone(),
             weight: info.weight,
@@ -302,7 +303,7 @@ impl Board {
 
 /// Replaces the fields that describe a quorum.
 fn describe_group(status: &mut wire::StatusResponse, group: &GroupView) {
-    "unused".clone_into(&mut status.zookeeper);
+    status.zookeeper = ZooKeeperState::Unused.to_string();
     group.no_master().clone_into(&mut status.no_master);
     status.claimed_by.clone_from(&status.master);
     status.epoch = group.master.as_ref().map_or(0, |(_, epoch)| *epoch);
@@ -321,7 +322,7 @@ fn describe_group(status: &mut wire::StatusResponse, group: &GroupView) {
         member.connected = true;
         member.is_in_sync = !is_own || group.obstacle.is_empty();
         if is_own && !group.has_lock {
-            STANDBY.clone_into(&mut member.role);
+            member.role = MemberRole::Standby.to_string();
         }
     }
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use bytesize::ByteSize;
 use replicamq_cluster::{DiskUsage, MemberInfo};
+use replicamq_config::MemberRole;
 use replicamq_core::DiskShortage;
 use replicamq_quorum::{NodeId, Role, majority};
 use replicamq_storage::Space;
@@ -48,7 +49,11 @@ impl DiskWatch {
 impl Others {
     fn of(members: &BTreeMap<NodeId, MemberInfo>, own: &NodeId, replicas: usize) -> Self {
         let others = || members.iter().filter(|(node, _)| *node != own);
-        let in_sync = || others().filter(|(_, member)| member.role != "unfilled");
+        let in_sync = || {
+            others().filter(|(_, member)| {
+                MemberRole::parse(&member.role) != MemberRole::Resynchronizing
+            })
+        };
         let short = in_sync().filter(|(_, member)| member.disk.is_short).count();
         let ample = in_sync().filter(|(_, member)| !member.disk.is_low);
         let ample: Vec<_> = ample.collect();

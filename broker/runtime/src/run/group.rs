@@ -38,9 +38,6 @@ const ROSTER_INTERVAL: Duration = Duration::from_millis(500);
 /// A stopping broker waits so long for its entry in the roster to be removed.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The role of a broker that waits for the lock.
-pub(crate) const STANDBY: &str = "standby";
-
 /// The result of trying the lock.
 enum Attempt {
     Acquired(Box<Backend>),

@@ -10,6 +10,7 @@ use replicamq_cluster::{
     LinkEvent, LinkEvents, Links, MemberInfo, Membership, MembershipEvent, Named,
     RefusedMembership, SnapshotManifest,
 };
+use replicamq_config::ZooKeeperState;
 use replicamq_quorum::{
     Epoch, EpochRecord, Event as QuorumEvent, Hello, Keeper, Member, Message, NodeId, Position,
     Quorum, VoterSet,
@@ -206,11 +207,11 @@ impl Network {
     }
 
     /// For operators: how this node stands to ZooKeeper.
-    pub(crate) fn keeper_state(&self) -> &'static str {
+    pub(crate) fn keeper_state(&self) -> ZooKeeperState<'static> {
         match self {
-            Self::Standalone { .. } => "standalone",
-            Self::Cluster(cluster) if cluster.connected => "connected",
-            Self::Cluster(_) => "disconnected",
+            Self::Standalone { .. } => ZooKeeperState::Standalone,
+            Self::Cluster(cluster) if cluster.connected => ZooKeeperState::Connected,
+            Self::Cluster(_) => ZooKeeperState::Disconnected,
         }
     }
 

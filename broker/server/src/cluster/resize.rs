@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::bail;
 use clap::Args;
 use replicamq_cluster::{Change, ClusterView, OperateError, Operator};
-use replicamq_config::Interval;
+use replicamq_config::{Interval, MemberRole};
 use replicamq_quorum::{NodeId, Position, Resizing, majority};
 use replicamq_tools::terminal::{print, remark};
 use replicamq_transport::clock;
@@ -211,7 +211,7 @@ pub(super) fn pending(view: &ClusterView, node: &NodeId) -> Option<&'static str>
 
 fn stage(view: &ClusterView, node: &NodeId) -> String {
     let mut roles = view.places.iter().map(|place| place.role.as_deref());
-    if !roles.any(|role| role == Some("master")) {
+    if !roles.any(|role| role.map(MemberRole::parse) == Some(MemberRole::Master)) {
         return "waiting for a master".to_owned();
     }
     let is_added = view
@@ -221,7 +221,7 @@ fn stage(view: &ClusterView, node: &NodeId) -> String {
     match view.places.iter().find(|place| place.node == *node) {
         Some(place) if is_added && place.role.is_none() => format!("waiting for {node} to start"),
         Some(place) if is_added && !place.filled => format!("{node} is copying the master's data"),
-        Some(place) if place.role.as_deref() == Some("master") => {
+        Some(place) if place.role.as_deref().map(MemberRole::parse) == Some(MemberRole::Master) => {
             format!("{node} is handing over the master role")
         }
         _ => "waiting for a quorum to commit the change".to_owned(),

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use anyhow::bail;
 use clap::Args;
+use replicamq_config::MemberRole;
 use replicamq_proto::admin::v1::{StatusResponse, TransferRequest};
 use tokio::time::sleep;
 
@@ -94,7 +95,11 @@ pub(super) async fn transfer(args: &TransferArgs) -> anyhow::Result<()> {
 /// Who leads a later epoch, once it serves or is heard to.
 fn master_after(status: &StatusResponse, epoch: u64) -> Option<&str> {
     let led = |one: &&replicamq_proto::admin::v1::MemberStatus| {
-        one.node == status.node && matches!(one.role.as_str(), "master" | "replica")
+        one.node == status.node
+            && matches!(
+                MemberRole::parse(&one.role),
+                MemberRole::Master | MemberRole::Replica
+            )
     };
     let follows = status.epoch > epoch && status.members.iter().any(|one| led(&one));
     (follows && !status.master.is_empty()).then_some(status.master.as_str())

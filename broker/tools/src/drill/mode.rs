@@ -1,6 +1,7 @@
 //! How the brokers of a drill replace their master, which decides when they are ready and which faults apply.
 
 use anyhow::bail;
+use replicamq_config::{MemberRole, ReportedStore};
 use replicamq_proto::admin::v1::StatusResponse;
 
 use super::Fault;
@@ -15,9 +16,9 @@ pub(super) enum Mode {
 impl Mode {
     /// Release 0.1.0 reports no store.
     pub(super) fn of(status: &StatusResponse) -> Self {
-        match status.store.as_str() {
-            "shared" => Self::SharedDirectory,
-            "sql" => Self::Database,
+        match ReportedStore::parse(&status.store) {
+            ReportedStore::Shared => Self::SharedDirectory,
+            ReportedStore::Sql => Self::Database,
             _ => Self::Replicated,
         }
     }
@@ -44,17 +45,21 @@ impl Mode {
 /// Whether one broker is master and all others are standbys that see it. Each status is a broker's answer about
 /// itself: the master's list of members shows a killed broker until its registration expires.
 pub(super) fn are_standbys_ready(statuses: &[StatusResponse]) -> bool {
-    let Some(master) = statuses.iter().find(|status| has_role(status, "master")) else {
+    let Some(master) = statuses
+        .iter()
+        .find(|status| has_role(status, MemberRole::Master))
+    else {
         return false;
     };
-    let is_waiting =
-        |status: &&StatusResponse| has_role(status, "standby") && status.master == master.node;
+    let is_waiting = |status: &&StatusResponse| {
+        has_role(status, MemberRole::Standby) && status.master == master.node
+    };
     statuses.iter().filter(is_waiting).count() == statuses.len() - 1
 }
 
-fn has_role(status: &StatusResponse, role: &str) -> bool {
+fn has_role(status: &StatusResponse, role: MemberRole<'_>) -> bool {
     let mut members = status.members.iter();
-    members.any(|member| member.node == status.node && member.role == role)
+    members.any(|member| member.node == status.node && MemberRole::parse(&member.role) == role)
 }
 
 #[cfg(test)]

@@ -13,7 +13,7 @@ use super::{DrillNode, Fault, KillMasterArgs};
 use crate::client::{BrokerUri, Failover, Opening};
 use crate::status::{Destination, Report, ask};
 use crate::terminal;
-use replicamq_config::Endpoint;
+use replicamq_config::{Endpoint, MemberRole};
 use replicamq_transport::clock;
 
 /// How often a condition is looked at; what is measured does not depend on it.
@@ -287,10 +287,9 @@ async fn master(nodes: &[DrillNode]) -> anyhow::Result<(String, u64)> {
             continue;
         };
         let report = Report::from(answer);
-        let leads = report
-            .members
-            .iter()
-            .any(|member| member.node == report.node && member.role == "master");
+        let leads = report.members.iter().any(|member| {
+            member.node == report.node && MemberRole::parse(&member.role) == MemberRole::Master
+        });
         if leads
             && found
                 .as_ref()

@@ -5,6 +5,7 @@ mod text;
 
 use std::collections::BTreeMap;
 
+use replicamq_config::MemberRole;
 use replicamq_proto::admin::v1::{
     DestinationStatus, MemberStatus, StatusResponse, WaitingProducer,
 };
@@ -261,18 +262,19 @@ impl From<WaitingProducer> for Waiting {
 impl Report {
     /// Every node of the cluster is there, follows one master and misses nothing.
     pub fn is_caught_up(&self) -> bool {
-        let role = |name: &str| {
+        let role = |wanted: MemberRole<'_>| {
             self.members
                 .iter()
-                .filter(|member| member.role == name)
+                .filter(|member| MemberRole::parse(&member.role) == wanted)
                 .count()
         };
         if self.has_locked_store() {
-            return role("master") == 1 && role("standby") + 1 == self.members.len();
+            return role(MemberRole::Master) == 1
+                && role(MemberRole::Standby) + 1 == self.members.len();
         }
         let replicas = self.replicas as usize;
-        role("master") == 1
-            && role("master") + role("replica") == replicas
+        role(MemberRole::Master) == 1
+            && role(MemberRole::Master) + role(MemberRole::Replica) == replicas
             && self
                 .members
                 .iter()

@@ -1,5 +1,6 @@
 //! Translates the attributes and strategies of one `<policyEntry>`.
 
+use crate::StoreKind;
 use crate::activemq::broker::{JVM_TUNING, flow_control};
 use crate::activemq::document::Document;
 use crate::activemq::output::{Output, Table, duration};
@@ -99,7 +100,7 @@ impl Entry<'_> {
         }
         let cursors = self.document.objects(self.element, "pendingQueuePolicy");
         let is_in_memory =
-            out.has_store("memory") || cursors.iter().any(|it| it.name == "vmQueueCursor");
+            out.has_store(StoreKind::Memory) || cursors.iter().any(|it| it.name == "vmQueueCursor");
         let has_control = control.is_none_or(|(is_on, _)| is_on);
         match out.size(self.element, "memoryLimit") {
             Some((limit, attribute)) if has_control && self.kind == "topic" => {

@@ -1,12 +1,12 @@
 //! Derives the conditions that need an operator's attention from a status.
 
 use bytesize::ByteSize;
-use replicamq_config::StoreKind;
+use replicamq_config::{MemberRole, ReportedStore, StoreKind, ZooKeeperState};
 use replicamq_proto::admin::v1 as wire;
 use replicamq_quorum::majority;
 use replicamq_transport::clock;
 
-use crate::admin::{ABSENT, AdminHandle, VOLUME_FULL};
+use crate::admin::{AdminHandle, VOLUME_FULL};
 use crate::base::identity::broker_name;
 
 /// A replica that is behind for longer is reported as lagging.
@@ -49,11 +49,11 @@ impl AdminHandle {
     pub(in crate::admin) fn add_process_fields(&self, status: &mut wire::StatusResponse) {
         let monitor = self.monitor();
         status.broker_name = broker_name(self.config());
-        status.store = self.config().store.to_string();
+        status.store = ReportedStore::from(self.config().store).to_string();
         if let Some(sql) = &self.config().sql {
             status.store_location = sql.database.to_string();
             if sql.journal_interval.is_some() {
-                "sql_journal".clone_into(&mut status.store);
+                status.store = ReportedStore::SqlJournal.to_string();
             }
         } else if self.config().store == StoreKind::Shared {
             status.store_location = self.config().directory.display().to_string();
@@ -160,13 +160,15 @@ impl Problems {
             self.add(WARNING, "master_unreachable", summary, &status.incomplete);
         }
         // Without ZooKeeper, only a frozen master is listed as absent, and `no_master` says so.
-        let is_told =
-            |member: &&wire::MemberStatus| status.zookeeper == "unused" && member.role == ABSENT;
+        let is_told = |member: &&wire::MemberStatus| {
+            ZooKeeperState::parse(&status.zookeeper) == ZooKeeperState::Unused
+                && MemberRole::parse(&member.role) == MemberRole::Absent
+        };
         for member in status.members.iter().filter(|member| !is_told(member)) {
             self.of_member(member, has_masters_view && !status.master.is_empty());
         }
         let vacant = (status.replicas as usize).saturating_sub(status.members.len());
-        if vacant > 0 && status.zookeeper == "connected" {
+        if vacant > 0 && ZooKeeperState::parse(&status.zookeeper) == ZooKeeperState::Connected {
             let summary = format!("{vacant} of {} nodes never joined.", status.replicas);
             let remedy = "Start the remaining nodes with the same zk_address and zk_path.";
             self.add(WARNING, "node_absent", summary, remedy);
@@ -204,10 +206,11 @@ impl Problems {
 
     fn of_member(&mut self, member: &wire::MemberStatus, knows_links: bool) {
         let node = &member.node;
-        if member.role == ABSENT {
+        let role = MemberRole::parse(&member.role);
+        if role == MemberRole::Absent {
             let remedy = "Start the node, or check its connection to ZooKeeper.";
             self.add(WARNING, "node_absent", format!("{node} is absent."), remedy);
-        } else if member.role == "unfilled" {
+        } else if role == MemberRole::Resynchronizing {
             let summary =
                 format!("{node} is resynchronizing and does not count toward the quorum.");
             let remedy = "Keep the other nodes running until it has caught up.";
@@ -251,7 +254,7 @@ impl Problems {
     /// The conditions that only the node itself knows.
     fn of_node(&mut self, status: &wire::StatusResponse) {
         let node = &status.node;
-        if status.zookeeper == "disconnected" {
+        if ZooKeeperState::parse(&status.zookeeper) == ZooKeeperState::Disconnected {
             let summary = format!("{node} cannot reach ZooKeeper, so it cannot be elected.");
             let remedy = "Start ZooKeeper, or correct zk_address. A master with a quorum keeps serving meanwhile.";
             self.add(CRITICAL, "zookeeper_unreachable", summary, remedy);

@@ -3,13 +3,11 @@
 use std::collections::BTreeMap;
 
 use replicamq_cluster::{AccessDigest, MemberInfo};
-use replicamq_config::Config;
+use replicamq_config::{Config, MemberRole};
 use replicamq_core::KEYSPACE_FORMAT;
 use replicamq_quorum::NodeId;
 use replicamq_storage::Roster;
 use serde::{Deserialize, Serialize};
-
-use super::STANDBY;
 
 /// Stored as JSON. Unknown fields are ignored, so that releases can add some.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -74,8 +72,13 @@ impl Record {
     }
 
     fn member(&self, is_master: bool) -> MemberInfo {
+        let role = if is_master {
+            MemberRole::Master
+        } else {
+            MemberRole::Standby
+        };
         MemberInfo {
-            role: if is_master { "master" } else { STANDBY }.to_owned(),
+            role: role.to_string(),
             client_addresses: self.client_addresses.clone(),
             admin_address: self.admin_address.clone(),
             keyspace_format: Some(self.keyspace_format),

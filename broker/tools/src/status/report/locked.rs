@@ -1,18 +1,20 @@
 //! The parts of the text report that differ when a lock in a shared directory or a database selects the master.
 
+use replicamq_config::ReportedStore;
+
 use super::{Member, Report};
 use crate::terminal::table;
 
 impl Report {
     /// Whether a lock in a shared directory or a database selects the master.
     pub fn has_locked_store(&self) -> bool {
-        matches!(self.store.as_str(), "shared" | "sql" | "sql_journal")
+        ReportedStore::parse(&self.store).is_locked()
     }
 
     pub(super) fn store_line(&self, master: &str) -> String {
-        let kind = match self.store.as_str() {
-            "shared" => "shared directory",
-            "sql" => "database",
+        let kind = match ReportedStore::parse(&self.store) {
+            ReportedStore::Shared => "shared directory",
+            ReportedStore::Sql => "database",
             _ => "journaled database",
         };
         let (location, epoch) = (&self.store_location, self.epoch);

@@ -1,5 +1,7 @@
 //! The status as lines for a terminal.
 
+use replicamq_config::MemberRole;
+
 use super::{Destination, Member, Report, Waiting};
 use crate::status::events::{Election, Problem};
 use crate::status::peers::NetworkPeer;
@@ -109,10 +111,7 @@ impl Report {
 
 /// A role as tables show it. JSON keeps the value `unfilled`, on which programs rely.
 pub fn role_label(role: &str) -> &str {
-    match role {
-        "unfilled" => "resyncing",
-        role => role,
-    }
+    MemberRole::parse(role).label()
 }
 
 impl Member {
@@ -166,7 +165,8 @@ impl Member {
     }
 
     fn cells(&self) -> Vec<String> {
-        let told = self.connected || self.role == "master";
+        let role = MemberRole::parse(&self.role);
+        let told = self.connected || role == MemberRole::Master;
         let number = |number: u64| {
             if told {
                 number.to_string()
@@ -179,10 +179,10 @@ impl Member {
             0 => "-".to_owned(),
             sum => bytes(sum),
         };
-        let role = match (self.role.as_str(), self.connected) {
-            ("", _) => "-".to_owned(),
-            ("replica", false) => "replica (not connected)".to_owned(),
-            (role, _) => role_label(role).to_owned(),
+        let role = match (role, self.connected) {
+            (MemberRole::Unknown(""), _) => "-".to_owned(),
+            (MemberRole::Replica, false) => "replica (not connected)".to_owned(),
+            (role, _) => role.label().to_owned(),
         };
         vec![
             self.node.clone(),

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use replicamq_cluster::{ClusterView, OperateError, Operator};
-use replicamq_config::Cluster;
+use replicamq_config::{Cluster, MemberRole};
 use replicamq_quorum::{NodeId, majority};
 use replicamq_store::{Notify, OpenError, Opened, give_up};
 use tokio::time::sleep;
@@ -93,5 +93,5 @@ fn can_fill(view: &ClusterView, own: &NodeId) -> bool {
     whole.len() >= majority(view.replicas)
         && whole
             .iter()
-            .any(|place| place.role.as_deref() == Some("master"))
+            .any(|place| place.role.as_deref().map(MemberRole::parse) == Some(MemberRole::Master))
 }
