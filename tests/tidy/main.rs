@@ -2,13 +2,15 @@
 
 mod broker_fields;
 mod layers;
+mod unused;
+mod workspace;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use serde_json::Value;
+use workspace::{Dependency, Package, packages};
 
 /// Who may depend on whom: ours, then the few outside crates that make a
 /// crate impure. What is not named here is not imported.
@@ -38,7 +40,7 @@ const MAY_DEPEND: &[(&str, &[&str], &[&str])] = &[
     ),
     ("core", &["proto"], &["prost"]),
     ("protocols", &["core", "proto"], &[]),
-    ("node", &["core", "quorum", "proto"], &["prost"]),
+    ("node", &["core", "quorum", "proto"], &[]),
     ("config", &["core", "log", "quorum"], &[]),
     (
         "transport",
@@ -60,20 +62,75 @@ const MAY_DEPEND: &[(&str, &[&str], &[&str])] = &[
         &["prost", "rand", "rustix", "sqlx", "tokio", "tracing"],
     ),
     (
+        "replicamq",
+        &[
+            "cluster",
+            "config",
+            "core",
+            "node",
+            "panics",
+            "proto",
+            "protocols",
+            "quorum",
+            "storage",
+            "store",
+            "transport",
+        ],
+        &[
+            "prost", "rand", "rustix", "socket2", "tokio", "tonic", "tracing",
+        ],
+    ),
+    (
         "tools",
         &["config", "core", "proto", "protocols", "transport"],
         &["prost", "rand", "rustix", "tokio", "tonic"],
     ),
     (
         "http",
-        &["config", "core", "panics", "proto", "transport"],
+        &[
+            "config",
+            "core",
+            "panics",
+            "proto",
+            "replicamq",
+            "transport",
+        ],
         &["prost", "rand", "tokio"],
     ),
     (
         "gateways",
-        &["config", "core", "panics", "protocols", "transport"],
+        &[
+            "config",
+            "core",
+            "panics",
+            "protocols",
+            "replicamq",
+            "transport",
+        ],
         &["rand", "socket2", "tokio", "tracing"],
     ),
+    (
+        "server",
+        &[
+            "cluster",
+            "config",
+            "core",
+            "gateways",
+            "http",
+            "panics",
+            "proto",
+            "quorum",
+            "replicamq",
+            "store",
+            "tools",
+            "transport",
+        ],
+        &["rand", "rustix", "tokio", "tracing"],
+    ),
+    ("tests", &[], &["rustix"]),
+    ("fuzzing", &[], &[]),
+    ("selectors", &["core"], &[]),
+    ("tidy", &[], &[]),
     (
         "simulation",
         &["core", "log", "node", "proto", "protocols", "quorum"],
@@ -104,53 +161,55 @@ fn root() -> PathBuf {
     ancestors.nth(2).expect("this is tests/tidy").to_owned()
 }
 
+/// The normal dependencies of each package, or all dependencies of a package that consists of tests.
 fn dependencies() -> BTreeMap<String, BTreeSet<String>> {
-    let output = Command::new(env!("CARGO"))
-        .args([
-            "metadata",
-            "--format-version",
-            "1",
-            "--no-deps",
-            "--offline",
-        ])
-        .current_dir(root())
-        .output()
-        .expect("cargo runs");
-    assert!(output.status.success(), "cargo metadata: {output:?}");
-    let metadata: Value = serde_json::from_slice(&output.stdout).expect("cargo prints JSON");
-    let text = |value: &Value| value.as_str().expect("a name is text").to_owned();
-    let packages = metadata["packages"].as_array().expect("there are packages");
-    let of = |package: &Value| {
-        let all = package["dependencies"].as_array().expect("a list");
+    let of = |package: Package| {
+        let mut targets = package.targets.iter();
+        let has_only_tests = targets.all(|target| target.dependency_kind().is_some());
         // What only fuzzers are built with does not ship.
-        let ships = |dependency: &&Value| {
-            dependency["kind"].is_null() && dependency["target"] != "cfg(fuzzing)"
+        let ships = |dependency: &Dependency| {
+            dependency.kind.is_none() && dependency.target.as_deref() != Some("cfg(fuzzing)")
         };
-        let normal = all.iter().filter(ships);
-        normal.map(|dependency| text(&dependency["name"])).collect()
+        let all = package.dependencies.into_iter();
+        let checked = all.filter(|dependency| has_only_tests || ships(dependency));
+        let names = checked.map(|dependency| dependency.name);
+        (package.name, names.collect())
     };
-    packages
-        .iter()
-        .map(|package| (text(&package["name"]), of(package)))
-        .collect()
+    packages().into_iter().map(of).collect()
+}
+
+/// The name of a workspace package in [`MAY_DEPEND`].
+fn short_name(package: &str) -> &str {
+    package.strip_prefix("replicamq-").unwrap_or(package)
+}
+
+#[test]
+fn the_table_lists_every_crate() {
+    let packages = packages();
+    let found: BTreeSet<&str> = packages.iter().map(|one| short_name(&one.name)).collect();
+    let listed: BTreeSet<&str> = MAY_DEPEND.iter().map(|(name, ..)| *name).collect();
+    assert_eq!(found, listed, "MAY_DEPEND needs a row for each crate");
 }
 
 #[test]
 fn crates_depend_only_on_what_the_table_allows() {
     let dependencies = dependencies();
-    for (name, ours, outside) in MAY_DEPEND {
-        let all = &dependencies[&format!("replicamq-{name}")];
-        for dependency in all {
-            if let Some(own) = dependency.strip_prefix("replicamq-") {
-                assert!(ours.contains(&own), "{name} must not depend on {own}");
-            } else if WORLDLY.contains(&dependency.as_str()) {
-                assert!(
-                    outside.contains(&dependency.as_str()),
-                    "{name} must not touch {dependency}"
-                );
+    let mut violations = Vec::new();
+    for (package, all) in &dependencies {
+        let row = MAY_DEPEND.iter().find(|row| row.0 == short_name(package));
+        let (_, ours, outside) = row.copied().unwrap_or_default();
+        for dependency in all.iter().map(String::as_str) {
+            let is_allowed = if dependencies.contains_key(dependency) {
+                ours.contains(&short_name(dependency))
+            } else {
+                !WORLDLY.contains(&dependency) || outside.contains(&dependency)
+            };
+            if !is_allowed {
+                violations.push(format!("{package} must not depend on {dependency}"));
             }
         }
     }
+    assert!(violations.is_empty(), "{}", violations.join("\n"));
 }
 
 #[test]
