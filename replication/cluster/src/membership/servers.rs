@@ -84,7 +84,7 @@ impl Servers {
             let Ok(known) = known.map_err(|problem| problems.push(problem)) else {
                 continue;
             };
-            for &server in known.iter() {
+            for &server in &known {
                 let both = acceptor.clone().zip(tls.clone());
                 let relay_tls = both.map(|(acceptor, config)| RelayTls {
                     acceptor,
