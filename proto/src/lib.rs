@@ -5,6 +5,8 @@
 mod base64_text;
 #[cfg(feature = "grpc")]
 mod destination_status;
+#[doc(hidden)]
+pub mod reported;
 
 /// Store operations and stored messages: what stays on disk.
 pub mod store {

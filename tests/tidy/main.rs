@@ -41,7 +41,7 @@ const MAY_DEPEND: &[(&str, &[&str], &[&str])] = &[
     ("core", &["proto"], &["prost"]),
     ("protocols", &["core", "proto"], &[]),
     ("node", &["core", "quorum", "proto"], &[]),
-    ("config", &["core", "log", "quorum"], &[]),
+    ("config", &["core", "log", "proto", "quorum"], &[]),
     (
         "transport",
         &["config", "panics"],

@@ -5,6 +5,7 @@ mod request;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use replicamq_proto::reported::MemberRole;
 use replicamq_quorum::{Epoch, NodeId, Resizing, majority};
 use zookeeper_client as zk;
 
@@ -17,9 +18,6 @@ use super::znodes::{
     ClusterNode, EpochNode, MemberNode, PastRecord, Paths, Places, VoterNode, to_json,
 };
 use super::{KeeperSecurity, Past, RefusedMembership, access_list};
-
-/// The role of a live node that a master has to fill.
-const UNFILLED: &str = "unfilled";
 
 /// How an operator reaches a cluster's place in `ZooKeeper`.
 #[derive(Clone)]
@@ -427,7 +425,8 @@ impl Operator {
 /// Whether a live node still has what its place says that it was filled with: it may have been
 /// emptied or damaged since.
 fn holds(member: &MemberNode, voter: &VoterNode) -> bool {
-    member.role != UNFILLED && voter.store.as_ref() == Some(&member.store)
+    MemberRole::parse(&member.role) != MemberRole::Resynchronizing
+        && voter.store.as_ref() == Some(&member.store)
 }
 
 fn parse<T: serde::de::DeserializeOwned>(path: &str, data: &[u8]) -> Result<T, OperateError> {

@@ -1,5 +1,6 @@
 //! An operator's request to add or remove a node. The master carries it out, and checks again that it is safe.
 
+use replicamq_proto::reported::MemberRole;
 use replicamq_quorum::{NodeId, Resizing, majority};
 use zookeeper_client as zk;
 
@@ -153,7 +154,9 @@ impl Operator {
             return Ok(None);
         };
         let live = self.live_members().await?;
-        let master = live.iter().find(|it| it.role == "master");
+        let master = live
+            .iter()
+            .find(|it| MemberRole::parse(&it.role) == MemberRole::Master);
         let applicant = live.iter().find(|it| it.node == applicant.as_str());
         Ok(master.zip(applicant).and_then(|(master, applicant)| {
             master
