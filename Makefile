@@ -211,11 +211,12 @@ fuzz: ## fuzz the decoders, MINUTES=n each (TARGET=name: only one; KEEP=1: updat
 .PHONY: test-clients
 test-clients: test-stomp test-jms-cluster ## third-party clients in Python, Ruby, PHP, Perl, Java and a browser, against a real cluster
 
-.PHONY: test-stomp test-jms-cluster
-test-stomp: build-dev
+.PHONY: test-stomp
+test-stomp: build-dev ## the STOMP part of test-clients
 	$(PYTEST) tests/stomp_py
 
-test-jms-cluster: build-dev
+.PHONY: test-jms-cluster
+test-jms-cluster: build-dev ## the JMS part of test-clients
 	REPLICAMQ_IO_THREADS=2 $(PYTHON) tests/jms/run --against replicamq
 
 .PHONY: test-memory
@@ -238,11 +239,12 @@ test-network-long: build-dev ## two replicated groups under many failovers and b
 .PHONY: test-stores
 test-stores: test-stores-py test-jms-sql ## the shared-directory and SQL stores, against real database servers
 
-.PHONY: test-stores-py test-jms-sql
-test-stores-py: build-dev
+.PHONY: test-stores-py
+test-stores-py: build-dev ## the Python part of test-stores
 	$(PYTEST) tests/stores_py
 
-test-jms-sql: build-dev
+.PHONY: test-jms-sql
+test-jms-sql: build-dev ## the JMS part of test-stores
 	$(PYTHON) tests/jms/run --against postgres --only XaTest TimeTest DurableTest TransactionTest Drill --rounds 1
 
 .PHONY: test-stores-long

@@ -308,8 +308,14 @@ def test_the_limits_of_the_connector_apply(tmp_path):
             client.pull_point()
         client.at(points[0]).DestroyPullPoint()
         assert client.pull_point()
-        with socket.create_connection(("127.0.0.1", broker.ports[0])):
-            until("the port is full", lambda: "maximumConnections" in post(broker.soap, "").text)
+
+        def is_full():
+            # A connection that is still closing can take the last slot, so each attempt opens its own.
+            address = ("127.0.0.1", broker.ports[0])
+            with socket.create_connection(address), socket.create_connection(address):
+                return "maximumConnections" in post(broker.soap, "").text
+
+        until("the port is full", is_full)
 
 
 def test_a_stalled_request_is_ended(tmp_path):
