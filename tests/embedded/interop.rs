@@ -11,11 +11,11 @@ use crate::{ANY_PORT, memory, next, soon, start};
 const TESTS: &str = env!("CARGO_MANIFEST_DIR");
 
 fn class_path() -> String {
-    let script = "from java import CLASS_PATH; print(CLASS_PATH, end='')";
+    let script = "from support.java.programs import CLASS_PATH; print(CLASS_PATH, end='')";
     let mut python = Command::new("python3");
     let output = python
         .args(["-B", "-c", script])
-        .current_dir(format!("{TESTS}/jms"))
+        .current_dir(TESTS)
         .output();
     String::from_utf8(output.expect("python3 runs").stdout).expect("paths are text")
 }
