@@ -9,8 +9,9 @@ use tokio::net::{TcpListener, TcpSocket, UdpSocket};
 
 use crate::base::free_ports::reserve;
 
-/// Connections that the system may hold ready for us.
-const BACKLOG: u32 = 1_024;
+/// The accept queue, which the kernel caps at `net.core.somaxconn`. All clients reconnect at once
+/// after a failover, and one that finds the queue full waits a second before it tries again.
+const BACKLOG: u32 = 65_535;
 
 const RELEASE_TRIES: u32 = 1_000;
 const RELEASE_PAUSE: Duration = Duration::from_millis(1);
