@@ -52,12 +52,13 @@ pub(super) struct Relay {
 impl Relay {
     /// Fails if the process cannot use the loopback interface.
     pub(super) async fn bind(server: SocketAddr, tls: Option<RelayTls>) -> io::Result<Self> {
-        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
-        let address = listener.local_addr()?;
+        let mut listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
         // A stopped local server's port is free, and a relay on it would connect to itself.
-        if address.port() == server.port() {
-            return Err(io::ErrorKind::AddrInUse.into());
+        // The first listener is still open during the second bind, which therefore gets another port.
+        if listener.local_addr()?.port() == server.port() {
+            listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
         }
+        let address = listener.local_addr()?;
         timeout(LOCAL_TIMEOUT, TcpStream::connect(address)).await??;
         Ok(Self {
             listener,

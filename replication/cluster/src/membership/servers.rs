@@ -99,11 +99,13 @@ impl Servers {
                 });
             }
         }
-        let relays: Vec<Relay> = join_all(binding).await.into_iter().flatten().collect();
+        let bound = join_all(binding).await;
         // A node without a loopback interface still needs its whole ensemble.
-        let (addresses, relays) = if relays.len() < direct.len() {
+        let (addresses, relays) = if bound.iter().all(Result::is_err) {
             (direct, Vec::new())
         } else {
+            let relays = bound.into_iter().collect::<Result<Vec<_>, _>>();
+            let relays = relays.map_err(|error| format!("cannot open a local relay: {error}"))?;
             if let Some(options) = options {
                 connector = connector.with_tls(options);
             }
