@@ -9,9 +9,12 @@ MAKEFLAGS += --no-print-directory
 CACHE := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/replicamq
 export CARGO_TARGET_DIR ?= $(CACHE)/target
 DEV_BIN := $(CARGO_TARGET_DIR)/debug/replicamq
+DEMO_BIN := $(CARGO_TARGET_DIR)/demo/replicamq
+# The demo and the local cluster use the tests' binary once that exists, so that only one has to be kept up to date.
+DEMO_BUILD := $(if $(wildcard $(DEV_BIN)),build-dev,build-demo)
 RELEASE_BIN := $(CARGO_TARGET_DIR)/release/replicamq
 # Targets that build a binary set BIN to it. The others use one that exists.
-BIN = $(firstword $(wildcard $(RELEASE_BIN) $(DEV_BIN)) $(RELEASE_BIN))
+BIN = $(firstword $(wildcard $(RELEASE_BIN) $(DEV_BIN) $(DEMO_BIN)) $(RELEASE_BIN))
 export REPLICAMQ_BIN ?= $(BIN)
 DIST_BIN := $(CARGO_TARGET_DIR)/dist/replicamq
 export PYTHONDONTWRITEBYTECODE := 1
@@ -58,11 +61,17 @@ build: ## build the optimized binary
 
 # `--examples` enables the features that the tests need, so that they reuse the compiled dependencies.
 .PHONY: build-dev
-build-dev: ## build the binary for the demo and the tests, which compiles faster
+build-dev: ## build the lightly optimized binary for the tests
 	@$(CARGO) build --locked --workspace --bins --examples
 	echo "Built $(DEV_BIN)"
 
-demo demo-network cluster-up drill test test-compiled test-stomp test-jms-cluster test-jms-sql test-memory test-admin test-network test-network-long test-stores-py test-stores-long test-protocols test-protocols-long test-jca test-jca-long test-migration test-migration-long test-jms test-scripts test-manual test-soak-long test-upgrade: BIN = $(DEV_BIN)
+.PHONY: build-demo
+build-demo: ## build an unoptimized binary, which compiles fastest
+	@$(CARGO) build --profile demo --locked --package replicamq-server
+	echo "Built $(DEMO_BIN)"
+
+demo demo-network cluster-up drill: BIN := $(or $(wildcard $(DEV_BIN)),$(DEMO_BIN))
+test test-compiled test-stomp test-jms-cluster test-jms-sql test-memory test-admin test-network test-network-long test-stores-py test-stores-long test-protocols test-protocols-long test-jca test-jca-long test-migration test-migration-long test-jms test-scripts test-manual test-soak-long test-upgrade: BIN = $(DEV_BIN)
 # The default depends on the core count, so the suites choose, and together cover both forms on any machine.
 test-stomp test-stores-py test-jms-sql: export REPLICAMQ_IO_THREADS ?= 0
 test-admin test-network test-protocols test-memory: export REPLICAMQ_IO_THREADS ?= 2
@@ -80,15 +89,15 @@ dist: ## build the self-contained binary that ships, with link-time optimization
 	echo "Built $(DIST_BIN)"
 
 .PHONY: demo
-demo: deps build-dev ## start three brokers, kill the master under load, and check every message (KEEP=1 leaves them running; STORE=shared, postgres or mysql: two brokers)
+demo: deps $(DEMO_BUILD) ## start three brokers, kill the master under load, and check every message (KEEP=1 leaves them running; STORE=shared, postgres or mysql: two brokers)
 	@$(PYTHON) deploy/demo $(STORE_FLAG) --count $(COUNT) $(if $(KEEP),--keep) $(CLUSTER)
 
 .PHONY: demo-network
-demo-network: deps build-dev ## bridge two groups of three, kill both masters under load, and check every message (KEEP=1 leaves them running)
+demo-network: deps $(DEMO_BUILD) ## bridge two groups of three, kill both masters under load, and check every message (KEEP=1 leaves them running)
 	@$(PYTHON) deploy/demo-network --count $(COUNT) $(if $(KEEP),--keep) $(CLUSTER)-network
 
 .PHONY: cluster-up
-cluster-up: deps build-dev ## start a local cluster of three in CLUSTER (.demo), or two brokers on a STORE
+cluster-up: deps $(DEMO_BUILD) ## start a local cluster of three in CLUSTER (.demo), or two brokers on a STORE
 	@deploy/local-cluster $(STORE_FLAG) start $(CLUSTER)
 
 .PHONY: cluster-status

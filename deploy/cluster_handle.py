@@ -29,8 +29,8 @@ def binary() -> Path:
     """The one that REPLICAMQ_BIN names, or the one that `make build` made, or else the demo's."""
     cache = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache")
     target = Path(os.environ.get("CARGO_TARGET_DIR") or cache / "replicamq/target")
-    release, dev = target / "release/replicamq", target / "debug/replicamq"
-    return Path(os.environ.get("REPLICAMQ_BIN") or (dev if dev.exists() and not release.exists() else release))
+    builds = [target / profile / "replicamq" for profile in ("release", "debug", "demo")]
+    return Path(os.environ.get("REPLICAMQ_BIN") or next(filter(Path.exists, builds), builds[0]))
 
 
 def clean_environment() -> dict:
