@@ -71,7 +71,7 @@ build-demo: ## build an unoptimized binary, which compiles fastest
 	echo "Built $(DEMO_BIN)"
 
 demo demo-network cluster-up drill: BIN := $(or $(wildcard $(DEV_BIN)),$(DEMO_BIN))
-test test-compiled test-stomp test-jms-cluster test-jms-sql test-memory test-admin test-network test-network-long test-stores-py test-stores-long test-protocols test-protocols-long test-jca test-jca-long test-migration test-migration-long test-jms test-scripts test-manual test-soak-long test-upgrade: BIN = $(DEV_BIN)
+test test-compiled test-stomp test-jms-cluster test-jms-sql test-memory test-admin test-network test-network-long test-stores-py test-stores-long test-protocols test-protocols-long test-jca test-jca-long test-migration test-migration-long test-xml test-xml-long test-jms test-scripts test-manual test-soak-long test-upgrade: BIN = $(DEV_BIN)
 # The default depends on the core count, so the suites choose, and together cover both forms on any machine.
 test-stomp test-stores-py test-jms-sql: export REPLICAMQ_IO_THREADS ?= 0
 test-admin test-network test-protocols test-memory: export REPLICAMQ_IO_THREADS ?= 2
@@ -146,7 +146,7 @@ test-doc: ## the examples in the crates' documentation
 	$(CARGO) test --locked --workspace --doc
 
 .PHONY: test-long
-test-long: deps test-drills test-upgrade test-memory test-network-long test-stores-long test-protocols-long test-jca-long test-migration-long test-soak-long test-install ## slow tests: mixed-version clusters, networks, stores, protocols and migration under many faults, and installation
+test-long: deps test-drills test-upgrade test-memory test-network-long test-stores-long test-protocols-long test-jca-long test-migration-long test-xml-long test-soak-long test-install ## slow tests: mixed-version clusters, networks, stores, protocols and migration under many faults, and installation
 
 .PHONY: test-drills
 test-drills: build-dev ## the simulator's failover drills, with five times as many seeds as in `make test`
@@ -291,6 +291,14 @@ test-migration: build-dev ## activemq.xml, migrate, export, backup, resizing a c
 .PHONY: test-migration-long
 test-migration-long: build-dev ## the same with the slow tests and many more kills
 	$(PYTEST) tests/migration_py --long
+
+.PHONY: test-xml
+test-xml: build-dev ## what clients observe under each setting of an activemq.xml
+	$(PYTEST) tests/differential_py
+
+.PHONY: test-xml-long
+test-xml-long: build-dev ## the same scenarios on ActiveMQ too, which confirms their expectations
+	$(PYTEST) tests/differential_py --long
 
 .PHONY: test-jms
 test-jms: deps $(if $(filter-out activemq,$(AGAINST)),build-dev) ## Java programs with ActiveMQ's own client, against ActiveMQ (AGAINST=replicamq, memory, shared, postgres, mariadb, mysql or journal: ours; ONLY=class: its tests; ROUNDS=n: kills)

@@ -1,0 +1,116 @@
+"""One activemq.xml, served by ReplicaMQ or by ActiveMQ."""
+
+import re
+import subprocess
+from abc import ABC, abstractmethod
+from collections.abc import Mapping
+from contextlib import ExitStack, closing
+from pathlib import Path
+from typing import Any, Self
+
+from cluster_handle import binary, clean_environment, free_ports
+from support.activemq.host import Host
+from support.brokers.nodes import WAIT_SECONDS, until
+from support.clients.stomp import Client
+
+XML = """<beans xmlns="http://www.springframework.org/schema/beans" xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance"
+  xsi:schemaLocation="http://www.springframework.org/schema/beans http://www.springframework.org/schema/beans/spring-beans.xsd
+  http://activemq.apache.org/schema/core http://activemq.apache.org/schema/core/activemq-core.xsd">
+  <bean class="org.springframework.beans.factory.config.PropertyPlaceholderConfigurer"/>
+  {beans}
+  <broker xmlns="http://activemq.apache.org/schema/core" {attributes}>
+    {content}
+    <transportConnectors>{connectors}</transportConnectors>
+  </broker>
+</beans>"""
+CONNECTORS = """<transportConnector name="openwire" uri="tcp://127.0.0.1:@openwire@"/>
+    <transportConnector name="stomp" uri="stomp://127.0.0.1:@stomp@"/>"""
+
+
+def policies(*entries: str) -> str:
+    listed = f"<policyEntries>{''.join(entries)}</policyEntries>"
+    return f"<destinationPolicy><policyMap>{listed}</policyMap></destinationPolicy>"
+
+
+def is_listening(port: int) -> bool:
+    """Does not connect, because scenarios count connections."""
+    tables = "".join(path.read_text() for path in Path("/proc/net").glob("tcp*"))
+    return re.search(rf":{port:04X} 0+:0000 0A", tables) is not None
+
+
+class Installation(ABC):
+    def __init__(self, folder: Path) -> None:
+        self.folder, self.conf = folder, folder / "conf"
+        self.xml = self.conf / "activemq.xml"
+        self.conf.mkdir(parents=True)
+        # Java's system properties, which are `-D` options here. With any, ActiveMQ gets a JVM of its own.
+        self.properties: dict[str, str] = {}
+        self.ports: dict[str, int] = {}
+        self.connector_ports: list[int] = []
+        self.running = ExitStack()
+
+    def port(self, name: str) -> int:
+        if name not in self.ports:
+            [self.ports[name]] = free_ports(1)
+        return self.ports[name]
+
+    def address(self, name: str) -> tuple[str, int]:
+        return "127.0.0.1", self.port(name)
+
+    @property
+    def url(self) -> str:
+        return f"tcp://127.0.0.1:{self.port('openwire')}"
+
+    def serve(self, content: str = "", connectors: str = CONNECTORS, beans: str = "", **attributes: str) -> Self:
+        """Writes the file and starts the broker. `@name@` stands for a free port, and `attributes` go to <broker>."""
+        defaults = {"brokerName": self.folder.name, "useJmx": "false", "dataDirectory": "${activemq.data}"}
+        listed = " ".join(f'{name}="{value}"' for name, value in (defaults | attributes).items())
+        xml = XML.format(content=content, connectors=connectors, beans=beans, attributes=listed)
+        self.xml.write_text(re.sub(r"@(\w+)@", lambda found: str(self.port(found[1])), xml))
+        self.connector_ports = [self.port(name) for name in re.findall(r' uri="(?!udp)[^"]*?@(\w+)@', connectors)]
+        self.start()
+        return self
+
+    def stomp(self, **options: Any) -> Client:
+        """A connection that ends when the broker stops."""
+        return self.running.enter_context(closing(Client(self.address("stomp"), **options)))
+
+    @abstractmethod
+    def start(self) -> None: ...
+
+    def stop(self) -> None:
+        self.running.close()
+
+    def restart(self) -> None:
+        self.stop()
+        self.start()
+
+
+def options(properties: Mapping[str, str]) -> list[str]:
+    return [f"--property={name}={value}" for name, value in properties.items()]
+
+
+class ReplicaMQ(Installation):
+    def start(self) -> None:
+        command = [binary(), "serve", "--config", self.xml, "--admin", f"127.0.0.1:{self.port('admin')}"]
+        command += options(self.properties)
+        with (self.folder / "log").open("ab") as log:
+            process = subprocess.Popen(command, env=clean_environment(), stdout=log, stderr=log)
+        self.running.callback(process.kill)
+        self.running.callback(process.wait, WAIT_SECONDS)
+        self.running.callback(process.terminate)
+        until("the ports open", lambda: process.poll() is not None or all(map(is_listening, self.connector_ports)))
+        assert process.poll() is None, (self.folder / "log").read_text()
+
+
+class ActiveMQ(Installation):
+    def __init__(self, folder: Path, shared_host: Host) -> None:
+        super().__init__(folder)
+        self.shared_host = shared_host
+
+    def start(self) -> None:
+        host = self.shared_host
+        if self.properties:
+            host = self.running.enter_context(closing(Host(self.folder, self.properties)))
+        host.ask("start", self.folder)
+        self.running.callback(host.ask, "stop", self.folder)
