@@ -4,8 +4,6 @@ from collections.abc import Mapping
 
 import pytest
 
-COVERED: set[str] = set()
-
 
 def scenario(*settings: str, outcomes: Mapping[str, object]) -> pytest.MarkDecorator:
     """Runs a test with each `value` and its `expected` observation.
@@ -13,5 +11,4 @@ def scenario(*settings: str, outcomes: Mapping[str, object]) -> pytest.MarkDecor
     `settings` are named as in the report, such as `policyEntry memoryLimit`.
     """
     assert len(set(map(repr, outcomes.values()))) > 1, f"the value of {settings} must change the outcome"
-    COVERED.update(settings)
     return pytest.mark.parametrize(("value", "expected"), outcomes.items(), ids=[it[:60] for it in outcomes])
