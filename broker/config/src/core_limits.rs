@@ -40,6 +40,7 @@ pub fn core_limits<E>(
         duplicate_window: config.limits.duplicate_window,
         destinations_max: config.limits.destinations_max,
         durables_max: config.limits.durables_max,
+        connection_temporaries_max: config.limits.connection_temporaries_max,
         retained_bytes_max: config.limits.mqtt_retained_bytes_max,
         policies: config.policies.clone(),
         permissions: config.permissions.clone(),

@@ -337,6 +337,8 @@ keys! {
         destinations_max: u32, "REPLICAMQ_DESTINATIONS_MAX", "COUNT";
         /// Maximum number of durable subscriptions, active or inactive, and separately of persistent MQTT sessions, 1 to 1000000 [default: 250000]
         durables_max: u32, "REPLICAMQ_DURABLES_MAX", "COUNT";
+        /// Maximum number of temporary queues and topics of one connection, 1 to 1000000 [default: 50000]
+        connection_temporaries_max: u32, "REPLICAMQ_CONNECTION_TEMPORARIES_MAX", "COUNT";
         /// Maximum total size of retained MQTT messages, which are held in memory and in the store, 64KiB to 64GiB [default: 256MiB]
         mqtt_retained_bytes_max: Bytes, "REPLICAMQ_MQTT_RETAINED_BYTES_MAX", "BYTES";
         /// Maximum length of a selector, 1KiB to 256KiB [default: 128KiB]

@@ -315,6 +315,8 @@ pub struct Limits {
     pub destinations_max: usize,
     pub durables_max: usize,
     #[doc(hidden)]
+    pub connection_temporaries_max: usize,
+    #[doc(hidden)]
     pub mqtt_retained_bytes_max: usize,
     pub selector_bytes_max: usize,
     pub transaction_messages_max: u64,

@@ -186,7 +186,7 @@ impl Default for Limits {
             subscriptions_max: 1_000_000,
             connection_subscriptions_max: 10_000,
             connection_producers_max: 10_000,
-            connection_temporaries_max: 1_000,
+            connection_temporaries_max: 50_000,
             joins_max: 2_000_000,
             connection_transactions_max: 10_000,
             connection_outstanding_bytes_max: 16 << 20,

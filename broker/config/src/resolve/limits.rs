@@ -64,6 +64,7 @@ impl Resolver {
             duplicate_window: self.duplicate_window(usual.duplicate_window)?,
             destinations_max: self.count("destinations_max", usual.destinations_max)?,
             durables_max: self.count("durables_max", usual.durables_max)?,
+            connection_temporaries_max: self.temporaries_max(usual.connection_temporaries_max)?,
             mqtt_retained_bytes_max: self.retained_bytes_max(usual.retained_bytes_max)?,
             selector_bytes_max: length(
                 self.within(
@@ -168,6 +169,12 @@ impl Resolver {
             Bytes(64 << 10)..=Bytes(64 << 30),
         )?;
         Ok(length(bytes.0))
+    }
+
+    fn temporaries_max(&mut self, usual: usize) -> Result<usize, Refusal> {
+        let field: Field<u32> = |keys| &mut keys.connection_temporaries_max;
+        let usual = u32::try_from(usual).expect("it is far below 2^32");
+        Ok(self.within(("connection_temporaries_max", field), usual, NAMED)? as usize)
     }
 
     fn connections_max(&mut self) -> Result<usize, Refusal> {

@@ -96,6 +96,8 @@ pub struct Session {
     /// The negotiated inactivity duration.
     silence_ms: u64,
     opened_ms: u64,
+    /// When the connection closes because the client repeated its `ConnectionInfo`.
+    close_due_ms: Option<u64>,
     intake: Intake,
     owed: Owed<Answer>,
     client: Option<Client>,
@@ -134,6 +136,7 @@ impl Session {
             silent_from_ms: opened_ms,
             silence_ms: 0,
             opened_ms,
+            close_due_ms: None,
             intake: Intake::default(),
             owed: Owed::default(),
             client: None,
@@ -265,7 +268,7 @@ impl Session {
             (Phase::Opening, Structure::ConnectionInfo(info)) => {
                 self.connect(info, &mut out.commands)
             }
-            (_, Structure::ConnectionInfo(_)) => Err(Fault::ConnectedTwice.into()),
+            (_, Structure::ConnectionInfo(_)) => Err(self.refuse_second_connect(now_ms)),
             (_, Structure::BrokerInfo(info)) => {
                 let name = info.broker_name.unwrap_or_default();
                 Err(Fault::Bridge { name }.into())

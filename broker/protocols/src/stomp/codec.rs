@@ -7,7 +7,7 @@
 use bytes::{Buf, Bytes, BytesMut};
 use memchr::{memchr, memchr2};
 
-use replicamq_core::{CHUNK_BYTES, Encoding};
+use replicamq_core::{CHUNK_BYTES, Compatibility, Encoding};
 
 use super::{Frame, Limits, Verb, Version, Violation};
 use crate::session::{Chunk, WHOLE_FRAME_BYTES_MAX};
@@ -45,6 +45,7 @@ enum State {
 pub struct Decoder {
     limits: Limits,
     version: Version,
+    compatibility: Compatibility,
     state: State,
     /// What has been read of the next frame.
     frame: Frame,
@@ -77,6 +78,7 @@ impl Decoder {
         Self {
             limits,
             version: Version::default(),
+            compatibility: Compatibility::default(),
             state: State::Command { scanned: 0 },
             frame: Frame::new(Verb::Send),
             head_bytes: 0,
@@ -91,6 +93,11 @@ impl Decoder {
     /// From the next frame on the rules of this version hold.
     pub fn set_version(&mut self, version: Version) {
         self.version = version;
+    }
+
+    /// With ActiveMQ compatibility, header values of STOMP 1.0 have the escapes of 1.1.
+    pub(super) fn set_compatibility(&mut self, compatibility: Compatibility) {
+        self.compatibility = compatibility;
     }
 
     /// From the next frame on bodies may have so many bytes.
@@ -371,9 +378,14 @@ impl Decoder {
             return Ok(());
         }
         let version = if raw { Version::V1_0 } else { self.version };
+        let value_version = if self.compatibility.is_activemq() && !raw {
+            version.max(Version::V1_1)
+        } else {
+            version
+        };
         self.frame.push_with(
             |text| unescape(name, version, text),
-            |text| unescape(value, version, text),
+            |text| unescape(value, value_version, text),
         );
         Ok(())
     }

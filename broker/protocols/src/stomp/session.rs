@@ -61,6 +61,8 @@ pub struct Session {
     frame: Frame,
     client_beats: HeartBeat,
     pulse: Pulse,
+    /// Added to the early heartbeats of `pulse` where they are sent at the full interval.
+    beat_delay_ms: u64,
     opened_ms: u64,
     intake: Intake,
     owed: Owed,
@@ -95,6 +97,7 @@ impl Session {
             frame: Frame::new(Verb::Send),
             client_beats: HeartBeat::default(),
             pulse: Pulse::new(HeartBeat::default(), opened_ms),
+            beat_delay_ms: 0,
             opened_ms,
             intake: Intake::default(),
             owed: Owed::default(),
@@ -377,7 +380,10 @@ impl Session {
 
     /// Says why with an ERROR, after which the connection closes.
     fn fail(&mut self, fault: Fault, receipt: Option<&str>, write: &mut BytesMut) {
-        self.write_error(&fault, receipt, write);
+        // ActiveMQ closes a silent connection without an ERROR.
+        if !(self.is_activemq() && matches!(fault, Fault::Silent { .. })) {
+            self.write_error(&fault, receipt, write);
+        }
         self.fault = Some(fault);
         self.phase = Phase::Closing;
         self.intake.whole();
@@ -385,7 +391,12 @@ impl Session {
 
     fn write_error(&self, fault: &Fault, receipt: Option<&str>, write: &mut BytesMut) {
         let mut writer = Writer::begin(Verb::Error, self.version, write);
-        writer.header("message", fault.title());
+        let title = if self.is_activemq() {
+            fault.activemq_title()
+        } else {
+            fault.title()
+        };
+        writer.header("message", title);
         if matches!(fault, Fault::NoCommonVersion { .. }) {
             writer.header("version", Version::ALL);
         }
@@ -400,11 +411,9 @@ impl Session {
     pub fn deadline(&self) -> Option<u64> {
         let due = match self.phase {
             Phase::Opening => [Some(self.connect_due_ms()), None, self.large_due_ms()],
-            Phase::Connected | Phase::Leaving => [
-                self.pulse.beat_due_ms(),
-                self.silent_at_ms(),
-                self.large_due_ms(),
-            ],
+            Phase::Connected | Phase::Leaving => {
+                [self.beat_due_ms(), self.silent_at_ms(), self.large_due_ms()]
+            }
             Phase::Connecting | Phase::Closing => return None,
         };
         due.into_iter().flatten().min()
@@ -412,6 +421,10 @@ impl Session {
 
     pub(crate) fn keep_alive_interval_ms(&self) -> Option<u64> {
         self.pulse.beat_interval_ms()
+    }
+
+    fn beat_due_ms(&self) -> Option<u64> {
+        Some(self.pulse.beat_due_ms()?.saturating_add(self.beat_delay_ms))
     }
 
     fn connect_due_ms(&self) -> u64 {
@@ -459,7 +472,7 @@ impl Session {
         if self.silent_at_ms().is_some_and(|at| at <= now_ms) {
             let silence_ms = self.pulse.silence_ms(now_ms);
             self.fail(Fault::Silent { silence_ms }, None, write);
-        } else if self.pulse.beat_due_ms().is_some_and(|at| at <= now_ms) {
+        } else if self.beat_due_ms().is_some_and(|at| at <= now_ms) {
             if write.is_empty() {
                 write.put_u8(b'\n');
             }

@@ -304,7 +304,7 @@ impl Broker {
             return Err(Refusal::LimitReached {
                 what: "the number of temporary destinations on this connection",
                 limit: limit as u64,
-                cure: "reuse one for many replies, and match them by correlation-id",
+                cure: "delete unused ones, reuse one for many replies, or raise connection_temporaries_max",
             });
         }
         owned.insert(others.clone());

@@ -3,6 +3,7 @@
 use bytes::BytesMut;
 use replicamq_core::{ClientKind, Command, Peer};
 
+use super::exception::{Class, Exception};
 use super::failover::keeps_own_servers;
 use super::{Answer, Failure, Fault, Phase, Session, wanted};
 use crate::openwire::sent::PLACES_MAX;
@@ -18,6 +19,9 @@ const SILENCE_AFTER_MS: u64 = 10_000;
 
 /// Nobody gets signs of life more often, whatever it asks for: each wakes the broker.
 const BEAT_MS_MIN: u64 = 100;
+
+/// How long ActiveMQ keeps a socket open after a repeated `ConnectionInfo`.
+const CLOSE_DELAY_MS: u64 = 2_000;
 
 /// Who has a connection of JMS here.
 #[derive(Debug)]
@@ -133,6 +137,17 @@ impl Session {
         self.login = Some(Login::new(user, password));
         self.phase = Phase::Connecting;
         Ok(())
+    }
+
+    /// With ActiveMQ compatibility the close is delayed, and further repetitions do not postpone it.
+    pub(super) fn refuse_second_connect(&mut self, now_ms: u64) -> Failure {
+        let fault = Fault::ConnectedTwice;
+        if !self.config.compatibility.is_activemq() {
+            return fault.into();
+        }
+        self.close_due_ms
+            .get_or_insert(now_ms.saturating_add(CLOSE_DELAY_MS));
+        Exception::new(Class::InvalidClientId, fault.to_string()).into()
     }
 
     /// Who wants to connect, told once.

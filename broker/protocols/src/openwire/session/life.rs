@@ -35,7 +35,8 @@ impl Session {
                 self.consumers.due_ms(),
             ],
         };
-        due.into_iter().flatten().chain(self.bridge_due_ms()).min()
+        let closes = [self.bridge_due_ms(), self.close_due_ms];
+        due.into_iter().chain(closes).flatten().min()
     }
 
     pub(crate) fn keep_alive_interval_ms(&self) -> Option<u64> {
@@ -75,6 +76,10 @@ impl Session {
         let Some(deadline_ms) = self.deadline().filter(|at| *at <= now_ms) else {
             return;
         };
+        if self.close_due_ms.is_some_and(|at| at <= now_ms) {
+            self.end(Fault::ConnectedTwice);
+            return;
+        }
         if self.large_due_ms().is_some_and(|at| at <= now_ms) {
             self.fail(self.large_fault(), write);
             return;

@@ -31,6 +31,7 @@ impl Session {
         };
         self.version = version;
         self.decoder.set_version(version);
+        self.decoder.set_compatibility(self.config.compatibility);
         self.client_beats = match frame.header("heart-beat") {
             Some(value) if version > Version::V1_0 => HeartBeat::parse(value).ok_or_else(|| {
                 let expected = "two numbers of milliseconds such as 10000,10000";
@@ -41,6 +42,12 @@ impl Session {
         self.pulse = Pulse::new(HeartBeat::default(), now_ms);
         let client_id = frame.header("client-id").filter(|id| !id.is_empty());
         self.has_client_id = client_id.is_some();
+        if self.is_activemq() {
+            // Connection numbers start again in each process, so the id includes the time.
+            let broker_id = &self.config.openwire.broker_id;
+            let generated = || format!("{broker_id}:{}:{}", self.opened_ms, self.id);
+            self.id = client_id.map_or_else(generated, str::to_owned);
+        }
         let request_id = frame.header("request-id").or(frame.header("receipt"));
         commands.push(Command::Connect {
             client_id: client_id.map(str::to_owned),
@@ -94,6 +101,9 @@ impl Session {
         writer.end();
         self.pulse =
             Pulse::new(agreed, now_ms).with_grace(self.config.stomp.heart_beat_grace_percent);
+        if self.is_activemq() {
+            self.beat_delay_ms = agreed.send_ms - self.pulse.beat_interval_ms().unwrap_or(0);
+        }
         self.decoder
             .allow_bodies(self.config.stomp.limits.body_bytes_max);
         self.phase = Phase::Connected;

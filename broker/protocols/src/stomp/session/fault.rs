@@ -188,6 +188,18 @@ pub enum Fault {
 }
 
 impl Fault {
+    /// The `message` header with ActiveMQ compatibility, for clients that match its text.
+    pub(super) fn activemq_title(&self) -> &'static str {
+        match self {
+            Self::HeaderMissing {
+                verb: Verb::Subscribe,
+                name: "destination",
+                ..
+            } => "Invalid empty or 'null' Destination header",
+            _ => self.title(),
+        }
+    }
+
     /// A few words for the `message` header of the ERROR.
     pub fn title(&self) -> &'static str {
         match self {
