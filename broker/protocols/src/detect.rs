@@ -122,6 +122,18 @@ fn mqtt(bytes: &[u8]) -> Option<bool> {
     matches_one_of(name, &[b"\x00\x04MQTT", b"\x00\x06MQIsdp"])
 }
 
+/// Whether bytes of no known protocol start like a packet of an MQTT client. No STOMP command does.
+pub(crate) fn is_mqtt_packet(bytes: &[u8]) -> bool {
+    // The first bytes of PUBREC, PUBREL and PUBCOMP are letters, so their length has to match too.
+    matches!(
+        bytes,
+        [
+            0x10 | 0x30..=0x3d | 0x40 | 0x82 | 0xa2 | 0xc0 | 0xe0 | 0xf0,
+            ..
+        ] | [0x50 | 0x62 | 0x70, 2..=4, ..]
+    )
+}
+
 /// A length of four bytes, the type of a wire format info, its magic.
 fn openwire(bytes: &[u8]) -> Option<bool> {
     match bytes.first() {

@@ -138,12 +138,14 @@ pub enum RetainHandling {
 }
 
 /// The state of a session that [`Step::Open`] found.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Opened {
     /// The session present flag.
     pub is_present: bool,
     /// The packet ids whose PUBREL must be sent again, oldest first.
     pub released: Vec<u16>,
+    /// The messages in the session's queue. Only these can be redelivered.
+    pub queued: u64,
 }
 
 /// Counts for operators.

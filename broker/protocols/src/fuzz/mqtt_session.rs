@@ -122,6 +122,7 @@ impl Driver {
     fn open(&mut self, input: &mut Input<'_>) {
         let opened = Opened {
             is_present: input.bool(),
+            queued: 1,
             released: (1..=u16::from(input.byte() % 3)).collect(),
         };
         self.effect(&Effect::MqttOpened {

@@ -3,7 +3,7 @@
 //! A packet with an invalid or oversized fixed header is rejected before its contents are read.
 
 use bytes::{Buf, Bytes, BytesMut};
-use replicamq_core::{CHUNK_BYTES, Encoding};
+use replicamq_core::{CHUNK_BYTES, Compatibility, Encoding};
 
 use super::fault::Fault;
 use super::packet::Publish;
@@ -12,6 +12,9 @@ use crate::session::{Chunk, WHOLE_FRAME_BYTES_MAX};
 
 /// A CONNECT is buffered before its client is authenticated. This fits the largest will and a long token.
 const CONNECT_BYTES_MAX: usize = 128 << 10;
+
+/// With ActiveMQ compatibility, all five strings of a CONNECT may have their maximum length.
+const COMPATIBLE_CONNECT_BYTES_MAX: usize = 384 << 10;
 
 /// The limit of the other packets that have no message.
 const CONTROL_BYTES_MAX: usize = 1 << 20;
@@ -57,6 +60,7 @@ struct Upload {
 #[derive(Debug)]
 pub(super) struct Decoder {
     packet_bytes_max: usize,
+    connect_bytes_max: usize,
     pub(super) may_chunk: bool,
     /// The input that the next step needs, if the fixed header has been read; otherwise 0.
     pub(super) wanted: usize,
@@ -64,9 +68,14 @@ pub(super) struct Decoder {
 }
 
 impl Decoder {
-    pub(super) fn new(packet_bytes_max: usize) -> Self {
+    pub(super) fn new(packet_bytes_max: usize, compatibility: Compatibility) -> Self {
         Self {
             packet_bytes_max,
+            connect_bytes_max: if compatibility.is_activemq() {
+                COMPATIBLE_CONNECT_BYTES_MAX
+            } else {
+                CONNECT_BYTES_MAX
+            },
             may_chunk: false,
             wanted: 0,
             upload: None,
@@ -145,7 +154,7 @@ impl Decoder {
             _ if bytes > self.packet_bytes_max => (self.packet_bytes_max, "(frame_bytes_max)"),
             kind::PUBLISH if self.may_chunk => return Ok(()),
             kind::PUBLISH => (WHOLE_FRAME_BYTES_MAX, "until every node is upgraded"),
-            kind::CONNECT => (CONNECT_BYTES_MAX, "for CONNECT"),
+            kind::CONNECT => (self.connect_bytes_max, "for CONNECT"),
             _ => (CONTROL_BYTES_MAX, "for packets other than PUBLISH"),
         };
         if bytes <= limit {

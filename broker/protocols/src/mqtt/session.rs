@@ -1,7 +1,7 @@
 //! The server's end of one MQTT connection: see [`crate::session`].
 //!
 //! No acknowledgement is written before the core's receipt, and a refused publication is never acknowledged
-//! as successful.
+//! as successful. The exception is a denied MQTT 3 publication with ActiveMQ compatibility.
 
 mod connect;
 mod deliver;
@@ -9,6 +9,7 @@ mod encode;
 mod publish;
 mod replies;
 mod subscribe;
+mod unknown_ids;
 
 use std::sync::Arc;
 
@@ -84,7 +85,7 @@ fn request(step: Step, awaited: Option<Awaited>) -> Command {
 impl Session {
     pub(crate) fn new(config: Arc<SessionConfig>, opened_ms: u64) -> Self {
         Self {
-            decoder: Decoder::new(config.mqtt.packet_bytes_max),
+            decoder: Decoder::new(config.mqtt.packet_bytes_max, config.compatibility),
             config,
             phase: Phase::Opening,
             writer: Writer::new(Version::V3_1_1),
@@ -154,7 +155,7 @@ impl Session {
             }
             kind @ (kind::PUBACK | kind::PUBREC | kind::PUBCOMP) => {
                 let ack = Ack::parse(reader, version)?;
-                self.deliveries.acknowledged(kind, ack, out)
+                self.deliveries.acknowledged(kind, ack, self.writer, out)
             }
             kind @ (kind::SUBSCRIBE | kind::UNSUBSCRIBE) => {
                 self.deliveries.check_held()?;
@@ -467,7 +468,9 @@ impl Speaker for Session {
     }
 
     fn room(&self) -> usize {
-        let is_large = self.phase == Phase::Connected && self.intake.large_since_ms().is_some();
+        let is_budgeted = self.phase == Phase::Connected
+            || (self.phase == Phase::Opening && self.config.compatibility.is_activemq());
+        let is_large = is_budgeted && self.intake.large_since_ms().is_some();
         if is_large { self.decoder.wanted } else { 0 }
     }
 

@@ -112,7 +112,8 @@ impl Writer {
     pub(super) fn nack(self, kind: u8, packet_id: u16, why: &Rejection, out: &mut BytesMut) {
         let [high, low] = packet_id.to_be_bytes();
         let text = if self.explains { &why.text } else { "" };
-        self.explained(kind, (&[high, low, why.code], &[]), text, out);
+        let first = kind | kind::flags(kind);
+        self.explained(first, (&[high, low, why.code], &[]), text, out);
     }
 
     /// A SUBACK or an UNSUBACK. `text` explains the first failure among the codes.

@@ -6,7 +6,7 @@ use bytes::{Buf, BytesMut};
 use thiserror::Error;
 
 use super::{Flow, SessionConfig, Speaker};
-use crate::detect::{Detected, Protocol, detect};
+use crate::detect::{Detected, Protocol, detect, is_mqtt_packet};
 use crate::stranger::turn_away;
 use crate::{amqp, mqtt, openwire, stomp};
 
@@ -18,6 +18,9 @@ pub(super) enum Fault {
         "this port speaks OpenWire, STOMP, AMQP and MQTT, but the first bytes look like {found}: check the port and the scheme of the URL"
     )]
     NotSpoken { found: Protocol },
+    /// MQTT allows no answer before a valid CONNECT.
+    #[error("the first bytes look like an MQTT packet, but not like a valid CONNECT")]
+    MqttWithoutConnect,
     /// It said nothing, or nothing that tells.
     #[error("no CONNECT within {limit_ms} ms, the connect_timeout of this broker")]
     Silent { limit_ms: u64 },
@@ -26,7 +29,7 @@ pub(super) enum Fault {
 impl Fault {
     fn title(&self) -> &'static str {
         match self {
-            Self::NotSpoken { .. } => "unknown protocol",
+            Self::NotSpoken { .. } | Self::MqttWithoutConnect => "unknown protocol",
             Self::Silent { .. } => "connect timeout",
         }
     }
@@ -71,6 +74,11 @@ impl Opening {
         input.advance(stomp::blank_bytes(input));
         let found = match detect(input) {
             Detected::NeedMore => return Err(Flow::Read),
+            Detected::Unknown if is_mqtt_packet(input) => {
+                self.fault = Some(Fault::MqttWithoutConnect);
+                input.clear();
+                return Err(Flow::Close);
+            }
             // STOMP has words for what looks like nothing at all.
             Detected::Protocol(Protocol::Stomp) | Detected::Unknown => {
                 let (config, id) = (Arc::clone(&self.config), std::mem::take(&mut self.id));

@@ -191,6 +191,25 @@ impl Broker {
         for consumer in consumers.copied().collect::<Vec<_>>() {
             self.settle_unconfirmed(consumer);
         }
+        if self.limits.compatibility.is_activemq()
+            && let Ok(consumer) = self.subscription(connection, SESSION_QUEUE)
+        {
+            self.suspend_expiry(consumer);
+        }
+    }
+
+    /// Lets unacknowledged QoS 1 deliveries outlive their expiry, as those of QoS 2 do (MQTT-4.4.0-1). Only the
+    /// copies in memory change. Unsent messages keep expiring, so that they cannot fill an offline session's queue.
+    fn suspend_expiry(&mut self, consumer: Key<Subscription>) {
+        let outstanding = self.clients.subscriptions[consumer]
+            .outstanding
+            .values_mut();
+        for entry in outstanding.filter(|entry| entry.message.expires_ms != 0) {
+            let message = Arc::make_mut(&mut entry.message);
+            if let Some(fields) = &mut message.mqtt {
+                fields.expires_ms = std::mem::take(&mut message.expires_ms);
+            }
+        }
     }
 
     fn settle_unconfirmed(&mut self, consumer: Key<Subscription>) {
@@ -207,7 +226,7 @@ impl Broker {
         }
     }
 
-    /// Applies a member's options to a copy from its group's queue, and restores the expiry of a QoS 2 copy.
+    /// Applies a member's options to a copy from its group's queue, and restores a suspended expiry.
     pub(in crate::broker) fn adapt_delivery(&self, to: Key<Subscription>, delivery: &mut Delivery) {
         let Some(fields) = &delivery.message.mqtt else {
             return;

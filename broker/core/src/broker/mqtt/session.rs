@@ -61,7 +61,7 @@ impl Broker {
             self.run_timer(key, effects);
         }
         let known = self.mqtt.by_client_id.get(&client_id).copied();
-        self.check_open(connection, known, &open)?;
+        self.check_open(connection, known, &open, effects)?;
         let will = open.will.map(|will| self.will_record(connection, will));
         self.note_format(format::RELEASE_0_2);
 
@@ -89,6 +89,7 @@ impl Broker {
         session.will = will;
         let mut released: Vec<u16> = session.released.keys().copied().collect();
         released.sort_by_key(|id| session.released[id]);
+        let queued = session.queue.map_or(0, |queue| self.feeds[queue].depth());
         self.adopt_user(key);
         self.put_session(key);
         self.set_timer(key);
@@ -97,6 +98,7 @@ impl Broker {
             opened: Box::new(Opened {
                 is_present: resumed.is_some(),
                 released,
+                queued,
             }),
         });
         if known.is_some() || self.mqtt.sessions[key].is_stored {
@@ -110,6 +112,7 @@ impl Broker {
         connection: Key<Connection>,
         known: Option<Key<Session>>,
         open: &Open,
+        effects: &mut Vec<Effect>,
     ) -> Result<(), Refusal> {
         let known = known.map(|key| &self.mqtt.sessions[key].record);
         let limit = self.limits.durables_max;
@@ -143,7 +146,14 @@ impl Broker {
             let target = format!("MQTT session {}", record.client_id);
             return Err(denied(rights, ClientAction::UseSubscription, target));
         }
-        will_topic.map_or(Ok(()), |topic| self.authorize_write(rights, topic, true))
+        match will_topic.map_or(Ok(()), |topic| self.authorize_write(rights, topic, true)) {
+            // `publish_will` checks the right again, and drops the will.
+            Err(refusal @ Refusal::Denied(_)) if self.limits.compatibility.is_activemq() => {
+                self.actor(connection).audit_refusal(&refusal, effects);
+                Ok(())
+            }
+            outcome => outcome,
+        }
     }
 
     fn will_record(&self, connection: Key<Connection>, will: Will) -> Box<WillRecord> {

@@ -47,6 +47,7 @@ impl Session {
         self.writer.explains = !properties.declines_problem_information;
         (self.deliveries).configure(properties, self.config.prefetch_max);
         let assigned_client_id = match (connect.client_id, version, connect.clean_start) {
+            ("", _, true) if self.config.compatibility.is_activemq() => Some(random_client_id()),
             ("", Version::V3_1, _) | ("", Version::V3_1_1, false) => {
                 return Err(Fault::ClientIdMissing);
             }
@@ -79,10 +80,7 @@ impl Session {
         let password = connect.password.map(String::from_utf8_lossy);
         self.handshake = Some(Box::new(Handshake {
             login: Some(Login::new(connect.user, password.as_deref())),
-            opened: Opened {
-                is_present: false,
-                released: Vec::new(),
-            },
+            opened: Opened::default(),
             assigned_client_id,
             assigned_keep_alive_s,
             receipts_owed: 2,
@@ -127,7 +125,7 @@ impl Session {
             limit: self.writer.packet_bytes_max,
             source_name: "that the client set",
         })?;
-        self.deliveries.start(&handshake.opened.released, write);
+        self.deliveries.start(&handshake.opened, write);
         let heartbeat = HeartBeat {
             send_ms: 0,
             receive_ms: u64::from(self.keep_alive_s) * 1_000,

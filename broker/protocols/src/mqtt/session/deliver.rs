@@ -7,13 +7,14 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::BytesMut;
-use replicamq_core::mqtt::{PACKET_ID_MAX, SESSION_QUEUE, Step};
+use replicamq_core::mqtt::{Opened, PACKET_ID_MAX, SESSION_QUEUE, Step};
 use replicamq_core::{
     Absent, Acknowledge, Command, Delivery, DeliveryId, Disposition, SubscriptionId,
 };
 
 use super::encode::{Encoder, Header};
 use super::replies::{Awaited, release_if_empty};
+use super::unknown_ids::UnknownIds;
 use super::{Phase, Session, request};
 use crate::mqtt::fault::Fault;
 use crate::mqtt::message;
@@ -90,6 +91,7 @@ pub(super) struct Deliveries {
     held: VecDeque<(Delivery, u64)>,
     last: Option<(SubscriptionId, DeliveryId)>,
     last_shared_id: u16,
+    unknown_ids: UnknownIds,
     /// Commands that go to the core at the next opportunity.
     commands: Vec<Command>,
     /// Acknowledgements of the QoS 0 deliveries in the output buffer.
@@ -118,8 +120,9 @@ impl Deliveries {
     }
 
     /// Repeats the PUBREL packets of a resumed session, and asks the core for deliveries.
-    pub(super) fn start(&mut self, released: &[u16], write: &mut BytesMut) {
-        for packet_id in released {
+    pub(super) fn start(&mut self, opened: &Opened, write: &mut BytesMut) {
+        self.unknown_ids = UnknownIds::new(opened.queued);
+        for packet_id in &opened.released {
             self.flights.insert(*packet_id, Flight::Pubcomp);
             Writer::ack(kind::PUBREL, *packet_id, write);
         }
@@ -183,12 +186,15 @@ impl Deliveries {
         &mut self,
         kind: u8,
         ack: Ack,
+        writer: Writer,
         out: &mut Outputs,
     ) -> Result<(), Fault> {
         let packet_id = ack.packet_id;
-        // An unknown id may be from the previous connection. A PUBREL in reply would make the client forget
-        // a message that is about to be redelivered, so it gets none.
+        let ends_unknown = kind == kind::PUBCOMP && self.unknown_ids.completed(packet_id);
         let Some(flight) = self.flights.get_mut(&packet_id) else {
+            if kind == kind::PUBREC && !ack.is_failure {
+                self.unknown_ids.received(packet_id, writer, &mut out.write);
+            }
             return Ok(());
         };
         match (kind, *flight) {
@@ -212,6 +218,7 @@ impl Deliveries {
             }
             (kind::PUBREC, Flight::Pubcomp) => Writer::ack(kind::PUBREL, packet_id, &mut out.write),
             (kind::PUBREC, Flight::Recording) | (kind::PUBCOMP, Flight::Completing) => {}
+            _ if ends_unknown => {}
             _ => {
                 return Err(Fault::Protocol(
                     "an acknowledgement does not match the state of its delivery",
@@ -297,8 +304,17 @@ impl Session {
         if qos == 0 {
             deliveries.raise_credit(deliveries.qos_0_credit);
         }
+        if delivery.subscription == SESSION_QUEUE {
+            if let Some(packet_id) = stable_id.filter(|_| delivery.redelivered) {
+                deliveries.unknown_ids.claim(packet_id);
+            }
+            deliveries.unknown_ids.advance(delivery.redelivered);
+            deliveries.unknown_ids.release(self.writer, write);
+        }
         // A client that has seen a QoS 2 PUBLISH keeps its packet id until the handshake is complete.
-        let may_expire = qos < 2 || !delivery.redelivered;
+        let must_finish =
+            qos == 2 || (stable_id.is_some() && self.config.compatibility.is_activemq());
+        let may_expire = !(must_finish && delivery.redelivered);
         if may_expire && (1..=self.unix_ms).contains(&delivery.message.expires_ms) {
             return handle.acknowledge(Disposition::Expired, &mut deliveries.commands);
         }

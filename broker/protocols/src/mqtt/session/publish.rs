@@ -158,6 +158,9 @@ impl Session {
         };
         if self.writer.version == Version::V5 {
             self.log(refusal);
+        } else if matches!(refusal, Refusal::Denied(_)) && self.config.compatibility.is_activemq() {
+            // A disconnected client would repeat it forever. The core has counted and logged it.
+            return self.acknowledge(position, Ok(()), write);
         }
         let rejection = Rejection::of(refusal, reason::TOPIC_NAME_INVALID);
         self.acknowledge(position, Err(rejection), write)

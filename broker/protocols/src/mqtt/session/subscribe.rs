@@ -10,7 +10,7 @@ use super::replies::{Awaited, Outcome, Replies, release_if_empty};
 use super::{Session, request};
 use crate::mqtt::fault::{Fault, Rejection, reason};
 use crate::mqtt::packet::Filters;
-use crate::mqtt::topic;
+use crate::mqtt::topic::{self, InvalidTopic};
 use crate::mqtt::wire::{Reader, Version, kind};
 use crate::session::Outputs;
 
@@ -68,11 +68,18 @@ impl Session {
         let (is_subscribe, limit) = (kind == kind::SUBSCRIBE, self.config.subscriptions_max);
         let packet = Filters::parse(reader, self.writer.version, is_subscribe, limit)?;
         let count = packet.filters.len();
+        let closes = self.writer.version != Version::V5 && self.config.compatibility.is_activemq();
         for (index, (text, options)) in packet.filters.into_iter().enumerate() {
             let (step, code) = match topic::filter(text) {
                 Ok(filter) => {
                     let (step, code) = self.subscriptions.step(filter, options);
                     (Ok(step), code)
+                }
+                Err(invalid @ (InvalidTopic::Empty | InvalidTopic::MisplacedWildcard))
+                    if closes =>
+                {
+                    let code = reason::TOPIC_FILTER_INVALID;
+                    return Err(Fault::Rejected(Rejection::new(code, &invalid)));
                 }
                 Err(invalid) => {
                     self.refusals.add(&invalid);

@@ -124,6 +124,7 @@ impl Wire {
         let opened = Opened {
             is_present,
             released,
+            queued: u64::from(is_present),
         };
         self.effect(&Effect::MqttOpened {
             connection: CONNECTION,
