@@ -24,6 +24,7 @@ mod report;
 mod routing;
 pub(crate) mod security;
 mod spring;
+mod syntax;
 #[cfg(test)]
 mod tests;
 mod tree;

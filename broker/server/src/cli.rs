@@ -189,7 +189,7 @@ fn with_free_text(command: clap::Command) -> clap::Command {
 }
 
 /// One that is badly written is not shown either.
-fn without_secrets(mut error: clap::Error) -> clap::Error {
+pub(crate) fn without_secrets(mut error: clap::Error) -> clap::Error {
     let argument = error.get(ContextKind::InvalidArg);
     if argument.is_some_and(|argument| argument.to_string().contains("<SECRET>")) {
         let hidden = ContextValue::String("***".to_owned());

@@ -1,10 +1,16 @@
 //! `replicamq config`: converts an `activemq.xml`.
 
+use std::io::ErrorKind;
+use std::net::{IpAddr, UdpSocket};
 use std::path::PathBuf;
 
-use clap::{Args, Subcommand};
-use replicamq_config::{self as config, XmlOptions};
+use anyhow::ensure;
+use clap::{Args, FromArgMatches, Subcommand};
+use replicamq::host;
+use replicamq_config::{self as config, Config, Conversion, Keys, XmlOptions};
 use replicamq_tools::terminal;
+
+use crate::cli::without_secrets;
 
 /// Convert an ActiveMQ configuration.
 #[derive(Debug, Args)]
@@ -47,11 +53,60 @@ pub(crate) fn config(args: ConfigArgs) -> anyhow::Result<()> {
         .and_then(|()| terminal::flush())
         .map_err(terminal::Output)?;
     conversion.report().lines().for_each(terminal::remark);
-    terminal::remark(&match conversion.obstacles() {
-        0 => "Nothing in this report stops the broker.".to_owned(),
-        count => {
-            format!("Items that stop the broker: {count}. The TOML lists them under `unconverted`.")
-        }
-    });
+    verdict(&conversion).lines().for_each(terminal::remark);
+    Ok(())
+}
+
+fn verdict(conversion: &Conversion) -> String {
+    let count = conversion.obstacles();
+    if count > 0 {
+        return format!(
+            "Items that stop the broker: {count}. The TOML lists them under `unconverted`."
+        );
+    }
+    let config = match check_startup(conversion) {
+        Ok(config) => config,
+        Err(error) => return format!("The broker will not start: {error:#}"),
+    };
+    let verdict = if config.sql.as_ref().is_some_and(|sql| !sql.creates_tables) {
+        "The broker will not start unless ReplicaMQ's tables exist: run the statements that `replicamq sql schema` prints, or pass --sql-create-tables true."
+    } else if config.clients.is_empty() {
+        "The broker will open no client port: add a <transportConnector>, or pass --openwire."
+    } else if config.sql.is_some() {
+        "Nothing in this report stops the broker. The database was not contacted."
+    } else if config.cluster.is_some() {
+        "Nothing in this report stops the broker. ZooKeeper was not contacted."
+    } else {
+        "Nothing in this report stops the broker."
+    };
+    verdict.to_owned()
+}
+
+/// Runs the checks of a `serve` without flags in this environment. It does not read the XML again, which may be a pipe.
+fn check_startup(conversion: &Conversion) -> anyhow::Result<Config> {
+    let serve = Keys::augment_args(clap::Command::new("serve"));
+    let matches = serve
+        .try_get_matches_from(["serve"])
+        .map_err(without_secrets)?;
+    let mut loaded = conversion.load(Keys::from_arg_matches(&matches)?, &matches)?;
+    host::prepare(&mut loaded)?;
+    check_addresses(&loaded.config)?;
+    Ok(loaded.config)
+}
+
+/// Fails for another machine's IP address. The ports are not tried, because ActiveMQ may still hold them.
+fn check_addresses(config: &Config) -> anyhow::Result<()> {
+    let clients = config.clients.iter().map(|port| &port.listen);
+    let replication = config.cluster.as_ref().map(|it| &it.replication);
+    let listeners = clients.chain(&config.admin).chain(replication);
+    for address in listeners.filter_map(|it| it.bind.host.parse::<IpAddr>().ok()) {
+        let is_foreign = !address.is_unspecified()
+            && UdpSocket::bind((address, 0))
+                .is_err_and(|error| error.kind() == ErrorKind::AddrNotAvailable);
+        ensure!(
+            !is_foreign,
+            "cannot listen on {address}, which is not an address of this machine"
+        );
+    }
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! Translates `<transportConnectors>`. The broker listens on these addresses only.
+//! Translates `<transportConnectors>`. The broker listens on these addresses only, or on loopback if there are none.
 
 use super::broker::JVM_TUNING;
 use super::document::Document;
@@ -18,6 +18,19 @@ const LANGUAGES: [Language; 5] = [
     Language::Mqtt,
     Language::Xmpp,
 ];
+
+/// The ports of ActiveMQ's stock configuration. They are on loopback because Amazon MQ's files have no users.
+const USUAL_ADDRESSES: [(Language, &str); 4] = [
+    (Language::OpenWire, "tcp://127.0.0.1:61616"),
+    (
+        Language::Stomp,
+        "tcp://127.0.0.1:61613,ws://127.0.0.1:61614",
+    ),
+    (Language::Amqp, "tcp://127.0.0.1:5672"),
+    (Language::Mqtt, "tcp://127.0.0.1:1883"),
+];
+
+const FOREIGN_ORIGINS: &str = "web pages from other hosts get HTTP status 403 on the WebSocket port unless web_origins (--web-origins) lists them";
 
 /// The default and the largest value of `frame_bytes_max`.
 const FRAME_BYTES_DEFAULT: u64 = 128 << 20;
@@ -53,6 +66,9 @@ pub(super) fn translate(document: &Document, broker: &Element, out: &mut Output)
         out.set(language.key(), "none", broker);
     }
     out.set("update_cluster_clients", false, broker);
+    if omits_addresses(document, broker) {
+        return usual_connectors(document, broker, out);
+    }
     let mut connectors = Vec::new();
     for element in document.named(broker, "transportConnectors", "transportConnector") {
         if let Some((false, _)) = out.flag(element, "autoStart") {
@@ -76,6 +92,33 @@ pub(super) fn translate(document: &Document, broker: &Element, out: &mut Output)
             }
         }
     }
+}
+
+/// Whether the file has Amazon MQ's form, in which the service chooses the addresses. An empty list means no ports.
+fn omits_addresses(document: &Document, broker: &Element) -> bool {
+    let connectors = document.objects(broker, "transportConnectors");
+    let has = |name: &str| {
+        broker.peek(name).is_some() || broker.children.iter().any(|it| it.name == name)
+    };
+    let is_bare = |it: &&Element| {
+        it.name == "transportConnector" && it.peek("uri").or(it.peek("autoStart")).is_none()
+    };
+    let has_empty_list = connectors.is_empty() && has("transportConnectors");
+    !has_empty_list && !has("transportConnectorURIs") && connectors.iter().all(is_bare)
+}
+
+fn usual_connectors(document: &Document, broker: &Element, out: &mut Output) {
+    for element in document.named(broker, "transportConnectors", "transportConnector") {
+        attributes(element, out);
+    }
+    for (language, addresses) in USUAL_ADDRESSES {
+        out.set(language.key(), addresses, broker);
+    }
+    out.warning(
+        broker,
+        "no <transportConnector> has a uri, so the usual ports open on 127.0.0.1 only; to serve other hosts, add users with --users-file and pass --openwire tcp://0.0.0.0:61616, and likewise --stomp, --amqp and --mqtt",
+    );
+    out.warning(broker, FOREIGN_ORIGINS);
 }
 
 fn connector<'d>(element: &'d Element, out: &mut Output) -> Option<Connector<'d>> {
@@ -121,11 +164,16 @@ fn connector<'d>(element: &'d Element, out: &mut Output) -> Option<Connector<'d>
     options.extend(needs_certificate(uri).then(|| "needClientAuth=true".to_owned()));
     options.extend(only_version(uri).map(|it| format!("enabledProtocols={it}")));
     match format!("{endpoint}?{}", options.join("&")).parse::<ClientConnector>() {
-        Ok(parsed) => Some(Connector {
-            language,
-            address: parsed.to_string(),
-            uri,
-        }),
+        Ok(parsed) => {
+            if parsed.endpoint.transport.is_web() {
+                out.warning(uri, FOREIGN_ORIGINS);
+            }
+            Some(Connector {
+                language,
+                address: parsed.to_string(),
+                uri,
+            })
+        }
         Err(problem) => {
             out.invalid(element, &problem);
             None
@@ -252,11 +300,13 @@ fn discovery(element: &Element, connector: &mut Connector<'_>, out: &mut Output)
     }
 }
 
-/// The first fixed client port, which tells apart the brokers of one machine.
+/// The first fixed client port that the file names, which tells apart the brokers of one machine.
 pub(super) fn first_port(out: &Output) -> Option<u16> {
     let lists = LANGUAGES
         .iter()
-        .filter_map(|it| out.get(it.key())?.as_str());
+        .filter_map(|language| out.settings.iter().find(|it| it.key == language.key()))
+        .filter(|setting| setting.source.attribute.is_some())
+        .filter_map(|setting| setting.value.as_str());
     let connectors = lists.flat_map(|list| list.split(','));
     let connectors = connectors.filter_map(|it| it.parse::<ClientConnector>().ok());
     connectors

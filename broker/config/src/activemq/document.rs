@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use super::output::Output;
-use super::properties::{Properties, parse_properties};
+use super::properties::{Properties, SYNTAXES_MAX, parse_properties};
+use super::syntax::{DELIMITER_BYTES_MAX, Syntax};
 use super::tree::{Attribute, Element, Node, Source};
 use super::{Context, encoding, parse, security, spring};
 use crate::refusal::Refusal;
@@ -52,6 +53,9 @@ impl Document {
         let mut budget = VALUES_BYTES_MAX;
         for bean in &mut document.beans {
             substitute_all(bean, &document.properties, &mut budget, out)?;
+        }
+        if let Some(decryptor) = &document.properties.decryptor {
+            decryptor.report(out);
         }
         // A default, such as a password's, must not silently replace a value from an unreadable file.
         if document.properties.used_default.get() {
@@ -123,23 +127,34 @@ impl Document {
             if !is_configurer_name(&bean.name) {
                 continue;
             }
+            let Some(scope) = Syntax::of(bean).and_then(|it| self.properties.register(it)) else {
+                let reason = format!(
+                    "placeholder delimiters must have 1 to {DELIMITER_BYTES_MAX} bytes, in at most {SYNTAXES_MAX} combinations"
+                );
+                out.blocking(&*bean, &reason);
+                continue;
+            };
             let mode = bean.peek("systemPropertiesModeName").map(Attribute::text);
             self.properties.prefers_system |= bean.name.contains("PropertySources")
                 || bean.name.ends_with("property-placeholder")
                 || mode == Some("SYSTEM_PROPERTIES_MODE_OVERRIDE");
             // As in Spring, the first configurer that knows a property wins.
             let mut values = self.read_configurer(bean, out);
-            values.retain(|name, _| !self.properties.files.contains_key(name));
+            let files = &mut self.properties.scopes[scope].files;
+            values.retain(|name, _| !files.contains_key(name));
             if bean.name.to_ascii_lowercase().starts_with("encryptable") {
-                encrypted.push((index, values.clone()));
+                encrypted.push((index, scope, values.clone()));
             }
-            self.properties.files.append(&mut values);
+            files.append(&mut values);
             report_configurer(bean, out);
         }
         self.beans = beans;
-        for (index, mut values) in encrypted {
-            security::decrypt_properties(self, &self.beans[index], &mut values, out);
-            self.properties.files.append(&mut values);
+        for (index, scope, mut values) in encrypted {
+            let decryptor = security::Decryptor::new(self, &self.beans[index]);
+            decryptor.decrypt_all(&mut values);
+            decryptor.report(out);
+            self.properties.scopes[scope].files.append(&mut values);
+            self.properties.decryptor.get_or_insert(decryptor);
         }
     }
 
@@ -349,7 +364,7 @@ fn substitute_all(
     out: &mut Output,
 ) -> Result<(), Refusal> {
     for attribute in &mut element.attributes {
-        let result = properties.substitute(&attribute.value);
+        let result = properties.substitute_attribute(&attribute.value);
         *budget = budget.checked_sub(result.text.len()).ok_or_else(|| {
             let problem = format!("the placeholders expand to more than {VALUES_BYTES_MAX} bytes");
             Refusal::new(attribute.place.to_string(), problem)
@@ -375,13 +390,13 @@ fn report_configurer(bean: &Element, out: &mut Output) {
     }
     for attribute in &bean.attributes {
         match attribute.name.as_str() {
-            "location" | "locations" | "systemPropertiesModeName" | "encryptor" => {}
-            "placeholderPrefix" | "placeholderSuffix" | "valueSeparator" => {
-                out.blocking(
-                    attribute,
-                    "placeholders are written ${name} or ${name:default}",
-                );
-            }
+            "location"
+            | "locations"
+            | "systemPropertiesModeName"
+            | "encryptor"
+            | "placeholderPrefix"
+            | "placeholderSuffix"
+            | "valueSeparator" => {}
             _ => out.no_effect(
                 attribute,
                 "a missing file or property stops the broker only if a setting needs it",

@@ -6,13 +6,13 @@ use clap::ArgMatches;
 
 use super::report::{Effect, Outcome};
 use super::{Context, Conversion, FILE_BYTES_MAX, XmlOptions, convert_bytes};
-use crate::file;
 use crate::keys::Keys;
 use crate::origin::{Line, Origin, Origins};
 use crate::paths::process_variable;
 use crate::refusal::Refusal;
-use crate::resolve::Surroundings;
+use crate::resolve::{Surroundings, resolve};
 use crate::text::read_bytes;
+use crate::{Loaded, file, variables};
 
 /// Of the entries that a refusal lists.
 const LISTED_MAX: usize = 20;
@@ -183,8 +183,7 @@ pub(crate) fn read(
             ));
         }
     }
-    yield_defaults(&conversion.keys(&mut Origins::default())?, given, origins);
-    conversion.keys(origins)
+    conversion.keys_for_serve(given, origins)
 }
 
 /// Discards the flags and variables that must not override the XML.
@@ -219,6 +218,20 @@ fn yield_defaults(xml: &Keys, given: &mut Keys, origins: &mut Origins) {
 }
 
 impl Conversion {
+    /// The configuration that `serve` resolves with these flags and variables, provided that there are no `obstacles`.
+    #[doc(hidden)]
+    pub fn load(&self, mut given: Keys, matches: &ArgMatches) -> Result<Loaded, Refusal> {
+        variables::check(std::env::vars_os().map(|(name, _)| name.to_string_lossy().into_owned()))?;
+        let mut origins = Origins::from_matches(matches);
+        let keys = self.keys_for_serve(&mut given, &mut origins)?;
+        resolve(given.or(keys), origins, &Surroundings::here())
+    }
+
+    fn keys_for_serve(&self, given: &mut Keys, origins: &mut Origins) -> Result<Keys, Refusal> {
+        yield_defaults(&self.keys(&mut Origins::default())?, given, origins);
+        self.keys(origins)
+    }
+
     /// Parses the generated TOML. Origins and errors name the lines of the XML.
     pub(super) fn keys(&self, origins: &mut Origins) -> Result<Keys, Refusal> {
         let locate = |line: Line| match self.settings.sources.get(&line.number) {

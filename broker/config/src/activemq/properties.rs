@@ -7,6 +7,8 @@ use std::path::{Path, PathBuf};
 use java_properties::{LineContent, PropertiesIter};
 
 use super::Context;
+use super::security::Decryptor;
+use super::syntax::Syntax;
 use crate::paths::Variables;
 use crate::text::{BOM, text_lines};
 
@@ -19,12 +21,24 @@ const VALUE_BYTES_MAX: usize = 64 << 10;
 /// The variables from which ActiveMQ's start script takes `-Dname=value` options.
 const JAVA_OPTIONS: [&str; 2] = ["ACTIVEMQ_OPTS", "ACTIVEMQ_SSL_OPTS"];
 
+/// Each syntax costs passes over every attribute.
+pub(super) const SYNTAXES_MAX: usize = 16;
+
+/// The properties of the placeholder configurers that share a syntax.
+#[derive(Debug, Default)]
+pub(super) struct Scope {
+    syntax: Syntax,
+    pub(super) files: BTreeMap<String, String>,
+}
+
 #[derive(Debug)]
 pub(super) struct Properties {
     /// From `--property`. They override everything else.
     given: BTreeMap<String, String>,
-    /// From the placeholder configurers.
-    pub(super) files: BTreeMap<String, String>,
+    /// The first is that of `${…}`.
+    pub(super) scopes: Vec<Scope>,
+    /// Of the first Jasypt configurer. It decrypts the values that come from no file.
+    pub(super) decryptor: Option<Decryptor>,
     /// Java's system properties.
     system: BTreeMap<String, String>,
     /// Whether system properties and the environment override `files`.
@@ -55,7 +69,8 @@ impl Properties {
         });
         let mut properties = Self {
             given: context.options.property.iter().cloned().collect(),
-            files: BTreeMap::new(),
+            scopes: vec![Scope::default()],
+            decryptor: None,
             system: system.collect(),
             prefers_system: false,
             used_default: Cell::new(false),
@@ -98,8 +113,31 @@ impl Properties {
         }
     }
 
+    /// The index in `scopes` for a configurer with this syntax. `None` beyond `SYNTAXES_MAX`.
+    pub(super) fn register(&mut self, syntax: Syntax) -> Option<usize> {
+        if syntax.is_standard() {
+            if syntax != Syntax::default() {
+                self.scopes[0].syntax = syntax;
+            }
+            return Some(0);
+        }
+        let known = self.scopes.iter().position(|it| it.syntax == syntax);
+        if known.is_some() || self.scopes.len() == SYNTAXES_MAX {
+            return known;
+        }
+        self.scopes.push(Scope {
+            syntax,
+            files: BTreeMap::new(),
+        });
+        Some(self.scopes.len() - 1)
+    }
+
     pub(super) fn get(&self, name: &str) -> Option<String> {
-        let file = || self.files.get(name).cloned();
+        self.get_in(&self.scopes[0], name)
+    }
+
+    fn get_in(&self, scope: &Scope, name: &str) -> Option<String> {
+        let file = || scope.files.get(name).cloned();
         let system = || {
             let value = self.system.get(name).cloned();
             value.or_else(|| (self.variables)(name.strip_prefix("env.").unwrap_or(name)))
@@ -118,76 +156,79 @@ impl Properties {
 
     pub(super) fn substitute(&self, text: &str) -> Substituted {
         let mut result = Substituted::default();
-        result.text = self.expand(text, 0, &mut result);
+        result.text = self.expand(&self.scopes[0], text, 0, &mut result);
         result
     }
 
-    fn expand(&self, mut rest: &str, depth: usize, result: &mut Substituted) -> String {
+    /// Replaces the placeholders of every syntax. It stops after a syntax that leaves one undefined.
+    pub(super) fn substitute_attribute(&self, text: &str) -> Substituted {
+        let mut result = Substituted::default();
+        let mut text = text.to_owned();
+        // Custom syntaxes go first because one may be `#{…}`, and last because the value of a `${…}` may use them.
+        for scope in self.scopes[1..].iter().chain(&self.scopes) {
+            text = self.expand(scope, &text, 0, &mut result);
+            if !result.unresolved.is_empty() {
+                break;
+            }
+        }
+        Substituted { text, ..result }
+    }
+
+    fn expand(
+        &self,
+        scope: &Scope,
+        mut rest: &str,
+        depth: usize,
+        result: &mut Substituted,
+    ) -> String {
         let mut expanded = String::new();
-        while let Some((before, whole)) = next_placeholder(rest) {
+        while let Some((before, whole)) = scope.syntax.find(rest) {
             expanded.push_str(before);
             rest = &rest[before.len() + whole.len()..];
             result.lookups += 1;
             let is_allowed = depth < NESTING_MAX && result.lookups <= LOOKUPS_MAX;
-            let value = is_allowed.then(|| self.value_of(whole, depth, result));
+            let value = is_allowed.then(|| self.value_of(scope, whole, depth, result));
             match value.flatten() {
                 Some(value) if expanded.len() + value.len() <= VALUE_BYTES_MAX => {
                     expanded.push_str(&value);
                 }
                 _ => {
-                    result.unresolved.push(whole.to_owned());
-                    expanded.push_str(whole);
+                    let undefined = scope.syntax.standardize(whole);
+                    expanded.push_str(&undefined);
+                    result.unresolved.push(undefined);
                 }
             }
         }
         expanded + rest
     }
 
-    fn value_of(&self, whole: &str, depth: usize, result: &mut Substituted) -> Option<String> {
-        let inner = &whole[2..whole.len() - 1];
-        if whole.starts_with('#') {
+    fn value_of(
+        &self,
+        scope: &Scope,
+        whole: &str,
+        depth: usize,
+        result: &mut Substituted,
+    ) -> Option<String> {
+        let inner = scope.syntax.inner(whole);
+        if scope.syntax.is_standard() && whole.starts_with('#') {
             // The operator can supply the result of an expression under its text.
             return self.given.get(inner.trim()).cloned();
         }
-        let (name, default) = match split_default(inner) {
-            Some((name, default)) => (name, Some(default)),
-            None => (inner, None),
+        let (name, default) = scope.syntax.split(inner);
+        let name = self.expand(scope, name, depth + 1, result);
+        let value = match (self.get_in(scope, &name), &self.decryptor) {
+            (Some(value), Some(decryptor)) if scope.files.get(&name) != Some(&value) => {
+                decryptor.plaintext(&name, &value)?
+            }
+            (Some(value), _) => value,
+            (None, _) => {
+                let default = default?;
+                self.used_default.set(true);
+                default.to_owned()
+            }
         };
-        let name = self.expand(name, depth + 1, result);
-        let value = self.get(&name).or_else(|| {
-            self.used_default
-                .set(self.used_default.get() || default.is_some());
-            default.map(str::to_owned)
-        })?;
-        Some(self.expand(&value, depth + 1, result))
+        Some(self.expand(scope, &value, depth + 1, result))
     }
-}
-
-/// The text before the first `${…}` or `#{…}`, and that placeholder.
-pub(super) fn next_placeholder(text: &str) -> Option<(&str, &str)> {
-    let mut pairs = text.as_bytes().windows(2);
-    let start = pairs.position(|pair| matches!(pair, [b'$' | b'#', b'{']))?;
-    let (before, rest) = text.split_at(start);
-    let end = find_outside_braces(&rest[2..], '}')?;
-    Some((before, &rest[..end + 3]))
-}
-
-fn split_default(inner: &str) -> Option<(&str, &str)> {
-    let at = find_outside_braces(inner, ':')?;
-    Some((&inner[..at], &inner[at + 1..]))
-}
-
-fn find_outside_braces(text: &str, wanted: char) -> Option<usize> {
-    let mut depth = 0_usize;
-    text.find(|c| {
-        let is_found = c == wanted && depth == 0;
-        match c {
-            '{' => depth += 1,
-            '}' => depth = depth.saturating_sub(1),
-            _ => {}
-        }
-        is_found
-    })
 }
 
 /// Parses a Java properties file. The error is the number of a line with an invalid escape.

@@ -6,8 +6,8 @@ use std::path::Path;
 use toml::Value;
 
 use super::output::{Output, Setting};
-use super::properties::next_placeholder;
 use super::report::{Entry, Outcome, printable};
+use super::syntax::Syntax;
 use super::tree::Source;
 
 /// The key that lists the entries that stop `serve`. A file that has it is refused.
@@ -49,8 +49,9 @@ impl Output {
     pub(super) fn is_resolved(&self, value: &Value) -> bool {
         match value {
             Value::String(text) => {
+                let syntax = Syntax::default();
                 let mut rest = text.as_str();
-                while let Some((before, placeholder)) = next_placeholder(rest) {
+                while let Some((before, placeholder)) = syntax.find(rest) {
                     if self.unresolved.contains(placeholder) {
                         return false;
                     }

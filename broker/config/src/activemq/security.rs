@@ -20,7 +20,7 @@ mod users;
 
 use std::path::Path;
 
-pub(super) use self::encryption::decrypt_properties;
+pub(super) use self::encryption::Decryptor;
 pub(super) use self::tls::{needs_certificate, only_version};
 use super::document::Document;
 use super::output::Output;

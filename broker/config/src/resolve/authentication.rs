@@ -287,12 +287,28 @@ impl Resolver {
             let hint = "put {0} where the name belongs, as in \"(uid={0})\" or \"(member={0})\"";
             return Err(self.refuse(key, problem).cure(hint));
         }
+        let filter = compact_filter(filter);
         Ok(if filter.starts_with('(') {
-            filter.to_owned()
+            filter
         } else {
             format!("({filter})")
         })
     }
+}
+
+/// Removes the whitespace around an LDAP filter's operators and attribute names. Whitespace in a value is significant.
+fn compact_filter(filter: &str) -> String {
+    let mut compact = String::new();
+    for part in filter.split_inclusive(['(', ')']) {
+        match part.split_once('=') {
+            Some((attribute, value)) => {
+                let name = attribute.trim_end_matches(['<', '>', '~']);
+                compact.extend([name.trim(), &attribute[name.len()..], "=", value]);
+            }
+            None => compact.extend(part.split_whitespace()),
+        }
+    }
+    compact
 }
 
 fn or_default(key: &mut Option<String>, default: &str) -> String {

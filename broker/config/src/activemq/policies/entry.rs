@@ -233,20 +233,17 @@ impl Entry<'_> {
         let Some(strategy) = self.strategy("slowConsumerStrategy") else {
             return;
         };
-        let name = match strategy.name.as_str() {
-            "abortSlowAckConsumerStrategy" => "maxTimeSinceLastAck",
-            "abortSlowConsumerStrategy" => "maxSlowDuration",
+        let ms = match strategy.name.as_str() {
+            "abortSlowAckConsumerStrategy" => slow_ack_ms(strategy, out),
+            "abortSlowConsumerStrategy" => {
+                if let Some((1.., attribute)) = out.number(strategy, "maxSlowCount") {
+                    out.unsupported(attribute, "only maxSlowDuration disconnects a consumer");
+                }
+                slow_time_ms(strategy, "maxSlowDuration", out)
+            }
             _ => return,
         };
-        let ms = out
-            .number(strategy, name)
-            .map(|(ms, _)| ms)
-            .filter(|ms| *ms > 0);
-        table.set(
-            "abort_slow_consumer_after",
-            duration(ms.unwrap_or(SLOW_CONSUMER_MS)),
-            strategy,
-        );
+        table.set("abort_slow_consumer_after", duration(ms), strategy);
         for attribute in strategy.attributes.iter().filter(|it| it.is_unread()) {
             out.no_effect(
                 attribute,
@@ -400,4 +397,27 @@ impl Entry<'_> {
 /// Whether the entry is translated for queues and for topics, as the default entry is.
 fn is_for_both_kinds(entry: &Element) -> bool {
     entry.peek("queue").is_some() == entry.peek("topic").is_some()
+}
+
+fn slow_time_ms(strategy: &Element, name: &str, out: &mut Output) -> i64 {
+    out.number(strategy, name)
+        .map_or(SLOW_CONSUMER_MS, |(ms, _)| ms)
+}
+
+/// The time until a consumer counts as slow, plus the time for which it may stay slow. 0 if either is unlimited.
+fn slow_ack_ms(strategy: &Element, out: &mut Output) -> i64 {
+    let until_slow = slow_time_ms(strategy, "maxTimeSinceLastAck", out);
+    let by_duration = slow_time_ms(strategy, "maxSlowDuration", out);
+    let by_count = match out.number(strategy, "maxSlowCount") {
+        Some((count @ 1.., _)) => count.saturating_mul(slow_time_ms(strategy, "checkPeriod", out)),
+        _ => 0,
+    };
+    match [by_duration, by_count]
+        .into_iter()
+        .filter(|ms| *ms > 0)
+        .min()
+    {
+        Some(while_slow) if until_slow >= 0 => until_slow.saturating_add(while_slow),
+        _ => 0,
+    }
 }

@@ -1,53 +1,90 @@
 //! Decrypts properties with the Jasypt encryptor that the XML defines.
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use crate::activemq::document::Document;
 use crate::activemq::output::Output;
-use crate::activemq::tree::{Element, Node};
+use crate::activemq::tree::{Element, Node, Source};
 use crate::jasypt::{ITERATIONS, Jasypt};
 
 /// Each value costs a key derivation.
 const ENCRYPTED_VALUES_MAX: usize = 10_000;
 
-/// Decrypts the `ENC(…)` values that a Jasypt `configurer` loaded. It runs before placeholders are replaced in the tree.
-pub(in crate::activemq) fn decrypt_properties(
-    document: &Document,
-    configurer: &Element,
-    values: &mut BTreeMap<String, String>,
-    out: &mut Output,
-) {
-    let is_jasypt = |bean: &&Element| {
-        bean.class
-            .as_ref()
-            .is_some_and(|it| it.starts_with("org.jasypt."))
-    };
-    document
-        .beans
-        .iter()
-        .filter(is_jasypt)
-        .for_each(Node::dismiss);
-    let encryptor = encryptor(document, configurer);
-    let encrypted = values
-        .iter_mut()
-        .filter(|(_, value)| Jasypt::ciphertext(value).is_some());
-    for (count, (name, value)) in encrypted.enumerate() {
-        let ciphertext = Jasypt::ciphertext(value).unwrap_or_default();
-        let decrypted = match &encryptor {
-            Ok(_) if count >= ENCRYPTED_VALUES_MAX => Err("there are too many encrypted values"),
-            Ok(jasypt) => jasypt
-                .decrypt(ciphertext)
+/// Decrypts `ENC(…)` properties for one Jasypt configurer.
+#[derive(Debug)]
+pub(in crate::activemq) struct Decryptor {
+    encryptor: Result<Jasypt, String>,
+    configurer: Source,
+    /// By ciphertext. `None` if the decryption failed.
+    plaintexts: RefCell<BTreeMap<String, Option<String>>>,
+    /// The causes that are not yet reported, by property name.
+    failures: RefCell<BTreeMap<String, String>>,
+}
+
+impl Decryptor {
+    /// Dismisses Jasypt's beans. It runs before placeholders are replaced in the tree.
+    pub(in crate::activemq) fn new(document: &Document, configurer: &Element) -> Self {
+        let is_jasypt = |bean: &&Element| {
+            bean.class
+                .as_ref()
+                .is_some_and(|it| it.starts_with("org.jasypt."))
+        };
+        document
+            .beans
+            .iter()
+            .filter(is_jasypt)
+            .for_each(Node::dismiss);
+        Self {
+            encryptor: encryptor(document, configurer),
+            configurer: configurer.source(),
+            plaintexts: RefCell::default(),
+            failures: RefCell::default(),
+        }
+    }
+
+    /// Returns an unencrypted value unchanged. `None` if the decryption fails, which `report` explains.
+    pub(in crate::activemq) fn plaintext(&self, name: &str, value: &str) -> Option<String> {
+        let Some(ciphertext) = Jasypt::ciphertext(value) else {
+            return Some(value.to_owned());
+        };
+        let mut plaintexts = self.plaintexts.borrow_mut();
+        let decrypted = match &self.encryptor {
+            Ok(_) if plaintexts.len() >= ENCRYPTED_VALUES_MAX => {
+                Err("there are too many encrypted values")
+            }
+            Ok(jasypt) => plaintexts
+                .entry(ciphertext.to_owned())
+                .or_insert_with(|| jasypt.decrypt(ciphertext))
+                .clone()
                 .ok_or("the password or the algorithm is wrong"),
             Err(cause) => Err(cause.as_str()),
         };
-        *value = decrypted.unwrap_or_else(|cause| {
+        if let Err(cause) = decrypted {
+            self.failures
+                .borrow_mut()
+                .insert(name.to_owned(), cause.to_owned());
+        }
+        decrypted.ok()
+    }
+
+    pub(in crate::activemq) fn decrypt_all(&self, values: &mut BTreeMap<String, String>) {
+        for (name, value) in values {
+            // A property that refers to itself is undefined, so the ciphertext never serves as a password.
+            *value = self
+                .plaintext(name, value)
+                .unwrap_or_else(|| format!("${{{name}}}"));
+        }
+    }
+
+    /// Warns about the failures since the last call.
+    pub(in crate::activemq) fn report(&self, out: &mut Output) {
+        for (name, cause) in self.failures.take() {
             out.warning(
-                configurer,
+                &self.configurer,
                 &format!("the property {name} cannot be decrypted: {cause}"),
             );
-            // A property that refers to itself is undefined, so the ciphertext never serves as a password.
-            format!("${{{name}}}")
-        });
+        }
     }
 }
 

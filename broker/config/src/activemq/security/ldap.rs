@@ -102,10 +102,14 @@ fn servers(options: &mut Options, out: &mut Output) -> Option<String> {
 }
 
 fn account(options: &mut Options, out: &mut Output) {
-    if let Some((mechanism, source)) = options.take("authentication")
-        && !["simple", "none"].contains(&&*mechanism.to_ascii_lowercase())
-    {
-        out.blocking(&source, "only simple binds are supported");
+    if let Some((mechanism, source)) = options.take("authentication") {
+        if mechanism.eq_ignore_ascii_case("none") {
+            let reason = "with authentication=none, searches are anonymous";
+            return options.skip("connectionUsername connectionPassword", reason, out);
+        }
+        if !mechanism.eq_ignore_ascii_case("simple") {
+            out.blocking(&source, "only simple binds are supported");
+        }
     }
     let (name, password) = (
         options.take("connectionUsername"),

@@ -24,7 +24,7 @@ fn dialing(connector: &str) -> Conversion {
 
 #[test]
 fn the_broker_listens_on_the_listed_connectors_only() {
-    assert!(convert("<broker/>").config().clients.is_empty());
+    assert!(listening(&[]).config().clients.is_empty());
     let conversion = listening(&[
         "nio://a:1? ",
         "auto://a:2",

@@ -256,7 +256,7 @@ fn the_other_settings_of_an_entry_are_translated() {
             ("queue://a", "send_fail_if_no_space_after", "3s"),
             ("queue://a", "time_before_dispatch", "200ms"),
             ("queue://a", "replay_when_no_consumers", "true"),
-            ("queue://a", "abort_slow_consumer_after", "5s"),
+            ("queue://a", "abort_slow_consumer_after", "35s"),
             ("topic://a", "recovery_time", "1m"),
             ("topic://a", "pending_messages_max", "65534"),
             ("topic://a", "forget_durable_after", "1d"),
