@@ -113,7 +113,7 @@ def test_dynamic_node_ends_with_its_link(broker, client, name):
     address = inbox.link.remote_source.address
     with Amqp(broker.amqp_url) as other:
         other.send(address, "reply")
-        with pytest.raises(LinkError, match="amqp:not-allowed"):
+        with pytest.raises(LinkError, match="amqp:resource-locked"):
             other.receiver(address)
     assert inbox.consume() == ["reply"]
     second = client.receiver(address)

@@ -13,7 +13,7 @@ use crate::api::refusal::Refusal;
 use crate::keyspace;
 use crate::limits::Limits;
 use crate::state::agenda::{Agenda, Reading};
-use crate::state::connection::behavior::OnRefusal;
+use crate::state::connection::behavior::{Behavior, OnRefusal};
 use crate::state::connection::flow::Flow;
 use crate::state::connection::origin::Origin;
 use crate::state::connection::{Clients, Connection, Subscription};
@@ -369,7 +369,7 @@ impl Broker {
     fn connect(
         &mut self,
         id: ConnectionId,
-        (client_id, name, peer): (Option<String>, Option<String>, Peer),
+        (mut client_id, name, peer): (Option<String>, Option<String>, Peer),
         effects: &mut Vec<Effect>,
     ) -> Result<Safe, Refusal> {
         let before = name
@@ -391,13 +391,18 @@ impl Broker {
         if let Some(name) = &name {
             self.check_name("the length of a connection's name", name)?;
         }
-        if let Some(client_id) = &client_id {
-            self.check_name("the length of a client id", client_id)?;
-            let user = self.clients.by_client_id.get(client_id);
-            if user.is_some_and(|user| self.clients.by_id.get(user).copied() != before) {
-                return Err(Refusal::ClientIdInUse {
-                    client_id: client_id.clone(),
-                });
+        if let Some(wanted) = &client_id {
+            self.check_name("the length of a client id", wanted)?;
+            let holder = self.clients.by_client_id.get(wanted);
+            let holder = holder.and_then(|holder| self.clients.by_id.get(holder).copied());
+            if let Some(holder) = holder.filter(|holder| Some(*holder) != before) {
+                let behavior = Behavior::of(peer.kind, name.as_deref(), self.limits.compatibility);
+                if !behavior.shares_client_id_with(self.clients.connections[holder].behavior) {
+                    return Err(Refusal::ClientIdInUse {
+                        client_id: wanted.clone(),
+                    });
+                }
+                client_id = None;
             }
         }
         if let Some(before) = before {

@@ -221,6 +221,8 @@ pub enum ClientKind {
     Http,
     /// The XMPP or WS-Notification gateway.
     Gateway,
+    /// An AMQP client that desires `sole-connection-for-container`.
+    AmqpSole,
 }
 
 /// Who is at the other end of a connection.

@@ -10,6 +10,33 @@ use super::types::{DecodeError, Writer};
 /// Keeps a frame with an error within the smallest maximum frame size, 512 bytes.
 const DESCRIPTION_BYTES_MAX: usize = 380;
 
+/// The specification's limit for a delivery tag.
+const TAG_BYTES_MAX: usize = 32;
+
+/// The size of an `info` map with the longest tag.
+const TAG_INFO_BYTES: usize = TAG_BYTES_MAX + 19;
+
+/// The client's name for a delivery, kept without an allocation.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct DeliveryTag {
+    bytes: [u8; TAG_BYTES_MAX],
+    length: u8,
+}
+
+impl DeliveryTag {
+    /// `None` if the tag is too long.
+    pub(super) fn new(tag: &[u8]) -> Option<Self> {
+        let mut bytes = [0; TAG_BYTES_MAX];
+        bytes.get_mut(..tag.len())?.copy_from_slice(tag);
+        let length = tag.len().try_into().ok()?;
+        Some(Self { bytes, length })
+    }
+
+    fn as_bytes(&self) -> &[u8] {
+        self.bytes.split_at(self.length.into()).0
+    }
+}
+
 /// The error conditions of the specification.
 pub(super) mod condition {
     pub(crate) const DECODE_ERROR: &str = "amqp:decode-error";
@@ -40,6 +67,8 @@ pub(super) struct Error {
     pub(super) description: String,
     /// The field that Qpid JMS looks for to report a client id as invalid.
     invalid_field: Option<&'static str>,
+    /// The delivery that the anonymous relay refused.
+    tag: Option<Box<DeliveryTag>>,
 }
 
 impl Error {
@@ -48,15 +77,30 @@ impl Error {
             condition,
             description: description.into(),
             invalid_field: None,
+            tag: None,
+        }
+    }
+
+    pub(super) fn with_tag(&self, tag: Option<DeliveryTag>) -> Self {
+        Self {
+            tag: tag.map(Box::new),
+            ..self.clone()
         }
     }
 
     pub(super) fn put(&self, writer: &mut Writer<'_>) {
-        let end = self.description.floor_char_boundary(DESCRIPTION_BYTES_MAX);
+        let info_bytes = self.tag.as_ref().map_or(0, |_| TAG_INFO_BYTES);
+        let end = self
+            .description
+            .floor_char_boundary(DESCRIPTION_BYTES_MAX - info_bytes);
         // Azure's Python client needs all three fields, even a null one.
         writer.described(descriptor::ERROR).list(|fields| {
             fields.symbol(self.condition);
             fields.optional(self.description.get(..end), Writer::string);
+            if let Some(tag) = &self.tag {
+                fields.map(|info| _ = info.symbol("delivery-tag").binary(tag.as_bytes()));
+                return;
+            }
             fields.optional(self.invalid_field, |fields, name| {
                 fields.map(|info| _ = info.symbol("invalid-field").symbol(name))
             });
@@ -90,6 +134,10 @@ impl From<&Refusal> for Error {
             Refusal::DurableInUse { .. }
             | Refusal::SharedInUse { .. }
             | Refusal::SharingDiffers { .. } => condition::RESOURCE_LOCKED,
+            // The connection does not own the temporary destination.
+            Refusal::WrongKind { address, .. } if address.starts_with("/remote-temp-") => {
+                condition::RESOURCE_LOCKED
+            }
             Refusal::Full { .. }
             | Refusal::LimitReached { .. }
             | Refusal::TooSlow { .. }
@@ -107,6 +155,7 @@ impl From<&Refusal> for Error {
             condition,
             description: refusal.to_string(),
             invalid_field: is_client_id.then_some("container-id"),
+            tag: None,
         }
     }
 }

@@ -5,6 +5,7 @@
 //! (`encoded_body`) and the envelope has none. Either way the envelope is a valid message.
 
 mod address;
+mod amend;
 mod body;
 pub(crate) mod id;
 mod incoming;

@@ -4,7 +4,7 @@ use super::descriptor;
 use super::fields::{Fields, Map, Symbols, required};
 use super::outcome::State;
 use super::terminus::{Source, Target};
-use super::types::{DecodeError, Reader};
+use super::types::{DecodeError, Reader, Value};
 
 /// The values of `snd-settle-mode` and `rcv-settle-mode` that are not the default behaviour.
 pub(super) const SENDS_SETTLED: u8 = 1;
@@ -111,6 +111,7 @@ impl<'a> Attach<'a> {
 pub(super) struct Flow {
     pub(super) next_incoming_id: u32,
     pub(super) incoming_window: u32,
+    pub(super) next_outgoing_id: Option<u32>,
     pub(super) handle: Option<u32>,
     pub(super) delivery_count: u32,
     pub(super) link_credit: Option<u32>,
@@ -126,7 +127,8 @@ impl Flow {
         Ok(Self {
             next_incoming_id: fields.number()?.unwrap_or(0),
             incoming_window: required(fields.number()?, "an incoming-window in flow")?,
-            handle: fields.skip(2)?.number()?,
+            next_outgoing_id: fields.number()?,
+            handle: fields.skip(1)?.number()?,
             delivery_count: fields.number()?.unwrap_or(0),
             link_credit: fields.number()?,
             drain: fields.skip(1)?.flag()?,
@@ -141,7 +143,8 @@ impl Flow {
 pub(super) struct Transfer<'a> {
     pub(super) handle: u32,
     pub(super) delivery_id: Option<u32>,
-    pub(super) format: u32,
+    pub(super) tag: Option<&'a [u8]>,
+    pub(super) format: Option<u32>,
     pub(super) settled: bool,
     pub(super) more: bool,
     pub(super) settles_second: Option<bool>,
@@ -155,7 +158,11 @@ impl<'a> Transfer<'a> {
         Ok(Self {
             handle: required(fields.number()?, "a handle in transfer")?,
             delivery_id: fields.number()?,
-            format: fields.skip(1)?.number()?.unwrap_or(0),
+            tag: match fields.0.field()? {
+                Value::Binary(bytes) => Some(bytes),
+                other => other.text().map(str::as_bytes),
+            },
+            format: fields.number()?,
             settled: fields.flag()?,
             more: fields.flag()?,
             settles_second: fields.number()?.map(|mode: u8| mode == SETTLES_SECOND),

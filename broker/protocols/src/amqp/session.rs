@@ -247,6 +247,10 @@ impl Session {
         let number = frame.channel;
         match (self.phase, code) {
             _ if is_sasl => self.take_sasl(code, fields, write),
+            (Phase::Opening, descriptor::OPEN) if number != 0 => {
+                let text = "open must be sent on channel 0";
+                Err(Failure::connection(condition::FRAMING_ERROR, text))
+            }
             (Phase::Opening, descriptor::OPEN) => self.open(&Open::decode(fields)?),
             (Phase::Opening, _) => illegal("the first frame must be open"),
             (_, descriptor::OPEN) => illegal("the connection is already open"),

@@ -33,7 +33,14 @@ impl<'a> Node<'a> {
             is_dynamic: fields.skip(2)?.flag()?,
             capabilities: Symbols::NONE,
         };
-        fields.skip(1)?;
+        if let Value::Map(properties) = fields.0.field()?
+            && let Some(policy) = Map(properties).get("lifetime-policy")
+            && !matches!(policy, Value::Null | Value::Described(_) | Value::Symbol(_))
+        {
+            return Err(DecodeError::Expected(
+                "a lifetime-policy such as delete-on-close",
+            ));
+        }
         Ok(node)
     }
 

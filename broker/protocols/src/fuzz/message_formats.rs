@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use replicamq_core::{ConnectionId, Delivery, DeliveryId, SubscriptionId};
+use replicamq_core::{Compatibility, ConnectionId, Delivery, DeliveryId, SubscriptionId};
 use replicamq_proto::store::v1::{BodyType, Format, Message};
 
 use crate::amqp::message::{self as amqp, Incoming};
@@ -79,7 +79,7 @@ fn to_amqp(message: &Message) -> BytesMut {
         begins_group: false,
     };
     let mut out = BytesMut::new();
-    amqp::encode(&delivery, None, 1, &mut out);
+    amqp::encode(&delivery, None, 1, Compatibility::ActiveMq, &mut out);
     out
 }
 

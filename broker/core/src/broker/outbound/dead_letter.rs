@@ -13,12 +13,14 @@ use crate::broker::advisory::Fate;
 use crate::broker::destinations::temporary::is_temporary;
 use crate::message::header::header;
 use crate::policy::Policy;
-use crate::state::connection::Source;
+use crate::state::connection::behavior::OnRepeatedFailure;
+use crate::state::connection::{Source, Subscription};
 use crate::state::discard::DiscardReason;
 use crate::state::duplicate::digest;
 use crate::state::outbox::Safe;
 use crate::state::queue::feed::Owner;
 use crate::state::transaction::Acknowledged;
+use crate::util::slab::Key;
 
 /// The names that users of ActiveMQ look for.
 const CAUSE: &str = "dlqDeliveryFailureCause";
@@ -83,7 +85,9 @@ impl Broker {
         };
         // Only feeds can delay a message.
         let retries = policy.redeliver_rejected && matches!(source, Source::Feed(_));
-        let may_come_again = (retries || !is_poisoned) && entry.failures <= redeliveries_max;
+        let may_come_again = (retries || !is_poisoned)
+            && (entry.failures <= redeliveries_max
+                || self.redelivers_without_limit(subscription, &policy));
         let is_at_rest = self.is_at_rest(source, &entry.message);
         let rests = is_at_rest && is_poisoned;
         if rests {
@@ -102,6 +106,14 @@ impl Broker {
             safe = safe.max(self.consume(feed, &entry));
         }
         safe
+    }
+
+    fn redelivers_without_limit(&self, subscription: Key<Subscription>, policy: &Policy) -> bool {
+        let consumer = self.clients.subscriptions.get(subscription);
+        let connection = consumer.and_then(|it| self.clients.connections.get(it.connection));
+        connection.is_some_and(|it| it.behavior.repeated_failure == OnRepeatedFailure::Redeliver)
+            && !policy.redeliver_rejected
+            && policy.redeliveries_max == Policy::default().redeliveries_max
     }
 
     /// Puts a copy into the queue for dead letters, if one is wanted. The message itself is the

@@ -35,12 +35,33 @@ pub(crate) enum OnLateAcknowledgement {
     Refuse,
 }
 
+/// Whether other connections may state the same client id.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ClientIdUse {
+    /// The connection is refused if the id is in use.
+    Unique,
+    /// If the id is in use, the connection is registered without it. Its subscriptions name the id themselves.
+    Shared,
+    /// Like `Unique`, and later connections cannot share the id.
+    Exclusive,
+}
+
+/// What happens to a message that a consumer fails more often than the default redelivery limit allows.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum OnRepeatedFailure {
+    DeadLetter,
+    /// The client decides when to reject it, unless the policy has a limit of its own.
+    Redeliver,
+}
+
 /// The rules that differ between kinds of client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Behavior {
     pub(crate) refusal: OnRefusal,
     pub(crate) blocked_send: OnBlockedSend,
     pub(crate) late_acknowledgement: OnLateAcknowledgement,
+    pub(crate) repeated_failure: OnRepeatedFailure,
+    pub(crate) client_id: ClientIdUse,
     /// The client limits its unconfirmed sends itself, so the broker keeps reading while they are blocked.
     pub(crate) awaits_receipts: bool,
     /// Aborting a slow consumer emits `Note::CutOff` in addition to the refusal.
@@ -55,6 +76,8 @@ impl Behavior {
         refusal: OnRefusal::Continue,
         blocked_send: OnBlockedSend::SameDestination,
         late_acknowledgement: OnLateAcknowledgement::Refuse,
+        repeated_failure: OnRepeatedFailure::DeadLetter,
+        client_id: ClientIdUse::Unique,
         awaits_receipts: true,
         logs_aborted_consumers: true,
         sees_own_temporary_names: false,
@@ -65,10 +88,17 @@ impl Behavior {
         refusal: OnRefusal::EndConnection,
         blocked_send: OnBlockedSend::AllCommands,
         late_acknowledgement: OnLateAcknowledgement::Ignore,
+        repeated_failure: OnRepeatedFailure::DeadLetter,
+        client_id: ClientIdUse::Unique,
         awaits_receipts: false,
         logs_aborted_consumers: false,
         sees_own_temporary_names: false,
     };
+
+    /// Whether the client may connect although `holder` has its client id.
+    pub(crate) fn shares_client_id_with(self, holder: Self) -> bool {
+        self.client_id == ClientIdUse::Shared && holder.client_id != ClientIdUse::Exclusive
+    }
 
     /// The connection's `name` matters only for [`ClientKind::Unspecified`].
     #[expect(clippy::match_same_arms, reason = "each kind has its own row")]
@@ -81,7 +111,16 @@ impl Behavior {
             },
             ClientKind::Stomp => Self::SEQUENTIAL,
             ClientKind::OpenWire => Self::MULTIPLEXED,
-            ClientKind::Amqp => Self::MULTIPLEXED,
+            ClientKind::AmqpSole if compatibility.is_activemq() => Self {
+                repeated_failure: OnRepeatedFailure::Redeliver,
+                client_id: ClientIdUse::Exclusive,
+                ..Self::MULTIPLEXED
+            },
+            ClientKind::AmqpSole => Self::MULTIPLEXED,
+            ClientKind::Amqp => Self {
+                client_id: ClientIdUse::Shared,
+                ..Self::of(ClientKind::AmqpSole, name, compatibility)
+            },
             ClientKind::Mqtt => Self {
                 blocked_send: OnBlockedSend::Publications,
                 ..Self::MULTIPLEXED
@@ -111,7 +150,7 @@ mod tests {
     use super::OnBlockedSend::*;
     use super::OnLateAcknowledgement::*;
     use super::OnRefusal::*;
-    use super::{Behavior, connection_name};
+    use super::{Behavior, ClientIdUse, OnRepeatedFailure, connection_name};
 
     #[test]
     fn each_kind_has_its_behavior_whatever_its_name() {
@@ -121,6 +160,7 @@ mod tests {
             (Stomp, &[ActiveMq], Continue, AllCommands, Ignore),
             (OpenWire, both, Continue, SameDestination, Refuse),
             (Amqp, both, Continue, SameDestination, Refuse),
+            (AmqpSole, both, Continue, SameDestination, Refuse),
             (Mqtt, both, Continue, Publications, Refuse),
             (Bridge, both, Continue, SameDestination, Refuse),
             (InProcess, both, Continue, SameDestination, Refuse),
@@ -132,6 +172,15 @@ mod tests {
                     refusal,
                     blocked_send,
                     late_acknowledgement,
+                    repeated_failure: match (kind, mode) {
+                        (Amqp | AmqpSole, ActiveMq) => OnRepeatedFailure::Redeliver,
+                        _ => OnRepeatedFailure::DeadLetter,
+                    },
+                    client_id: match (kind, mode) {
+                        (Amqp, _) => ClientIdUse::Shared,
+                        (AmqpSole, ActiveMq) => ClientIdUse::Exclusive,
+                        _ => ClientIdUse::Unique,
+                    },
                     awaits_receipts: kind != Stomp,
                     logs_aborted_consumers: kind != Stomp,
                     sees_own_temporary_names: kind == Stomp && mode == ActiveMq,

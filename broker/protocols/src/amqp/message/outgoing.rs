@@ -6,11 +6,13 @@ use std::sync::Arc;
 
 use bytes::{BufMut, BytesMut};
 use replicamq_core::{
-    BodyKind, Delivery, MessageView, Primitive, PrimitiveList, PrimitiveMap, StoredFormat, header,
+    BodyKind, Compatibility, Content, Delivery, MessageView, Primitive, PrimitiveList,
+    PrimitiveMap, StoredFormat, header,
 };
 use replicamq_proto::store::v1::{BodyType, Message};
 
 use super::address::{amqp_address, type_code};
+use super::amend::put_bare_properties;
 use super::body::JMS_TYPES;
 use super::id::Id;
 use super::project::PROJECTED;
@@ -51,6 +53,7 @@ pub(crate) fn encode(
     delivery: &Delivery,
     prepared: Option<Body>,
     unix_ms: u64,
+    compatibility: Compatibility,
     out: &mut BytesMut,
 ) -> Option<Gap> {
     let message = &*delivery.message;
@@ -61,7 +64,7 @@ pub(crate) fn encode(
         let mut transport = sections.header;
         let priority = transport.nth(1).and_then(|field| field.ok()?.integer());
         put_header(delivery, priority, unix_ms, out);
-        put_native(message, &sections, rendition, out);
+        put_native(message, &sections, rendition, compatibility, out);
         tail_bytes = sections.footer.len();
     } else {
         put_header(delivery, None, unix_ms, out);
@@ -98,13 +101,12 @@ fn put_native(
     message: &Message,
     sections: &Sections<'_>,
     rendition: Option<Rendition>,
+    compatibility: Compatibility,
     out: &mut BytesMut,
 ) {
     out.reserve(message.envelope.len() + message.body.len());
     put_annotations(message, sections, out);
-    let [_, _, properties, application] = sections.leading;
-    out.put_slice(properties);
-    out.put_slice(application);
+    put_bare_properties(message, sections, compatibility, out);
     if let Some(payload) = sections.payload() {
         let length = rendition.map_or(message.body.len() as u64, |(_, length)| length);
         payload.put_head(length, out);
@@ -143,10 +145,34 @@ fn put_annotations(message: &Message, sections: &Sections<'_>, out: &mut BytesMu
         }
         let mut seen = BTreeSet::new();
         for header in added.clone().filter(|header| seen.insert(&header.name)) {
-            map.symbol(&[OPTIONAL, &header.name].concat())
-                .string(&header.value);
+            map.symbol(&[OPTIONAL, &header.name].concat());
+            match numeric_header(message, &header.name) {
+                Some(number) => put_simple(number, map),
+                None => _ = map.string(&header.value),
+            }
         }
     });
+}
+
+/// The value of a header that the broker stores as text, and that has a numeric type in ActiveMQ.
+fn numeric_header<'a>(message: &'a Message, name: &str) -> Option<Primitive<'a>> {
+    let text = || MessageView::new(message).header(name);
+    let is_advisory = || message.destination.starts_with("/topic/ActiveMQ.Advisory.");
+    match name {
+        "originalExpiration" => text()?.parse().ok().map(Primitive::Long),
+        "consumerCount" | "producerCount" | "discardedCount" if is_advisory() => {
+            text()?.parse().ok().map(Primitive::Int)
+        }
+        _ => None,
+    }
+}
+
+/// OpenWire encodes a null text as no content, or as the length -1.
+fn is_null_text(message: &Message) -> bool {
+    let Content::OpenWire { bytes, .. } = MessageView::new(message).content() else {
+        return false;
+    };
+    message.external_body.is_none() && matches!(bytes, [] | [0xff, 0xff, 0xff, 0xff])
 }
 
 /// A body that is ready to be written.
@@ -199,6 +225,7 @@ fn put_converted(
             .described(APPLICATION_PROPERTIES)
             .map(|map| {
                 for (name, value) in properties {
+                    let value = numeric_header(message, &name).unwrap_or(value);
                     put_simple(value, map.string(&name));
                 }
                 for (name, value) in added {
@@ -316,6 +343,7 @@ fn convert(message: &Message) -> Result<Converted<'_>, Unreadable> {
     };
     match view.body_kind() {
         BodyKind::Empty => section(Primitive::Null),
+        BodyKind::Text if is_null_text(message) => section(Primitive::Null),
         BodyKind::Text | BodyKind::Bytes => plain::body(message).map(Converted::Payload),
         BodyKind::Object => transform::content(message).map(Converted::Payload),
         BodyKind::Map => section(Primitive::Map(PrimitiveMap::new(&transform::content(

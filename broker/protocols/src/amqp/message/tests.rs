@@ -7,8 +7,8 @@ use bytes::{Bytes, BytesMut};
 use proptest::prelude::*;
 use proptest::test_runner::{Config, RngSeed};
 use replicamq_core::{
-    BodyStep, CHUNK_BYTES, Command, ConnectionId, Delivery, DeliveryId, IdKind, Redelivery,
-    Selector, Send, StringNumbers, SubscriptionId,
+    BodyStep, CHUNK_BYTES, Command, Compatibility, ConnectionId, Delivery, DeliveryId, IdKind,
+    Redelivery, Selector, Send, StringNumbers, SubscriptionId,
 };
 use replicamq_proto::store::v1::{ExternalBody, Header};
 
@@ -76,7 +76,16 @@ fn delivery(message: &Message) -> Delivery {
 
 fn delivered(message: &Message) -> BytesMut {
     let mut out = BytesMut::new();
-    assert!(encode(&delivery(message), None, NOW_MS, &mut out).is_none());
+    assert!(
+        encode(
+            &delivery(message),
+            None,
+            NOW_MS,
+            Compatibility::Native,
+            &mut out
+        )
+        .is_none()
+    );
     out
 }
 
@@ -221,7 +230,7 @@ fn the_broker_changes_only_the_header_and_the_annotations() {
         ..delivery(&message)
     };
     let mut out = BytesMut::new();
-    encode(&again, None, NOW_MS + 100, &mut out);
+    encode(&again, None, NOW_MS + 100, Compatibility::Native, &mut out);
     let header = encoded(|out| {
         out.composite(HEADER, |it| {
             it.null().ubyte(200).uint(400).null().uint(2);
@@ -356,7 +365,14 @@ fn a_large_payload_passes_in_chunks() {
         let (message, body) = uploaded(&bytes, frame_bytes);
         assert!(message.body_type() == BodyType::Text && body == text.as_bytes());
         let mut out = BytesMut::new();
-        let gap = encode(&delivery(&message), None, NOW_MS, &mut out).unwrap();
+        let gap = encode(
+            &delivery(&message),
+            None,
+            NOW_MS,
+            Compatibility::Native,
+            &mut out,
+        )
+        .unwrap();
         let (head, tail) = out.split_at(out.len() - gap.tail_bytes);
         assert!(bare(&[head, &body, tail].concat()) == bytes);
     }

@@ -5,7 +5,7 @@ use replicamq_core::{Command, Receipt, Refusal, TransactionId};
 
 use super::detach::Detaching;
 use super::{LinkId, Session};
-use crate::amqp::error::Error;
+use crate::amqp::error::{DeliveryTag, Error, condition};
 use crate::amqp::outcome::Outcome;
 use crate::amqp::types::Writer;
 use crate::amqp::{descriptor, frame};
@@ -36,6 +36,8 @@ pub(super) struct Sent {
     pub(super) channel: u16,
     pub(super) link: LinkId,
     pub(super) delivery_id: u32,
+    /// Set on the anonymous relay, whose errors name the delivery.
+    pub(super) relay_tag: Option<DeliveryTag>,
     pub(super) bytes: u64,
     pub(super) is_settled: bool,
     pub(super) settles_second: bool,
@@ -185,11 +187,12 @@ impl Session {
                 confirmed.put(|it| _ = it.composite(descriptor::DECLARED, declared), write);
             }
             Reply::Rejected(error) if may_reject => {
+                let error = error.with_tag(sent.relay_tag);
                 let rejected = |fields: &mut Writer<'_>| error.put(fields);
                 self.flush_confirmed(write);
                 confirmed.put(|it| _ = it.composite(descriptor::REJECTED, rejected), write);
             }
-            Reply::Rejected(error) => self.fail_link(sent.link, error, write),
+            Reply::Rejected(error) => self.reject_without_outcome(sent, error, write),
         }
         if let Some(channel) = self.channels.get_mut(&sent.channel) {
             channel.unconfirmed_bytes -= sent.bytes;
@@ -197,6 +200,18 @@ impl Session {
         self.grant_credit(sent.link, write);
         if let Some(channel) = self.channels.get_mut(&sent.channel) {
             channel.renew_window(self.intake.is_waiting(), write);
+        }
+    }
+
+    /// Reports an error that no disposition can carry, by failing the commit or else by closing the link.
+    fn reject_without_outcome(&mut self, sent: &Sent, error: &Error, write: &mut BytesMut) {
+        let has_transaction =
+            sent.transaction.is_some() && error.condition != condition::UNKNOWN_TRANSACTION;
+        let is_presettled_relay = sent.is_settled && sent.relay_tag.is_some();
+        if has_transaction && is_presettled_relay && self.config.compatibility.is_activemq() {
+            self.spoil(sent.transaction, error);
+        } else {
+            self.fail_link(sent.link, &error.with_tag(sent.relay_tag), write);
         }
     }
 

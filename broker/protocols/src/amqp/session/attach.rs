@@ -3,6 +3,7 @@
 use bytes::{Bytes, BytesMut};
 use replicamq_core::{Command, DurableTerms, SubscriptionId};
 
+use super::open::DELAYED_DELIVERY;
 use super::producer::{Producer, Route};
 use super::{Answer, Failure, LinkId, Session};
 use crate::amqp::descriptor;
@@ -218,6 +219,9 @@ impl Session {
                 put_target(target.as_ref().filter(|_| is_accepted), place, fields);
                 fields.null().null().null();
                 fields.ulong(self.config.amqp.message_bytes_max as u64);
+                if is_accepted && attach.desired.contains(DELAYED_DELIVERY) {
+                    fields.symbols(&[DELAYED_DELIVERY]);
+                }
             }
         });
         if write.len() - start > self.client.frame_bytes_max() {

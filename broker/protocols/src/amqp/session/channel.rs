@@ -33,6 +33,8 @@ pub(super) struct Channel {
     /// A link that is neither a producer nor a consumer was detached by the broker.
     pub(super) handles: BTreeMap<u32, LinkId>,
     next_incoming_id: u32,
+    /// The `next-outgoing-id` of the client's last `begin` or `flow`.
+    announced_id: u32,
     incoming_window: u32,
     /// The size of the sends that the core has not answered.
     pub(super) unconfirmed_bytes: u64,
@@ -44,6 +46,8 @@ pub(super) struct Channel {
     pub(super) unsettled: BTreeMap<u64, Unsettled>,
     /// Unsettled deliveries whose outcome is decided with a transaction.
     pub(super) retired: BTreeMap<u64, (Unsettled, TransactionId)>,
+    /// The lowest and highest delivery that had no outcome when its link ended.
+    abandoned: Option<(u64, u64)>,
     /// The link with a delivery of which only a part is sent. Other links wait for it.
     pub(super) busy: Option<LinkId>,
     /// The broker has sent `end`, and discards frames until the client's.
@@ -74,6 +78,40 @@ impl Channel {
         })?;
         self.next_incoming_id = self.next_incoming_id.wrapping_add(1);
         Ok(())
+    }
+
+    /// The id may be lower than the number of frames received: Azure's Python client counts deliveries instead.
+    fn announce(&mut self, id: u32) -> Result<(), Failure> {
+        if id != self.next_incoming_id && id.wrapping_sub(self.announced_id).cast_signed() < 0 {
+            let text = format!(
+                "next-outgoing-id went back from {} to {id}",
+                self.announced_id
+            );
+            return Err(Failure::Channel(Error::new(
+                condition::WINDOW_VIOLATION,
+                text,
+            )));
+        }
+        self.announced_id = id;
+        Ok(())
+    }
+
+    /// Removes the deliveries of a link that ends.
+    pub(super) fn abandon(&mut self, link: LinkId) {
+        for (id, _) in self.unsettled.extract_if(.., |_, it| it.link == link) {
+            let (lowest, highest) = self.abandoned.unwrap_or((id, id));
+            self.abandoned = Some((lowest.min(id), highest.max(id)));
+        }
+        self.retired.retain(|_, (it, _)| it.link != link);
+    }
+
+    /// Whether a range may include an abandoned delivery. To bound memory, a settled delivery between two
+    /// abandoned ones counts too.
+    pub(super) fn has_abandoned(&self, first: u64, last: u64) -> bool {
+        self.abandoned.is_some_and(|(lowest, highest)| {
+            (first.max(lowest)..=last.min(highest))
+                .any(|id| !self.unsettled.contains_key(&id) && !self.retired.contains_key(&id))
+        })
     }
 
     pub(super) fn count_outgoing(&mut self, frames: u32) {
@@ -163,6 +201,7 @@ impl Session {
             handle_max: begin.handle_max.min(HANDLE_MAX),
             handles: BTreeMap::new(),
             next_incoming_id: begin.next_outgoing_id,
+            announced_id: begin.next_outgoing_id,
             incoming_window: INCOMING_WINDOW,
             unconfirmed_bytes: 0,
             next_outgoing_id: 0,
@@ -170,6 +209,7 @@ impl Session {
             next_delivery: 0,
             unsettled: BTreeMap::new(),
             retired: BTreeMap::new(),
+            abandoned: None,
             busy: None,
             is_ending: false,
         };
@@ -189,6 +229,9 @@ impl Session {
     ) -> Result<(), Failure> {
         let is_blocked = self.intake.is_waiting();
         let channel = self.channel(number)?;
+        if let Some(id) = flow.next_outgoing_id {
+            channel.announce(id)?;
+        }
         channel.remote_window = remaining(
             flow.incoming_window,
             flow.next_incoming_id,

@@ -173,8 +173,7 @@ impl Session {
         if let Some(channel) = self.channels.get_mut(&consumer.place.channel) {
             channel.busy.take_if(|busy| *busy == subscription);
             if consumer.last_sent.is_some() {
-                channel.unsettled.retain(|_, it| it.link != subscription);
-                channel.retired.retain(|_, (it, _)| it.link != subscription);
+                channel.abandon(subscription);
             }
         }
         if let Some(last) = self.unreported.remove(&subscription) {

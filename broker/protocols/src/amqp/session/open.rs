@@ -17,10 +17,11 @@ pub(super) const CHANNEL_MAX: u16 = 32_767;
 /// A client cannot ask for heartbeats more often than this timeout needs.
 const IDLE_TIMEOUT_MS_MIN: u32 = 100;
 
+pub(super) const DELAYED_DELIVERY: &str = "DELAYED_DELIVERY";
 const SOLE_CONNECTION: &str = "sole-connection-for-container";
 const CAPABILITIES: [&str; 4] = [
     "ANONYMOUS-RELAY",
-    "DELAYED_DELIVERY",
+    DELAYED_DELIVERY,
     "SHARED-SUBS",
     SOLE_CONNECTION,
 ];
@@ -72,10 +73,15 @@ impl Session {
     }
 
     fn connect(&mut self, client_id: Option<String>) {
+        let kind = if self.client.is_sole {
+            ClientKind::AmqpSole
+        } else {
+            ClientKind::Amqp
+        };
         self.commands.push(Command::Connect {
             client_id,
             name: Some(self.name.clone()),
-            peer: Peer::of(self.user.as_deref()).with_kind(ClientKind::Amqp),
+            peer: Peer::of(self.user.as_deref()).with_kind(kind),
             receipt: self.owed.push(Answer::Connected),
         });
     }
@@ -87,8 +93,6 @@ impl Session {
         write: &mut BytesMut,
     ) {
         match refusal {
-            // A container may have several connections. Its links name their client id themselves.
-            Some(Refusal::ClientIdInUse { .. }) if !self.client.is_sole => self.connect(None),
             Some(refusal) => self.fail(refusal.into(), write),
             None => {
                 self.put_open(false, write);
@@ -177,6 +181,7 @@ fn put_properties(properties: &mut Writer<'_>, has_failed: bool, addresses: &str
     properties
         .symbol("version")
         .string(env!("CARGO_PKG_VERSION"));
+    properties.symbol("platform").string("Rust");
     properties.symbol("queue-prefix").string("queue://");
     properties.symbol("topic-prefix").string("topic://");
     if has_failed {

@@ -115,7 +115,8 @@ impl Session {
                 },
             );
             let payload_at = write.len();
-            let gap = message::encode(delivery, self.prepared.take(), self.unix_ms, write);
+            let (body, mode) = (self.prepared.take(), self.config.compatibility);
+            let gap = message::encode(delivery, body, self.unix_ms, mode, write);
             let bytes = (write.len() - payload_at) as u64 + gap.as_ref().map_or(0, |gap| gap.bytes);
             if (1..bytes).contains(&consumer.message_bytes_max) {
                 write.truncate(start);

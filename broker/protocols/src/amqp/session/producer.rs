@@ -7,7 +7,7 @@ use super::answer::{Reply, Sent};
 use super::attach::Place;
 use super::channel::LinkFlow;
 use super::{Answer, Failure, LinkId, Session};
-use crate::amqp::error::{Error, condition};
+use crate::amqp::error::{DeliveryTag, Error, condition};
 use crate::amqp::message::{Incoming, Invalid};
 use crate::amqp::performative::{Attach, Transfer};
 use crate::amqp::types::DecodeError;
@@ -52,6 +52,7 @@ pub(super) struct Producer {
 #[derive(Debug)]
 pub(super) struct Partial {
     pub(super) sent: Sent,
+    format: u32,
     content: Content,
 }
 
@@ -118,6 +119,19 @@ impl Producer {
 
     /// The delivery that a frame starts or continues.
     fn delivery(&mut self, link: LinkId, transfer: &Transfer<'_>) -> Result<Partial, Failure> {
+        let fail = |condition, text| Err(Failure::Link(link, Error::new(condition, text)));
+        let is_settled =
+            transfer.settled || self.partial.as_ref().is_some_and(|it| it.sent.is_settled);
+        if transfer.settles_second == Some(true) && !self.settles_second && !is_settled {
+            let text = "a transfer cannot have rcv-settle-mode second on a link with mode first";
+            return fail(condition::INVALID_FIELD, text);
+        }
+        if let Some(partial) = &self.partial
+            && transfer.format.is_some_and(|it| it != partial.format)
+        {
+            let text = "the message-format changed before the delivery was complete";
+            return fail(condition::INVALID_FIELD, text);
+        }
         if let Some(partial) = self.partial.take_if(|it| {
             transfer
                 .delivery_id
@@ -125,7 +139,6 @@ impl Producer {
         }) {
             return Ok(*partial);
         }
-        let fail = |condition, text| Err(Failure::Link(link, Error::new(condition, text)));
         if self.partial.is_some() {
             return fail(
                 condition::ILLEGAL_STATE,
@@ -134,6 +147,11 @@ impl Producer {
         }
         let missing = DecodeError::Expected("a delivery-id in the first transfer of a delivery");
         let delivery_id = transfer.delivery_id.ok_or(missing)?;
+        let Some(tag) = transfer.tag else {
+            let text = "the first transfer of a delivery needs a delivery-tag";
+            return fail(condition::INVALID_FIELD, text);
+        };
+        let format = transfer.format.unwrap_or(0);
         if self.credit == 0 {
             return fail(condition::TRANSFER_LIMIT_EXCEEDED, "the link has no credit");
         }
@@ -142,8 +160,8 @@ impl Producer {
         let content = if transfer.resume {
             // The broker keeps no link state, so this delivery is not in its unsettled map.
             Content::Discarded(None)
-        } else if transfer.format != 0 {
-            let text = format!("message format {:#x} is not supported", transfer.format);
+        } else if format != 0 {
+            let text = format!("message format {format:#x} is not supported");
             Content::Discarded(Some(Error::new(condition::NOT_IMPLEMENTED, text)))
         } else if self.route == Route::Coordinator {
             Content::Control(BytesMut::new())
@@ -154,12 +172,20 @@ impl Producer {
             channel: self.place.channel,
             link,
             delivery_id,
+            relay_tag: match self.route {
+                Route::Relay => DeliveryTag::new(tag),
+                Route::Fixed(_) | Route::Coordinator => None,
+            },
             bytes: 0,
             is_settled: false,
             settles_second: self.settles_second && transfer.settles_second != Some(false),
             transaction: None,
         };
-        Ok(Partial { sent, content })
+        Ok(Partial {
+            sent,
+            format,
+            content,
+        })
     }
 }
 
@@ -299,7 +325,7 @@ impl Session {
         self.spoil(partial.sent.transaction, &error);
     }
 
-    fn complete(&mut self, Partial { sent, content }: Partial, write: &mut BytesMut) {
+    fn complete(&mut self, Partial { sent, content, .. }: Partial, write: &mut BytesMut) {
         let (Some(producer), Some(channel)) = (
             self.producers.get_mut(&sent.link),
             self.channels.get_mut(&sent.channel),
@@ -347,7 +373,7 @@ impl Session {
     }
 
     /// Marks an open transaction rollback-only, because a message of it was lost.
-    fn spoil(&mut self, transaction: Option<TransactionId>, error: &Error) {
+    pub(super) fn spoil(&mut self, transaction: Option<TransactionId>, error: &Error) {
         if let Some(transaction) = transaction.and_then(|id| self.transactions.get_mut(&id)) {
             transaction
                 .failure

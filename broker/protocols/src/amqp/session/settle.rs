@@ -7,6 +7,7 @@ use replicamq_core::{Absent, Acknowledge, Command, DeliveryId};
 
 use super::answer::Confirmed;
 use super::{Answer, Failure, LinkId, Session};
+use crate::amqp::error::{Error, condition};
 use crate::amqp::outcome::{Outcome, State};
 use crate::amqp::performative::Disposition;
 
@@ -96,6 +97,13 @@ impl Session {
             return Ok(());
         };
         let mut from = u64::try_from(widen(disposition.first, next)).unwrap_or(0);
+        if state.transaction.is_some() && self.channel(number)?.has_abandoned(from, last) {
+            let text = "it has an outcome for a delivery whose link had ended";
+            self.spoil(
+                state.transaction,
+                &Error::new(condition::ILLEGAL_STATE, text),
+            );
+        }
         if disposition.settled && from <= last {
             self.settle_retired(number, from..=last);
         }

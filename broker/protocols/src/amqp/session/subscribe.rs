@@ -18,6 +18,23 @@ use crate::amqp::types::{Value, Writer};
 /// The terminus durability `unsettled-state`, which JMS clients use.
 const DURABLE: u32 = 2;
 
+/// The `consumer.` options that ActiveMQ accepts and that have no effect here.
+const IGNORED_OPTIONS: [&str; 13] = [
+    "browser",
+    "clientId",
+    "currentPrefetchSize",
+    "dispatchAsync",
+    "lastDeliveredSequenceId",
+    "maximumPendingMessageLimit",
+    "networkSubscription",
+    "noLocal",
+    "noRangeAcks",
+    "optimizedAcknowledge",
+    "prefetchSize",
+    "selector",
+    "subscriptionName",
+];
+
 impl Session {
     /// Subscribes, or first looks for the durable subscription of a link without a source.
     pub(super) fn subscribe(
@@ -143,10 +160,22 @@ fn from_source(attaching: &Attaching, source: &Source<'_>, name: &str) -> Result
                 };
                 subscribe.priority = clamp_priority(value.parse().map_err(invalid)?);
             }
-            _ => {}
+            Some((name, _)) => check_ignored_option(name)?,
+            None => {}
         }
     }
     Ok(subscribe)
+}
+
+fn check_ignored_option(name: &str) -> Result<(), Error> {
+    let option = name.strip_prefix("consumer.");
+    if option.is_none_or(|it| IGNORED_OPTIONS.contains(&it)) {
+        return Ok(());
+    }
+    let text = format!(
+        "unknown option {name:?}: use consumer.exclusive, consumer.priority or consumer.retroactive"
+    );
+    Err(Error::new(condition::INVALID_FIELD, text))
 }
 
 pub(super) fn is_topic(destination: &str) -> bool {
@@ -207,13 +236,13 @@ impl Consumer {
 fn put_filters(terms: &DurableTerms, entries: &mut Writer<'_>) {
     if !terms.selector.is_empty() {
         entries
-            .symbol("jms-selector")
+            .symbol("apache.org:selector-filter:string")
             .described(descriptor::SELECTOR_FILTER)
             .string(&terms.selector);
     }
     if terms.no_local {
         entries
-            .symbol("no-local")
+            .symbol("apache.org:no-local-filter:list")
             .composite(descriptor::NO_LOCAL_FILTER, |_| {});
     }
 }

@@ -70,7 +70,7 @@ fn qpid_jms_unsubscribes_from_a_global_subscription() {
         "attach[\"s|global2\" 0 true 0 0 {source} target[]]"
     )]);
     let find = r#"attach["s|global" 1 true 0 0 _ target[] _ _ _ _ _ [:shared :global]]"#;
-    let found = r#"attach["s|global" 1 false 0 0 source["topic://t" 2 :never * {:jms-selector selector"n = 1"} *"#;
+    let found = r#"attach["s|global" 1 false 0 0 source["topic://t" 2 :never * {:apache.org:selector-filter:string selector"n = 1"} *"#;
     rig.expect(find, &[found]);
     rig.expect(
         "detach[1 true]",
