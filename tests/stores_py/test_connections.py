@@ -13,7 +13,7 @@ import pytest
 from cluster_handle import free_ports
 from database_server import unprivileged
 from support.brokers.nodes import until
-from support.clients.stomp import Client
+from support.clients.stomp import Bare, Client
 from support.faulty_proxy import FaultyProxy, replace
 from support.lacking import not_tested
 from support.networks.traffic import numbered
@@ -105,6 +105,27 @@ def test_a_single_broker_keeps_its_clients_through_a_stall_and_serves_none(datab
         assert consumer.bodies(2) == [b"stored", b"volatile"]
         idle.send(QUEUE, b"after")
     assert database.run("SELECT EPOCH FROM ACTIVEMQ_LOCK") == [["1"]]
+
+
+@pytest.mark.timing
+def test_no_burst_of_heartbeats_follows_a_stall(database, link, start_behind_link):
+    """stomp.py discards the next frame after reading two newlines at once."""
+    group = start_behind_link()
+    with Bare(group.stomp_address()) as idle:
+        idle.send(b"CONNECT\naccept-version:1.2\nhost:h\nheart-beat:0,2000\n\n\0")
+        idle.frame()
+        link.freeze()
+        wait_until_lapsed(database, 4000)
+        # The first read takes the backlog, and the second ends at a heartbeat.
+        assert idle.socket.recv(100) and idle.socket.recv(100)
+        last_beat = time.monotonic()
+        link.restore()
+        group.send(QUEUE, [b"after"])
+        idle.send(b"DISCONNECT\nreceipt:r\n\n\0")
+        beats = 0
+        while idle.socket.recv(1) == b"\n":
+            beats += 1
+        assert beats <= 1 + (time.monotonic() - last_beat) // 1.5
 
 
 @pytest.mark.parametrize(("size", "compatibility"), [(2, "activemq"), (1, "replicamq")])

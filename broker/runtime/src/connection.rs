@@ -287,10 +287,7 @@ impl Conversation<'_> {
             self.take_input().await?;
             self.note_bridge();
             self.refusals.write(self.session.take_refusals());
-            let from = self.out.write.len();
-            self.session
-                .tick(clock::monotonic_ms(), &mut self.out.write);
-            self.enclose(from);
+            self.tick().await?;
             self.write_out().await?;
             self.check_withheld()?;
             if self.session.is_closing() || self.flow == Flow::Close {

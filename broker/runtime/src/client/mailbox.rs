@@ -11,7 +11,7 @@ use tokio::sync::{Notify, Semaphore, mpsc, oneshot};
 
 use crate::Error;
 
-/// Requests that wait for a reply at a time. Each has a temporary queue, of which a connection may have 1,000.
+/// Requests that wait for a reply at a time. Each has a temporary queue.
 const PENDING_REPLIES_MAX: usize = 500;
 
 /// Receives the outcome of a request. It is dropped unanswered if the connection closes first.

@@ -10,8 +10,10 @@ use std::pin::pin;
 
 use bytes::BytesMut;
 
-use super::Conversation;
+use super::{Conversation, End};
 use replicamq_transport::clock;
+
+const STOMP_HEARTBEAT: &[u8] = b"\n";
 
 /// The state of a connection's output, as far as heartbeats depend on it.
 #[derive(Debug, Default)]
@@ -58,6 +60,31 @@ impl Conversation<'_> {
                 () = clock::until(self.keep_alive.due_ms) => self.send_keep_alive()?,
             }
         }
+    }
+
+    /// Runs the session's timers. The session does not know of the heartbeats sent during a wait, so its own is
+    /// dropped if it would follow one closely: stomp.py discards the next frame after reading two newlines at once.
+    pub(super) async fn tick(&mut self) -> Result<(), End> {
+        let from = self.out.write.len();
+        self.session
+            .tick(clock::monotonic_ms(), &mut self.out.write);
+        if from == 0 && self.out.write == STOMP_HEARTBEAT {
+            self.out.write.clear();
+            self.wait_for_lease().await?;
+            if self.out.write.is_empty() && !self.has_just_written() {
+                self.out.write = self.heartbeat();
+            }
+        } else {
+            self.enclose(from);
+        }
+        Ok(())
+    }
+
+    /// Whether the last write was less than a quarter of the heartbeat interval ago.
+    fn has_just_written(&self) -> bool {
+        let interval_ms = self.session.keep_alive_interval_ms().unwrap_or(0);
+        let due_ms = self.keep_alive.due_ms.unwrap_or(0);
+        due_ms.saturating_sub(clock::monotonic_ms()) > interval_ms - interval_ms / 4
     }
 
     fn schedule_keep_alive(&mut self) {
