@@ -92,7 +92,7 @@ def options(properties: Mapping[str, str]) -> list[str]:
 
 class ReplicaMQ(Installation):
     def start(self) -> None:
-        command = [binary(), "serve", "--config", self.xml, "--admin", f"127.0.0.1:{self.port('admin')}"]
+        command = [str(binary()), "serve", "--config", str(self.xml), "--admin", f"127.0.0.1:{self.port('admin')}"]
         command += options(self.properties)
         with (self.folder / "log").open("ab") as log:
             process = subprocess.Popen(command, env=clean_environment(), stdout=log, stderr=log)

@@ -80,7 +80,7 @@ fn put_fields(
                 (0, Some(id), _) => id.write(fields),
                 (EXPIRY_FIELD, _, Some(0)) => _ = fields.null(),
                 (EXPIRY_FIELD, _, Some(ms)) => {
-                    _ = fields.timestamp(ms.try_into().unwrap_or(i64::MAX))
+                    _ = fields.timestamp(ms.try_into().unwrap_or(i64::MAX));
                 }
                 _ => _ = fields.raw(field),
             }

@@ -92,18 +92,16 @@ impl Session {
         now_ms: u64,
         write: &mut BytesMut,
     ) {
-        match refusal {
-            Some(refusal) => self.fail(refusal.into(), write),
-            None => {
-                self.put_open(false, write);
-                self.phase = Phase::Opened;
-                let agreed = HeartBeat {
-                    send_ms: u64::from(self.client.idle_timeout_ms) / 2,
-                    receive_ms: self.advertised_timeout_ms(),
-                };
-                self.pulse = Pulse::new(agreed, now_ms);
-            }
+        if let Some(refusal) = refusal {
+            return self.fail(refusal.into(), write);
         }
+        self.put_open(false, write);
+        self.phase = Phase::Opened;
+        let agreed = HeartBeat {
+            send_ms: u64::from(self.client.idle_timeout_ms) / 2,
+            receive_ms: self.advertised_timeout_ms(),
+        };
+        self.pulse = Pulse::new(agreed, now_ms);
     }
 
     /// The specification recommends half of the real timeout.
