@@ -1,5 +1,6 @@
 """The pure-Python AMQP client inside azure-servicebus, which shares no code with Proton."""
 
+import json
 import os
 
 import pytest
@@ -15,6 +16,11 @@ from support.clients.amqp import Amqp
 def connect(kind, broker, address, **options):
     auth = SASLPlainAuth("user", "secret")
     return kind("{}:{}".format(*broker.amqp), address, auth=auth, use_tls=False, **options)
+
+
+def depth(broker, queue):
+    (listed,) = json.loads(broker.command("queue", "list", "--search", queue, "--json").stdout)
+    return listed["depth"]
 
 
 def test_sends_to_proton(broker, name):
@@ -44,6 +50,8 @@ def test_receives_from_proton_and_settles(broker, name):
             until("all messages arrive", lambda: receiver.do_work(batch=20) and len(taken) == len(bodies))
             for delivery, tag, _ in taken:
                 receiver.settle_messages(delivery, tag, "released" if delivery == 7 else "accepted")
+            # The client closes its socket without awaiting the broker's `close`, and the reset can overtake these.
+            until("the outcomes arrive", lambda: depth(broker, name) == 1)
         assert [body for *_, body in taken] == bodies
         assert client.receiver(name).consume() == [bodies[7]]
 

@@ -3,6 +3,7 @@
 import contextlib
 import itertools
 import random
+import shutil
 import socket
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
@@ -183,6 +184,11 @@ def test_a_backup_of_a_full_volume_fails_and_the_broker_continues(groups, tmp_pa
     (broker,) = group.brokers
     group.send("/queue/orders", numbered(5))
     with volume.full(resource):
+        if resource == "blocks":
+            # A shortage makes the broker delete its spare segment, which leaves room for a backup for a moment.
+            until("the broker notices", lambda: "short of disk space" in broker.log())
+            until("the spare segment is gone", lambda: not any(volume.path.rglob("*.spare")))
+            until("the volume is full again", lambda: shutil.disk_usage(volume.path).free == 0)
         failed = broker.command("backup", tmp_path / "first")
         assert failed.returncode == 1 and "space" in failed.stderr, failed.stderr
     until("a backup succeeds", lambda: group.master().command("backup", tmp_path / "second").returncode == 0)
