@@ -11,7 +11,7 @@ from support.brokers.servers import Broker
 from support.clients.amqp import Amqp, LinkError
 from support.clients.matrix_peers import Note, peers
 
-CONFIGURATION = 'compatibility = "activemq"\n[[policy]]\nqueue = "limited.>"\nredeliveries_max = 2\n'
+CONFIGURATION = 'compatibility = "activemq"\n[[policy]]\nqueue = "limited.>"\nredeliveries_max = 6\n'
 SOLE = {"desired_capabilities": ["sole-connection-for-container"]}
 
 
@@ -57,7 +57,7 @@ def test_the_expiry_of_a_dead_letter(brokers, name, mode, expiry):
 
 @pytest.mark.parametrize(
     ("mode", "prefix", "rollbacks", "left"),
-    [("native", "", 7, []), ("activemq", "", 10, ["a"]), ("activemq", "limited.", 3, [])],
+    [("native", "", 7, []), ("activemq", "", 10, ["a"]), ("activemq", "limited.", 7, [])],
 )
 def test_the_limit_on_rollbacks(brokers, name, mode, prefix, rollbacks, left):
     with Amqp(brokers[mode].amqp_url) as client:

@@ -3,7 +3,9 @@
 
 pub mod reference;
 pub(crate) mod routing;
+mod slow_consumer;
 mod slow_subscriber;
+pub(crate) mod temporary;
 
 use std::fmt;
 use std::str::FromStr;
@@ -16,6 +18,7 @@ use super::origin::Origin;
 use super::refusal::Refusal;
 use super::value::{Bytes, Factor, Interval, Percent, reads_like_a_flag};
 use routing::{Affix, Forwards, Persistence, Postfix, Prefixes};
+use slow_consumer::SlowWhen;
 use slow_subscriber::Overflow;
 
 /// The name of the tables.
@@ -90,6 +93,10 @@ settings! {
     send_fail_if_no_space_after: Interval => send_fail_if_no_space_after_ms, r#""0ms""#, "sendFailIfNoSpaceAfterTimeout";
     /// Create a destination when a client first uses it
     create_destinations: bool => create_destinations, "true", "";
+    /// Clients cannot create a destination while this many match the table's pattern; -1 means no limit
+    matching_destinations_max: i64 => matching_destinations_max, "-1", "maxDestinations";
+    /// Apply this table to temporary destinations instead of named ones; its pattern must be `">"`
+    temporary: bool => temporary, "false", "tempQueue tempTopic";
     /// Delete a destination that has been empty and unused for this long; 0 means never
     forget_after: Interval => forget_after_ms, r#""10m""#, "inactiveTimeoutBeforeGC";
     /// Copy the messages of topic `X` to every queue `Consumer.NAME.X`; the default is true for topics under
@@ -115,8 +122,23 @@ settings! {
     /// wait
     time_before_dispatch: Interval => time_before_dispatch_ms, r#""0ms""#, "timeBeforeDispatchStarts";
     /// The prefetch of STOMP subscriptions to one destination that set no `activemq.prefetchSize`; 0 means 1,000, or
-    /// 32,767 for topic subscriptions that are neither durable nor shared
-    prefetch: u32 => prefetch, "0", "queuePrefetch topicPrefetch durableTopicPrefetch";
+    /// 32,767 for topic subscriptions that are neither durable nor shared; with `compatibility = "activemq"`, also of JMS
+    /// consumers with the default prefetch
+    prefetch: u32 => prefetch, "0", "queuePrefetch topicPrefetch";
+    /// Like `prefetch`, for durable subscribers; 0 means `prefetch` for STOMP, and the client's value for JMS
+    durable_prefetch: u32 => durable_prefetch, "0", "durableTopicPrefetch";
+    /// Like `prefetch`, for browsers; 0 means `prefetch` for STOMP, and the client's value for JMS
+    browser_prefetch: u32 => browser_prefetch, "0", "queueBrowserPrefetch";
+    /// Messages that a JMS application has received but not acknowledged do not count toward its prefetch
+    prefetch_extension: bool => prefetch_extension, "true", "usePrefetchExtension";
+    /// The messages that a client's queue browser receives; 0 means all
+    browser_messages_max: u32 => browser_messages_max, "0", "maxBrowsePageSize";
+    /// Fill the prefetch of the oldest consumer first, instead of letting consumers take turns
+    strict_order_dispatch: bool => strict_order_dispatch, "false", "strictOrderDispatch";
+    /// Serve consumers with a higher priority first
+    consumer_priority: bool => consumer_priority, "true", "useConsumerPriority";
+    /// Treat every consumer as exclusive
+    exclusive_consumers: bool => exclusive_consumers, "false", "allConsumersExclusiveByDefault";
     /// `"drop"` discards the oldest messages of a topic subscriber that stops reading or exceeds `spill_bytes_max`;
     /// `"block"` keeps them and blocks producers
     slow_subscriber: Overflow => slow_subscriber, r#""drop""#, "";
@@ -134,6 +156,10 @@ settings! {
     /// Disconnect a topic subscriber that has been far behind for this long, or a consumer of a queue or shared
     /// subscription that leaves a message unacknowledged for this long; 0 means never
     abort_slow_consumer_after: Interval => abort_slow_after_ms, r#""0ms""#, "abortSlowConsumerStrategy abortSlowAckConsumerStrategy";
+    /// The condition that `abort_slow_consumer_after` times: `"holding"`, `"backlogged"`, `"stalled"` or `"idle"`
+    abort_slow_consumer_when: SlowWhen => abort_slow_when, r#""holding""#, "ignoreIdleConsumers";
+    /// Close the whole connection of a slow consumer
+    abort_slow_connection: bool => abort_slow_connection, "false", "abortConnection";
     /// How many of a topic's latest messages a retroactive consumer receives first; 0 leaves it to `recovery_time`
     recovery_messages: u32 => recovery_messages, "0", "fixedCountSubscriptionRecoveryPolicy lastImageSubscriptionRecoveryPolicy";
     /// How long a topic's messages are kept for retroactive consumers; 0 leaves it to `recovery_messages`
@@ -187,14 +213,20 @@ pub(super) fn default_of(name: &str) -> Option<toml::Value> {
 }
 
 /// Settings that mean nothing for destinations of the other kind.
-const OF_ONE_KIND: [(&str, DestinationKind); 22] = [
+const OF_ONE_KIND: &[(&str, DestinationKind)] = &[
     ("queue_bytes_max", DestinationKind::Queue),
     ("queue_messages_max", DestinationKind::Queue),
     ("mirrored", DestinationKind::Queue),
+    ("browser_prefetch", DestinationKind::Queue),
+    ("browser_messages_max", DestinationKind::Queue),
+    ("strict_order_dispatch", DestinationKind::Queue),
+    ("consumer_priority", DestinationKind::Queue),
+    ("exclusive_consumers", DestinationKind::Queue),
     ("consumers_before_dispatch", DestinationKind::Queue),
     ("time_before_dispatch", DestinationKind::Queue),
     ("replay_when_no_consumers", DestinationKind::Queue),
     ("topic_bytes_max", DestinationKind::Topic),
+    ("durable_prefetch", DestinationKind::Topic),
     ("virtual_topic", DestinationKind::Topic),
     ("slow_subscriber", DestinationKind::Topic),
     ("slow_subscriber_timeout", DestinationKind::Topic),
@@ -227,6 +259,7 @@ impl Table {
             return Err(refuse("this [[policy]] sets nothing")
                 .cure("add a setting, as in redeliveries_max = 3, or remove the table"));
         }
+        self.check_temporary(origin)?;
         let named = [
             (DestinationKind::Queue, &self.queue),
             (DestinationKind::Topic, &self.topic),
@@ -398,10 +431,11 @@ mod tests {
 
     use super::*;
 
-    /// The defaults, if all are written down. A policy records whether its pending limits were.
+    /// The defaults, if all are written down. A policy records whether some of its limits were.
     pub(super) fn written_defaults() -> Policies {
         let usual = replicamq_core::Policy::default();
         Policies::for_all(&Settings {
+            redeliveries_max: Some(usual.redeliveries_max),
             pending_messages_max: Some(usual.pending_messages_max),
             pending_bytes_max: Some(usual.pending_bytes_max),
             ..Settings::default()

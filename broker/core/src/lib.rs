@@ -90,6 +90,8 @@ pub use policy::letters::DeadLetterQueue;
 pub use policy::pending_max::SlowSubscriber;
 #[doc(hidden)]
 pub use policy::permission::{Permission, Permissions, Scope};
+#[doc(hidden)]
+pub use policy::slow_consumer::SlowConsumer;
 pub use policy::{Policies, Policy, Rule, Settings};
 #[doc(hidden)]
 pub use selector::dead_letter_keys;

@@ -4,6 +4,7 @@ pub(crate) mod forward;
 pub(crate) mod letters;
 pub(crate) mod pending_max;
 pub(crate) mod permission;
+pub(crate) mod slow_consumer;
 pub(crate) mod virtual_topic;
 
 use std::collections::BTreeSet;
@@ -15,6 +16,7 @@ use crate::policy::forward::{DeliveryMode, Forward};
 use crate::policy::letters::DeadLetterQueue;
 use crate::policy::pending_max::{PendingLimits, PendingMax, SlowSubscriber};
 use crate::policy::permission::Permissions;
+use crate::policy::slow_consumer::SlowConsumer;
 
 /// As in ActiveMQ.
 const GATHERING_MS: u64 = 1_000;
@@ -26,6 +28,9 @@ macro_rules! settings {
         #[derive(Debug, Clone, PartialEq)]
         pub struct Policy {
             $( $(#[doc = $doc])+ pub $name: $type, )+
+            /// Whether a rule has set `redeliveries_max`.
+            #[doc(hidden)]
+            pub has_redeliveries_max: bool,
             /// Whether a rule has set `pending_messages_max`.
             #[doc(hidden)]
             pub has_pending_messages_max: bool,
@@ -38,6 +43,7 @@ macro_rules! settings {
             fn default() -> Self {
                 Self {
                     $( $name: $usual, )+
+                    has_redeliveries_max: false,
                     has_pending_messages_max: false,
                     has_pending_bytes_max: false,
                 }
@@ -53,6 +59,7 @@ macro_rules! settings {
         impl Policy {
             fn apply(&mut self, settings: &Settings) {
                 $( if let Some(set) = &settings.$name { self.$name = set.clone(); } )+
+                self.has_redeliveries_max |= settings.redeliveries_max.is_some();
                 self.has_pending_messages_max |= settings.pending_messages_max.is_some();
                 self.has_pending_bytes_max |= settings.pending_bytes_max.is_some();
             }
@@ -61,6 +68,8 @@ macro_rules! settings {
 }
 
 settings! {
+    /// Whether the rule is for temporary destinations instead of named ones.
+    temporary: bool = false;
     /// Failed deliveries after the first, before a message goes to the dead letters; `u32::MAX`: it never does.
     redeliveries_max: u32 = 6;
     /// How long a message waits after its first failure.
@@ -97,6 +106,8 @@ settings! {
     send_fail_if_no_space_after_ms: u64 = 0;
     /// Whoever names it first makes it. Where that is not so, a new name is refused.
     create_destinations: bool = true;
+    /// Clients cannot create it while this many destinations match the rule; negative: no limit.
+    matching_destinations_max: i64 = -1;
     /// One without messages and consumers that nobody has used for so long is forgotten; 0: never.
     /// Queues that a virtual topic feeds never are, if no rule says anything else.
     forget_after_ms: u64 = 600_000;
@@ -114,6 +125,20 @@ settings! {
     /// Deliveries that a consumer may have without acknowledging them, if its client does not say; 0: what is usual
     /// in its protocol.
     prefetch: u32 = 0;
+    /// Of a topic: the prefetch of durable subscribers; 0: not set.
+    durable_prefetch: u32 = 0;
+    /// Of a queue: the prefetch of browsers; 0: not set.
+    browser_prefetch: u32 = 0;
+    /// Whether messages that a JMS application has received but not acknowledged stop counting toward its prefetch.
+    prefetch_extension: bool = true;
+    /// Of a queue: a browser ends after this many messages; 0: no limit.
+    browser_messages_max: u32 = 0;
+    /// Of a queue: the oldest consumer with credit gets each message, instead of the consumers taking turns.
+    strict_order_dispatch: bool = false;
+    /// Of a queue: whether consumers with a higher priority are served first.
+    consumer_priority: bool = true;
+    /// Of a queue: every consumer is exclusive.
+    exclusive_consumers: bool = false;
     /// Of a topic: messages that wait for one subscriber without credit; then the oldest are dropped. Unless a rule
     /// sets it, that happens only after `slow_subscriber_timeout_ms`.
     /// For advisories only their bytes count, if no rule says anything: JMS's clients answer nobody of whose
@@ -131,6 +156,10 @@ settings! {
     /// A subscriber of a topic who loses messages and does not catch up for so long is cut off, and a consumer
     /// who has kept a message for so long that others could have; 0: never.
     abort_slow_after_ms: u64 = 0;
+    /// The consumers to which `abort_slow_after_ms` applies.
+    abort_slow_when: SlowConsumer = SlowConsumer::Holding;
+    /// Whether aborting a slow consumer closes its whole connection.
+    abort_slow_connection: bool = false;
     /// Of a topic: a durable subscription that had no consumer for so long is deleted; 0: never.
     forget_durable_after_ms: u64 = 0;
     /// Of a topic: so many of its last messages are kept for retroactive consumers; 0: however many
@@ -260,10 +289,17 @@ pub struct Rule {
     pub settings: Settings,
 }
 
+impl Rule {
+    fn matches(&self, address: Address<'_>) -> bool {
+        self.kind == address.kind && self.pattern.matches(address.name)
+    }
+}
+
 /// All rules. Of several that match a destination the last one that says something counts.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Policies {
     rules: Vec<Rule>,
+    temporary_rules: Vec<Rule>,
     usual: Arc<Policy>,
     permissions: Permissions,
 }
@@ -271,8 +307,11 @@ pub struct Policies {
 impl Policies {
     /// Rules in the order in which an operator wrote them.
     pub fn new(rules: Vec<Rule>) -> Self {
+        let is_temporary = |rule: &Rule| rule.settings.temporary == Some(true);
+        let (temporary_rules, rules) = rules.into_iter().partition(is_temporary);
         Self {
             rules,
+            temporary_rules,
             ..Self::default()
         }
     }
@@ -294,8 +333,8 @@ impl Policies {
 
     /// Whether anybody may be cut off for being slow.
     pub(crate) fn aborts_slow(&self) -> bool {
-        let rules = self.rules.iter().map(|rule| &rule.settings);
-        let set = rules.filter_map(|settings| settings.abort_slow_after_ms);
+        let rules = self.rules.iter().chain(&self.temporary_rules);
+        let set = rules.filter_map(|rule| rule.settings.abort_slow_after_ms);
         set.chain([self.usual.abort_slow_after_ms])
             .any(|after_ms| after_ms > 0)
     }
@@ -331,24 +370,35 @@ impl Policies {
         Arc::clone(&self.usual)
     }
 
-    /// No rule can name a temporary topic. It takes `slow_subscriber` from the rules for all topics.
-    pub(crate) fn of_temporary_topic(&self) -> Arc<Policy> {
+    /// The pattern and limit of the last matching rule that sets `matching_destinations_max`.
+    pub(crate) fn destination_limit(&self, address: Address<'_>) -> Option<(&Pattern, usize)> {
+        let (pattern, limit) = self.rules.iter().rev().find_map(|rule| {
+            let limit = rule.settings.matching_destinations_max?;
+            rule.matches(address).then_some((&rule.pattern, limit))
+        })?;
+        Some((pattern, usize::try_from(limit).ok()?))
+    }
+
+    /// The policy of temporary queues or topics. It takes `slow_subscriber` from the rules for all named ones.
+    pub(crate) fn of_temporary(&self, kind: DestinationKind) -> Arc<Policy> {
         let chosen = self.rules.iter().rev().find_map(|rule| {
             let choice = rule.settings.slow_subscriber?;
-            let is_for_all = rule.kind == DestinationKind::Topic && rule.pattern.to_string() == ">";
+            let is_for_all = rule.kind == kind && rule.pattern.to_string() == ">";
             is_for_all.then_some(choice)
         });
         let mut policy = self.usual();
         if let Some(chosen) = chosen {
             Arc::make_mut(&mut policy).slow_subscriber = chosen;
         }
+        for rule in self.temporary_rules.iter().filter(|it| it.kind == kind) {
+            Arc::make_mut(&mut policy).apply(&rule.settings);
+        }
         policy
     }
 
     /// What is so for a destination; looked up once, when it comes to be.
     pub(crate) fn of(&self, address: Address<'_>) -> Arc<Policy> {
-        let matches =
-            |rule: &&Rule| rule.kind == address.kind && rule.pattern.matches(address.name);
+        let matches = |rule: &&Rule| rule.matches(address);
         let mut matching = self.rules.iter().filter(matches).peekable();
         let by_name = self.by_name(address);
         if matching.peek().is_none() && by_name == Settings::default() {

@@ -3,7 +3,10 @@
 //! ActiveMQ applies one entry to a destination, whereas matching tables merge. Each table therefore resets the settings
 //! that an earlier table could leave behind.
 
+mod consumers;
 mod entry;
+mod slow_consumers;
+mod temporary;
 
 use std::collections::BTreeMap;
 
@@ -37,13 +40,13 @@ pub(super) fn translate(document: &Document, broker: &Element, out: &mut Output)
     }
     let is_purging = purge.is_some_and(|(ms, _)| ms > 0);
     let entries = Entries::of(document, broker, out);
-    for (kind, defaults, named) in [
-        ("queue", queues, entries.queues),
-        ("topic", topics, entries.topics),
+    for (kind, defaults, named, temporary) in [
+        ("queue", queues, entries.queues, entries.temporary_queues),
+        ("topic", topics, entries.topics, entries.temporary_topics),
     ] {
         let fallback = entries.default.map(|element| (">".to_owned(), element));
         let ordered = fallback.into_iter().chain(weakest_first(named));
-        let tables = ordered.map(|(name, element)| {
+        let mut table_of = |(name, element): (String, &Element)| {
             let mut table = Table::new(POLICY, element);
             table.set(kind, name, element);
             let entry = Entry {
@@ -54,8 +57,14 @@ pub(super) fn translate(document: &Document, broker: &Element, out: &mut Output)
             };
             entry.translate(&mut table, out);
             table
-        });
-        let tables: Vec<Table> = tables.collect();
+        };
+        let tables: Vec<Table> = ordered.map(&mut table_of).collect();
+        if let Some(element) = temporary {
+            let table = table_of((">".to_owned(), element));
+            temporary::push_entry(table, out);
+        } else if entries.default.is_some() {
+            temporary::push_supported(tables[0].clone(), out);
+        }
         push_exclusive(defaults, tables, out);
     }
     discarding_plugin(document, broker, out);
@@ -66,6 +75,8 @@ struct Entries<'d> {
     default: Option<&'d Element>,
     queues: BTreeMap<String, &'d Element>,
     topics: BTreeMap<String, &'d Element>,
+    temporary_queues: Option<&'d Element>,
+    temporary_topics: Option<&'d Element>,
     patterns: usize,
 }
 
@@ -89,21 +100,28 @@ impl<'d> Entries<'d> {
         entries
     }
 
+    /// ActiveMQ ignores the values of `tempQueue` and `tempTopic`.
+    fn add_temporary(&mut self, element: &'d Element, out: &mut Output) {
+        let (attribute, entry) = if let Some(attribute) = element.attribute("tempQueue") {
+            (attribute, &mut self.temporary_queues)
+        } else if let Some(attribute) = element.attribute("tempTopic") {
+            (attribute, &mut self.temporary_topics)
+        } else {
+            return out.blocking(element, "it has neither a queue nor a topic attribute");
+        };
+        out.applied(attribute, "[[policy]] temporary");
+        if let Some(earlier) = entry.replace(element) {
+            out.no_effect(earlier, "a later entry replaces this one");
+        }
+    }
+
     fn add(&mut self, element: &'d Element, out: &mut Output) {
         let named = [
             (element.non_empty("queue"), &mut self.queues),
             (element.non_empty("topic"), &mut self.topics),
         ];
         if named.iter().all(|(names, _)| names.is_none()) {
-            if element
-                .peek("tempQueue")
-                .or(element.peek("tempTopic"))
-                .is_some()
-            {
-                out.unsupported(element, "policies cannot select temporary destinations");
-            } else {
-                out.blocking(element, "it has neither a queue nor a topic attribute");
-            }
+            return self.add_temporary(element, out);
         }
         for (names, entries) in named {
             let Some(names) = names else { continue };
@@ -199,12 +217,22 @@ fn discarding_plugin(document: &Document, broker: &Element, out: &mut Output) {
             );
             continue;
         }
-        let others = "dropTemporaryQueues dropTemporaryTopics reportInterval";
         out.skip(
             plugin,
-            others,
-            "only dropAll and dropOnly select the dead letters to discard",
+            "reportInterval",
+            "discarded messages are counted in the metrics",
         );
+        for (kind, name) in [
+            ("queue", "dropTemporaryQueues"),
+            ("topic", "dropTemporaryTopics"),
+        ] {
+            if out.flag(plugin, name).is_none_or(|(is_on, _)| is_on) || drops_all {
+                let mut table = Table::new(POLICY, plugin);
+                table.set(kind, ">", plugin);
+                table.set("dead_letter_queue", "none", plugin);
+                temporary::push_supported(table, out);
+            }
+        }
         for name in names {
             let mut table = Table::new(POLICY, plugin);
             table.set("queue", name, plugin);

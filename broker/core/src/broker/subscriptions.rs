@@ -1,6 +1,7 @@
 //! Opens and closes subscriptions, and retains topic messages for durable ones.
 
 pub(super) mod collection;
+mod consumer_policy;
 pub(super) mod durable;
 pub(super) mod recount;
 pub(super) mod retention;

@@ -16,6 +16,7 @@ use crate::state::connection::bundle::Bundle;
 use crate::state::connection::flow::Waiting;
 use crate::state::connection::origin::Origin;
 use crate::state::connection::pending::Pending;
+use crate::state::connection::prefetch::PrefetchPolicy;
 use crate::state::entry::{Entry, Memory};
 use crate::state::mqtt::Session;
 use crate::state::network::stream::Stream;
@@ -31,6 +32,7 @@ pub(crate) mod flow;
 pub(crate) mod origin;
 mod outstanding;
 pub(crate) mod pending;
+pub(crate) mod prefetch;
 mod room;
 mod share;
 
@@ -131,6 +133,16 @@ pub(crate) struct Browse {
     pub(crate) has_ended: bool,
 }
 
+impl Browse {
+    /// Leaves nothing more to read.
+    pub(crate) fn skip_rest(&mut self) {
+        self.cursor = self.end;
+        for (_, later) in &mut self.rest {
+            later.cursor = later.end;
+        }
+    }
+}
+
 /// What a subscription has to do with a [`Bundle`].
 #[derive(Debug, Clone, Copy)]
 struct Share {
@@ -153,16 +165,19 @@ pub(crate) struct Subscription {
     pub(crate) lane: Lane,
     /// It comes before those with a lower one.
     pub(crate) priority: i8,
+    /// Its priority in the ring of its feed, which the feed's policy derives from `priority`.
+    pub(crate) rank: i64,
     /// It wants to be the only one that gets any.
     pub(crate) is_exclusive: bool,
     /// It gets nothing but advisories: small, shared by all who hear them, and acknowledged late.
-    hears_advisories: bool,
+    pub(crate) hears_advisories: bool,
     /// Whose messages it leaves out: its own connection's, if it wants that.
     pub(crate) leaves_out: Option<Key<Connection>>,
     /// Which of a topic, or of a queue that it browses.
     pub(crate) selector: Option<Arc<Selector>>,
     pub(crate) mode: AcknowledgeMode,
     pub(crate) credit: Credit,
+    pub(crate) prefetch_policy: PrefetchPolicy,
     /// Its outstanding deliveries that take no room in its client.
     handed_over: HandedOver,
     /// Owed when it has used its credit, or nothing more comes for it.
@@ -203,12 +218,14 @@ impl Subscription {
             source: new.source,
             lane: new.lane,
             priority: new.priority,
+            rank: new.priority.into(),
             is_exclusive: new.is_exclusive,
             hears_advisories: new.hears_advisories,
             leaves_out: new.leaves_out,
             selector: new.selector,
             mode: new.mode,
             credit: Credit::Outstanding(new.credit),
+            prefetch_policy: PrefetchPolicy::default(),
             handed_over: HandedOver {
                 last: DeliveryId(0),
                 count: 0,

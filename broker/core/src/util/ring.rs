@@ -9,7 +9,7 @@ use crate::util::slab::Key;
 /// Where a consumer stands, until its next turn.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Standing {
-    priority: i8,
+    priority: i64,
     number: u64,
 }
 
@@ -24,7 +24,7 @@ pub(crate) struct Ring<T> {
 /// Those of one priority.
 #[derive(Debug)]
 struct Level<T> {
-    priority: i8,
+    priority: i64,
     /// With rising numbers. The first place is never empty.
     line: VecDeque<(u64, Option<Key<T>>)>,
     /// Places whose consumers are gone.
@@ -40,7 +40,7 @@ impl<T> Ring<T> {
     }
 
     /// It is the last one of its priority whose turn comes.
-    pub(crate) fn push(&mut self, consumer: Key<T>, priority: i8) -> Standing {
+    pub(crate) fn push(&mut self, consumer: Key<T>, priority: i64) -> Standing {
         self.last_number += 1;
         let number = self.last_number;
         let at = self
@@ -81,7 +81,7 @@ impl<T> Ring<T> {
     }
 
     /// The highest priority that is there.
-    pub(crate) fn priority(&self) -> Option<i8> {
+    pub(crate) fn priority(&self) -> Option<i64> {
         self.levels.first().map(|level| level.priority)
     }
 

@@ -1,5 +1,6 @@
 //! Translates the attributes and strategies of one `<policyEntry>`.
 
+use super::slow_consumers;
 use crate::StoreKind;
 use crate::activemq::broker::{JVM_TUNING, flow_control};
 use crate::activemq::document::Document;
@@ -7,34 +8,29 @@ use crate::activemq::output::{Output, Table, duration};
 use crate::activemq::tree::{Attribute, Element, Node};
 
 const TUNING: &str = "advancedMessageStatisticsEnabled advancedNetworkStatisticsEnabled blockedProducerWarningInterval \
-    cursorMemoryHighWaterMark doOptimzeMessageStorage durableTopicPrefetch enableAudit expireMessagesPeriod \
-    gcWithNetworkConsumers lazyDispatch maxAuditDepth maxBrowsePageSize maxExpirePageSize maxPageSize \
-    maxProducersToAudit maxQueueAuditDepth messageGroupMapFactory messageGroupMapFactoryType minimumMessageSize \
-    optimizedDispatch optimizeMessageStoreInFlightLimit pendingDurableSubscriberPolicy pendingQueuePolicy \
-    pendingSubscriberPolicy persistJMSRedelivered queueBrowserPrefetch reduceMemoryFootprint \
-    sendDuplicateFromStoreToDLQ storeUsageHighWaterMark useCache usePrefetchExtension \
-    useTopicSubscriptionInflightStats";
+    cursorMemoryHighWaterMark doOptimzeMessageStorage lazyDispatch minimumMessageSize optimizedDispatch \
+    optimizeMessageStoreInFlightLimit pendingDurableSubscriberPolicy pendingSubscriberPolicy reduceMemoryFootprint \
+    useCache useTopicSubscriptionInflightStats";
 
 const ADVISORIES: &str = "advisoryForConsumed advisoryForDelivery advisoryForDiscardingMessages advisoryForFastProducers \
     advisoryForSlowConsumers advisoryWhenFull advisdoryForFastProducers";
 
 /// Features that ReplicaMQ lacks, by the attribute and the value that turn them on.
-const LACKING: [(&str, bool); 6] = [
+const LACKING: [(&str, bool); 5] = [
     ("advisoryForDispatched", true),
     ("alwaysRetroactive", true),
     ("includeBodyForAdvisory", true),
     ("sendAdvisoryIfNoConsumers", true),
-    ("strictOrderDispatch", true),
-    ("useConsumerPriority", false),
+    ("gcWithNetworkConsumers", true),
 ];
 
-const QUEUE_ONLY: &str = "consumersBeforeDispatchStarts networkBridgeFilterFactory queuePrefetch timeBeforeDispatchStarts";
-const TOPIC_ONLY: &str =
-    "messageEvictionStrategy pendingMessageLimitStrategy subscriptionRecoveryPolicy topicPrefetch";
+const QUEUE_ONLY: &str = "allConsumersExclusiveByDefault consumersBeforeDispatchStarts maxBrowsePageSize \
+    messageGroupMapFactory messageGroupMapFactoryType networkBridgeFilterFactory queueBrowserPrefetch queuePrefetch \
+    strictOrderDispatch timeBeforeDispatchStarts useConsumerPriority";
+const TOPIC_ONLY: &str = "durableTopicPrefetch messageEvictionStrategy pendingMessageLimitStrategy subscriptionRecoveryPolicy topicPrefetch";
 
 /// ActiveMQ's defaults.
 const INACTIVE_TIMEOUT_MS: i64 = 60_000;
-const SLOW_CONSUMER_MS: i64 = 30_000;
 const TOPIC_PREFETCH: f64 = 32_767.0;
 const RECOVERY_MESSAGES: i64 = 100;
 const RECOVERY_MS: i64 = 60_000;
@@ -57,18 +53,16 @@ impl Entry<'_> {
         self.memory_limit(table, out);
         self.inactivity(table, out);
         self.dead_letters(table, out);
-        self.slow_consumers(table, out);
+        if let Some(strategy) = self.strategy("slowConsumerStrategy") {
+            slow_consumers::translate(strategy, table, out);
+        }
         if let Some((is_on, attribute)) = out.flag(element, "prioritizedMessages") {
             table.set("prioritized", is_on, attribute);
         }
-        let prefetch = out.number(element, &format!("{}Prefetch", self.kind));
-        if let Some((count, attribute)) = prefetch {
-            table.set("prefetch", count.max(1), attribute);
-            out.warning(
-                attribute,
-                "it applies to STOMP consumers; JMS clients set jms.prefetchPolicy in their URL",
-            );
+        if let Some((count, attribute)) = out.number(element, "maxDestinations") {
+            table.set("matching_destinations_max", count, attribute);
         }
+        self.consumers(table, out);
         let (other_kind, for_other_kind) = if self.kind == "queue" {
             self.queue(table, out);
             ("topic", TOPIC_ONLY)
@@ -77,7 +71,7 @@ impl Entry<'_> {
             self.recovery(table, out);
             ("queue", QUEUE_ONLY)
         };
-        if element.peek(other_kind).is_none() && element.peek(self.kind).is_some() {
+        if !is_for_both_kinds(element) {
             out.skip(
                 element,
                 for_other_kind,
@@ -171,11 +165,13 @@ impl Entry<'_> {
         if let Some((time, attribute)) = out.duration(strategy, "expiration") {
             table.set("dead_letter_time_to_live", time, attribute);
         }
-        out.skip(
-            strategy,
-            "enableAudit maxAuditDepth maxProducersToAudit",
-            JVM_TUNING,
-        );
+        let reason = "each rejected copy of a message becomes a dead letter";
+        match out.flag(strategy, "enableAudit") {
+            Some((true, attribute)) => out.warning(attribute, reason),
+            Some((false, attribute)) => out.no_effect(attribute, reason),
+            None => {}
+        }
+        out.skip(strategy, "maxAuditDepth maxProducersToAudit", reason);
     }
 
     fn individual_queue(self, strategy: &Element, out: &mut Output) -> String {
@@ -227,29 +223,6 @@ impl Entry<'_> {
             return "ActiveMQ.DLQ".to_owned();
         }
         queue.to_owned()
-    }
-
-    fn slow_consumers(self, table: &mut Table, out: &mut Output) {
-        let Some(strategy) = self.strategy("slowConsumerStrategy") else {
-            return;
-        };
-        let ms = match strategy.name.as_str() {
-            "abortSlowAckConsumerStrategy" => slow_ack_ms(strategy, out),
-            "abortSlowConsumerStrategy" => {
-                if let Some((1.., attribute)) = out.number(strategy, "maxSlowCount") {
-                    out.unsupported(attribute, "only maxSlowDuration disconnects a consumer");
-                }
-                slow_time_ms(strategy, "maxSlowDuration", out)
-            }
-            _ => return,
-        };
-        table.set("abort_slow_consumer_after", duration(ms), strategy);
-        for attribute in strategy.attributes.iter().filter(|it| it.is_unread()) {
-            out.no_effect(
-                attribute,
-                "a slow consumer is disconnected after abort_slow_consumer_after",
-            );
-        }
     }
 
     fn queue(self, table: &mut Table, out: &mut Output) {
@@ -354,9 +327,15 @@ impl Entry<'_> {
     fn without_settings(self, out: &mut Output) {
         let element = self.element;
         out.skip(element, TUNING, JVM_TUNING);
+        match out.number(element, "storeUsageHighWaterMark") {
+            Some((100, attribute)) => out.no_effect(attribute, "it is the default"),
+            Some((_, attribute)) => out.warning(
+                attribute,
+                "producers block at store_bytes_max and queue_bytes_max",
+            ),
+            None => {}
+        }
         out.skip(element, ADVISORIES, "this advisory is always available");
-        let reason = "consumers must ask for it, with consumer.exclusive=true";
-        out.must_be_off(element, "allConsumersExclusiveByDefault", reason);
         for (name, lacking) in LACKING {
             match out.flag(element, name) {
                 Some((value, attribute)) if value == lacking => {
@@ -365,9 +344,6 @@ impl Entry<'_> {
                 Some((_, attribute)) => out.no_effect(attribute, "it is the default"),
                 None => {}
             }
-        }
-        if let Some(limit) = element.peek("maxDestinations") {
-            out.unsupported(limit, "destinations_max limits all destinations together");
         }
         let known = [
             "roundRobinDispatchPolicy",
@@ -396,28 +372,6 @@ impl Entry<'_> {
 
 /// Whether the entry is translated for queues and for topics, as the default entry is.
 fn is_for_both_kinds(entry: &Element) -> bool {
-    entry.peek("queue").is_some() == entry.peek("topic").is_some()
-}
-
-fn slow_time_ms(strategy: &Element, name: &str, out: &mut Output) -> i64 {
-    out.number(strategy, name)
-        .map_or(SLOW_CONSUMER_MS, |(ms, _)| ms)
-}
-
-/// The time until a consumer counts as slow, plus the time for which it may stay slow. 0 if either is unlimited.
-fn slow_ack_ms(strategy: &Element, out: &mut Output) -> i64 {
-    let until_slow = slow_time_ms(strategy, "maxTimeSinceLastAck", out);
-    let by_duration = slow_time_ms(strategy, "maxSlowDuration", out);
-    let by_count = match out.number(strategy, "maxSlowCount") {
-        Some((count @ 1.., _)) => count.saturating_mul(slow_time_ms(strategy, "checkPeriod", out)),
-        _ => 0,
-    };
-    match [by_duration, by_count]
-        .into_iter()
-        .filter(|ms| *ms > 0)
-        .min()
-    {
-        Some(while_slow) if until_slow >= 0 => until_slow.saturating_add(while_slow),
-        _ => 0,
-    }
+    let has = |names: [&str; 2]| names.iter().any(|it| entry.peek(it).is_some());
+    has(["queue", "tempQueue"]) == has(["topic", "tempTopic"])
 }

@@ -19,6 +19,7 @@ fn with_entries(attributes: &str, default: &str, entries: &str) -> Conversion {
 fn setting(file: &toml::Table, destination: &str, key: &str) -> String {
     let (kind, name) = destination.split_once("://").unwrap();
     let tables = file["policy"].as_array().unwrap().iter();
+    let tables = tables.filter(|table| table.get("temporary").is_none());
     let matches = |pattern: &toml::Value| {
         Pattern::parse(pattern.as_str().unwrap())
             .unwrap()

@@ -1,6 +1,6 @@
 //! Queues and topics come to be when they are first named.
 
-use crate::api::address::{Address, DestinationKind};
+use crate::api::address::{ADVISORIES, Address, DestinationKind};
 use crate::api::refusal::Refusal;
 use crate::broker::Broker;
 use crate::broker::advisory::Change;
@@ -40,6 +40,7 @@ impl Broker {
         self.check_destinations()?;
         let kind = DestinationKind::Queue;
         self.check_permitted(Address { kind, name })?;
+        self.check_matching_destinations(Address { kind, name })?;
         self.check_welcome(Address { kind, name })?;
         let key = self.make_queue(name);
         self.spare(Target::Queue(key))?;
@@ -88,6 +89,7 @@ impl Broker {
         self.check_destinations()?;
         let kind = DestinationKind::Topic;
         self.check_permitted(Address { kind, name })?;
+        self.check_matching_destinations(Address { kind, name })?;
         self.check_welcome(Address { kind, name })?;
         let key = self.make_topic(name);
         self.spare(Target::Topic(key))?;
@@ -132,6 +134,34 @@ impl Broker {
         self.check_permitted(address)?;
         Err(Refusal::QueueUnknown {
             address: address.to_string(),
+        })
+    }
+
+    /// Enforces `matching_destinations_max`. Advisory topics are neither limited nor counted.
+    fn check_matching_destinations(&self, address: Address<'_>) -> Result<(), Refusal> {
+        let limit = self.limits.policies.destination_limit(address);
+        let Some((pattern, limit)) = limit.filter(|_| !address.name.starts_with(ADVISORIES)) else {
+            return Ok(());
+        };
+        let prefix = pattern.prefix();
+        let counts = |name: &str| pattern.matches(name) && !name.starts_with(ADVISORIES);
+        let count = match address.kind {
+            DestinationKind::Queue => {
+                let queues = self.visible_queues().beginning_with(&prefix);
+                queues.filter(|(name, _)| counts(name)).count()
+            }
+            DestinationKind::Topic => {
+                let topics = self.topics_by_name.beginning_with(&prefix);
+                topics.filter(|(name, _)| counts(name)).count()
+            }
+        };
+        if count < limit {
+            return Ok(());
+        }
+        Err(Refusal::LimitReached {
+            what: "the number of destinations that match this policy",
+            limit: limit as u64,
+            cure: "delete unused ones, or raise matching_destinations_max",
         })
     }
 

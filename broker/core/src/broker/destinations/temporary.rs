@@ -339,7 +339,7 @@ impl Broker {
                     record,
                     volatile_depth: 0,
                 });
-                let policy = self.limits.policies.usual();
+                let policy = self.limits.policies.of_temporary(kind);
                 let feed = Feed::new(Log::Queue(NUMBER), (NUMBER, owner), policy, Cursors::NONE);
                 Target::Queue(self.feeds.insert(feed))
             }
@@ -348,7 +348,7 @@ impl Broker {
                     name,
                     ..topic::Record::default()
                 };
-                let topic = Topic::new(NUMBER, record, self.limits.policies.of_temporary_topic());
+                let topic = Topic::new(NUMBER, record, self.limits.policies.of_temporary(kind));
                 Target::Topic(self.topics.insert(topic))
             }
         }

@@ -151,6 +151,7 @@ impl Broker {
             Entry::new(sequence, Arc::new(message), encoded_bytes, Held::Copy)
         }));
         page.sort_unstable_by_key(|entry| entry.sequence);
+        let limit = u64::from(feed.policy.browser_messages_max);
         for mut entry in page {
             let is_lost = feed.is_lost(entry.sequence, &entry.message);
             let is_other = shown.is_some_and(|shown| shown != level(&entry.message));
@@ -162,6 +163,13 @@ impl Broker {
             // One who reads several queues may have given it back.
             entry.source = None;
             subscription.pending.append(entry);
+            let count = subscription.dispatched + subscription.pending.len() as u64;
+            if (1..=count).contains(&limit)
+                && let Some(browse) = &mut subscription.browse
+            {
+                browse.skip_rest();
+                break;
+            }
         }
         self.dispatch_pending(key, effects);
     }

@@ -113,7 +113,7 @@ impl Broker {
         let connection = consumer.and_then(|it| self.clients.connections.get(it.connection));
         connection.is_some_and(|it| it.behavior.repeated_failure == OnRepeatedFailure::Redeliver)
             && !policy.redeliver_rejected
-            && policy.redeliveries_max == Policy::default().redeliveries_max
+            && !policy.has_redeliveries_max
     }
 
     /// Puts a copy into the queue for dead letters, if one is wanted. The message itself is the

@@ -33,6 +33,8 @@ pub(in crate::broker) struct Dispatcher {
     /// Those who wait until they are drained, and may be now.
     pub(in crate::broker) drains: BTreeSet<Key<Subscription>>,
     pub(super) gathering: Gathering,
+    /// How many consumers have joined queues with `strict_order_dispatch`.
+    pub(in crate::broker) ordered_consumers: i64,
 }
 
 impl Broker {
@@ -452,11 +454,11 @@ impl Broker {
     fn refill_from(&mut self, feed: Key<Feed>, key: Key<Subscription>, effects: &mut Vec<Effect>) {
         self.hand_out_held(feed, key, effects);
         let subscription = &mut self.clients.subscriptions[key];
-        let (lane, priority) = (subscription.lane, subscription.priority);
+        let (lane, rank) = (subscription.lane, subscription.rank);
         let may_wait = subscription.standing.is_some() || !subscription.has_credit();
         let (limits, memory) = (&self.limits, &self.memory);
         if !may_wait && !self.clients.is_blocked(key, limits, memory) {
-            let standing = self.feeds[feed].ring(lane).push(key, priority);
+            let standing = self.feeds[feed].ring(lane).push(key, rank);
             self.clients.subscriptions[key].standing = Some(standing);
         }
         if let Lane::Selected(view) = lane {

@@ -1,15 +1,18 @@
 //! Ends the subscriptions of topic subscribers that stay behind for too long, and of consumers that keep a message
 //! from others for too long.
 
+mod delay;
+
 use std::collections::{BTreeMap, BTreeSet};
 
+use self::delay::{Progress, is_exempt};
 use crate::api::effect::{Effect, Note};
-use crate::api::ids::DeliveryId;
 use crate::api::refusal::Refusal;
 use crate::broker::Broker;
 use crate::broker::outbound::expiry::LOOKS_MAX;
-use crate::state::connection::{Source, Subscription};
-use crate::state::queue::feed::{Feed, Owner};
+use crate::policy::Policy;
+use crate::state::connection::Subscription;
+use crate::state::queue::feed::Feed;
 use crate::state::topic::Topic;
 use crate::state::transaction::Target;
 use crate::util::slab::Key;
@@ -17,14 +20,26 @@ use crate::util::slab::Key;
 /// After so many times the usual time between two looks, clients may not have been heard meanwhile.
 const LOOKS_MISSED: u64 = 3;
 
-/// Deliveries of one subscription that are looked at, where they are from several destinations.
-const KEPT_LOOKS_MAX: usize = 1_000;
+/// The decision to abort a consumer.
+struct Abort {
+    refusal: Refusal,
+    closes_connection: bool,
+}
+
+impl Abort {
+    fn new(refusal: Refusal, policy: &Policy) -> Self {
+        Self {
+            refusal,
+            closes_connection: policy.abort_slow_connection,
+        }
+    }
+}
 
 /// Consumers who may be cut off for what they keep.
 #[derive(Debug, Default)]
 struct Keepers {
-    /// The oldest message that each has, and since when it has been seen to be that.
-    seen: BTreeMap<Key<Subscription>, (DeliveryId, u64)>,
+    /// The progress of each, and since when it has been unchanged.
+    seen: BTreeMap<Key<Subscription>, (Progress, u64)>,
     /// Where the next look begins.
     next: usize,
     looked_ms: u64,
@@ -64,10 +79,20 @@ impl Broker {
         late.append(&mut self.late_subscribers());
         // All of them go first, or they would get what the others had.
         let (mut feeds, mut connections) = (BTreeSet::new(), BTreeSet::new());
-        for (key, refusal) in late {
-            connections.insert(self.clients.subscriptions[key].connection);
-            feeds.append(&mut self.cut_off(key, refusal, effects));
+        let mut closing = BTreeSet::new();
+        for (key, abort) in late {
+            let connection = self.clients.subscriptions[key].connection;
+            connections.insert(connection);
+            closing.extend(abort.closes_connection.then_some(connection));
+            feeds.append(&mut self.cut_off(key, abort, effects));
         }
+        for key in closing {
+            let connection = self.clients.connections[key].id;
+            self.disconnect(key, effects);
+            effects.push(Effect::Replaced { connection });
+        }
+        // Temporary queues have gone with their connections.
+        feeds.retain(|feed| self.feeds.get(*feed).is_some());
         for feed in feeds {
             self.dispatch(feed, effects);
         }
@@ -88,10 +113,11 @@ impl Broker {
     }
 
     /// Subscribers of topics who have been behind for too long.
-    fn late_subscribers(&self) -> BTreeMap<Key<Subscription>, Refusal> {
+    fn late_subscribers(&self) -> BTreeMap<Key<Subscription>, Abort> {
         let slow = self.slow.subscribers.iter();
         let late = slow.filter_map(|(key, (since_ms, topic))| {
-            let after_ms = self.topics.get(*topic)?.policy.abort_slow_after_ms;
+            let policy = &self.topics.get(*topic)?.policy;
+            let after_ms = policy.abort_slow_after_ms;
             let subscription = &self.clients.subscriptions[*key];
             let refusal = || Refusal::TooSlow {
                 subscription: subscription.id,
@@ -100,101 +126,72 @@ impl Broker {
                 dropped: subscription.dropped,
             };
             let is_late = after_ms > 0 && self.now_ms.saturating_sub(*since_ms) >= after_ms;
-            is_late.then(|| (*key, refusal()))
+            let applies =
+                policy.abort_slow_when.counts_backlog() && !is_exempt(subscription, policy);
+            (is_late && applies).then(|| (*key, Abort::new(refusal(), policy)))
         });
         late.collect()
     }
 
-    /// Looks at some consumers: who has had one message for too long that others could have.
-    fn late_keepers(&mut self) -> BTreeMap<Key<Subscription>, Refusal> {
+    /// Checks some consumers, and returns those that have made no progress for too long.
+    fn late_keepers(&mut self) -> BTreeMap<Key<Subscription>, Abort> {
         let mut late = Vec::new();
         let mut next = self.slow.keepers.next;
         for (key, subscription) in self.clients.subscriptions.look_on(&mut next, LOOKS_MAX) {
+            // A client with a blocked send may need that send to finish its message.
             let connection = &self.clients.connections[subscription.connection];
-            if !connection.waiting.is_empty() {
-                // It may be working on that message, and wait for us.
-                self.slow.keepers.seen.remove(&key);
-                continue;
-            }
-            let Some((delivery, feed, after_ms)) = self.kept(subscription) else {
+            let Some(delay) = self.delay(key).filter(|_| connection.waiting.is_empty()) else {
                 self.slow.keepers.seen.remove(&key);
                 continue;
             };
-            let new = (delivery, self.now_ms);
+            let new = (delay.progress, self.now_ms);
             let seen = self.slow.keepers.seen.entry(key).or_insert(new);
-            if seen.0 != delivery {
+            if seen.0 != delay.progress {
                 *seen = new;
             }
-            if self.now_ms.saturating_sub(seen.1) >= after_ms {
-                late.push((key, delivery, feed, after_ms));
+            if self.now_ms.saturating_sub(seen.1) >= delay.after_ms {
+                late.push((key, delay));
             }
         }
         self.slow.keepers.next = next;
-        let blamed = late.into_iter().map(|(key, delivery, feed, after_ms)| {
-            let source = Source::Feed(feed);
-            self.tell_slow_consumer(source, key);
-            self.clients.blame(key, delivery);
+        let blamed = late.into_iter().map(|(key, delay)| {
+            self.tell_slow_consumer(delay.source, key);
+            if let Some(delivery) = delay.oldest {
+                self.clients.blame(key, delivery);
+            }
             let target = self
-                .target_of(source)
-                .expect("a feed is of one destination");
+                .target_of(delay.source)
+                .expect("a delay is of one destination");
             let refusal = Refusal::KeptTooLong {
                 subscription: self.clients.subscriptions[key].id,
                 destination: self.address(target).to_string(),
-                after_ms,
+                after_ms: delay.after_ms,
             };
-            (key, refusal)
+            (key, Abort::new(refusal, self.policy_of(target)))
         });
         blamed.collect()
-    }
-
-    /// The oldest message that a consumer may not keep for ever, from where it is, and for how long it may.
-    fn kept(&self, subscription: &Subscription) -> Option<(DeliveryId, Key<Feed>, u64)> {
-        // Unless they are from several destinations, the first one tells of all.
-        let looks = match &subscription.bundle {
-            Some(bundle) if bundle.members.is_empty() => 0,
-            Some(_) => KEPT_LOOKS_MAX,
-            None => 1,
-        };
-        let mut oldest = subscription.outstanding.iter().take(looks);
-        oldest.find_map(|(delivery, entry)| {
-            let Source::Feed(key) = subscription.source_of(entry) else {
-                return None;
-            };
-            let after_ms = patience_ms(&self.feeds[key]);
-            (after_ms > 0).then_some((*delivery, key, after_ms))
-        })
     }
 
     /// Ends a subscription. Its feeds are to be dispatched afterwards.
     fn cut_off(
         &mut self,
         key: Key<Subscription>,
-        refusal: Refusal,
+        abort: Abort,
         effects: &mut Vec<Effect>,
     ) -> BTreeSet<Key<Feed>> {
         let connection = &self.clients.connections[self.clients.subscriptions[key].connection];
         let id = connection.id;
-        if connection.behavior.logs_aborted_consumers {
+        if connection.behavior.logs_aborted_consumers || abort.closes_connection {
             // Others' connections end with it, and the log says why.
             effects.push(Effect::Note(Note::CutOff {
                 connection: id,
-                refusal: refusal.clone(),
+                refusal: abort.refusal.clone(),
             }));
         }
-        self.refuse(id, (None, refusal), effects);
+        // A failover client would not restore a consumer that it was told to close.
+        if !abort.closes_connection {
+            self.refuse(id, (None, abort.refusal), effects);
+        }
         self.end_subscription(key)
-    }
-}
-
-/// For how long a consumer may keep a message that others could have; 0: for ever.
-fn patience_ms(feed: &Feed) -> u64 {
-    let is_for_several = match &feed.owner {
-        Owner::Queue(_) | Owner::Shared(_) => true,
-        Owner::Durable(durable) => durable.record.shared,
-    };
-    if is_for_several {
-        feed.policy.abort_slow_after_ms
-    } else {
-        0
     }
 }

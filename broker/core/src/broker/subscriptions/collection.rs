@@ -42,6 +42,7 @@ impl Broker {
             ..NewSubscription::new(connection, subscribe)
         };
         let head = self.clients.subscribe(new, &mut self.memory);
+        self.apply_prefetch(head, subscribe);
         self.clients.bundle_up(head);
         self.clients.bundle(head).collection = Some(key);
         let collection = &mut self.durables.collections[key];

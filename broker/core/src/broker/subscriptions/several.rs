@@ -108,6 +108,7 @@ impl Broker {
             ..NewSubscription::new(connection, subscribe)
         };
         let head = self.clients.subscribe(new, &mut self.memory);
+        self.apply_prefetch(head, subscribe);
         if subscribe.browse && first.is_none() {
             // There is nothing to see, and what comes later is not for it.
             named = Named::default();
@@ -262,7 +263,7 @@ impl Broker {
         self.wake_durable(feed);
         let subscription = &mut self.clients.subscriptions[member];
         let ring = self.feeds[feed].ring(lane);
-        subscription.standing = Some(ring.push(member, subscription.priority));
+        subscription.standing = Some(ring.push(member, subscription.rank));
         self.tell_new_consumer(Source::Feed(feed), head);
         member
     }

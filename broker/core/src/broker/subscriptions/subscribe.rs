@@ -64,7 +64,6 @@ impl Broker {
         let new = NewSubscription {
             source,
             lane,
-            credit: self.credit(source, subscribe),
             leaves_out: subscribe.no_local.then_some(connection),
             pending_max: self.pending_max(source, subscribe),
             selector,
@@ -72,6 +71,7 @@ impl Broker {
             ..NewSubscription::new(connection, subscribe)
         };
         let key = self.clients.subscribe(new, &mut self.memory);
+        self.apply_prefetch(key, subscribe);
         self.hold_named(key);
         self.enter_source(key);
         if let Source::Topic(topic) = source {
@@ -194,6 +194,7 @@ impl Broker {
 
     pub(in crate::broker) fn enter_feed(&mut self, key: Key<Feed>, consumer: Key<Subscription>) {
         self.feeds[key].consumers.push(consumer);
+        self.apply_dispatch_order(key, consumer);
         self.gather(key);
         self.note_consumers(key);
         let feed = &mut self.feeds[key];
@@ -205,22 +206,12 @@ impl Broker {
             return;
         }
         let is_first = feed.exclusive().is_none();
-        let standing = feed.exclusives.push(consumer, subscription.priority);
+        let standing = feed.exclusives.push(consumer, subscription.priority.into());
         subscription.exclusive_standing = Some(standing);
         if is_first {
             for entry in feed.groups.forget_all(&mut self.memory) {
                 feed.give_back(entry, &mut self.memory);
             }
-        }
-    }
-
-    fn credit(&self, source: Source, subscribe: &Subscribe) -> u32 {
-        match self.target_of(source) {
-            Some(target) if subscribe.has_usual_credit => match self.policy_of(target).prefetch {
-                0 => subscribe.credit,
-                set => set,
-            },
-            Some(_) | None => subscribe.credit,
         }
     }
 

@@ -18,6 +18,15 @@ use crate::util::slab::Key;
 const BARE_BYTES: usize = 80;
 
 impl Subscription {
+    /// Changes whenever the client settles a delivery or reports that its application has received one.
+    pub(crate) fn acknowledgements(&self) -> (u64, DeliveryId) {
+        let outstanding = self.outstanding.len() as u64;
+        (
+            self.dispatched.saturating_sub(outstanding),
+            self.handed_over.last,
+        )
+    }
+
     fn is_handed_over(&self, delivery: DeliveryId) -> bool {
         delivery <= self.handed_over.last
     }
@@ -147,7 +156,7 @@ impl Clients {
 
     pub(crate) fn set_credit(&mut self, key: Key<Subscription>, credit: Credit) {
         let subscription = &mut self.subscriptions[key];
-        subscription.credit = credit;
+        subscription.credit = subscription.prefetch_policy.apply(credit);
         let Credit::Ahead(last, _) = credit else {
             return;
         };

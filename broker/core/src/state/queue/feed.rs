@@ -179,7 +179,7 @@ pub(crate) enum Lane {
 }
 
 /// When it is whose turn: see [`Feed::turn`].
-pub(crate) type Turn = (Reverse<Option<i8>>, u64, Lane);
+pub(crate) type Turn = (Reverse<Option<i64>>, u64, Lane);
 
 impl Feed {
     /// A feed whose messages from `from` to below `next` are in the store, and

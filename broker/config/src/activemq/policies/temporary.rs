@@ -1,0 +1,30 @@
+//! Turns the table of a `<policyEntry>` into a table for temporary destinations.
+
+use crate::activemq::output::{Output, Setting, Table};
+use crate::policy::temporary::supports;
+
+/// Adds the table of a `tempQueue` or `tempTopic` entry, and reports the settings that do not apply.
+pub(super) fn push_entry(table: Table, out: &mut Output) {
+    for setting in push_supported(table, out) {
+        let text = format!(
+            "{} does not apply to these temporary destinations",
+            setting.key
+        );
+        out.warning(&setting.source, &text);
+    }
+}
+
+/// Adds a table with the settings that apply to temporary destinations, and returns the others.
+pub(super) fn push_supported(mut table: Table, out: &mut Output) -> Vec<Setting> {
+    // ActiveMQ applies no policy to the subscriptions of a temporary queue.
+    let is_queue = table.get("queue").is_some();
+    let is_ignored =
+        |it: &mut Setting| !supports(it.key) || (is_queue && it.key.starts_with("prefetch"));
+    let ignored = table.settings.extract_if(1.., is_ignored).collect();
+    if table.settings.len() > 1 {
+        let source = table.source.clone();
+        table.set("temporary", true, &source);
+        out.push(table);
+    }
+    ignored
+}
