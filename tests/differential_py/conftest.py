@@ -6,7 +6,7 @@ import pytest
 
 from installation import ActiveMQ, ReplicaMQ
 from support.activemq.host import Host
-from support.clients.jms import java_shell
+from support.clients.jms import Jms, java_shell
 
 
 @pytest.fixture(scope="session")
@@ -38,3 +38,9 @@ def install(request, tmp_path):
 @pytest.fixture
 def broker(install):
     return install("b")
+
+
+@pytest.fixture
+def connect_jms(shell, broker):
+    """Opens JMS connections with the given URL options, which end when the broker stops."""
+    return lambda options="": broker.running.enter_context(closing(Jms(shell, broker.url + options)))

@@ -2,6 +2,7 @@ package replicamq.network;
 
 import java.io.BufferedReader;
 import java.io.InputStreamReader;
+import java.lang.reflect.Field;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.Collections;
@@ -20,11 +21,15 @@ import javax.jms.Message;
 import javax.jms.MessageConsumer;
 import javax.jms.MessageProducer;
 import javax.jms.ObjectMessage;
+import javax.jms.Queue;
+import javax.jms.QueueBrowser;
 import javax.jms.Session;
 import javax.jms.StreamMessage;
 import javax.jms.TextMessage;
 import javax.jms.Topic;
+import org.apache.activemq.ActiveMQConnection;
 import org.apache.activemq.ActiveMQConnectionFactory;
+import org.apache.activemq.ActiveMQMessageConsumer;
 
 /**
  * JMS clients with default settings, driven by tests/network_py so that many tests share one JVM.
@@ -72,6 +77,15 @@ public final class Shell {
     private String run(String command, String[] arguments) throws JMSException {
         switch (command) {
             case "subscribe" -> consumer = session.createConsumer(destination(arguments[0]));
+            case "subscribe-client-ack" ->
+                    consumer = connection.createSession(false, Session.CLIENT_ACKNOWLEDGE).createConsumer(destination(arguments[0]));
+            case "browse" -> consumer = consumerOf(session.createBrowser((Queue) destination(arguments[0])));
+            case "prefetched" -> {
+                return String.valueOf(((ActiveMQMessageConsumer) consumer).getMessageSize());
+            }
+            case "state" -> {
+                return state();
+            }
             case "subscribe-temporary" -> {
                 replyTo = arguments[0].equals("queue") ? session.createTemporaryQueue() : session.createTemporaryTopic();
                 consumer = session.createConsumer(replyTo);
@@ -105,6 +119,27 @@ public final class Shell {
             default -> throw new IllegalArgumentException(command);
         }
         return "";
+    }
+
+    /** The browser's own API does not show what it has prefetched. */
+    private static MessageConsumer consumerOf(QueueBrowser browser) throws JMSException {
+        browser.getEnumeration();
+        try {
+            Field field = browser.getClass().getDeclaredField("consumer");
+            field.setAccessible(true);
+            return (MessageConsumer) field.get(browser);
+        } catch (ReflectiveOperationException failure) {
+            throw new IllegalStateException(failure);
+        }
+    }
+
+    private String state() {
+        try {
+            consumer.getMessageSelector();
+            return "open";
+        } catch (JMSException closed) {
+            return ((ActiveMQConnection) connection).isTransportFailed() ? "disconnected" : "closed";
+        }
     }
 
     private Destination destination(String address) throws JMSException {
