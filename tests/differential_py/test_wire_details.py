@@ -41,7 +41,8 @@ class OpenWire:
         self.input = broker.running.enter_context(self.bare.socket.makefile("rb"))
         self.number = 0
         self.write(struct.pack(">B8si?ii", WIRE_FORMAT_INFO, b"ActiveMQ", version, True, 4, 0))
-        self.version = int.from_bytes(self.read()[9:13])
+        self.offer = self.read()
+        self.version = int.from_bytes(self.offer[9:13])
 
     def write(self, frame):
         self.bare.send(len(frame).to_bytes(4) + frame)

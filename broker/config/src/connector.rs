@@ -3,6 +3,9 @@
 //!
 //! An option counts, or is refused with what to do instead: none stands there for nothing.
 
+pub(crate) mod names;
+pub(crate) mod overrides;
+
 use std::fmt;
 use std::ops::RangeInclusive;
 use std::str::FromStr;
@@ -15,6 +18,8 @@ use super::network::DiscoveryUri;
 use super::text::split_option;
 use super::tls_version::TlsVersion;
 use super::value::{closest, reads_like_a_flag};
+use names::suits_version;
+use overrides::Overrides;
 
 const CONNECTIONS: &str = "maximumConnections";
 const FRAME: &str = "wireFormat.maxFrameSize";
@@ -41,24 +46,18 @@ const KNOWN: [&str; 9] = [
 const AMQP_FRAME_BYTES: RangeInclusive<u32> = 512..=1 << 20;
 
 /// Options that are accepted with the one value that describes this broker, and the remedy for other values.
-const FIXED: [(&str, &str, &str); 2] = [
-    (
-        "transport.transformer",
-        "jms",
-        "remove it; AMQP consumers get messages unchanged, and others get them as with jms",
-    ),
-    (
-        "wireFormat.allowNonSaslConnections",
-        "true",
-        "remove it; a client without SASL is anonymous, which users_file and anonymous_access control",
-    ),
-];
+pub(crate) const FIXED: [(&str, &str, &str); 1] = [(
+    "transport.transformer",
+    "jms",
+    "remove it; AMQP consumers get messages unchanged, and others get them as with jms",
+)];
 
 /// A smaller frame has no room for a message.
 const FRAME_BYTES_MIN: u64 = 1 << 10;
 
 /// Options that a key stands for; `ActiveMQ` takes them with and without `transport.` before them.
-const KEYS: [(&str, &str); 6] = [
+const KEYS: [(&str, &str); 7] = [
+    ("updateClusterClients", "update_cluster_clients"),
     ("connectAttemptTimeout", "connect_timeout"),
     ("wireFormat.connectAttemptTimeout", "connect_timeout"),
     ("connectionTimeout", "connect_timeout"),
@@ -105,6 +104,7 @@ pub struct ProtocolOptions {
     pub mqtt_keep_alive_ms: Option<u64>,
     /// The only version that is offered. `None` offers all.
     pub tls_version: Option<TlsVersion>,
+    pub overrides: Overrides,
 }
 
 impl ConnectorOptions {
@@ -121,6 +121,7 @@ impl ConnectorOptions {
             MQTT_KEEP_ALIVE => self.protocols.mqtt_keep_alive_ms = Some(number(name, value, 0)?),
             NEED_CERTIFICATE if value == "true" => self.needs_certificate = true,
             TLS_VERSION => self.protocols.tls_version = Some(value.parse()?),
+            _ if self.protocols.overrides.set(name, value)? => {}
             _ => check_fixed(name, value)?,
         }
         Ok(())
@@ -163,7 +164,7 @@ fn cure(name: &str) -> String {
     if let Some((_, key)) = KEYS.iter().find(|(option, _)| *option == bare) {
         return format!("set {key} instead");
     }
-    match closest(name, &KNOWN) {
+    match closest(name, &[KNOWN.as_slice(), Overrides::NAMES].concat()) {
         Some(near) => format!("did you mean `{near}`?"),
         None => "remove it".to_owned(),
     }
@@ -211,6 +212,10 @@ impl fmt::Display for ConnectorOptions {
             write!(f, "{before}{TLS_VERSION}={version}")?;
             before = '&';
         }
+        for option in self.protocols.overrides.options() {
+            write!(f, "{before}{option}")?;
+            before = '&';
+        }
         if let Some(discovery) = &self.discovery {
             write!(f, "{before}{DISCOVERY}={discovery}")?;
         }
@@ -240,6 +245,7 @@ impl FromStr for ClientConnector {
                 "the option {TLS_VERSION} requires TLS: use ssl://, wss:// or https://"
             ));
         }
+        check_overrides(&endpoint, &options.protocols)?;
         Ok(Self {
             endpoint,
             options,
@@ -248,6 +254,23 @@ impl FromStr for ClientConnector {
                 Some(("xmpp" | "xmpps", _))
             ),
         })
+    }
+}
+
+/// Whether the option `dualStack` applies to an address.
+pub(crate) fn can_be_dual_stack(endpoint: &Endpoint) -> bool {
+    endpoint.address.host == "0.0.0.0" && endpoint.transport != crate::Transport::Udp
+}
+
+fn check_overrides(endpoint: &Endpoint, options: &ProtocolOptions) -> Result<(), String> {
+    if options.overrides.dual_stack.is_some() && !can_be_dual_stack(endpoint) {
+        return Err("the option dualStack requires a TCP port on 0.0.0.0".to_owned());
+    }
+    let is_usable =
+        |suite| endpoint.transport.is_tls() && suits_version(suite, options.tls_version);
+    match options.overrides.cipher_suites {
+        Some(suites) if !suites.names().any(is_usable) => Err("the option transport.enabledCipherSuites requires TLS, and a suite of an enabled TLS version".to_owned()),
+        _ => Ok(()),
     }
 }
 
@@ -290,18 +313,37 @@ mod tests {
     #[test]
     fn amqp_and_mqtt_options_are_read_and_shown() {
         let options = "wireFormat.maxAmqpFrameSize=4096&wireFormat.idleTimeout=0&transport.defaultKeepAlive=60000";
-        let text = format!(
-            "amqp+nio://a:1?transport.transformer=jms&{options}&wireFormat.allowNonSaslConnections=true"
-        );
+        let text = format!("amqp+nio://a:1?transport.transformer=jms&{options}");
         let connector: ClientConnector = text.parse().unwrap();
         let expected = ProtocolOptions {
             amqp_frame_bytes_max: Some(4_096),
             amqp_idle_timeout_ms: Some(0),
             mqtt_keep_alive_ms: Some(60_000),
             tls_version: None,
+            overrides: Overrides::default(),
         };
         assert_eq!(connector.options.protocols, expected);
         assert_eq!(connector.to_string(), format!("tcp://a:1?{options}"));
+    }
+
+    #[test]
+    fn every_override_is_read_back_from_a_list_of_connectors() {
+        let values = [
+            "",
+            "FALSE",
+            "0",
+            "1.5",
+            "2000",
+            "7,0",
+            "mqtt,default",
+            "TLS_AES_128_GCM_SHA256",
+        ];
+        for name in Overrides::NAMES {
+            let parse = |value| format!("ssl://0.0.0.0:1?{name}={value}").parse().ok();
+            let list: List<ClientConnector> = List(values.into_iter().filter_map(parse).collect());
+            assert!(!list.0.is_empty(), "{name}");
+            assert_eq!(list.to_string().parse(), Ok(list));
+        }
     }
 
     #[test]
@@ -326,6 +368,14 @@ mod tests {
             ),
             ("ssl://a:1?enabledProtocols=TLSv1.1", "use TLSv1.2"),
             ("a:1?enabledProtocols=TLSv1.3", "requires TLS"),
+            ("a:1?auto.protocols=stomp+xmpp", "`xmpp` is not one of"),
+            ("a:1?dualStack=true", "on 0.0.0.0"),
+            ("a:1?transport.defaultHeartBeat=5", "two numbers"),
+            ("ssl://a:1?wantClientAuth=true", "set tls_client_auth"),
+            (
+                "ssl://a:1?enabledProtocols=TLSv1.2&transport.enabledCipherSuites=TLS_AES_128_GCM_SHA256",
+                "a suite of an enabled TLS version",
+            ),
             ("a:1?maximumConnections=many", "must be 1 or more"),
             ("a?maximumConnections=1", "the port is missing"),
         ] {

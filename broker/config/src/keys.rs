@@ -129,6 +129,8 @@ keys! {
         tls_key: PathBuf, "REPLICAMQ_TLS_KEY", "FILE";
         /// PEM file with the CA certificates used to verify client certificates
         tls_client_ca: PathBuf, "REPLICAMQ_TLS_CLIENT_CA", "FILE";
+        /// PEM or DER file with the revocation lists of the CAs that sign client certificates
+        tls_client_crl: PathBuf, "REPLICAMQ_TLS_CLIENT_CRL", "FILE";
         /// Whether TLS clients must present a certificate: none (not requested), want (optional) or need (required) [default: need with tls_client_ca, otherwise none]
         tls_client_auth: ClientAuth, "REPLICAMQ_TLS_CLIENT_AUTH", "HOW";
         /// JKS or PKCS #12 key store, as an alternative to tls_certificate and tls_key; network connectors also present its certificate

@@ -1,5 +1,7 @@
 //! How to open the Java key stores that take the place of PEM files.
 
+use std::path::PathBuf;
+
 use crate::Secret;
 
 /// Says which TLS files are JKS or PKCS #12 stores. The default means that all are PEM files.
@@ -9,6 +11,9 @@ pub struct KeyStores {
     pub identity: Option<StoreAccess>,
     /// Set if the trusted certificates are in a trust store.
     pub trust: Option<StoreAccess>,
+    /// The file with the revocation lists for client certificates.
+    #[doc(hidden)]
+    pub revocations: Option<PathBuf>,
 }
 
 /// The passwords of one store, and the entry to use.

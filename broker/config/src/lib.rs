@@ -68,6 +68,8 @@ pub use clients::ANY_ORIGIN;
 #[doc(hidden)]
 pub use connector::ProtocolOptions;
 #[doc(hidden)]
+pub use connector::{names::NameSet, overrides::Overrides};
+#[doc(hidden)]
 pub use core_limits::{CoreInputs, core_limits};
 pub use dn::Dn;
 pub use embedded::Embedded;

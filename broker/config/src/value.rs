@@ -185,6 +185,12 @@ impl FromStr for Factor {
     }
 }
 
+impl fmt::Display for Factor {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}", f64::from(*self))
+    }
+}
+
 impl From<Factor> for f64 {
     fn from(factor: Factor) -> Self {
         Self::from(factor.0) / 100.0

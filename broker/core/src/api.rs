@@ -5,6 +5,7 @@ pub(crate) mod address;
 pub mod admin;
 pub(crate) mod audit;
 pub(crate) mod command;
+pub(crate) mod connector;
 pub(crate) mod cron;
 pub(crate) mod effect;
 pub(crate) mod ids;

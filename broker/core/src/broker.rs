@@ -57,6 +57,7 @@ mod advisory;
 mod body;
 mod boot;
 mod commit;
+mod connector;
 mod destinations;
 mod identity;
 mod inbound;
@@ -372,10 +373,7 @@ impl Broker {
         (mut client_id, name, peer): (Option<String>, Option<String>, Peer),
         effects: &mut Vec<Effect>,
     ) -> Result<Safe, Refusal> {
-        let before = name
-            .as_ref()
-            .and_then(|name| self.clients.by_name.get(name));
-        let before = before.copied();
+        let before = self.replaced_by(&peer, name.as_deref(), client_id.as_deref());
         let rights = self.limits.permissions.rights_of(peer.principal.as_ref());
         if let (Some(before), Some(rights)) = (before, &rights) {
             self.authorize_replacement(before, (id, &peer), rights, effects)?;

@@ -37,6 +37,8 @@ pub use api::command::{
 };
 #[doc(hidden)]
 pub use api::command::{BodyStep, ClientKind};
+#[doc(hidden)]
+pub use api::connector::ConnectorRules;
 pub use api::cron::{Cron, CronError};
 pub use api::effect::{Delivery, Effect, LoadRequest, Note};
 pub use api::ids::DeliveryId;

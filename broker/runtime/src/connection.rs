@@ -31,7 +31,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use replicamq_core::{ConnectionId, Effect};
+use replicamq_core::{ConnectionId, ConnectorRules, Effect};
 use replicamq_protocols::session::{Flow, Outputs, Session};
 use replicamq_protocols::websocket::{Farewell, Violation, WebSocket};
 use tokio::net::TcpStream;
@@ -143,6 +143,9 @@ struct Conversation<'a> {
     ahead: Ahead,
     addresses: watch::Receiver<Addresses>,
     budget: &'a Budget,
+    /// `None` once the client has logged in.
+    login_budget: Option<&'a Budget>,
+    rules: ConnectorRules,
     /// `None` if the broker does not authenticate clients.
     identity: Option<&'a Identity>,
     room: Room,
@@ -348,7 +351,11 @@ impl Conversation<'_> {
     /// A large frame is read on only once there is room for all of it.
     fn make_room(&mut self) {
         if self.flow == Flow::Read {
-            self.room.fit(self.session.room(), self.budget);
+            let login = self
+                .login_budget
+                .filter(|_| self.session.protocol() == "mqtt");
+            self.room
+                .fit(self.session.room(), login.unwrap_or(self.budget));
         }
         if self.room.is_awaited() {
             self.session.wait_for_room();

@@ -22,7 +22,7 @@ use crate::base::inbox::InboxSender;
 use crate::base::io_threads::Spawner;
 use crate::base::places::Places;
 use crate::base::supervise::note;
-use crate::connection::socket::ACCEPT_PAUSE;
+use crate::connection::socket::{ACCEPT_PAUSE, canonical};
 use crate::connection::{self, Accepted, Settings};
 use crate::gateway::{Context, Listener, PortResources, Serve, Setup};
 use crate::local::next_id;
@@ -36,6 +36,8 @@ use replicamq_config::{Endpoint, Language, Transport};
 pub(crate) struct Port {
     pub(crate) language: Language,
     pub(crate) transport: Transport,
+    /// Whether a port on `0.0.0.0` also accepts IPv6 clients.
+    pub(crate) is_dual_stack: bool,
     /// Clients at a time, beside the bound of all ports together.
     pub(crate) connections_max: usize,
     pub(crate) settings: Arc<Settings>,
@@ -75,7 +77,11 @@ impl Reserved {
     pub(crate) fn new(address: SocketAddr, port: Port) -> Result<Self, ListenError> {
         let language = port.language;
         let bound = || {
-            let (socket, address) = Bound::new(address, port.transport)?;
+            let (socket, address) = if port.is_dual_stack {
+                Bound::dual_stack(address)?
+            } else {
+                Bound::new(address, port.transport)?
+            };
             Ok(Self {
                 socket,
                 address,
@@ -169,6 +175,7 @@ async fn accept(listener: TcpListener, port: Port, places: Places, inbox: InboxS
         tokio::select! {
             accepted = listener.accept() => match accepted {
                 Ok((stream, address)) => {
+                    let address = canonical(address);
                     let place = match places.take().and_then(|place| Ok([place, own.take()?])) {
                         Ok(place) => place,
                         Err(full) => {

@@ -12,6 +12,8 @@ pub(crate) mod keystore;
 mod listener;
 mod network;
 mod nodes;
+mod offer;
+mod revocation;
 mod trust_store;
 
 use std::io;
@@ -22,6 +24,8 @@ pub use connector::{Trust, TrustPem, server_name};
 pub use listener::{Acceptor, check, subject};
 pub use network::check_network;
 pub use nodes::{NodeTls, check_links};
+#[doc(hidden)]
+pub use offer::Offer;
 
 /// Whether a handshake failed by what was said, and not by the network.
 pub fn is_refusal(error: &io::Error) -> bool {

@@ -1,15 +1,16 @@
 //! Translates `<transportConnectors>`. The broker listens on these addresses only, or on loopback if there are none.
 
+mod options;
+
 use super::broker::JVM_TUNING;
 use super::document::Document;
-use super::output::{Output, duration};
-use super::security::{needs_certificate, only_version};
+use super::output::Output;
+use super::security::{asks_for_certificate, tls_options};
 use super::tree::{Attribute, Element};
 use crate::Language;
-use crate::connector::{ClientConnector, ConnectorOptions};
+use crate::connector::{ClientConnector, can_be_dual_stack};
 use crate::endpoint::{Endpoint, removed_transport};
 use crate::network::DiscoveryUri;
-use crate::value::{Bytes, Factor};
 
 const LANGUAGES: [Language; 5] = [
     Language::OpenWire,
@@ -32,23 +33,7 @@ const USUAL_ADDRESSES: [(Language, &str); 4] = [
 
 const FOREIGN_ORIGINS: &str = "web pages from other hosts get HTTP status 403 on the WebSocket port unless web_origins (--web-origins) lists them";
 
-/// The default and the largest value of `frame_bytes_max`.
-const FRAME_BYTES_DEFAULT: u64 = 128 << 20;
-const FRAME_BYTES_MAX: u64 = 512 << 20;
-
-/// `security.rs` reads these from the URI.
-const TLS_OPTIONS: [&str; 4] = [
-    "enabledCipherSuites",
-    "enabledProtocols",
-    "needClientAuth",
-    "wantClientAuth",
-];
-
-const TUNING_OPTIONS: &str = "backlog cacheEnabled cacheSize closeAsync daemon diffServ dynamicManagement ioBufferSize \
-    jmxPort keepAlive keepAliveResponseRequired logWriterName maxConnectionThreadPoolSize \
-    maxInactivityDurationInitalDelay minmumWireFormatVersion prefixPacketSize reuseAddress sizePrefixDisabled \
-    socketBufferSize soLinger soTimeout soWriteTimeout stackSize stackTraceEnabled startLogging tcpNoDelay \
-    tcpNoDelayEnabled threadName tightEncodingEnabled trace typeOfService useKeepAlive useQueueForAccept";
+const OWN_NODES_ONLY: &str = "clients learn only the nodes of this broker, not the other brokers of a network; list those in the failover: URL";
 
 const CONNECTOR_TUNING: &str = "auditNetworkProducers disableAsyncDispatch displayStackTrace enableStatusMonitor \
     taskRunnerFactory warnOnRemoteClose";
@@ -58,6 +43,7 @@ struct Connector<'d> {
     /// In the syntax of the connector keys.
     address: String,
     uri: &'d Attribute,
+    updates_clients: bool,
 }
 
 pub(super) fn translate(document: &Document, broker: &Element, out: &mut Output) {
@@ -74,11 +60,17 @@ pub(super) fn translate(document: &Document, broker: &Element, out: &mut Output)
         if let Some((false, _)) = out.flag(element, "autoStart") {
             out.no_effect(element, "autoStart is off");
         } else if let Some(mut connector) = connector(element, out) {
-            attributes(element, out);
+            for option in attributes(element, out) {
+                add_option(&mut connector.address, &option);
+            }
+            if is_dual_stack(document, &connector.address) {
+                add_option(&mut connector.address, "dualStack=true");
+            }
             discovery(element, &mut connector, out);
             connectors.push(connector);
         }
     }
+    opt_out(&mut connectors);
     for language in LANGUAGES {
         let own: Vec<_> = connectors
             .iter()
@@ -108,10 +100,19 @@ fn omits_addresses(document: &Document, broker: &Element) -> bool {
 }
 
 fn usual_connectors(document: &Document, broker: &Element, out: &mut Output) {
+    let mut options = Vec::new();
     for element in document.named(broker, "transportConnectors", "transportConnector") {
-        attributes(element, out);
+        cluster_updates(element, out);
+        options.extend(attributes(element, out));
     }
     for (language, addresses) in USUAL_ADDRESSES {
+        let mut addresses = addresses.to_owned();
+        // Amazon MQ lets a file configure only its OpenWire connector.
+        if language == Language::OpenWire {
+            for option in &options {
+                add_option(&mut addresses, option);
+            }
+        }
         out.set(language.key(), addresses, broker);
     }
     out.warning(
@@ -143,6 +144,7 @@ fn connector<'d>(element: &'d Element, out: &mut Output) -> Option<Connector<'d>
             language,
             address,
             uri,
+            updates_clients: cluster_updates(element, out),
         });
     }
     if scheme == "vm" {
@@ -160,9 +162,10 @@ fn connector<'d>(element: &'d Element, out: &mut Output) -> Option<Connector<'d>
     }
     let endpoint = format!("{scheme}://{}", authority.trim().trim_end_matches('/'));
     let given = query.split('&').map(str::trim).filter(|it| !it.is_empty());
-    let mut options: Vec<String> = given.filter_map(|it| option(it, uri, out)).collect();
-    options.extend(needs_certificate(uri).then(|| "needClientAuth=true".to_owned()));
-    options.extend(only_version(uri).map(|it| format!("enabledProtocols={it}")));
+    let mut options: Vec<String> = given
+        .filter_map(|it| options::translate(it, uri, out))
+        .collect();
+    options.extend(tls_options(uri, out));
     match format!("{endpoint}?{}", options.join("&")).parse::<ClientConnector>() {
         Ok(parsed) => {
             if parsed.endpoint.transport.is_web() {
@@ -171,6 +174,7 @@ fn connector<'d>(element: &'d Element, out: &mut Output) -> Option<Connector<'d>
             Some(Connector {
                 language,
                 address: parsed.to_string(),
+                updates_clients: cluster_updates(element, out),
                 uri,
             })
         }
@@ -181,89 +185,78 @@ fn connector<'d>(element: &'d Element, out: &mut Output) -> Option<Connector<'d>
     }
 }
 
-/// Returns the option if it stays in the address.
-fn option(option: &str, uri: &Attribute, out: &mut Output) -> Option<String> {
-    let option = option.trim_start_matches("amp;");
-    let (name, value) = option.split_once('=').unwrap_or((option, ""));
-    let (name, value) = (name.trim(), value.trim());
-    let bare = name.rsplit('.').next().unwrap_or(name);
-    let number = value.parse::<u64>().ok();
-    match (bare, number) {
-        _ if TLS_OPTIONS.contains(&bare) => {}
-        ("verifyHostName", _) if value.eq_ignore_ascii_case("true") && needs_certificate(uri) => {
-            let reason = "a client's certificate is not compared with its host name";
-            out.blocking(&uri.option(name), reason);
-        }
-        ("maxFrameSize", Some(bytes)) => return Some(frame_size(bytes, uri, out)),
-        ("connectAttemptTimeout" | "connectionTimeout", Some(ms)) => {
-            let ms = ms.clamp(1_000, 600_000).cast_signed();
-            out.set("connect_timeout", duration(ms), uri);
-        }
-        ("useInactivityMonitor", _) if value.eq_ignore_ascii_case("false") => {
-            return Some("wireFormat.maxInactivityDuration=0".to_owned());
-        }
-        ("hbGracePeriodMultiplier", _) if let Ok(factor) = value.parse::<Factor>() => {
-            out.set("heart_beat_grace", f64::from(factor), uri);
-        }
-        _ if bare == "useInactivityMonitor" || TUNING_OPTIONS.split(' ').any(|it| it == bare) => {
-            out.no_effect(
-                &uri.option(name),
-                "it tunes ActiveMQ's sockets or wire format",
-            );
-        }
-        _ => {
-            let option = format!("{name}={value}");
-            match option.parse::<ConnectorOptions>() {
-                Ok(_) => return Some(option),
-                Err(problem) => out.unsupported(&uri.option(name), &problem),
-            }
-        }
-    }
-    None
-}
-
-/// Raises the limit of all connectors if this one needs it.
-fn frame_size(bytes: u64, uri: &Attribute, out: &mut Output) -> String {
-    if bytes > FRAME_BYTES_MAX {
-        out.warning(
-            uri,
-            &format!("the frame size is limited to {}", Bytes(FRAME_BYTES_MAX)),
-        );
-    }
-    let bytes = bytes.min(FRAME_BYTES_MAX);
-    let limit = out
-        .get("frame_bytes_max")
-        .and_then(|it| it.as_str()?.parse().ok());
-    if Bytes(bytes) > limit.unwrap_or(Bytes(FRAME_BYTES_DEFAULT)) {
-        out.set("frame_bytes_max", Bytes(bytes).to_string(), uri);
-    }
-    format!("wireFormat.maxFrameSize={bytes}")
-}
-
-fn attributes(element: &Element, out: &mut Output) {
+/// Returns the options that stand for the attributes of a connector.
+fn attributes(element: &Element, out: &mut Output) -> Vec<String> {
     out.skip(element, "name", "connectors are known by their addresses");
     out.skip(element, CONNECTOR_TUNING, JVM_TUNING);
-    if let Some((true, attribute)) = out.flag(element, "updateClusterClients") {
-        out.set("update_cluster_clients", true, attribute);
-    }
-    let balancing = "rebalanceClusterClients updateClusterClientsOnRemove updateClusterFilter";
     out.skip(
         element,
-        balancing,
-        "clients learn only the nodes of this broker, of which one serves them",
-    );
-    for name in [
         "allowLinkStealing",
-        "maximumConsumersAllowedPerConnection",
-        "maximumProducersAllowedPerConnection",
-    ] {
-        if let Some(attribute) = element.peek(name) {
-            out.unsupported(attribute, "there is no equivalent");
+        "ActiveMQ reads it only as an option of the uri",
+    );
+    for name in ["rebalanceClusterClients", "updateClusterClientsOnRemove"] {
+        match out.flag(element, name) {
+            Some((true, attribute)) => out.unsupported(attribute, OWN_NODES_ONLY),
+            Some((false, attribute)) => out.no_effect(attribute, "it is the default"),
+            None => {}
         }
     }
+    out.skip(element, "updateClusterFilter", OWN_NODES_ONLY);
     for policy in element.all("publishedAddressPolicy") {
         out.unsupported(policy, "set hostname or advertise_openwire instead");
     }
+    let mut options = Vec::new();
+    for name in [
+        "maximumConsumersAllowedPerConnection",
+        "maximumProducersAllowedPerConnection",
+    ] {
+        if let Some((limit, attribute)) = out.number(element, name) {
+            out.applied(attribute, "an option of this connector");
+            options.push(format!("{name}={}", limit.max(0)));
+        }
+    }
+    options
+}
+
+/// Returns whether the connector tells its clients the addresses of the cluster.
+fn cluster_updates(element: &Element, out: &mut Output) -> bool {
+    let Some((true, attribute)) = out.flag(element, "updateClusterClients") else {
+        return false;
+    };
+    out.set("update_cluster_clients", true, attribute);
+    out.warning(attribute, OWN_NODES_ONLY);
+    true
+}
+
+/// A key turns these features on for all connectors, so those that did not ask for them opt out.
+fn opt_out(connectors: &mut [Connector<'_>]) {
+    let has_updates = connectors.iter().any(|it| it.updates_clients);
+    let has_certificates = connectors
+        .iter()
+        .any(|it| asks_for_certificate(it.uri) == Some(true));
+    for connector in connectors {
+        if has_updates && !connector.updates_clients {
+            add_option(&mut connector.address, "updateClusterClients=false");
+        }
+        if has_certificates && asks_for_certificate(connector.uri) == Some(false) {
+            add_option(&mut connector.address, "wantClientAuth=false");
+        }
+    }
+}
+
+/// Java listens on IPv4 and IPv6 when it is given `0.0.0.0`.
+fn is_dual_stack(document: &Document, address: &str) -> bool {
+    let only_ipv4 = document.property("java.net.preferIPv4Stack");
+    let parsed = address.parse::<ClientConnector>();
+    !only_ipv4.is_some_and(|it| it.eq_ignore_ascii_case("true"))
+        && parsed.is_ok_and(|it| {
+            can_be_dual_stack(&it.endpoint) && it.options.protocols.overrides.dual_stack.is_none()
+        })
+}
+
+fn add_option(address: &mut String, option: &str) {
+    address.push(if address.contains('?') { '&' } else { '?' });
+    address.push_str(option);
 }
 
 fn discovery(element: &Element, connector: &mut Connector<'_>, out: &mut Output) {
@@ -286,12 +279,7 @@ fn discovery(element: &Element, connector: &mut Connector<'_>, out: &mut Output)
         .map(|it| it.to_string())
     {
         Ok(uri) if !uri.contains(['&', ',']) => {
-            let separator = if connector.address.contains('?') {
-                '&'
-            } else {
-                '?'
-            };
-            connector.address = format!("{}{separator}discoveryUri={uri}", connector.address);
+            add_option(&mut connector.address, &format!("discoveryUri={uri}"));
             out.applied(attribute, "the discoveryUri option of openwire");
         }
         // These characters would end the option. The key announces the first OpenWire address.

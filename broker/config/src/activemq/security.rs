@@ -21,7 +21,7 @@ mod users;
 use std::path::Path;
 
 pub(super) use self::encryption::Decryptor;
-pub(super) use self::tls::{needs_certificate, only_version};
+pub(super) use self::tls::{asks_for_certificate, needs_certificate, tls_options};
 use super::document::Document;
 use super::output::Output;
 use super::tree::{Attribute, Element, Node};

@@ -7,7 +7,7 @@ use crate::clients::ClientAuth;
 use crate::connector::ClientConnector;
 use crate::endpoint::{Endpoint, List};
 use crate::refusal::Refusal;
-use crate::{ClientPort, Language, Limits, Listen, Logins, Tls, TlsClients};
+use crate::{ClientPort, KeyStores, Language, Limits, Listen, Logins, Tls, TlsClients};
 
 impl Language {
     /// What its connectors are called outside.
@@ -158,7 +158,10 @@ impl Resolver {
                 "frame_bytes_max",
                 limits.frame_bytes_max,
             ),
-            inactivity_ms: options.inactivity_ms,
+            inactivity_ms: match options.protocols.overrides.inactivity_monitor {
+                Some(false) => Some(0),
+                _ => options.inactivity_ms,
+            },
             discovery: options.discovery,
             needs_certificate: options.needs_certificate,
             protocols: options.protocols,
@@ -205,6 +208,7 @@ impl Resolver {
             ),
             ("tls_key", keys.tls_key.is_some() && !has_other_use),
             ("tls_client_ca", keys.tls_client_ca.is_some()),
+            ("tls_client_crl", keys.tls_client_crl.is_some()),
             // `none` is what --check-config shows for an admin port with TLS.
             (
                 "tls_client_auth",
@@ -239,7 +243,10 @@ impl Resolver {
             certificate,
             key,
             clients: self.tls_clients()?,
-            stores: self.key_stores()?,
+            stores: KeyStores {
+                revocations: self.keys.tls_client_crl.clone(),
+                ..self.key_stores()?
+            },
         }))
     }
 
@@ -272,6 +279,9 @@ impl Resolver {
         let store = self.keys.tls_truststore.clone();
         let store = store.filter(|_| auth != ClientAuth::None);
         match (auth, self.keys.tls_client_ca.clone().or(store)) {
+            (ClientAuth::None, None) if self.keys.tls_client_crl.is_some() => Err(self
+                .refuse("tls_client_crl", "tls_client_crl is set, but clients are not asked for certificates".to_owned())
+                .cure("set tls_client_auth to want or need, or remove tls_client_crl")),
             (ClientAuth::None, None) => Ok(None),
             (ClientAuth::None, Some(_)) => Err(self
                 .refuse("tls_client_auth", "tls_client_auth = none disables client certificates, but tls_client_ca is set".to_owned())

@@ -20,6 +20,7 @@ impl Resolver {
         Ok(KeyStores {
             identity: self.keys.tls_keystore.is_some().then_some(identity),
             trust: self.keys.tls_truststore.is_some().then_some(trust),
+            revocations: None,
         })
     }
 

@@ -37,6 +37,7 @@ fn path_keys(keys: &mut Keys) -> Vec<(&'static str, &mut Option<PathBuf>)> {
             &mut keys.tls_keystore_password_file,
         ),
         ("tls_key_password_file", &mut keys.tls_key_password_file),
+        ("tls_client_crl", &mut keys.tls_client_crl),
         ("tls_truststore", &mut keys.tls_truststore),
         (
             "tls_truststore_password_file",

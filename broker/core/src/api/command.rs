@@ -244,6 +244,9 @@ pub struct Peer {
     /// Selects how the broker treats the connection. `protocol` is only a label.
     #[doc(hidden)]
     pub kind: ClientKind,
+    /// The rules of its connector.
+    #[doc(hidden)]
+    pub rules: super::connector::ConnectorRules,
 }
 
 impl Peer {

@@ -2,6 +2,7 @@
 
 use replicamq_core::Compatibility;
 
+use crate::detect::Protocol;
 use crate::stomp;
 
 /// Settings and bounds of a session, whatever it speaks.
@@ -32,6 +33,12 @@ pub struct SessionConfig {
     /// Whether a sender's own `JMSXUserID` is passed on. It must be off where consumers take that for a verified name.
     #[doc(hidden)]
     pub keeps_user_id: bool,
+    /// Clients of these protocols are disconnected without an answer.
+    #[doc(hidden)]
+    pub disabled_protocols: Vec<Protocol>,
+    /// Whether STOMP heartbeats are negotiated and the MQTT keep-alive is enforced.
+    #[doc(hidden)]
+    pub monitors_inactivity: bool,
     /// What only STOMP has.
     pub stomp: stomp::Settings,
     /// What only OpenWire has.
@@ -54,6 +61,8 @@ pub struct AmqpSettings {
     pub frame_bytes_max: u32,
     /// A client that is silent for this long is disconnected; 0 disables the check.
     pub idle_timeout_ms: u64,
+    /// Whether a client that skips the SASL exchange is refused.
+    pub requires_sasl: bool,
 }
 
 impl Default for AmqpSettings {
@@ -62,6 +71,7 @@ impl Default for AmqpSettings {
             message_bytes_max: 16 * 1024 * 1024,
             frame_bytes_max: 128 * 1024,
             idle_timeout_ms: 30_000,
+            requires_sasl: false,
         }
     }
 }
@@ -72,14 +82,23 @@ impl Default for AmqpSettings {
 pub struct MqttSettings {
     /// The largest packet that a client may send.
     pub packet_bytes_max: usize,
+    /// Whether publications and wills are dropped if their topic starts with `$`.
+    pub drops_dollar_topics: bool,
     /// The keep-alive interval of clients that ask for none; 0 lets them stay silent.
     pub default_keep_alive_ms: u64,
+}
+
+impl MqttSettings {
+    pub(crate) fn drops(&self, topic: &str) -> bool {
+        self.drops_dollar_topics && topic.starts_with('$')
+    }
 }
 
 impl Default for MqttSettings {
     fn default() -> Self {
         Self {
             packet_bytes_max: 16 * 1024 * 1024,
+            drops_dollar_topics: false,
             default_keep_alive_ms: 0,
         }
     }
@@ -150,6 +169,8 @@ impl Default for SessionConfig {
             large_frames_bytes_max: 256 * 1024 * 1024,
             compatibility: Compatibility::default(),
             keeps_user_id: false,
+            disabled_protocols: Vec::new(),
+            monitors_inactivity: true,
             stomp: stomp::Settings::default(),
             openwire: OpenWireSettings::default(),
             amqp: AmqpSettings::default(),

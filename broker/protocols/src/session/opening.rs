@@ -18,6 +18,8 @@ pub(super) enum Fault {
         "this port speaks OpenWire, STOMP, AMQP and MQTT, but the first bytes look like {found}: check the port and the scheme of the URL"
     )]
     NotSpoken { found: Protocol },
+    #[error("{0} is not among the auto.protocols of this connector")]
+    Disabled(Protocol),
     /// MQTT allows no answer before a valid CONNECT.
     #[error("the first bytes look like an MQTT packet, but not like a valid CONNECT")]
     MqttWithoutConnect,
@@ -29,7 +31,9 @@ pub(super) enum Fault {
 impl Fault {
     fn title(&self) -> &'static str {
         match self {
-            Self::NotSpoken { .. } | Self::MqttWithoutConnect => "unknown protocol",
+            Self::NotSpoken { .. } | Self::Disabled(_) | Self::MqttWithoutConnect => {
+                "unknown protocol"
+            }
             Self::Silent { .. } => "connect timeout",
         }
     }
@@ -75,34 +79,45 @@ impl Opening {
         let found = match detect(input) {
             Detected::NeedMore => return Err(Flow::Read),
             Detected::Unknown if is_mqtt_packet(input) => {
-                self.fault = Some(Fault::MqttWithoutConnect);
-                input.clear();
-                return Err(Flow::Close);
+                return Err(self.close_silently(Fault::MqttWithoutConnect, input));
             }
             // STOMP has words for what looks like nothing at all.
-            Detected::Protocol(Protocol::Stomp) | Detected::Unknown => {
+            Detected::Unknown => Protocol::Stomp,
+            Detected::Protocol(found) => found,
+        };
+        if self.config.disabled_protocols.contains(&found) {
+            return Err(self.close_silently(Fault::Disabled(found), input));
+        }
+        match found {
+            Protocol::Stomp => {
                 let (config, id) = (Arc::clone(&self.config), std::mem::take(&mut self.id));
                 let session = stomp::Session::new(config, id, self.opened_ms);
                 return Ok(Box::new(session));
             }
-            Detected::Protocol(Protocol::OpenWire) => {
+            Protocol::OpenWire => {
                 let session = openwire::Session::new(Arc::clone(&self.config), self.opened_ms);
                 return Ok(Box::new(session));
             }
-            Detected::Protocol(Protocol::Amqp) => {
+            Protocol::Amqp => {
                 let (config, id) = (Arc::clone(&self.config), std::mem::take(&mut self.id));
                 let session = amqp::Session::new(config, id, self.opened_ms, self.has_certificate);
                 return Ok(Box::new(session));
             }
-            Detected::Protocol(Protocol::Mqtt) => {
+            Protocol::Mqtt => {
                 let session = mqtt::Session::new(Arc::clone(&self.config), self.opened_ms);
                 return Ok(Box::new(session));
             }
-            Detected::Protocol(found) => found,
-        };
+            Protocol::Tls | Protocol::Http => {}
+        }
         self.fail(Fault::NotSpoken { found }, found, write);
         input.clear();
         Err(Flow::Close)
+    }
+
+    fn close_silently(&mut self, fault: Fault, input: &mut BytesMut) -> Flow {
+        self.fault = Some(fault);
+        input.clear();
+        Flow::Close
     }
 
     /// When the client must have told what it speaks.

@@ -11,6 +11,9 @@ pub struct Settings {
     /// Signs of life that the broker offers and would like. These are floors:
     /// a client gets its own wish where that is slower.
     pub heart_beat: HeartBeat,
+    /// Stands in for the `heart-beat` header of a client that sends none.
+    #[doc(hidden)]
+    pub default_heart_beat: HeartBeat,
     /// A client that was silent for so many hundredths of the interval of its signs of life counts as
     /// gone; at least 100.
     pub heart_beat_grace_percent: u32,
@@ -30,6 +33,7 @@ impl Default for Settings {
                 send_ms: 1_000,
                 receive_ms: 5_000,
             },
+            default_heart_beat: HeartBeat::default(),
             heart_beat_grace_percent: GRACE_PERCENT,
             prefetch: 1_000,
             topic_prefetch: 32_767,

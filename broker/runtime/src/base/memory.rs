@@ -6,6 +6,8 @@
 pub(crate) struct Shares {
     /// Inbound: large frames and chunks that have not arrived completely.
     pub(crate) frames: usize,
+    /// Inbound: the same for clients that have not logged in.
+    pub(crate) logins: usize,
     /// Inbound: commands that wait for the node loop.
     pub(crate) inbox: usize,
     /// Inbound: sends that are blocked by flow control.
@@ -29,12 +31,23 @@ impl Shares {
         let permits = |divisor| part(divisor).min(u32::MAX as usize);
         Self {
             frames: permits(8),
+            logins: 0,
             inbox: permits(16),
             blocked: part(16),
             deliveries: part(2),
             chunks: permits(8),
             converted: permits(8),
             gateways: 0,
+        }
+    }
+
+    /// Sets a part of the share for large frames aside, so that unfinished logins cannot occupy the rest.
+    pub(crate) fn with_logins(self) -> Self {
+        let logins = self.frames / 8;
+        Self {
+            frames: self.frames - logins,
+            logins,
+            ..self
         }
     }
 

@@ -151,6 +151,8 @@ impl Conversation<'_> {
                 peer.protocol = self.session.protocol();
                 peer.transport = self.transport.scheme();
                 peer.principal.clone_from(&principal);
+                peer.rules = self.rules;
+                self.login_budget = None;
             }
         }
         Ok(false)

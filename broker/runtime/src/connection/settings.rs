@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use replicamq_core::ConnectorRules;
 use replicamq_protocols::session::SessionConfig;
 use replicamq_protocols::websocket::Origins;
 use replicamq_transport::tls::Acceptor;
@@ -18,6 +19,9 @@ pub(crate) struct Settings {
     pub(super) session: Arc<SessionConfig>,
     /// Room for large frames, of all ports together.
     pub(super) budget: Budget,
+    /// Replaces `budget` for an MQTT CONNECT, the only large frame that may precede a login.
+    pub(super) login_budget: Option<Budget>,
+    pub(super) rules: ConnectorRules,
     /// There is one where a port speaks TLS.
     pub(super) tls: Option<Arc<Acceptor>>,
     /// From which pages browsers may connect.
@@ -36,6 +40,8 @@ impl Settings {
             budget: Budget::new(session.large_frames_bytes_max),
             session: Arc::new(session),
             tls: None,
+            login_budget: None,
+            rules: ConnectorRules::default(),
             origins: Origins::default(),
             users: None,
             addresses: watch::channel(Addresses::default()).1,
@@ -47,8 +53,13 @@ impl Settings {
     pub(crate) fn with_shares(self, shares: Shares) -> Self {
         Self {
             budget: self.budget.with_shares(shares),
+            login_budget: (shares.logins > 0).then(|| Budget::new(shares.logins)),
             ..self
         }
+    }
+
+    pub(crate) fn with_rules(self, rules: ConnectorRules) -> Self {
+        Self { rules, ..self }
     }
 
     /// For ports that are not plain.

@@ -44,6 +44,8 @@ impl<'a> Conversation<'a> {
             ahead: Ahead::default(),
             addresses,
             budget: &settings.budget,
+            login_budget: settings.login_budget.as_ref(),
+            rules: settings.rules,
             identity,
             room: Room::Own,
             withheld: None,

@@ -124,7 +124,8 @@ impl Context {
 
     /// The time that a client has for its handshake and login.
     pub fn connect_timeout(&self) -> Duration {
-        self.config().limits.connect_timeout
+        let own = self.port().protocols.overrides.connect_timeout_ms;
+        own.map_or(self.config().limits.connect_timeout, Duration::from_millis)
     }
 
     /// Counts one more client. The error tells the client which limit has been reached.
@@ -155,7 +156,7 @@ impl Context {
         &self,
         stream: TcpStream,
     ) -> io::Result<(TlsStream<TcpStream>, Remote)> {
-        let address = stream.peer_addr()?;
+        let address = connection::socket::canonical(stream.peer_addr()?);
         let acceptor = self.0.settings.tls().ok_or(io::ErrorKind::Unsupported)?;
         let handshake = Box::pin(async {
             let mut first = [TLS_FIRST_BYTE];

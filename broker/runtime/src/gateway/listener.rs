@@ -47,7 +47,7 @@ impl Listener {
             let serve = serve.clone();
             context.spawn(&mut clients, move || async move {
                 match stream.and_then(TcpStream::from_std) {
-                    Ok(stream) => serve(stream, address).await,
+                    Ok(stream) => serve(stream, socket::canonical(address)).await,
                     Err(error) => tracing::debug!(peer = %address, "lost a connection: {error}"),
                 }
             });

@@ -1,7 +1,7 @@
 //! A socket that holds a client port without serving it.
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
 use replicamq_config::Transport;
@@ -33,6 +33,22 @@ impl Bound {
         let socket = reserve(address)?;
         let address = socket.local_addr()?;
         Ok((Self::Tcp(socket), address))
+    }
+
+    /// Binds the TCP port of `0.0.0.0` for both address families, or for IPv4 alone if IPv6 is unavailable.
+    pub(super) fn dual_stack(address: SocketAddr) -> io::Result<(Self, SocketAddr)> {
+        let both = TcpSocket::new_v6().and_then(|socket| {
+            socket2::SockRef::from(&socket).set_only_v6(false)?;
+            socket.set_reuseaddr(true)?;
+            socket.bind((Ipv6Addr::UNSPECIFIED, address.port()).into())?;
+            let bound = SocketAddr::new(address.ip(), socket.local_addr()?.port());
+            Ok((Self::Tcp(socket), bound))
+        });
+        both.or_else(|error| {
+            let bound = Self::new(address, Transport::Tcp)?;
+            tracing::info!(%address, "the port accepts only IPv4 clients: {error}");
+            Ok(bound)
+        })
     }
 
     pub(super) fn listen(self) -> io::Result<TcpListener> {

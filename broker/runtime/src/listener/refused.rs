@@ -156,6 +156,7 @@ mod tests {
     /// A port with so many places, of a broker with so many.
     fn open(port: usize, broker: usize) -> (SocketAddr, Open, impl Sized) {
         let port = Port {
+            is_dual_stack: false,
             language: Language::Stomp,
             transport: Transport::Tcp,
             connections_max: port,

@@ -1,5 +1,7 @@
 //! The ports for clients, as the configuration has them. They are reserved for as long as the process lives.
 
+mod overrides;
+
 use std::sync::Arc;
 
 use replicamq_protocols::session::{OpenWireSettings, SessionConfig};
@@ -40,6 +42,9 @@ pub(super) async fn reserve(
     if config.clients.iter().any(ClientPort::needs_gateway) {
         shares = shares.with_gateways();
     }
+    if config.compatibility.is_activemq() {
+        shares = shares.with_logins();
+    }
     let gateway_shares = [(); 2].map(|()| Arc::new(Semaphore::new(shares.gateways)));
     let gateway_state = Arc::default();
     let settings = settings(config, tls, shares)
@@ -49,15 +54,6 @@ pub(super) async fn reserve(
     let mut reserved = Vec::new();
     for port in &config.clients {
         let address = resolve(&port.listen.bind).await?;
-        let mut own = settings.clone();
-        let version = port.protocols.tls_version;
-        let has_own_tls = port.needs_certificate || version.is_some();
-        if let Some(mut files) = config.tls.clone().filter(|_| has_own_tls) {
-            if let Some(clients) = &mut files.clients {
-                clients.are_needed |= port.needs_certificate;
-            }
-            own = own.with_acceptor(Acceptor::with_version(&files, version)?);
-        }
         let setup = |serve| Setup {
             serve,
             port: port.clone(),
@@ -70,7 +66,16 @@ pub(super) async fn reserve(
         let serve = gateways.for_port(port).map_err(anyhow::Error::msg)?;
         let port = Port {
             gateway: serve.map(setup).map(Arc::new),
-            ..configured(port, &own, threads)
+            language: port.language,
+            transport: port.transport,
+            connections_max: port.connections_max,
+            is_dual_stack: port.protocols.overrides.dual_stack == Some(true),
+            settings: Arc::new(overrides::apply(
+                &configured(port, &settings),
+                port,
+                config,
+            )?),
+            spawner: threads.spawner(),
         };
         reserved.push(Reserved::new(address, port)?);
     }
@@ -83,8 +88,8 @@ pub(super) async fn reserve(
     Ok((reserved, bridges))
 }
 
-fn configured(port: &ClientPort, settings: &Settings, threads: &IoThreads) -> Port {
-    let settings = settings.with_session(|session| {
+fn configured(port: &ClientPort, settings: &Settings) -> Settings {
+    settings.with_session(|session| {
         session.stomp.limits.body_bytes_max = port.frame_bytes_max;
         session.openwire.frame_bytes_max = port.frame_bytes_max;
         let (amqp, mqtt, options) = (&mut session.amqp, &mut session.mqtt, port.protocols);
@@ -104,15 +109,7 @@ fn configured(port: &ClientPort, settings: &Settings, threads: &IoThreads) -> Po
             address: port.listen.advertised.clone(),
         }
         .to_string();
-    });
-    Port {
-        language: port.language,
-        transport: port.transport,
-        connections_max: port.connections_max,
-        settings: Arc::new(settings),
-        spawner: threads.spawner(),
-        gateway: None,
-    }
+    })
 }
 
 /// What is so at every port.

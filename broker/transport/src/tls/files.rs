@@ -20,6 +20,7 @@ pub enum Role {
     Certificate,
     Key,
     Authorities,
+    Revocations,
 }
 
 /// A file that is of no use, with the cure.
@@ -123,7 +124,7 @@ impl<'p> Pem<'p> {
             problem: format!("the file contains {what} (found {found})"),
             cure: match self.role {
                 Role::Key => "specify the private key file (-----BEGIN PRIVATE KEY-----)",
-                Role::Certificate | Role::Authorities => {
+                Role::Certificate | Role::Authorities | Role::Revocations => {
                     "specify the certificate file (-----BEGIN CERTIFICATE-----)"
                 }
             }

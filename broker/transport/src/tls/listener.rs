@@ -1,16 +1,15 @@
 //! The side that listens. It shows the certificate that lies on the disk now: one that was renewed
 //! counts for the next connection.
 
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use tokio::net::TcpStream;
-use tokio_rustls::rustls::crypto::aws_lc_rs;
 use tokio_rustls::rustls::pki_types::CertificateDer;
-use tokio_rustls::rustls::server::{self, WantsServerCert, WebPkiClientVerifier};
-use tokio_rustls::rustls::version::{TLS12, TLS13};
-use tokio_rustls::rustls::{ConfigBuilder, DEFAULT_VERSIONS, Error, ServerConfig};
+use tokio_rustls::rustls::server::{self, WantsServerCert};
+use tokio_rustls::rustls::{ConfigBuilder, Error, ServerConfig};
 use tokio_rustls::server::TlsStream;
 use tokio_rustls::{LazyConfigAcceptor, TlsAcceptor};
 use x509_cert::Certificate;
@@ -18,11 +17,11 @@ use x509_cert::der::Decode;
 use x509_cert::time::Time;
 
 use super::files::{Pem, Role, Unusable};
-use super::keystore;
 use super::trust_store::ClientVerifier;
+use super::{Offer, keystore, revocation};
 use crate::clock;
 use crate::renewed::Renewed;
-use replicamq_config::{Loaded, Refusal, Tls, TlsClients, TlsVersion, Transport};
+use replicamq_config::{Loaded, Refusal, Tls, TlsClients, Transport};
 
 /// How often the log says that a certificate is too old, or will be soon.
 const TELL_AGE_EVERY_MS: u64 = 24 * 3_600_000;
@@ -124,29 +123,35 @@ pub(super) fn check_files(
     [certificate, key, authorities]: [&str; 3],
 ) -> Result<Option<String>, Refusal> {
     let warning = |acceptors: Acceptors| acceptors.certificate.complaint(clock::unix_ms());
-    read(files, None).map(warning).map_err(|unusable| {
-        let key = match unusable.role {
-            Role::Certificate => certificate,
-            Role::Key => key,
-            Role::Authorities => authorities,
-        };
-        unusable.refusal(loaded, key)
-    })
+    read(files, Offer::default())
+        .map(warning)
+        .map_err(|unusable| {
+            let key = match unusable.role {
+                Role::Certificate => certificate,
+                Role::Key => key,
+                Role::Authorities => authorities,
+                Role::Revocations => "tls_client_crl",
+            };
+            unusable.refusal(loaded, key)
+        })
 }
 
 impl Acceptor {
     pub fn new(files: &Tls) -> Result<Self, Unusable> {
-        Self::with_version(files, None)
+        Self::with_offer(files, Offer::default())
     }
 
-    /// Offers only `version`, if there is one.
     #[doc(hidden)]
-    pub fn with_version(files: &Tls, version: Option<TlsVersion>) -> Result<Self, Unusable> {
+    pub fn with_offer(files: &Tls, offer: Offer) -> Result<Self, Unusable> {
         let files = files.clone();
         let authorities = files.clients.as_ref().map(|clients| &clients.ca);
         let paths = [&files.certificate, &files.key].into_iter();
-        let paths = paths.chain(authorities).cloned().collect();
-        let read = move || read(&files, version);
+        let paths = paths
+            .chain(authorities)
+            .chain(&files.stores.revocations)
+            .cloned()
+            .collect();
+        let read = move || read(&files, offer);
         Ok(Self {
             acceptors: Renewed::new("the TLS certificate", paths, read)?,
             age_told_ms: AtomicU64::new(clock::unix_ms()),
@@ -211,14 +216,19 @@ impl Acceptor {
     }
 }
 
-fn read(files: &Tls, version: Option<TlsVersion>) -> Result<Acceptors, Unusable> {
+fn read(files: &Tls, offer: Offer) -> Result<Acceptors, Unusable> {
     let store = files.stores.identity.as_ref();
     let (certificates, key) = keystore::identity(&files.certificate, &files.key, store)?;
     let trusted = files.clients.as_ref().zip(files.stores.trust.as_ref());
     let trusted = trusted.map(|(clients, access)| keystore::trusted(&clients.ca, access));
     let trusted = trusted.transpose()?;
     let with = |clients: Option<&TlsClients>, protocols: &[&[u8]]| {
-        let builder = asking(clients, trusted.as_deref(), version)?;
+        let builder = asking(
+            clients,
+            trusted.as_deref(),
+            files.stores.revocations.as_deref(),
+            offer,
+        )?;
         let config = builder.with_single_cert(certificates.clone(), key.clone_key());
         let mut config = config.map_err(|error| mismatched(files, &error))?;
         config.alpn_protocols = protocols.iter().map(|name| name.to_vec()).collect();
@@ -240,32 +250,19 @@ fn read(files: &Tls, version: Option<TlsVersion>) -> Result<Acceptors, Unusable>
 fn asking(
     clients: Option<&TlsClients>,
     trusted: Option<&[CertificateDer<'static>]>,
-    version: Option<TlsVersion>,
+    revocations: Option<&Path>,
+    offer: Offer,
 ) -> Result<ConfigBuilder<ServerConfig, WantsServerCert>, Unusable> {
-    let provider = Arc::new(aws_lc_rs::default_provider());
-    let versions = match version {
-        None => DEFAULT_VERSIONS.to_vec(),
-        Some(TlsVersion::V1_2) => vec![&TLS12],
-        Some(TlsVersion::V1_3) => vec![&TLS13],
-    };
-    let builder = ServerConfig::builder_with_provider(Arc::clone(&provider))
-        .with_protocol_versions(&versions)
-        .expect("aws_lc_rs knows them");
+    let builder = offer.builder();
     let Some(clients) = clients else {
         return Ok(builder.with_no_client_auth());
     };
     if let Some(trusted) = trusted {
-        let verifier = ClientVerifier::new(trusted, clients.are_needed);
+        let verifier = ClientVerifier::new(trusted, clients.are_needed, revocations)?;
         return Ok(builder.with_client_cert_verifier(Arc::new(verifier)));
     }
     let roots = Pem::read(Role::Authorities, &clients.ca)?.authorities()?;
-    let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider);
-    let verifier = if clients.are_needed {
-        verifier
-    } else {
-        verifier.allow_unauthenticated()
-    };
-    let verifier = verifier.build().expect("there is an authority");
+    let verifier = revocation::verifier(Arc::new(roots), clients.are_needed, revocations)?;
     Ok(builder.with_client_cert_verifier(verifier))
 }
 

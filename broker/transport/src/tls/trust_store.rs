@@ -3,6 +3,7 @@
 //! A peer is trusted if its own certificate is in the store, or if a CA in the store has signed it. A certificate that
 //! is not a CA's never vouches for another: its holder could otherwise take any identity.
 
+use std::path::Path;
 use std::sync::Arc;
 
 use tokio_rustls::rustls::client::danger::{
@@ -13,8 +14,8 @@ use tokio_rustls::rustls::crypto::{
     WebPkiSupportedAlgorithms, aws_lc_rs, verify_tls12_signature, verify_tls13_signature,
 };
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use tokio_rustls::rustls::server::ParsedCertificate;
 use tokio_rustls::rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
-use tokio_rustls::rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use tokio_rustls::rustls::{
     CertificateError, DigitallySignedStruct, DistinguishedName, Error, RootCertStore,
     SignatureScheme,
@@ -23,6 +24,9 @@ use x509_cert::der::{Decode, Encode};
 use x509_cert::ext::pkix::name::GeneralName;
 use x509_cert::ext::pkix::{BasicConstraints, SubjectAltName};
 use x509_cert::{Certificate, TbsCertificate, Version};
+
+use super::files::Unusable;
+use super::revocation;
 
 #[derive(Debug)]
 struct Trusted {
@@ -130,13 +134,15 @@ pub(super) struct ClientVerifier {
 }
 
 impl ClientVerifier {
-    pub(super) fn new(certificates: &[CertificateDer<'static>], is_mandatory: bool) -> Self {
+    pub(super) fn new(
+        certificates: &[CertificateDer<'static>],
+        is_mandatory: bool,
+        revocations: Option<&Path>,
+    ) -> Result<Self, Unusable> {
         let trusted = Trusted::new(certificates);
         let roots = Arc::clone(&trusted.authorities);
-        let signed = WebPkiClientVerifier::builder_with_provider(
-            roots,
-            Arc::new(aws_lc_rs::default_provider()),
-        );
+        let signed =
+            (!roots.is_empty()).then(|| revocation::verifier(roots, is_mandatory, revocations));
         let names = certificates.iter().filter_map(|it| fields(it));
         let names = names.map(|it| {
             if is_authority(&it) {
@@ -152,12 +158,12 @@ impl ClientVerifier {
         if issuers.iter().map(|name| name.len() + 2).sum::<usize>() > ISSUER_BYTES_MAX {
             issuers.clear();
         }
-        Self {
+        Ok(Self {
             trusted,
-            signed: signed.build().ok(),
+            signed: signed.transpose()?,
             issuers: issuers.into_iter().map(Into::into).collect(),
             is_mandatory,
-        }
+        })
     }
 }
 
@@ -264,7 +270,8 @@ mod tests {
             issue("ca", &[], true, None),
             issue("shop", &[], false, None),
         );
-        let verifier = ClientVerifier::new(&[authority.0.clone(), shop.0.clone()], true);
+        let verifier =
+            ClientVerifier::new(&[authority.0.clone(), shop.0.clone()], true, None).unwrap();
         let accepts = |it: &Holder, now| verifier.verify_client_cert(&it.0, &[], now).is_ok();
         let now = UnixTime::now();
         assert!(accepts(&shop, now));

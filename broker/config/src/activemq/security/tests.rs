@@ -251,7 +251,7 @@ fn each_connector_keeps_its_tls_options() {
         "ssl://127.0.0.1:1",
         "stomp+nio+ssl://127.0.0.1:2?transport.needClientAuth=true",
     ])
-    .has("tls_client_auth = 'want'\nopenwire = 'ssl://127.0.0.1:1'\nstomp = 'ssl://127.0.0.1:2?needClientAuth=true'");
+    .has("tls_client_auth = 'want'\nopenwire = 'ssl://127.0.0.1:1?wantClientAuth=false'\nstomp = 'ssl://127.0.0.1:2?needClientAuth=true'");
     convert(&["ssl://127.0.0.1:1?needClientAuth=true"]).has("tls_client_auth = 'need'");
     let listing = |list| {
         convert(&[&format!(

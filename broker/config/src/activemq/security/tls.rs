@@ -6,6 +6,8 @@ use super::{items, set_path};
 use crate::activemq::document::Document;
 use crate::activemq::output::Output;
 use crate::activemq::tree::{Attribute, Element};
+use crate::connector::names::{CIPHER_SUITES, suits_version};
+use crate::network::table::NETWORK;
 use crate::text::split_option;
 use crate::tls_version::TlsVersion;
 
@@ -30,7 +32,8 @@ const STORES: [Store; 2] = [
 ];
 
 pub(super) fn translate(document: &Document, broker: &Element, out: &mut Output) {
-    match document.first(broker, "sslContext", "sslContext") {
+    let context = document.first(broker, "sslContext", "sslContext");
+    match context {
         Some(context) => from_context(document, context, out),
         None => from_system_properties(document, broker, out),
     }
@@ -48,6 +51,25 @@ pub(super) fn translate(document: &Document, broker: &Element, out: &mut Output)
             check_protocols(uri, out);
         }
         client_auth(&uris, out);
+    }
+    if let Some(list) = context.and_then(|it| it.non_empty("crlPath")) {
+        revocations(document, list, out);
+    }
+}
+
+fn revocations(document: &Document, list: &Attribute, out: &mut Output) {
+    let checks_clients = out.get("tls_client_auth").is_some();
+    if checks_clients && list.is_resolved() {
+        set_path(
+            document,
+            "tls_client_crl",
+            &document.resource(list.text()),
+            list,
+            out,
+        );
+    }
+    if !checks_clients || out.tables.iter().any(|table| table.kind == NETWORK) {
+        out.blocking(list, "revocation lists are checked only on connectors with needClientAuth or wantClientAuth, and not by network connectors");
     }
 }
 
@@ -117,12 +139,6 @@ fn from_context(document: &Document, context: &Element, out: &mut Output) {
             None => {}
         }
     }
-    if let Some(list) = context.non_empty("crlPath") {
-        out.blocking(
-            list,
-            "revocation lists are not checked, so revoked certificates would be accepted",
-        );
-    }
     let java = "keyStoreAlgorithm trustStoreAlgorithm secureRandomAlgorithm provider";
     out.skip(context, java, "it selects a part of Java's TLS library");
     out.skip(
@@ -167,7 +183,7 @@ fn listed_versions(uri: &Attribute) -> Option<Vec<TlsVersion>> {
 }
 
 /// The version to which a connector's URI limits TLS.
-pub(in crate::activemq) fn only_version(uri: &Attribute) -> Option<TlsVersion> {
+fn only_version(uri: &Attribute) -> Option<TlsVersion> {
     let [version] = listed_versions(uri)?[..] else {
         return None;
     };
@@ -185,9 +201,42 @@ fn check_protocols(uri: &Attribute, out: &mut Output) {
         Some(_) => out.applied(&source, "TLSv1.2 and TLSv1.3 are offered"),
         None => {}
     }
-    if option(uri, "enabledCipherSuites").is_some() {
-        out.warning(&uri.option("enabledCipherSuites"), "it is not applied: the cipher suites are AES-GCM and ChaCha20-Poly1305, with forward secrecy");
+}
+
+/// The TLS options of a connector's URI, in the syntax of the connector keys.
+pub(in crate::activemq) fn tls_options(uri: &Attribute, out: &mut Output) -> Vec<String> {
+    let options = [
+        needs_certificate(uri).then(|| "needClientAuth=true".to_owned()),
+        only_version(uri).map(|it| format!("enabledProtocols={it}")),
+        cipher_suites(uri, out).map(|it| format!("transport.enabledCipherSuites={it}")),
+    ];
+    options.into_iter().flatten().collect()
+}
+
+/// The supported suites among those that a TLS connector lists, if there are any.
+fn cipher_suites(uri: &Attribute, out: &mut Output) -> Option<String> {
+    let list = option(uri, "enabledCipherSuites").filter(|_| is_tls(uri.text()))?;
+    let list = percent_decode_str(list).decode_utf8_lossy();
+    let (source, version) = (uri.option("enabledCipherSuites"), only_version(uri));
+    let is_usable = |suite: &&str| CIPHER_SUITES.contains(suite) && suits_version(suite, version);
+    let (usable, others): (Vec<&str>, Vec<&str>) = items(&list).into_iter().partition(is_usable);
+    if usable.is_empty() {
+        out.warning(&source, "it is not applied, because it lists no supported suite: those are AES-GCM and ChaCha20-Poly1305, with ECDHE");
+        return None;
     }
+    if !others.is_empty() {
+        out.warning(
+            &source,
+            &format!("these suites are not offered: {}", others.join(", ")),
+        );
+    }
+    out.applied(&source, "only listed cipher suites are offered");
+    Some(usable.join("+"))
+}
+
+/// Whether a connector's URI requests or requires client certificates. `None` without TLS.
+pub(in crate::activemq) fn asks_for_certificate(uri: &Attribute) -> Option<bool> {
+    is_tls(uri.text()).then(|| needs_certificate(uri) || is_true(uri, "wantClientAuth"))
 }
 
 /// Whether a connector's URI requires client certificates.

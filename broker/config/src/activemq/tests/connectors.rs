@@ -65,13 +65,10 @@ fn each_uri_option_is_applied_or_reported() {
         ),
         (7, 200 << 20, Some(0))
     );
-    assert_eq!(
-        (
-            config.limits.heart_beat_grace_percent,
-            config.limits.connect_timeout.as_secs()
-        ),
-        (150, 5)
-    );
+    let stomp = config.clients[0].protocols.overrides;
+    assert_eq!(stomp.heart_beat_grace.map(u32::from), Some(150));
+    assert_eq!(stomp.connect_timeout_ms, Some(5_000));
+    assert_eq!(config.limits.connect_timeout.as_secs(), 30);
     conversion.assert_reports(":2: <transportConnector uri?transport.closeAsync>: it tunes");
     conversion.assert_reports(":4: <transportConnector uri?transport.transformer>: the option");
 }

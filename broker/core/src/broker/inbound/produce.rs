@@ -74,6 +74,7 @@ impl Broker {
         if own.is_some_and(|own| own.contains_key(&name)) {
             return Err(Refusal::ProducerExists);
         }
+        self.check_connector_producers(connection, own.map_or(0, BTreeMap::len))?;
         let limit = self.limits.connection_producers_max;
         if own.is_some_and(|own| own.len() >= limit) {
             return Err(Refusal::LimitReached {

@@ -118,6 +118,9 @@ impl Broker {
         {
             return Err(denied(rights, ClientAction::Read, url(address)));
         }
+        if is_new && let Some(connection) = session.connection {
+            self.check_connector_consumers(connection, session.subscriptions.len(), &url(address))?;
+        }
         let (what, limit) = if !is_new {
             return Ok(pattern);
         } else if session.subscriptions.len() >= self.limits.connection_subscriptions_max

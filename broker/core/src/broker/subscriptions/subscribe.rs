@@ -44,6 +44,7 @@ impl Broker {
                 cure: "close some, or spread them over several connections",
             });
         }
+        self.check_connector_consumers(connection, subscriptions.len(), &subscribe.destination)?;
         self.check_subscriptions()?;
         if let Some(name) = &subscribe.name {
             self.check_name("the length of a consumer's name", name)?;

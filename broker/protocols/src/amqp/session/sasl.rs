@@ -21,7 +21,11 @@ impl Session {
         };
         input.advance(header.len());
         let is_first = self.phase == Phase::Header;
-        if header == AMQP_HEADER {
+        if header == AMQP_HEADER && is_first && self.config.amqp.requires_sasl {
+            write.extend_from_slice(&SASL_HEADER);
+            let text = "this connector requires SASL (wireFormat.allowNonSaslConnections)";
+            self.shut(Error::new(condition::UNAUTHORIZED_ACCESS, text));
+        } else if header == AMQP_HEADER {
             write.extend_from_slice(&AMQP_HEADER);
             self.phase = Phase::Opening;
         } else if header == SASL_HEADER && is_first {

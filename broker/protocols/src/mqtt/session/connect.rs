@@ -66,7 +66,12 @@ impl Session {
                 _ => NEVER_EXPIRES,
             },
             keep_alive_s: assigned_keep_alive_s.unwrap_or(connect.keep_alive_s),
-            will: connect.will.as_ref().map(will).transpose()?,
+            will: connect
+                .will
+                .as_ref()
+                .filter(|it| !self.config.mqtt.drops(it.topic))
+                .map(will)
+                .transpose()?,
         };
         self.keep_alive_s = open.keep_alive_s;
         self.is_persistent = open.expiry_s > 0;
@@ -128,7 +133,11 @@ impl Session {
         self.deliveries.start(&handshake.opened, write);
         let heartbeat = HeartBeat {
             send_ms: 0,
-            receive_ms: u64::from(self.keep_alive_s) * 1_000,
+            receive_ms: if self.config.monitors_inactivity {
+                u64::from(self.keep_alive_s) * 1_000
+            } else {
+                0
+            },
         };
         self.pulse = Pulse::new(heartbeat, now_ms).with_grace(KEEP_ALIVE_GRACE_PERCENT);
         self.phase = Phase::Connected;

@@ -102,6 +102,9 @@ impl Session {
             payload,
             chunked_bytes,
         };
+        if self.config.mqtt.drops(publication.topic) {
+            return self.drop_dollar_topic(position, &mut out.write);
+        }
         let invalid = match message::store(publication, self.unix_ms) {
             Ok(message) => {
                 out.commands.push(Command::Send(Box::new(Send {
@@ -124,6 +127,24 @@ impl Session {
             }
             _ => Err(Fault::Rejected(rejection)),
         }
+    }
+
+    /// MQTT 3 has no negative acknowledgement, and a disconnected client would repeat the publication forever.
+    fn drop_dollar_topic(
+        &mut self,
+        position: Option<u64>,
+        write: &mut BytesMut,
+    ) -> Result<(), Fault> {
+        let text = "this connector drops publications to topics that start with $ (transport.publishDollarTopics)";
+        self.refusals.add(&text);
+        let outcome = if self.writer.version == Version::V5 {
+            Err(Rejection::new(reason::TOPIC_NAME_INVALID, &text))
+        } else {
+            Ok(())
+        };
+        position.map_or(Ok(()), |position| {
+            self.acknowledge(position, outcome, write)
+        })
     }
 
     /// Returns the position of the publication's acknowledgement, if it has one.

@@ -37,7 +37,8 @@ impl Session {
                 let expected = "two numbers of milliseconds such as 10000,10000";
                 invalid(frame.verb, "heart-beat", value, expected)
             })?,
-            _ => HeartBeat::default(),
+            Some(_) => HeartBeat::default(),
+            None => self.config.stomp.default_heart_beat,
         };
         self.pulse = Pulse::new(HeartBeat::default(), now_ms);
         let client_id = frame.header("client-id").filter(|id| !id.is_empty());
@@ -80,7 +81,9 @@ impl Session {
         now_ms: u64,
         write: &mut BytesMut,
     ) {
-        let offer = if self.is_activemq() {
+        let offer = if !self.config.monitors_inactivity {
+            HeartBeat::default()
+        } else if self.is_activemq() {
             ANY_HEART_BEAT
         } else {
             self.config.stomp.heart_beat
