@@ -8,6 +8,7 @@ import pytest
 from cluster_handle import free_ports
 from support.brokers.nodes import Standalone, replicamq, until
 from support.clients.logins import connect, is_member, java_logins, log_in, may_send, rules
+from support.services.legacy_certificates import REQUIREMENTS, legacy_certificate
 from support.services.slapd import BASE, MANAGER, MANAGER_PASSWORD, Slapd, dn, group, person
 
 WRONG = "the password is wrong"
@@ -117,6 +118,32 @@ def test_tls_needs_the_right_authority(configure, slapd, start_tls):
     node = configure(**secure, ldap_ca=slapd.folder / "ca.pem")
     assert UNAVAILABLE in log_in(node, "alice", "secret")
     assert "not valid for name" in node.log()
+
+
+@pytest.mark.parametrize("form", REQUIREMENTS)
+def test_a_legacy_certificate_works_or_the_log_says_what_it_needs(configure, tmp_path, form):
+    legacy = legacy_certificate(tmp_path / "legacy", form)
+    with closing(Slapd(tmp_path, certificate="legacy/server")) as server:
+        server.change(
+            f"dn: {BASE}\nobjectClass: domain\ndc: example\n",
+            f"dn: ou=people,{BASE}\nobjectClass: organizationalUnit\nou: people\n",
+            person("alice", "secret"),
+        )
+
+        def check(host, trusted, error):
+            url = server.secure_url.replace("127.0.0.1", host)
+            node = configure(ldap_url=url, ldap_ca=legacy / trusted, ldap_group_base=BASE)
+            logged = len(node.log())
+            outcome = log_in(node, "alice", "secret")
+            if error:
+                assert UNAVAILABLE in outcome
+                until("the cause is logged", lambda: error in node.log()[logged:])
+            else:
+                assert outcome == "alice"
+
+        check("localhost", "ca.pem", REQUIREMENTS[form])
+        check("localhost", "server.pem", None)
+        check("127.0.0.1", "server.pem", "must list the host in its subjectAltName")
 
 
 def test_tls_trusts_the_system_authorities_by_default(slapd, shared, start_broker, monkeypatch):

@@ -193,6 +193,15 @@ def test_a_jaas_realm_with_encrypted_passwords_and_guests(tmp_path, monkeypatch)
         assert log_in(node) == "guest"
 
 
+def test_the_guest_fallback_spares_the_admin_port_and_counts_failures(tmp_path):
+    login = f"clients {{ {JAAS}.PropertiesLoginModule sufficient; {JAAS}.GuestLoginModule sufficient; }};"
+    files = {"login.config": login, "user": "ann=secret", "group": ""}
+    with FromXml(tmp_path, xml(plugins(REALM_PLUGIN)), files) as node:
+        assert log_in(node, "ann", "wrong") == "guest"
+        assert node.role("ann", "wrong") == 401
+        assert any("too many failed logins" in log_in(node, "ann", f"wrong{number}") for number in range(100))
+
+
 def test_the_dual_plugin_logs_in_by_certificate_from_java_stores(tmp_path, stores, monkeypatch):
     login = f"""activemq-domain {{ {JAAS}.PropertiesLoginModule required; }};
     activemq-ssl-domain {{

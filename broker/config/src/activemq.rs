@@ -4,6 +4,7 @@
 //! and `serve` parses it, so the two cannot differ. Input that no translator reads is reported (`remainder`).
 
 mod broker;
+mod configurer;
 mod connectors;
 mod database;
 mod document;

@@ -1,9 +1,15 @@
 //! The sources of identity: user files, client certificates and LDAP.
 
+use std::fmt;
 use std::path::PathBuf;
+use std::str::FromStr;
 use std::time::Duration;
 
-use crate::{Jasypt, ListedUser, Secret};
+use serde::de::{self, Visitor};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use crate::value::reads_like_a_flag;
+use crate::{Jasypt, ListedUser, Secret, StoreAccess};
 
 /// The default name and group of clients without credentials.
 pub(crate) const ANONYMOUS: &str = "anonymous";
@@ -37,12 +43,51 @@ pub struct Authentication {
     pub ldap: Option<Ldap>,
     /// Admits clients that send neither a name nor a password.
     pub anonymous: bool,
+    #[doc(hidden)]
+    pub anonymous_fallback: AnonymousFallback,
     pub anonymous_user: String,
     pub anonymous_group: String,
     pub console: ConsoleUsers,
     /// Failed logins per minute for one user from one address; 0 means no limit.
     pub failures_max: u32,
 }
+
+/// When anonymous access also admits a client whose credentials identify no user.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum AnonymousFallback {
+    #[default]
+    Never,
+    NoPassword,
+    Always,
+}
+
+impl FromStr for AnonymousFallback {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let mut all = [Self::Never, Self::NoPassword, Self::Always].into_iter();
+        all.find(|it| it.to_string().eq_ignore_ascii_case(text.trim()))
+            .ok_or_else(|| {
+                format!("`{text}` is not a fallback mode: use never, no_password or always")
+            })
+    }
+}
+
+impl fmt::Display for AnonymousFallback {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Never => "never",
+            Self::NoPassword => "no_password",
+            Self::Always => "always",
+        })
+    }
+}
+
+reads_like_a_flag!(
+    AnonymousFallback,
+    "\"never\", \"no_password\" or \"always\""
+);
 
 /// The files of users who may log in only on the admin port. They do not turn client authentication on.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -77,6 +122,9 @@ pub struct Ldap {
     pub start_tls: bool,
     /// `None`: the system's certificate authorities.
     pub ca: Option<PathBuf>,
+    /// Set if `ca` is a Java trust store.
+    #[doc(hidden)]
+    pub ca_store: Option<StoreAccess>,
     /// The DN and password for searches; `None` searches anonymously.
     pub bind: Option<(String, Secret)>,
     pub user_base: String,
@@ -128,6 +176,7 @@ impl Default for Authentication {
             certificate_fallback: true,
             ldap: None,
             anonymous: false,
+            anonymous_fallback: AnonymousFallback::Never,
             anonymous_user: ANONYMOUS.to_owned(),
             anonymous_group: ANONYMOUS.to_owned(),
             console: ConsoleUsers::default(),

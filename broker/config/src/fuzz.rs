@@ -90,6 +90,7 @@ fn load(mut keys: Keys, origins: Origins) -> Result<Loaded, Refusal> {
     // A file of this machine is no matter of the input.
     let tables = keys.network.iter_mut();
     let files = [
+        &mut keys.ldap_truststore_password_file,
         &mut keys.security_token_file,
         &mut keys.secondary_token_file,
         &mut keys.sql_password_file,

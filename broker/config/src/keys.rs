@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::address::{Address, Connector, HostName, NodeName, ZkAddress, ZkPath};
 use super::admin::Names;
+use super::authentication::AnonymousFallback;
 use super::broker_name::BrokerName;
 use super::clients::{ClientAuth, WebOrigins};
 use super::compatibility::Mode;
@@ -161,6 +162,8 @@ keys! {
         anonymous_user: String, "REPLICAMQ_ANONYMOUS_USER", "NAME";
         /// Group of the clients that anonymous_access admits [default: anonymous]
         anonymous_group: String, "REPLICAMQ_ANONYMOUS_GROUP", "GROUP";
+        /// When anonymous_access also admits a client whose credentials identify no user: never, no_password (it sent only a name) or always [default: never]
+        anonymous_fallback: AnonymousFallback, "REPLICAMQ_ANONYMOUS_FALLBACK", "WHEN";
         /// Whether clients must log in; true without a source of users admits nobody, except through anonymous_access: true or false [default: true with a source of users]
         client_login: bool, "REPLICAMQ_CLIENT_LOGIN", "BOOL";
         /// ActiveMQ's users.properties, with user=password lines
@@ -189,6 +192,12 @@ keys! {
         ldap_start_tls: bool, "REPLICAMQ_LDAP_START_TLS", "BOOL";
         /// PEM file with the CA certificates used to verify the LDAP servers [default: the system's CA certificates]
         ldap_ca: PathBuf, "REPLICAMQ_LDAP_CA", "FILE";
+        /// JKS or PKCS #12 trust store used to verify the LDAP servers, unless ldap_ca is set
+        ldap_truststore: PathBuf, "REPLICAMQ_LDAP_TRUSTSTORE", "FILE";
+        /// Password of ldap_truststore; a JKS store can be read without it
+        ldap_truststore_password: Secret, "REPLICAMQ_LDAP_TRUSTSTORE_PASSWORD", "SECRET";
+        /// File containing the password of ldap_truststore, as an alternative to ldap_truststore_password
+        ldap_truststore_password_file: PathBuf, "REPLICAMQ_LDAP_TRUSTSTORE_PASSWORD_FILE", "FILE";
         /// Account that searches for users and groups; if unset, searches are anonymous
         ldap_bind_dn: String, "REPLICAMQ_LDAP_BIND_DN", "DN";
         /// Password of ldap_bind_dn

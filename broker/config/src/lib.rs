@@ -63,7 +63,7 @@ pub use activemq::{Conversion, XmlOptions, configuration_path, convert};
 pub use address::{Address, AdminUrl, ZkAddress};
 pub use address::{HostName, NodeName, ZkPath};
 pub use admin::{AdminAccess, Roles};
-pub use authentication::{Authentication, CertificateLogin, ConsoleUsers, Ldap};
+pub use authentication::{AnonymousFallback, Authentication, CertificateLogin, ConsoleUsers, Ldap};
 pub use clients::ANY_ORIGIN;
 #[doc(hidden)]
 pub use connector::ProtocolOptions;

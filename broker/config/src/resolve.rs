@@ -383,6 +383,10 @@ impl Resolver {
                 &keys.tls_keystore_password,
                 &keys.tls_keystore_password_file,
             ),
+            "ldap_truststore_password" => (
+                &keys.ldap_truststore_password,
+                &keys.ldap_truststore_password_file,
+            ),
             "tls_truststore_password" => (
                 &keys.tls_truststore_password,
                 &keys.tls_truststore_password_file,

@@ -15,6 +15,7 @@ const RELOADABLE: &[&str] = &[
     "admin_realm",
     "admin_users_properties",
     "anonymous_access",
+    "anonymous_fallback",
     "anonymous_group",
     "anonymous_user",
     "certificate_fallback",
@@ -133,6 +134,7 @@ impl Config {
     fn secret_differs(&self, new: &Self, key: &str) -> bool {
         let zk_password = |config: &Self| config.cluster.as_ref()?.zk_password.clone();
         let ldap_password = |config: &Self| Some(config.authentication.ldap.clone()?.bind?.1);
+        let ldap_store = |config: &Self| config.authentication.ldap.as_ref()?.ca_store.clone();
         let zk_login = |config: &Self| Some(config.cluster.as_ref()?.zk_security.sasl.clone()?.1);
         let sql_password = |config: &Self| config.sql.as_ref()?.database.password.clone();
         let stores = |config: &Self| config.tls.clone().map(|it| it.stores).unwrap_or_default();
@@ -146,6 +148,7 @@ impl Config {
             "ldap_bind_password" | "ldap_bind_password_file" => {
                 !new.settings.get(key).is_empty() && ldap_password(self) != ldap_password(new)
             }
+            "ldap_truststore_password" => ldap_store(self) != ldap_store(new),
             "user" => self.authentication.users != new.authentication.users,
             "tls_keystore_password" => stores(self).identity != stores(new).identity,
             "tls_truststore_password" => stores(self).trust != stores(new).trust,

@@ -24,7 +24,7 @@ use std::sync::Arc;
 use std::thread::available_parallelism;
 use std::time::Duration;
 
-use replicamq_config::{Authentication, Config, Dn};
+use replicamq_config::{AnonymousFallback, Authentication, Config, Dn};
 use replicamq_core::Principal;
 use replicamq_panics::{Scope, contain, inherit};
 use replicamq_transport::clock::monotonic_ms;
@@ -173,7 +173,10 @@ impl Authenticator {
         &self,
         credentials: &Credentials,
     ) -> Result<Arc<Principal>, LoginError> {
-        Ok(self.login(credentials).await?.principal)
+        Ok(self
+            .grant(credentials, AnonymousFallback::Never)
+            .await?
+            .principal)
     }
 
     /// Whether a verified client certificate identifies a user.
@@ -183,14 +186,23 @@ impl Authenticator {
         certificates::subject(certificate).is_some_and(|it| files.certificate_holder(&it).is_some())
     }
 
-    /// Like [`Self::authenticate`], for a connection that stays open.
+    /// Like [`Self::authenticate`], for a client connection, which stays open and is subject to `anonymous_fallback`.
     pub(crate) async fn login(&self, credentials: &Credentials) -> Result<Grant, LoginError> {
+        let fallback = self.sources().0.config.anonymous_fallback;
+        self.grant(credentials, fallback).await
+    }
+
+    async fn grant(
+        &self,
+        credentials: &Credentials,
+        fallback: AnonymousFallback,
+    ) -> Result<Grant, LoginError> {
         let (sources, generation) = self.sources();
         let certificate = credentials.certificate.as_deref();
         let subject = certificate.and_then(certificates::subject);
         let verified = contain(
             Scope::Login,
-            self.verify(&sources, credentials, subject.as_ref()),
+            self.verify(&sources, credentials, subject.as_ref(), fallback),
         )
         .await;
         let verified =
@@ -243,6 +255,7 @@ impl Authenticator {
         sources: &Sources,
         credentials: &Credentials,
         subject: Option<&Dn>,
+        fallback: AnonymousFallback,
     ) -> Result<(Principal, Evidence), LoginError> {
         let Credentials { user, password, .. } = credentials;
         let files = sources.files.get().await;
@@ -254,17 +267,37 @@ impl Authenticator {
         if credentials.certificate.is_some() && !sources.config.certificate_fallback {
             return Err(LoginError::Denied);
         }
-        if user.is_empty() && password.is_empty() && sources.config.anonymous {
-            return Ok((anonymous(&sources.config), Evidence::Anonymous));
+        let may_be_anonymous = match fallback {
+            AnonymousFallback::Never => user.is_empty() && password.is_empty(),
+            AnonymousFallback::NoPassword => password.is_empty(),
+            AnonymousFallback::Always => true,
+        };
+        match self.verify_password(sources, &files, credentials).await {
+            Err(LoginError::Denied) if sources.config.anonymous && may_be_anonymous => {
+                if !password.is_empty() {
+                    self.audit(&LoginError::Denied, credentials, subject);
+                }
+                Ok((anonymous(&sources.config), Evidence::Anonymous))
+            }
+            outcome => outcome,
         }
+    }
+
+    async fn verify_password(
+        &self,
+        sources: &Sources,
+        files: &Arc<Files>,
+        credentials: &Credentials,
+    ) -> Result<(Principal, Evidence), LoginError> {
+        let Credentials { user, password, .. } = credentials;
         let account = files.account(user);
         let attempt = self.attempt(credentials, account)?;
         let identity = match &sources.directory {
             Some(directory) if account.is_none() => {
-                self.ask_directory(directory, &files, &attempt, password)
+                self.ask_directory(directory, files, &attempt, password)
                     .await?
             }
-            _ => self.check_files(&files, &attempt, password).await?,
+            _ => self.check_files(files, &attempt, password).await?,
         };
         self.throttle.succeeded(credentials.from, user);
         let evidence = match account {

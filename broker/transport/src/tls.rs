@@ -8,12 +8,15 @@ pub mod authority;
 mod connector;
 pub mod database;
 mod files;
+mod handshake_signature;
 pub(crate) mod keystore;
 mod listener;
 mod network;
 mod nodes;
 mod offer;
 mod revocation;
+#[doc(hidden)]
+pub mod service;
 mod trust_store;
 
 use std::io;

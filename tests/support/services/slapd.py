@@ -11,7 +11,7 @@ PROGRAM = Path("/usr/sbin/slapd")
 BASE = "dc=example,dc=com"
 MANAGER, MANAGER_PASSWORD = f"cn=manager,{BASE}", "manager-password"
 
-# Users cannot read anything, so a search has to be made with the manager's account.
+# By default, users cannot read anything, so a search has to be made with the manager's account.
 CONFIGURATION = """
 include /etc/ldap/schema/core.schema
 include /etc/ldap/schema/cosine.schema
@@ -21,15 +21,15 @@ moduleload back_mdb
 moduleload memberof
 moduleload ppolicy
 allow bind_anon_dn
-TLSCertificateFile {folder}/broker.pem
-TLSCertificateKeyFile {folder}/broker.key
+TLSCertificateFile {folder}/{certificate}.pem
+TLSCertificateKeyFile {folder}/{certificate}.key
 database mdb
 directory {folder}
 dbnosync
 suffix {base}
 rootdn {manager}
 rootpw {password}
-access to * by anonymous auth
+access to * {access}
 overlay memberof
 overlay ppolicy
 """
@@ -48,14 +48,17 @@ def group(name: str, member: str, unit: str = "groups") -> str:
 
 
 class Slapd:
-    def __init__(self, folder: Path) -> None:
+    def __init__(self, folder: Path, access: str = "by anonymous auth", certificate: str = "broker") -> None:
+        """`certificate` names a .pem and a .key file in `folder`."""
         if not PROGRAM.exists():
             not_tested("no slapd: run `make deps DEPS=tests`")
         self.folder = folder
         doors.certificates(folder)
         port, secure_port = free_ports(2)
         self.url, self.secure_url = f"ldap://127.0.0.1:{port}", f"ldaps://127.0.0.1:{secure_port}"
-        text = CONFIGURATION.format(folder=folder, base=BASE, manager=MANAGER, password=MANAGER_PASSWORD)
+        text = CONFIGURATION.format(
+            folder=folder, base=BASE, manager=MANAGER, password=MANAGER_PASSWORD, access=access, certificate=certificate
+        )
         (folder / "slapd.conf").write_text(text)
         (folder / "password").write_text(MANAGER_PASSWORD + "\n")
         command = [str(PROGRAM), "-d", "stats", "-f", f"{folder}/slapd.conf", "-h", f"{self.url} {self.secure_url}"]

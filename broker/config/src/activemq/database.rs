@@ -40,6 +40,15 @@ const CONNECTION_WORDS: [&str; 9] = [
     "publickey",
 ];
 
+/// The properties with which a pool can select other tables than the URL does.
+const SESSION_SETTINGS: [&str; 5] = [
+    "catalog",
+    "connectionInitSql",
+    "connectionInitSqls",
+    "defaultCatalog",
+    "initSQL",
+];
+
 /// Returns false if the adapter does not lead to a supported database.
 pub(super) fn translate(stores: Stores<'_>, adapter: &Element, out: &mut Output) -> bool {
     let document = stores.document;
@@ -286,6 +295,15 @@ fn connect(document: &Document, bean: &Element, out: &mut Output) -> bool {
         }
     }
     for bean in &source.0 {
+        for name in SESSION_SETTINGS {
+            let text = "it is not applied to the broker's sessions; name the database and the schema in the URL";
+            if let Some(attribute) = bean.peek(name) {
+                out.unsupported(attribute, text);
+            }
+            if let Some(child) = bean.child(name) {
+                out.unsupported(child, text);
+            }
+        }
         let reason = "the broker has its own driver and no connection pool";
         for attribute in bean.attributes.iter().filter(|it| it.is_unread()) {
             out.no_effect(attribute, reason);

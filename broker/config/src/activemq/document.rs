@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use super::configurer::{self, is_configurer_name};
 use super::output::Output;
 use super::properties::{Properties, SYNTAXES_MAX, parse_properties};
 use super::syntax::{DELIMITER_BYTES_MAX, Syntax};
@@ -121,23 +122,20 @@ impl Document {
     }
 
     fn load_properties(&mut self, out: &mut Output) {
-        let mut beans = std::mem::take(&mut self.beans);
+        let beans = std::mem::take(&mut self.beans);
         let mut encrypted = Vec::new();
-        for (index, bean) in beans.iter_mut().enumerate() {
-            if !is_configurer_name(&bean.name) {
-                continue;
-            }
+        let mut configurers: Vec<_> = beans.iter().enumerate().collect();
+        configurers.retain(|(_, bean)| is_configurer_name(&bean.name));
+        configurers.sort_by_key(|(_, bean)| configurer::order(bean));
+        for (index, bean) in configurers {
             let Some(scope) = Syntax::of(bean).and_then(|it| self.properties.register(it)) else {
                 let reason = format!(
                     "placeholder delimiters must have 1 to {DELIMITER_BYTES_MAX} bytes, in at most {SYNTAXES_MAX} combinations"
                 );
-                out.blocking(&*bean, &reason);
+                out.blocking(bean, &reason);
                 continue;
             };
-            let mode = bean.peek("systemPropertiesModeName").map(Attribute::text);
-            self.properties.prefers_system |= bean.name.contains("PropertySources")
-                || bean.name.ends_with("property-placeholder")
-                || mode == Some("SYSTEM_PROPERTIES_MODE_OVERRIDE");
+            self.properties.prefers_system |= configurer::prefers_system(bean);
             // As in Spring, the first configurer that knows a property wins.
             let mut values = self.read_configurer(bean, out);
             let files = &mut self.properties.scopes[scope].files;
@@ -146,7 +144,7 @@ impl Document {
                 encrypted.push((index, scope, values.clone()));
             }
             files.append(&mut values);
-            report_configurer(bean, out);
+            configurer::report(bean, out);
         }
         self.beans = beans;
         for (index, scope, mut values) in encrypted {
@@ -160,17 +158,6 @@ impl Document {
 
     fn read_configurer(&self, bean: &Element, out: &mut Output) -> BTreeMap<String, String> {
         let mut values = BTreeMap::new();
-        for inline in bean.all("properties").flat_map(|it| &it.children) {
-            match (inline.peek("key"), inline.peek("value")) {
-                (Some(key), Some(value)) => {
-                    drop(values.insert(key.value.clone(), value.value.clone()));
-                }
-                _ => out.unsupported(
-                    inline,
-                    "properties from Java code are not available; set them with --property",
-                ),
-            }
-        }
         let nested = bean
             .children
             .iter()
@@ -208,7 +195,7 @@ impl Document {
                 }
             }
         }
-        values
+        configurer::properties(bean, values, out)
     }
 
     fn read_with<T>(
@@ -374,40 +361,6 @@ fn substitute_all(
     }
     let mut children = element.children.iter_mut();
     children.try_for_each(|child| substitute_all(child, properties, budget, out))
-}
-
-/// Dismisses a configurer, and reports whatever could make its values differ from ours.
-fn report_configurer(bean: &Element, out: &mut Output) {
-    let is_known =
-        |class: &str| class.starts_with("org.springframework.") || class.starts_with("org.jasypt.");
-    if let Some(class) = bean.class.as_deref().filter(|class| !is_known(class)) {
-        out.blocking(
-            bean,
-            &format!(
-                "the Java class {class} cannot run here; its files are read as plain properties"
-            ),
-        );
-    }
-    for attribute in &bean.attributes {
-        match attribute.name.as_str() {
-            "location"
-            | "locations"
-            | "systemPropertiesModeName"
-            | "encryptor"
-            | "placeholderPrefix"
-            | "placeholderSuffix"
-            | "valueSeparator" => {}
-            _ => out.no_effect(
-                attribute,
-                "a missing file or property stops the broker only if a setting needs it",
-            ),
-        }
-    }
-    bean.dismiss();
-}
-
-fn is_configurer_name(name: &str) -> bool {
-    name.ends_with("PlaceholderConfigurer") || name.ends_with("property-placeholder")
 }
 
 fn is_remote(resource: &str) -> bool {

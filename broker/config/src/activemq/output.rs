@@ -260,11 +260,7 @@ impl Output {
         name: &str,
     ) -> Option<(bool, &'e Attribute)> {
         self.parsed(element, name, |text| {
-            match text.to_ascii_lowercase().as_str() {
-                "true" | "on" | "yes" | "1" => Ok(true),
-                "false" | "off" | "no" | "0" => Ok(false),
-                _ => Err(format!("`{text}` is not a boolean: write true or false")),
-            }
+            boolean(text).ok_or_else(|| format!("`{text}` is not a boolean: write true or false"))
         })
     }
 
@@ -296,6 +292,14 @@ impl Output {
         name: &str,
     ) -> Option<(Bytes, &'e Attribute)> {
         self.parsed(element, name, str::parse)
+    }
+}
+
+pub(super) fn boolean(text: &str) -> Option<bool> {
+    match text.to_ascii_lowercase().as_str() {
+        "true" | "on" | "yes" | "1" => Some(true),
+        "false" | "off" | "no" | "0" => Some(false),
+        _ => None,
     }
 }
 

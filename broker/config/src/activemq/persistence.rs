@@ -9,7 +9,7 @@ use super::broker::JVM_TUNING;
 use super::connectors::first_port;
 use super::database;
 use super::document::Document;
-use super::output::Output;
+use super::output::{Output, boolean};
 use super::spring::ACTIVEMQ_PACKAGE;
 use super::tree::{Attribute, Element, Node};
 use crate::StoreKind;
@@ -42,6 +42,9 @@ const DATA_MARKERS: [&str; 7] = [
 
 /// Of the subdirectories in which `mKahaDB` keeps its stores.
 const SUBDIRECTORIES_SEARCHED_MAX: usize = 1_000;
+
+const KEEPS_PREPARED: &str = "prepared XA transactions survive a restart, until their transaction manager or an operator completes them";
+const LOCKS_OWN_DATABASE: &str = "the lock is always in the database that holds the messages";
 
 pub(super) fn translate(document: &Document, broker: &Element, out: &mut Output) {
     let properties = ["persistenceAdapter", "persistenceFactory"].into_iter();
@@ -252,8 +255,57 @@ impl Stores<'_> {
     }
 }
 
+/// How the broker differs from an attribute of an adapter or a locker, if clients can notice it.
+fn difference(attribute: &Attribute) -> Option<&'static str> {
+    let text = attribute.text();
+    Some(match (attribute.name.as_str(), boolean(text)) {
+        ("useLock" | "useDatabaseLock", Some(false)) | ("failIfLocked", Some(true)) => {
+            "the store is always locked, and a second broker on it waits as a standby"
+        }
+        ("enableAudit" | "maxFailoverProducersToTrack", Some(false)) => {
+            "a message that a producer sends again is always stored once; see duplicate_window"
+        }
+        ("ignoreMissingJournalfiles", Some(true)) => {
+            "the broker never discards corrupt or missing data in order to start"
+        }
+        ("purgeRecoveredXATransactions", Some(true)) => KEEPS_PREPARED,
+        ("purgeRecoveredXATransactionStrategy", _) if !text.eq_ignore_ascii_case("never") => {
+            KEEPS_PREPARED
+        }
+        ("lockDataSource", _) => LOCKS_OWN_DATABASE,
+        _ => return None,
+    })
+}
+
+/// Warns about the settings in and below an adapter that are more than tuning.
+fn warn_of_differences(adapter: &Element, out: &mut Output) {
+    for element in adapter.descendants() {
+        for attribute in element.attributes.iter().filter(|it| it.is_unread()) {
+            if let Some(text) = difference(attribute) {
+                out.unsupported(attribute, text);
+            }
+        }
+        match element.name.as_str() {
+            "lockDataSource" => out.unsupported(element, LOCKS_OWN_DATABASE),
+            "filteredKahaDB" => {
+                let mut parts = element.descendants();
+                if parts.any(|it| {
+                    it.name == "usage" || it.peek("usage").or(it.peek("directory")).is_some()
+                }) {
+                    out.warning(
+                        element,
+                        "all destinations share one directory and the broker's storeUsage limit",
+                    );
+                }
+            }
+            _ => {}
+        }
+    }
+}
+
 /// Dismisses everything of an adapter that is still unread.
 pub(super) fn dismiss_tuning(adapter: &Element, out: &mut Output) {
+    warn_of_differences(adapter, out);
     for attribute in adapter
         .accept()
         .attributes

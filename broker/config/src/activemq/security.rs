@@ -23,7 +23,7 @@ use std::path::Path;
 pub(super) use self::encryption::Decryptor;
 pub(super) use self::tls::{asks_for_certificate, needs_certificate, tls_options};
 use super::document::Document;
-use super::output::Output;
+use super::output::{Output, boolean};
 use super::tree::{Attribute, Element, Node};
 use crate::text::trim_text;
 
@@ -34,7 +34,13 @@ pub(super) fn translate(document: &Document, broker: &Element, out: &mut Output)
     permissions::translate(document, broker, out);
     console::translate(document, client_realm.as_deref(), out);
     let reason = "JMSXUserID is always the authenticated name";
-    out.skip(broker, "useAuthenticatedPrincipalForJMSXUserID", reason);
+    match broker.peek("useAuthenticatedPrincipalForJMSXUserID") {
+        Some(attribute) if boolean(attribute.text()) == Some(false) => {
+            out.unsupported(attribute, reason)
+        }
+        Some(attribute) => out.no_effect(attribute, reason),
+        None => {}
+    }
 }
 
 /// Sets a key to a path, and names the file in the report if it is missing. The broker fails later if it needs the file.

@@ -10,6 +10,7 @@ use crate::authentication::{
 use crate::clients::ClientAuth;
 use crate::dn::Dn;
 use crate::jasypt::{self, Jasypt};
+use crate::keystore::StoreAccess;
 use crate::paths::Variables;
 use crate::refusal::Refusal;
 use crate::secrets::read_token;
@@ -48,6 +49,7 @@ impl Resolver {
             certificate_fallback: self.keys.certificate_fallback != Some(false),
             ldap: self.ldap()?,
             anonymous: false,
+            anonymous_fallback: self.keys.anonymous_fallback.unwrap_or_default(),
             anonymous_user: name(&self.keys.anonymous_user),
             anonymous_group: name(&self.keys.anonymous_group),
             console: self.console_users()?,
@@ -188,7 +190,12 @@ impl Resolver {
         Ok(Some(Ldap {
             urls: urls.into_iter().map(|(url, _)| url).collect(),
             start_tls,
-            ca: self.keys.ldap_ca.clone(),
+            ca: self
+                .keys
+                .ldap_ca
+                .clone()
+                .or_else(|| self.keys.ldap_truststore.clone()),
+            ca_store: self.ldap_trust_store()?,
             bind: self.ldap_bind()?,
             user_base,
             user_subtree: self.keys.ldap_user_subtree != Some(false),
@@ -202,6 +209,19 @@ impl Resolver {
             group_attribute,
             timeout: timeout.0,
         }))
+    }
+
+    fn ldap_trust_store(&mut self) -> Result<Option<StoreAccess>, Refusal> {
+        if self.keys.ldap_truststore.is_none() {
+            return self
+                .reject_prefixed("ldap_truststore_", "ldap_truststore")
+                .map(|()| None);
+        }
+        let access = StoreAccess {
+            password: self.secret("ldap_truststore_password", "ldap_truststore_password_file")?,
+            ..StoreAccess::default()
+        };
+        Ok(self.keys.ldap_ca.is_none().then_some(access))
     }
 
     /// Rejects the first key with this prefix that is set, because `missing` is not.
@@ -220,7 +240,10 @@ impl Resolver {
     ) -> Result<(), Refusal> {
         let is_plain = |(url, _): &&(String, Address)| !start_tls && url.starts_with("ldap:");
         if urls.iter().all(|url| is_plain(&url)) {
-            let ca = [("ldap_ca", self.keys.ldap_ca.is_some())];
+            let ca = [
+                ("ldap_ca", self.keys.ldap_ca.is_some()),
+                ("ldap_truststore", self.keys.ldap_truststore.is_some()),
+            ];
             self.reject_without("an ldaps:// URL or ldap_start_tls = true", &ca)?;
         }
         let is_local = |host: &str| {

@@ -53,6 +53,11 @@ fn path_keys(keys: &mut Keys) -> Vec<(&'static str, &mut Option<PathBuf>)> {
         ("groups_properties", &mut keys.groups_properties),
         ("certificate_users", &mut keys.certificate_users),
         ("ldap_ca", &mut keys.ldap_ca),
+        ("ldap_truststore", &mut keys.ldap_truststore),
+        (
+            "ldap_truststore_password_file",
+            &mut keys.ldap_truststore_password_file,
+        ),
         ("ldap_bind_password_file", &mut keys.ldap_bind_password_file),
     ]
 }

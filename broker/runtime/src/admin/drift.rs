@@ -30,9 +30,10 @@ const LOGINS: [&str; 8] = [
 ];
 
 /// These count only if they are set, so that the digest equals that of a release without them.
-const OPTIONAL_LOGINS: [&str; 6] = [
+const OPTIONAL_LOGINS: [&str; 7] = [
     "anonymous_user",
     "anonymous_group",
+    "anonymous_fallback",
     "certificate_fallback",
     "ldap_user_subtree",
     "ldap_group_subtree",

@@ -14,7 +14,7 @@ use anyhow::Context;
 use replicamq_config::Ldap;
 use replicamq_panics::{Scope, contain};
 use replicamq_transport::clock::monotonic_ms;
-use replicamq_transport::tls::Trust;
+use replicamq_transport::tls::service::ldap_config;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 use tokio_rustls::rustls::ClientConfig;
@@ -56,19 +56,25 @@ fn unavailable() -> LoginError {
     LoginError::Unavailable("the broker cannot use its LDAP server: try again later".to_owned())
 }
 
+/// The key that names the trusted certificates.
+fn ca_key(config: &Ldap) -> &'static str {
+    if config.ca_store.is_some() {
+        "ldap_truststore"
+    } else {
+        "ldap_ca"
+    }
+}
+
 impl Directory {
     pub(super) fn new(config: &Ldap) -> Result<Self, Invalid> {
         search::check_filters(config)?;
         let mut tls = None;
         if config.start_tls || config.urls.iter().any(|url| url.starts_with("ldaps:")) {
-            let trust = Trust {
-                ca: config.ca.clone(),
-                ..Trust::default()
-            };
-            tls = Some(trust.config().map_err(|error| Invalid {
-                key: "ldap_ca",
+            let loaded = ldap_config(config.ca.as_deref(), config.ca_store.as_ref());
+            tls = Some(loaded.map_err(|error| Invalid {
+                key: ca_key(config),
                 problem: format!("cannot load the CA certificates for LDAP: {error:#}"),
-                hint: "set ldap_ca to the PEM file of the CA that signed the LDAP server's certificate",
+                hint: "set ldap_ca to the PEM file of the CA that signed the LDAP server's certificate, or set ldap_truststore and ldap_truststore_password",
             })?);
         }
         Ok(Self {
@@ -168,7 +174,8 @@ impl Directory {
         password: Option<&str>,
     ) -> anyhow::Result<Option<Entry>> {
         let is_secure = self.config.start_tls || url.starts_with("ldaps:");
-        let connected = Transport::connect(url, self.tls.clone().filter(|_| is_secure)).await;
+        let tls = self.tls.clone().filter(|_| is_secure);
+        let connected = Transport::connect(url, tls, ca_key(&self.config)).await;
         let (transport, mut ldap) = connected.context("cannot connect")?;
         let requests = async move {
             let entry = search::user(&mut ldap, &self.config, name, password).await;

@@ -6,7 +6,6 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use replicamq_config::{Address, Database, DatabaseTlsMode, Dialect};
-use replicamq_transport::tls::database::verifies;
 use sqlx::ConnectOptions;
 use sqlx::mysql::{MySqlConnectOptions, MySqlSslMode};
 use sqlx::postgres::{PgConnectOptions, PgSslMode};
@@ -205,15 +204,10 @@ async fn mysql(
         .found_rows(true)
         .statement_cache_capacity(STATEMENTS_CACHED)
         .disable_statement_logging()
-        .ssl_mode(match database.tls.mode {
-            DatabaseTlsMode::Prefer => MySqlSslMode::Preferred,
-            DatabaseTlsMode::Require => MySqlSslMode::Required,
-            DatabaseTlsMode::Disable | DatabaseTlsMode::VerifyCa | DatabaseTlsMode::VerifyFull => {
-                MySqlSslMode::Disabled
-            }
-        });
-    // sqlx limits the lengths in MySQL's replies, so only the modes that verify the server need the relay and its TLS.
-    let relay = verifies(database.tls.mode).then(|| Relay::new(database.clone(), server));
+        .ssl_mode(MySqlSslMode::Disabled);
+    // sqlx limits the lengths in MySQL's replies, so only TLS needs the relay.
+    let may_encrypt = database.tls.mode != DatabaseTlsMode::Disable;
+    let relay = may_encrypt.then(|| Relay::new(database.clone(), server));
     let relay = relay.transpose()?;
     let relay_socket = relay.as_ref().map(|relay| &relay.socket);
     if let Some(socket) = relay_socket.or(database.socket.as_ref()) {
@@ -224,9 +218,6 @@ async fn mysql(
     }
     if let Some(password) = &database.password {
         options = options.password(password.reveal());
-    }
-    if let Some((certificate, key)) = &database.tls.identity {
-        options = options.ssl_client_cert(certificate).ssl_client_key(key);
     }
     let mut guard = Guard::new(relay);
     let driver = Driver::MySql(guard.run(options.connect()).await?);

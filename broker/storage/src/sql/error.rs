@@ -5,6 +5,7 @@ use std::io;
 
 use replicamq_panics::Panicked;
 use replicamq_transport::tls::database::is_misconfiguration;
+use replicamq_transport::tls::service::explain;
 use sqlx::mysql::MySqlDatabaseError;
 
 /// Why the database cannot be used.
@@ -101,7 +102,7 @@ impl SqlError {
 impl From<io::Error> for SqlError {
     fn from(error: io::Error) -> Self {
         if is_misconfiguration(&error) {
-            return Self::tls(error);
+            return Self::tls(explain(&error, "sql_tls_ca"));
         }
         Self::new(
             ErrorKind::Transient,

@@ -10,9 +10,7 @@ use tokio_rustls::rustls::client::danger::{
     HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier,
 };
 use tokio_rustls::rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
-use tokio_rustls::rustls::crypto::{
-    WebPkiSupportedAlgorithms, aws_lc_rs, verify_tls12_signature, verify_tls13_signature,
-};
+use tokio_rustls::rustls::crypto::{WebPkiSupportedAlgorithms, aws_lc_rs};
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use tokio_rustls::rustls::server::ParsedCertificate;
 use tokio_rustls::rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
@@ -26,6 +24,7 @@ use x509_cert::ext::pkix::{BasicConstraints, SubjectAltName};
 use x509_cert::{Certificate, TbsCertificate, Version};
 
 use super::files::Unusable;
+use super::handshake_signature::{verify_tls12, verify_tls13};
 use super::revocation;
 
 #[derive(Debug)]
@@ -105,7 +104,7 @@ macro_rules! verify_signatures {
             certificate: &CertificateDer<'_>,
             signature: &DigitallySignedStruct,
         ) -> Result<HandshakeSignatureValid, Error> {
-            verify_tls12_signature(message, certificate, signature, &self.trusted.algorithms)
+            verify_tls12(message, certificate, signature, &self.trusted.algorithms)
         }
 
         fn verify_tls13_signature(
@@ -114,7 +113,7 @@ macro_rules! verify_signatures {
             certificate: &CertificateDer<'_>,
             signature: &DigitallySignedStruct,
         ) -> Result<HandshakeSignatureValid, Error> {
-            verify_tls13_signature(message, certificate, signature, &self.trusted.algorithms)
+            verify_tls13(message, certificate, signature, &self.trusted.algorithms)
         }
 
         fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
@@ -186,6 +185,8 @@ impl ClientCertVerifier for ClientVerifier {
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
         if self.trusted.contains(own, now)? {
+            // Refuses version 1 and unknown critical extensions.
+            ParsedCertificate::try_from(own)?;
             return Ok(ClientCertVerified::assertion());
         }
         let signed = self
@@ -208,6 +209,12 @@ impl ServerVerifier {
         let trusted = Trusted::new(certificates);
         Self { trusted }
     }
+
+    /// Replaces the CAs, for a file in which every certificate counts as one.
+    pub(super) fn with_authorities(mut self, authorities: RootCertStore) -> Self {
+        self.trusted.authorities = Arc::new(authorities);
+        self
+    }
 }
 
 impl ServerCertVerifier for ServerVerifier {
@@ -219,6 +226,15 @@ impl ServerCertVerifier for ServerVerifier {
         _ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
+        if fields(own).is_some_and(|it| it.version() == Version::V1)
+            && self.trusted.contains(own, now)?
+        {
+            return if has_only_common_name(own, host) {
+                Ok(ServerCertVerified::assertion())
+            } else {
+                Err(CertificateError::NotValidForName.into())
+            };
+        }
         let parsed = ParsedCertificate::try_from(own)?;
         if !self.trusted.contains(own, now)? {
             let (roots, algorithms) = (&self.trusted.authorities, self.trusted.algorithms.all);

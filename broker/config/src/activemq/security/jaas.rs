@@ -71,6 +71,17 @@ impl Options {
         }
     }
 
+    /// Reports an option for which the broker always behaves as with `value`. Another value gets a warning.
+    pub(super) fn fixed(&mut self, name: &str, value: &str, behavior: &str, out: &mut Output) {
+        match self.take(name) {
+            Some((given, source)) if given.eq_ignore_ascii_case(value) => {
+                out.no_effect(&source, behavior)
+            }
+            Some((_, source)) => out.warning(&source, behavior),
+            None => {}
+        }
+    }
+
     /// Java refuses to start with an undefined property, so one must not become part of a password.
     fn check_placeholders(&self, out: &mut Output) {
         for (value, source) in self.values.values() {
@@ -162,6 +173,9 @@ pub(super) fn translate_modules(
             out.blocking(&source, "a realm can have only one module of each class");
         } else {
             seen.push(&module.class);
+            if module.flag == Flag::Optional && index + 1 < modules.len() {
+                out.warning(&source, "a user gets the groups of one module only, even if later modules accept the login too");
+            }
             let accepts_all = translate_module(document, &module.class, &mut options, purpose, out);
             is_unreachable = accepts_all && module.flag == Flag::Sufficient;
         }
@@ -210,7 +224,7 @@ fn translate_module(
             );
         }
         ("GuestLoginModule", Purpose::Passwords) => accepts_all = guest(options, out),
-        ("LDAPLoginModule", Purpose::Passwords) => ldap::translate(options, out),
+        ("LDAPLoginModule", Purpose::Passwords) => ldap::translate(document, options, out),
         _ => {
             let usage = match purpose {
                 Purpose::Passwords => "password logins",
@@ -250,7 +264,7 @@ fn properties(
         set_path(document, key, &directory.join(file), &source, out);
     }
     out.set("strict_properties", true, &options.module);
-    options.skip("reload", "changed files are always reloaded", out);
+    options.fixed("reload", "true", "changed files are always reloaded", out);
     let algorithm = options.take("algorithm").map(|(name, _)| name);
     if options.is_true("decrypt") {
         let algorithm = algorithm.as_deref().unwrap_or("PBEWithMD5AndDES");
@@ -272,8 +286,10 @@ fn guest(options: &mut Options, out: &mut Output) -> bool {
         );
     }
     let accepts_all = !options.is_true("credentialsInvalidate");
+    let fallback = if accepts_all { "always" } else { "no_password" };
+    out.set("anonymous_fallback", fallback, &options.module);
     if accepts_all {
-        out.warning(&options.module, "only clients without a name and a password become guests; other unknown logins are refused");
+        out.warning(&options.module, "as in ActiveMQ, a client with a wrong password becomes a guest; to refuse it, set credentialsInvalidate=true");
     }
     accepts_all
 }

@@ -3,11 +3,14 @@
 use percent_encoding::percent_decode_str;
 
 use super::jaas::Options;
+use crate::activemq::document::Document;
 use crate::activemq::output::Output;
+use crate::activemq::tree::Source;
 
-pub(super) fn translate(options: &mut Options, out: &mut Output) {
+pub(super) fn translate(document: &Document, options: &mut Options, out: &mut Output) {
     let suffix = servers(options, out);
     let module = options.module.clone();
+    trust_store(document, &module, out);
     // JNDI takes a base as relative to the DN in the URL.
     let base = |options: &mut Options, name| {
         let own = options.take(name).map(|(dn, _)| dn);
@@ -64,11 +67,30 @@ pub(super) fn translate(options: &mut Options, out: &mut Output) {
         "ldap_timeout limits each login",
         out,
     );
-    options.skip(
-        "referral ignorePartialResultException",
-        "referrals are never followed",
-        out,
-    );
+    let behavior = "referrals are never followed";
+    options.fixed("referral", "ignore", behavior, out);
+    options.skip("ignorePartialResultException", behavior, out);
+}
+
+/// JNDI verifies servers with the JVM's trust store, not with that of `sslContext`.
+fn trust_store(document: &Document, module: &Source, out: &mut Output) {
+    let urls = out.get("ldap_url").and_then(toml::Value::as_str);
+    let uses_tls = urls.is_some_and(|it| it.to_ascii_lowercase().contains("ldaps://"));
+    let property = |name| document.system_property(name).filter(|it| !it.is_empty());
+    let Some(path) = property("javax.net.ssl.trustStore").filter(|_| uses_tls) else {
+        return;
+    };
+    let path = document.directory(&path);
+    if document.context.reads_files
+        && let Err(error) = path.metadata()
+    {
+        // Java then uses the system's CAs too.
+        return out.missing_optional(module, &path, &error.to_string());
+    }
+    out.set("ldap_truststore", path.display().to_string(), module);
+    if let Some(password) = property("javax.net.ssl.trustStorePassword") {
+        out.set("ldap_truststore_password", password, module);
+    }
 }
 
 /// Sets `ldap_url`, and returns the DN that the URLs end with.

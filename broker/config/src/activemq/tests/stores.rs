@@ -62,6 +62,30 @@ fn file_stores_become_a_shared_subdirectory() {
 }
 
 #[test]
+fn settings_that_clients_can_notice_are_not_called_tuning() {
+    for (adapter, text) in [
+        ("<kahaDB useLock='false'/>", "waits as a standby"),
+        (
+            "<kahaDB><locker><shared-file-locker failIfLocked='true'/></locker></kahaDB>",
+            "waits as a standby",
+        ),
+        ("<kahaDB maxFailoverProducersToTrack='0'/>", "stored once"),
+        (
+            "<kahaDB purgeRecoveredXATransactionStrategy='COMMIT'/>",
+            "survive a restart",
+        ),
+        (
+            "<mKahaDB><filteredPersistenceAdapters><filteredKahaDB><usage/></filteredKahaDB></filteredPersistenceAdapters></mKahaDB>",
+            "share one directory",
+        ),
+    ] {
+        let conversion = with_adapter(adapter, "");
+        conversion.assert_reports(text);
+        assert_eq!(conversion.obstacles(), 0, "{adapter}");
+    }
+}
+
+#[test]
 fn activemqs_data_files_cause_a_warning() {
     for file in [
         "store/db.data",

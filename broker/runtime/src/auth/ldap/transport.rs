@@ -6,10 +6,11 @@
 use std::convert::Infallible;
 use std::sync::Arc;
 
-use anyhow::{Context, ensure};
+use anyhow::{Context, anyhow, ensure};
 use ldap3::{Ldap, LdapConnAsync, LdapConnSettings, StdStream};
 use replicamq_config::Address;
 use replicamq_transport::tls::server_name;
+use replicamq_transport::tls::service::explain;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, BufReader};
 use tokio::net::{TcpStream, UnixStream};
 use tokio_rustls::TlsConnector;
@@ -32,10 +33,11 @@ pub(super) struct Transport {
 }
 
 impl Transport {
-    /// With `tls`, an `ldap://` URL uses `StartTLS`.
+    /// With `tls`, an `ldap://` URL uses `StartTLS`. Certificate errors name `ca_key`.
     pub(super) async fn connect(
         url: &str,
         tls: Option<Arc<ClientConfig>>,
+        ca_key: &str,
     ) -> anyhow::Result<(Self, Ldap)> {
         let (scheme, authority) = url.split_once("://").context("the URL has no scheme")?;
         let address = authority.parse::<Address>().map_err(anyhow::Error::msg)?;
@@ -48,7 +50,8 @@ impl Transport {
                     start_tls(&mut tcp).await.context("StartTLS failed")?;
                 }
                 let name = server_name(&address.host)?;
-                Box::new(TlsConnector::from(config).connect(name, tcp).await?)
+                let stream = TlsConnector::from(config).connect(name, tcp).await;
+                Box::new(stream.map_err(|error| anyhow!(explain(&error, ca_key)))?)
             }
         };
         let (library, other_end) = UnixStream::pair()?;

@@ -5,7 +5,7 @@
 
 use std::io;
 
-use replicamq_config::{Database, Secret};
+use replicamq_config::{Database, DatabaseTlsMode, Secret};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixStream;
 
@@ -27,6 +27,8 @@ const PASSWORD_WANTED: &[u8] = &[1, 4];
 const SHA256_PLUGIN: &[u8] = b"sha256_password\0";
 
 /// Returns the encrypted stream once the server has accepted or refused the login.
+///
+/// If the mode is `prefer` and the server has no TLS, it returns the plain stream after the greeting.
 pub(super) async fn log_in(
     driver: &mut UnixStream,
     mut plain: Stream,
@@ -36,7 +38,11 @@ pub(super) async fn log_in(
     let (sequence, mut greeting) = read(&mut plain).await?;
     // sqlx reports an error packet, such as "too many connections", and closes.
     if greeting.first() != Some(&ERROR) && !offers_tls(&greeting)? {
-        return Err(SqlError::tls(NO_TLS));
+        if database.tls.mode != DatabaseTlsMode::Prefer {
+            return Err(SqlError::tls(NO_TLS));
+        }
+        write(driver, sequence, &greeting).await?;
+        return Ok(plain);
     }
     // For this plugin sqlx would first ask for an RSA key. The server switches back to it if the user needs it.
     if let Some(start) = greeting.strip_suffix(SHA256_PLUGIN) {
