@@ -4,7 +4,7 @@ import re
 import subprocess
 from abc import ABC, abstractmethod
 from collections.abc import Mapping
-from contextlib import ExitStack, closing
+from contextlib import ExitStack, closing, suppress
 from pathlib import Path
 from typing import Any, Self
 
@@ -48,6 +48,8 @@ class Installation(ABC):
         self.ports: dict[str, int] = {}
         self.connector_ports: list[int] = []
         self.running = ExitStack()
+        # None for an ActiveMQ in the shared JVM.
+        self.process: subprocess.Popen[Any] | None = None
 
     def port(self, name: str) -> int:
         if name not in self.ports:
@@ -81,6 +83,13 @@ class Installation(ABC):
     def stop(self) -> None:
         self.running.close()
 
+    def kill(self) -> None:
+        assert self.process, "ActiveMQ needs a JVM of its own: set a property"
+        self.process.kill()
+        self.process.wait()
+        with suppress(BrokenPipeError):
+            self.stop()
+
     def restart(self) -> None:
         self.stop()
         self.start()
@@ -96,6 +105,7 @@ class ReplicaMQ(Installation):
         command += options(self.properties)
         with (self.folder / "log").open("ab") as log:
             process = subprocess.Popen(command, env=clean_environment(), stdout=log, stderr=log)
+        self.process = process
         self.running.callback(process.kill)
         self.running.callback(process.wait, WAIT_SECONDS)
         self.running.callback(process.terminate)
@@ -112,5 +122,6 @@ class ActiveMQ(Installation):
         host = self.shared_host
         if self.properties:
             host = self.running.enter_context(closing(Host(self.folder, self.properties)))
+            self.process = host.process
         host.ask("start", self.folder)
         self.running.callback(host.ask, "stop", self.folder)

@@ -38,6 +38,10 @@ public final class BrokerHost {
     private static BrokerService start(String base) throws Exception {
         System.setProperty("activemq.base", base);
         System.setProperty("activemq.conf", base + "/conf");
+        if (new java.io.File(base, "conf/login.config").exists()) {
+            System.setProperty("java.security.auth.login.config", base + "/conf/login.config");
+            javax.security.auth.login.Configuration.setConfiguration(null);
+        }
         System.setProperty("activemq.data", base + "/data");
         return BrokerFactory.createBroker("xbean:file:" + base + "/conf/activemq.xml", true);
     }

@@ -1,6 +1,5 @@
 """What the Java programs here are run against: ActiveMQ, whose clients they are, or a cluster of ours with the same policies."""
 
-import subprocess
 from functools import partial
 from pathlib import Path
 
@@ -8,6 +7,7 @@ from support.brokers import doors
 from support.activemq.broker import ActiveMQ
 from cluster_handle import LocalCluster, binary
 from support.brokers.memory_broker import MemoryBroker
+from support.java.stores import trust_store
 
 HERE = Path(__file__).resolve().parent
 LOG_LINES_SHOWN = 30
@@ -127,8 +127,7 @@ def for_java(folder: Path) -> None:
         doors.openssl(
             folder, "pkcs12", "-export", "-in", f"{name}.pem", "-inkey", f"{name}.key", "-out", f"{name}.p12", "-passout", "pass:secret"
         )
-    command = ["keytool", "-importcert", "-noprompt", "-file", "ca.pem", "-keystore", "ca.p12", "-storepass", "secret"]
-    subprocess.run(command, cwd=folder, check=True, capture_output=True)
+    trust_store(folder / "ca.pem", "secret")
 
 
 KINDS = {"activemq": Original, "replicamq": Ours, "memory": InMemory, "journal": Journaled}
