@@ -133,10 +133,8 @@ def certificate_module(users, groups):
 
 
 def serve_tls(broker, pki, plugin):
-    stores = (
-        f'keyStore="{pki}/broker.p12" keyStorePassword="secret" '
+    stores = f'keyStore="{pki}/broker.p12" keyStorePassword="secret" '
     stores += f'trustStore="{pki}/ca.p12" trustStorePassword="secret"'
-    )
     secure = '<transportConnector name="secure" uri="stomp+ssl://127.0.0.1:@secure@?needClientAuth=true"/>'
     serve_with(broker, plugin, f"<sslContext><sslContext {stores}/></sslContext>", CONNECTORS + secure)
 
