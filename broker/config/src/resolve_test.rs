@@ -351,6 +351,13 @@ fn a_policy_is_for_something_and_says_something() {
     );
     let nothing = refused("[[policy]]\nqueue = \"a\"");
     assert!(nothing.contains("sets nothing"), "{nothing}");
+    for (settings, problem) in [
+        ("queue = 'a'", "cannot be selected by name"),
+        ("queue = '>'\nmirrored = true", "mirrored does not apply"),
+    ] {
+        let refusal = refused(&format!("[[policy]]\ntemporary = true\n{settings}"));
+        assert!(refusal.contains(problem), "{refusal}");
+    }
     for (kind, other, setting) in [
         ("topic", "queue", "queue_bytes_max = 1"),
         ("queue", "topic", "recovery_messages = 1"),

@@ -6,11 +6,13 @@ use crate::activemq::tree::Element;
 /// ActiveMQ's default for each of a strategy's times.
 const DEFAULT_MS: i64 = 30_000;
 
+const BACKLOGGED: &str = "backlogged";
+
 /// Leaves an unknown strategy unread, so that it is reported.
 pub(super) fn translate(strategy: &Element, table: &mut Table, out: &mut Output) {
     let (condition, ms) = match strategy.name.as_str() {
         "abortSlowAckConsumerStrategy" => by_acknowledgements(strategy, out),
-        "abortSlowConsumerStrategy" => ("backlogged", by_backlog(strategy, out)),
+        "abortSlowConsumerStrategy" => (BACKLOGGED, by_backlog(strategy, out)),
         _ => return,
     };
     table.set(
@@ -19,6 +21,9 @@ pub(super) fn translate(strategy: &Element, table: &mut Table, out: &mut Output)
         strategy,
     );
     table.set("abort_slow_consumer_when", condition, strategy);
+    if condition == BACKLOGGED && ms.is_some() && table.get("queue").is_some() {
+        out.warning(strategy, "it aborts a queue consumer whose prefetch stays full while messages wait; ActiveMQ 5.17 does not");
+    }
     if let Some((is_on, attribute)) = out.flag(strategy, "abortConnection") {
         table.set("abort_slow_connection", is_on, attribute);
     }
