@@ -366,7 +366,7 @@ keys! {
         memory_bytes_max: Share, "REPLICAMQ_MEMORY_BYTES_MAX", "SIZE";
         /// Maximum total size of stored messages, as a size or a percentage of the disk (of memory, for the memory store; the sql store takes only a size); producers block at the limit; 0 means no limit, which the memory store does not allow [default: 40%; 25% for the memory store, 0 for sql]
         store_bytes_max: Share, "REPLICAMQ_STORE_BYTES_MAX", "SIZE";
-        /// Store usage, as a size or a percentage like store_bytes_max, at which non-persistent messages stop overflowing to the store and their producers block; 0 means that only store_bytes_max applies [default: 0]
+        /// Store usage, as a size or a percentage like store_bytes_max, at which non-persistent messages stop overflowing to the store and their producers block; with compatibility activemq, only those messages count, and they do not count towards store_bytes_max; 0 means that only store_bytes_max applies [default: 0]
         temp_bytes_max: Share, "REPLICAMQ_TEMP_BYTES_MAX", "SIZE";
         /// Size of each segment file of the replication log, at least 1MiB; reduced to 1/64 of the disk if that is less [default: 64MiB]
         log_segment_bytes: Bytes, "REPLICAMQ_LOG_SEGMENT_BYTES", "BYTES";

@@ -168,6 +168,22 @@ settings! {
     forget_durable_after: Interval => forget_durable_after_ms, r#""0ms""#, "offlineDurableSubscriberTimeout";
     /// In a network of brokers, forward messages back to a broker that they came from once the queue has no local consumer
     replay_when_no_consumers: bool => replay_when_no_consumers, "false", "replayWhenNoConsumers";
+    /// How long a message stays on this broker before it may be replayed
+    replay_delay: Interval => replay_delay_ms, r#""0ms""#, "replayDelay";
+    /// Also replay the messages that no local consumer's selector matches
+    replay_selector_aware: bool => replay_selector_aware, "false", "";
+    /// The messages that a queue forwards to one broker in each period; 0 means no limit
+    bridge_rate_messages: u32 => bridge_rate_messages, "0", "rateLimit";
+    /// The period of `bridge_rate_messages`
+    bridge_rate_period: Interval => bridge_rate_period_ms, r#""1s""#, "rateDuration";
+    /// Whether the broker publishes on an advisory topic
+    publish_advisories: bool => publish_advisories, "true", "advisorySupport";
+    /// Refuse durable subscribers, except MQTT sessions and bridges
+    reject_durable_consumers: bool => reject_durable_consumers, "false", "rejectDurableConsumers";
+    /// Whether schedules apply; otherwise a message is delivered immediately, once
+    scheduled_delivery: bool => scheduled_delivery, "true", "schedulerSupport";
+    /// The highest `AMQ_SCHEDULED_REPEAT` that a producer may set
+    scheduled_repeats_max: u32 => scheduled_repeats_max, "4294967295", "maxSchedulerRepeatAllowed";
     /// Forward messages to these destinations, each an address or a table with `to` and `selector`
     forward_to: Forwards => forward_to, "[]", "compositeQueue compositeTopic forwardTo filteredDestination";
     /// A destination with `forward_to` keeps no copy itself
@@ -225,6 +241,12 @@ const OF_ONE_KIND: &[(&str, DestinationKind)] = &[
     ("consumers_before_dispatch", DestinationKind::Queue),
     ("time_before_dispatch", DestinationKind::Queue),
     ("replay_when_no_consumers", DestinationKind::Queue),
+    ("replay_delay", DestinationKind::Queue),
+    ("replay_selector_aware", DestinationKind::Queue),
+    ("bridge_rate_messages", DestinationKind::Queue),
+    ("bridge_rate_period", DestinationKind::Queue),
+    ("publish_advisories", DestinationKind::Topic),
+    ("reject_durable_consumers", DestinationKind::Topic),
     ("topic_bytes_max", DestinationKind::Topic),
     ("durable_prefetch", DestinationKind::Topic),
     ("virtual_topic", DestinationKind::Topic),

@@ -170,6 +170,22 @@ settings! {
     recovery_ms: u64 = 0;
     /// Of a queue: while it has no local consumer, its messages may return to a broker that they came through.
     replay_when_no_consumers: bool = false;
+    /// How long a message stays on this broker before it may be replayed.
+    replay_delay_ms: u64 = 0;
+    /// Also replay the messages that no local consumer's selector matches.
+    replay_selector_aware: bool = false;
+    /// The messages that a queue forwards to one broker in each period; 0 means no limit.
+    bridge_rate_messages: u32 = 0;
+    /// The period of `bridge_rate_messages`.
+    bridge_rate_period_ms: u64 = 1_000;
+    /// Whether the broker publishes on an advisory topic.
+    publish_advisories: bool = true;
+    /// Refuse durable subscribers, except MQTT sessions and bridges.
+    reject_durable_consumers: bool = false;
+    /// Whether schedules apply; otherwise a message is delivered immediately, once.
+    scheduled_delivery: bool = true;
+    /// The highest `AMQ_SCHEDULED_REPEAT` that a producer may set.
+    scheduled_repeats_max: u32 = u32::MAX;
     /// The destinations to which sent messages are forwarded.
     forward_to: Arc<[Forward]> = Arc::default();
     /// Whether a destination with `forward_to` keeps no copy itself.

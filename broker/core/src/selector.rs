@@ -63,7 +63,7 @@ use evaluate::Evaluation;
 use expression::Expression;
 use parser::Parser;
 
-pub(crate) use crossing::Crossing;
+pub(crate) use crossing::{Crossing, LocalSelector, Replay};
 pub use error::{SelectorError, SelectorFault};
 pub use identifier::{Identifier, JmsHeader};
 pub(crate) use message::property;

@@ -15,5 +15,6 @@ pub(crate) mod outbox;
 pub(crate) mod queue;
 pub(crate) mod spill;
 pub(crate) mod statistics;
+pub(crate) mod temp_usage;
 pub(crate) mod topic;
 pub(crate) mod transaction;

@@ -9,28 +9,45 @@ use crate::value::Bytes;
 
 pub(super) const JVM_TUNING: &str = "it tunes the JVM or ActiveMQ's internals";
 
-const BROKER_TUNING: &str = "adjustUsageLimits allowTempAutoCreationOnSend anonymousProducerAdvisorySupport brokerId \
-    cacheTempDestinations consumerSystemUsagePortion dedicatedTaskRunner destroyApplicationContextOnShutdown \
-    destroyApplicationContextOnStop diskUsageCheckRegrowThreshold enableMessageExpirationOnActiveDurableSubs \
-    ioExceptionHandler maxPurgedDestinationsPerSweep monitorConnectionSplits networkConnectorStartAsync \
-    persistenceThreadPriority producerSystemUsagePortion restartAllowed \
-    rollbackOnlyOnAsyncException schedulePeriodForDiskUsageCheck shutdownHooks splitSystemUsageForProducersConsumers \
-    start startAsync storeOpenWireVersion systemExitOnShutdown systemExitOnShutdownExitCode taskRunnerFactory \
-    taskRunnerPriority tempDataStore timeBeforePurgeTempDestinations tmpDataDirectory useLocalHostBrokerName \
-    useLoggingForShutdownErrors useShutdownHook virtualThreadTaskRunner vmConnectorURI";
+const BROKER_TUNING: &str = "adjustUsageLimits cacheTempDestinations consumerSystemUsagePortion dedicatedTaskRunner \
+    destroyApplicationContextOnShutdown destroyApplicationContextOnStop diskUsageCheckRegrowThreshold \
+    enableMessageExpirationOnActiveDurableSubs ioExceptionHandler maxPurgedDestinationsPerSweep monitorConnectionSplits \
+    networkConnectorStartAsync persistenceThreadPriority producerSystemUsagePortion restartAllowed \
+    schedulePeriodForDiskUsageCheck shutdownHooks splitSystemUsageForProducersConsumers start startAsync \
+    storeOpenWireVersion systemExitOnShutdown systemExitOnShutdownExitCode taskRunnerFactory taskRunnerPriority \
+    tempDataStore timeBeforePurgeTempDestinations tmpDataDirectory useLocalHostBrokerName useLoggingForShutdownErrors \
+    useShutdownHook virtualThreadTaskRunner vmConnectorURI";
 
 const JMX: &str =
     "brokerObjectName managementContext mbeanInvocationTimeout populateUserNameInMBeans useJmx";
 
-/// Features that are always on, by the attribute that turns them off in ActiveMQ.
-const ALWAYS_ON: [(&str, &str); 4] = [
-    ("advisorySupport", "advisories are always published"),
-    ("enableStatistics", "statistics are always collected"),
+const FIXED: [(&str, bool, &str); 6] = [
+    (
+        "allowTempAutoCreationOnSend",
+        false,
+        "a send never creates a temporary destination",
+    ),
+    (
+        "anonymousProducerAdvisorySupport",
+        false,
+        "producers without a destination cause no advisory",
+    ),
+    (
+        "deleteAllMessagesOnStartup",
+        false,
+        "messages are never deleted at startup; use `replicamq queue purge` or the memory store",
+    ),
+    ("enableStatistics", true, "statistics are always collected"),
     (
         "keepDurableSubsActive",
-        "durable subscriptions always collect messages",
+        true,
+        "offline durable subscriptions always collect messages, also non-persistent ones",
     ),
-    ("schedulerSupport", "the scheduler is always on"),
+    (
+        "rollbackOnlyOnAsyncException",
+        true,
+        "a transaction with a failed send is always rolled back",
+    ),
 ];
 
 const DIAGNOSTIC_PLUGINS: [&str; 7] = [
@@ -57,26 +74,10 @@ pub(super) fn attributes(broker: &Element, out: &mut Output) {
     if let Some((count @ 1.., attribute)) = out.number(broker, "maxUncommittedCount") {
         out.set("transaction_messages_max", count, attribute);
     }
-    for (name, fact) in ALWAYS_ON {
-        match out.flag(broker, name) {
-            Some((true, attribute)) => out.applied(attribute, fact),
-            Some((false, attribute)) => out.no_effect(attribute, fact),
-            None => {}
-        }
+    fixed_flags(broker, &FIXED, out);
+    if let Some(id) = broker.peek("brokerId") {
+        out.unsupported(id, "the broker's id is generated and kept in its store");
     }
-    match out.flag(broker, "deleteAllMessagesOnStartup") {
-        Some((true, attribute)) => out.warning(
-            attribute,
-            "messages are never deleted at startup; use `replicamq queue purge` or the memory store",
-        ),
-        Some((false, attribute)) => out.applied(attribute, "messages are kept"),
-        None => {}
-    }
-    out.must_be_off(
-        broker,
-        "rejectDurableConsumers",
-        "durable subscriptions cannot be refused",
-    );
     out.must_be_off(
         broker,
         "useVirtualDestSubs",
@@ -108,8 +109,49 @@ pub(super) fn attributes(broker: &Element, out: &mut Output) {
     );
 }
 
+/// Reads flags that cannot be changed here, each given with its value and the behavior. Warns about the other value.
+pub(super) fn fixed_flags(element: &Element, flags: &[(&str, bool, &str)], out: &mut Output) {
+    for &(name, fixed, behavior) in flags {
+        match out.flag(element, name) {
+            Some((value, attribute)) if value == fixed => {
+                out.no_effect(attribute, "it is the default")
+            }
+            Some((_, attribute)) => out.warning(attribute, behavior),
+            None => {}
+        }
+    }
+}
+
+/// Adds the broker's attributes that are policy settings here to the defaults of queues and topics.
+pub(super) fn default_policies(
+    broker: &Element,
+    queues: &mut Table,
+    topics: &mut Table,
+    out: &mut Output,
+) {
+    durable_cleanup(broker, topics, out);
+    for (name, key) in [
+        ("advisorySupport", "publish_advisories"),
+        ("rejectDurableConsumers", "reject_durable_consumers"),
+    ] {
+        if let Some((is_on, attribute)) = out.flag(broker, name) {
+            topics.set(key, is_on, attribute);
+        }
+    }
+    let scheduler = out.flag(broker, "schedulerSupport");
+    let repeats = out.number(broker, "maxSchedulerRepeatAllowed");
+    for table in [queues, topics] {
+        if let Some((is_on, attribute)) = scheduler {
+            table.set("scheduled_delivery", is_on, attribute);
+        }
+        if let Some((count, attribute)) = repeats {
+            table.set("scheduled_repeats_max", count.max(0), attribute);
+        }
+    }
+}
+
 /// Adds the removal of offline durable subscriptions to `topics`. ActiveMQ turns it off if either attribute is -1.
-pub(super) fn durable_cleanup(broker: &Element, topics: &mut Table, out: &mut Output) {
+fn durable_cleanup(broker: &Element, topics: &mut Table, out: &mut Output) {
     let schedule = out.number(broker, "offlineDurableSubscriberTaskSchedule");
     let is_off = matches!(schedule, Some((..=0, _)));
     match schedule {
@@ -150,11 +192,12 @@ pub(super) fn system_usage(
         "name checkLimitsLogLevel sendFailIfNoSpaceExplicitySet",
         JVM_TUNING,
     );
-    out.skip(
-        usage,
-        "jobSchedulerUsage",
-        "scheduled messages count towards store_bytes_max",
-    );
+    for limit in usage.all("jobSchedulerUsage") {
+        out.unsupported(
+            limit,
+            "scheduled messages have no configurable limit of their own",
+        );
+    }
     if let Some(memory) = document.first(usage, "memoryUsage", "memoryUsage") {
         memory_usage(document, memory, out);
     }
@@ -169,22 +212,39 @@ pub(super) fn system_usage(
         ("storeUsage", "store_bytes_max"),
         ("tempUsage", "temp_bytes_max"),
     ] {
-        let Some(disk) = document.first(usage, name, name) else {
-            continue;
-        };
-        out.skip(
-            disk,
-            "name percentUsageMinDelta pollingTime total",
-            JVM_TUNING,
+        if let Some(disk) = document.first(usage, name, name) {
+            disk_usage(disk, key, out);
+        }
+    }
+}
+
+fn disk_usage(disk: &Element, key: &'static str, out: &mut Output) {
+    out.skip(disk, "name percentUsageMinDelta pollingTime", JVM_TUNING);
+    let total = out.size(disk, "total").filter(|(total, _)| total.0 > 0);
+    if let Some((_, attribute)) = total {
+        out.applied(attribute, "taken as the size of the disk");
+    }
+    if let Some((limit, attribute)) = out.size(disk, "limit") {
+        let limit = total.map_or(limit, |(total, _)| limit.min(total));
+        out.set(key, limit.to_string(), attribute);
+    } else if let Some((total, attribute)) = total {
+        out.set(key, total.to_string(), attribute);
+    }
+    let Some((percent @ 1.., attribute)) = out.number(disk, "percentLimit") else {
+        return;
+    };
+    if let Some((total, _)) = total {
+        let limit = Bytes(
+            total
+                .0
+                .saturating_mul(percent.unsigned_abs().min(100))
+                .div_ceil(100),
         );
-        if let Some((limit, attribute)) = out.size(disk, "limit") {
-            out.set(key, limit.to_string(), attribute);
-        }
-        if out.has_store(StoreKind::Sql) {
-            out.skip(disk, "percentLimit", "a database has no known size");
-        } else if let Some((percent @ 1.., attribute)) = out.number(disk, "percentLimit") {
-            out.set(key, format!("{percent}%"), attribute);
-        }
+        out.set(key, limit.to_string(), attribute);
+    } else if out.has_store(StoreKind::Sql) {
+        out.no_effect(attribute, "a database has no known size");
+    } else {
+        out.set(key, format!("{percent}%"), attribute);
     }
 }
 

@@ -1,6 +1,6 @@
 //! Translates `<networkConnectors>` to `[[network]]` tables.
 
-use super::broker::JVM_TUNING;
+use super::broker::{JVM_TUNING, fixed_flags};
 use super::document::Document;
 use super::output::{Output, Table};
 use super::tree::{Attribute, Element};
@@ -16,8 +16,12 @@ const TEXTS: [(&str, &str); 3] = [
     ("password", "password"),
 ];
 
-const FLAGS: [(&str, &str); 7] = [
+const FLAGS: [(&str, &str); 8] = [
     ("bridgeTempDestinations", "bridge_temp_destinations"),
+    (
+        "conduitNetworkQueueSubscriptions",
+        "conduit_network_queue_subscriptions",
+    ),
     ("conduitSubscriptions", "conduit_subscriptions"),
     (
         "decreaseNetworkConsumerPriority",
@@ -32,7 +36,8 @@ const FLAGS: [(&str, &str); 7] = [
     ),
 ];
 
-const NUMBERS: [(&str, &str); 4] = [
+const NUMBERS: [(&str, &str); 5] = [
+    ("consumerPriorityBase", "consumer_priority_base"),
     ("networkTTL", "network_ttl"),
     ("messageTTL", "message_ttl"),
     ("consumerTTL", "consumer_ttl"),
@@ -51,10 +56,31 @@ const LISTS: [(&str, &str); 3] = [
     ("excludedDestinations", "excluded_destinations"),
 ];
 
-const TUNING: &str = "advisoryAckPercentage advisoryForFailedForward advisoryPrefetchSize alwaysSyncSend \
-    checkDuplicateMessagesOnDuplex clientIdToken conduitNetworkQueueSubscriptions consumerPriorityBase dispatchAsync \
-    gcDestinationViews gcSweepTime objectName suppressDuplicateTopicSubscriptions syncDurableSubs \
-    useBrokerNameAsIdSees useBrokerNamesAsIdSeed useCompression";
+const TUNING: &str = "advisoryAckPercentage advisoryPrefetchSize alwaysSyncSend checkDuplicateMessagesOnDuplex \
+    dispatchAsync gcDestinationViews gcSweepTime objectName useBrokerNameAsIdSees useBrokerNamesAsIdSeed";
+
+const FIXED: [(&str, bool, &str); 4] = [
+    (
+        "advisoryForFailedForward",
+        false,
+        "a refused message is logged and sent again, without an advisory",
+    ),
+    (
+        "suppressDuplicateTopicSubscriptions",
+        true,
+        "a topic subscriber is always served over its shortest route only",
+    ),
+    (
+        "syncDurableSubs",
+        false,
+        "durable subscriptions are always synchronized with ReplicaMQ, and never with ActiveMQ",
+    ),
+    (
+        "useCompression",
+        false,
+        "a bridge does not compress messages",
+    ),
+];
 
 pub(super) fn translate(document: &Document, broker: &Element, out: &mut Output) {
     for element in document.named(broker, "networkConnectors", "networkConnector") {
@@ -107,11 +133,38 @@ fn settings(document: &Document, element: &Element, table: &mut Table, out: &mut
         }
     }
     out.skip(element, TUNING, JVM_TUNING);
+    fixed_flags(element, &FIXED, out);
+    if let Some(token) = element.peek("clientIdToken") {
+        out.unsupported(token, "the parts of a bridge's client id are joined by `_`");
+    }
     out.must_be_off(
         element,
         "useVirtualDestSubs",
         "virtual destinations create no demand across a bridge",
     );
+}
+
+/// Adds a `<conditionalNetworkBridgeFilterFactory>` to the policy of a queue.
+pub(super) fn bridge_filter(factory: &Element, table: &mut Table, out: &mut Output) {
+    for (name, key) in [
+        ("replayWhenNoConsumers", "replay_when_no_consumers"),
+        ("selectorAware", "replay_selector_aware"),
+    ] {
+        if let Some((is_on, attribute)) = out.flag(factory, name) {
+            table.set(key, is_on, attribute);
+        }
+    }
+    for (name, key) in [
+        ("replayDelay", "replay_delay"),
+        ("rateDuration", "bridge_rate_period"),
+    ] {
+        if let Some((time, attribute)) = out.duration(factory, name) {
+            table.set(key, time, attribute);
+        }
+    }
+    if let Some((count, attribute)) = out.number(factory, "rateLimit") {
+        table.set("bridge_rate_messages", count, attribute);
+    }
 }
 
 /// `queue://NAME` or `topic://NAME` for each name of a destination element. Any other element stays unread.

@@ -14,7 +14,7 @@ use replicamq_core::Pattern;
 use toml::Value;
 
 use self::entry::Entry;
-use super::broker::{durable_cleanup, system_usage};
+use super::broker::{default_policies, system_usage};
 use super::document::Document;
 use super::output::{Output, Setting, Table};
 use super::precedence::{PATTERNS_MAX, is_pattern, weakest_first};
@@ -33,7 +33,7 @@ pub(super) fn translate(document: &Document, broker: &Element, out: &mut Output)
     topics.set("pending_messages_max", u32::MAX, broker);
     // ActiveMQ discards nothing for a slow subscriber unless an entry sets a pending limit.
     topics.set("slow_subscriber", "block", broker);
-    durable_cleanup(broker, &mut topics, out);
+    default_policies(broker, &mut queues, &mut topics, out);
     let purge = out.number(broker, "schedulePeriodForDestinationPurge");
     if let Some((1.., attribute)) = purge {
         out.applied(attribute, "it enables gcInactiveDestinations");

@@ -64,8 +64,12 @@ settings! {
     prefetch: Prefetch, "1000", "prefetchSize";
     /// Prefer local consumers to remote ones, and near ones to distant ones
     decrease_network_consumer_priority: bool, "false", "decreaseNetworkConsumerPriority";
+    /// The decreased priority of a consumer that is one bridge away, from -128 to 127
+    consumer_priority_base: i8, "-5", "consumerPriorityBase";
     /// Count the remote consumers of a queue that have the same selector as one consumer
     conduit_subscriptions: bool, "true", "conduitSubscriptions";
+    /// With `compatibility = "activemq"`, apply `conduit_subscriptions` also to consumers beyond the remote broker
+    conduit_network_queue_subscriptions: bool, "false", "conduitNetworkQueueSubscriptions";
     /// Serve a queue consumer that can be reached by several routes over the shortest only
     suppress_duplicate_queue_subscriptions: bool, "false", "suppressDuplicateQueueSubscriptions";
     /// Forward only `statically_included_destinations`, and ignore remote consumers
@@ -141,6 +145,12 @@ impl Table {
             decrease_consumer_priority: self
                 .decrease_network_consumer_priority
                 .unwrap_or(usual.decrease_consumer_priority),
+            consumer_priority_base: self
+                .consumer_priority_base
+                .unwrap_or(usual.consumer_priority_base),
+            conduit_network_queue_subscriptions: self
+                .conduit_network_queue_subscriptions
+                .unwrap_or(usual.conduit_network_queue_subscriptions),
             conduit_subscriptions: self
                 .conduit_subscriptions
                 .unwrap_or(usual.conduit_subscriptions),

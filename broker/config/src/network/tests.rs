@@ -167,6 +167,7 @@ fn a_block_admits_only_its_own_addresses() {
 #[test]
 fn each_setting_reaches_its_option() {
     let settings = "name = 'n'\nduplex = 'true'\nnetwork_ttl = -1\nconsumer_ttl = '3'\ndynamic_only = true
+        consumer_priority_base = -9\nconduit_network_queue_subscriptions = true
         prefetch = 7\ndecrease_network_consumer_priority = true\nconduit_subscriptions = false
         suppress_duplicate_queue_subscriptions = true\nstatic_bridge = true\nbridge_temp_destinations = false
         dynamically_included_destinations = 'queue://a.>, /topic/b'
@@ -179,7 +180,9 @@ fn each_setting_reaches_its_option() {
         dynamic_only: true,
         prefetch: 7,
         decrease_consumer_priority: true,
+        consumer_priority_base: -9,
         conduit_subscriptions: false,
+        conduit_network_queue_subscriptions: true,
         suppress_duplicate_queue_subscriptions: true,
         static_bridge: true,
         temporary_destinations: false,

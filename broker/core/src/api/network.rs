@@ -28,8 +28,12 @@ pub struct BridgeOptions {
     pub prefetch: u32,
     /// Local consumers come before remote ones, and near ones before distant ones.
     pub decrease_consumer_priority: bool,
+    /// The decreased priority of a consumer that is one bridge away.
+    pub consumer_priority_base: i8,
     /// The remote consumers of a queue that have the same selector count as one consumer.
     pub conduit_subscriptions: bool,
+    /// With ActiveMQ's behavior, that includes the consumers beyond the remote broker only if this is set.
+    pub conduit_network_queue_subscriptions: bool,
     /// A queue consumer that can be reached by several routes is served by the shortest only.
     pub suppress_duplicate_queue_subscriptions: bool,
     /// Only `static_destinations` are forwarded.
@@ -54,7 +58,9 @@ impl Default for BridgeOptions {
             dynamic_only: false,
             prefetch: 1_000,
             decrease_consumer_priority: false,
+            consumer_priority_base: -5,
             conduit_subscriptions: true,
+            conduit_network_queue_subscriptions: false,
             suppress_duplicate_queue_subscriptions: false,
             static_bridge: false,
             temporary_destinations: true,

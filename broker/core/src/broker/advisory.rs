@@ -331,7 +331,8 @@ impl Broker {
     pub(in crate::broker) fn publish_advisories(&mut self, effects: &mut Vec<Effect>) {
         while let Some(advisory) = self.advisories.waiting.pop_front() {
             let topic = &advisory.topic;
-            let Some(key) = self.advisory_topic(topic) else {
+            let key = self.advisory_topic(topic);
+            let Some(key) = key.filter(|key| self.topics[*key].policy.publish_advisories) else {
                 continue;
             };
             let mut message = message(topic, advisory.headers);

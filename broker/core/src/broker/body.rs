@@ -227,7 +227,7 @@ impl Broker {
         let limit = self.limits.store_bytes_max;
         let unplaced = self.outbox.encoder.bodies.orphan_bytes + self.staging.bytes;
         let most = limit.saturating_add(self.limits.overdraft_bytes_max);
-        if limit == 0 || self.stored_bytes() + unplaced < most {
+        if limit == 0 || self.store_usage() + unplaced < most {
             return Ok(());
         }
         Err(Refusal::Full {

@@ -12,6 +12,7 @@ use crate::state::outbox::Touched;
 use crate::state::queue::backlog::Loaded;
 use crate::state::queue::feed::{Feed, Lane, Owner};
 use crate::state::topic::Topic;
+use crate::state::transaction::Target;
 use crate::util::slab::Key;
 
 /// A batch must fit into the log, and one transaction may bring half of what does.
@@ -349,6 +350,9 @@ impl Broker {
             let (from, to) = (log.key(topic.record.trimmed), log.key(lowest));
             self.outbox.encoder.delete_range(&from, &to);
             self.flow.free_of_topic(key, topic.record.trim(lowest));
+            self.flow
+                .temp
+                .truncate(Target::Topic(key), topic.record.bytes);
         }
     }
 }

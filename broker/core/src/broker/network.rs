@@ -13,6 +13,7 @@ mod demand;
 mod operate;
 mod peer;
 mod receive;
+mod replay;
 mod restore;
 mod route;
 mod temporary;
@@ -189,6 +190,7 @@ impl Broker {
     /// Housekeeping that can wait for the expiry interval.
     pub(super) fn tidy_network(&mut self) {
         self.end_lingering();
+        self.advance_replay_clocks();
         self.prune_accepted();
     }
 

@@ -13,6 +13,7 @@ use crate::api::ids::{ConnectionId, DeliveryId};
 use crate::api::network::{Bridge, Demand, DemandId};
 use crate::keyspace::network::PeerRecord;
 use crate::state::connection::{Connection, Subscription};
+use crate::state::queue::feed::Feed;
 use crate::state::transaction::Target;
 use crate::util::slab::{Key, Slab};
 use accepted::Accepted;
@@ -92,6 +93,16 @@ pub(crate) struct Release {
     pub(crate) count: u64,
 }
 
+/// The progress of a queue's `replay_delay`.
+#[derive(Debug)]
+pub(crate) struct ReplayClock {
+    /// Messages that arrived by this time may be replayed.
+    pub(crate) cutoff_ms: u64,
+    /// The queue's count of arrivals, and when a change of it was last seen.
+    pub(crate) enqueued: u64,
+    pub(crate) last_arrival_ms: u64,
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct Network {
     pub(crate) links: BTreeMap<Key<Connection>, Link>,
@@ -106,6 +117,7 @@ pub(crate) struct Network {
     pub(crate) last_subscription: u64,
     /// The destinations that are kept because a remote consumer names them.
     pub(crate) held: BTreeSet<Target>,
+    pub(crate) replay_clocks: BTreeMap<Key<Feed>, ReplayClock>,
     /// Remote temporary destinations that are kept without a demand, and until when.
     pub(crate) lingering: BTreeMap<Destination, u64>,
     /// In order, each with the batch that must be committed first.

@@ -4,6 +4,7 @@ use super::slow_consumers;
 use crate::StoreKind;
 use crate::activemq::broker::{JVM_TUNING, flow_control};
 use crate::activemq::document::Document;
+use crate::activemq::networks::bridge_filter;
 use crate::activemq::output::{Output, Table, duration};
 use crate::activemq::tree::{Attribute, Element, Node};
 
@@ -88,14 +89,25 @@ impl Entry<'_> {
         match control {
             Some((true, attribute)) => out.applied(attribute, "producers block at a limit"),
             Some((false, attribute)) => {
-                out.no_effect(attribute, "producers block only at the store's limits");
+                out.applied(attribute, "producers block only at the store's limits");
             }
             None => {}
         }
         let cursors = self.document.objects(self.element, "pendingQueuePolicy");
-        let is_in_memory =
-            out.has_store(StoreKind::Memory) || cursors.iter().any(|it| it.name == "vmQueueCursor");
+        let vm_cursor = cursors.into_iter().find(|it| it.name == "vmQueueCursor");
+        let is_in_memory = out.has_store(StoreKind::Memory) || vm_cursor.is_some();
         let has_control = control.is_none_or(|(is_on, _)| is_on);
+        if let Some(cursor) = vm_cursor.filter(|_| has_control && self.kind == "queue") {
+            out.applied(cursor, "memoryLimit or memoryUsage limits the queue");
+            if let Some(memory) = out.get("memory_bytes_max") {
+                table.set("queue_bytes_max", memory.clone(), cursor);
+            }
+        } else {
+            out.skip(self.element, "pendingQueuePolicy", JVM_TUNING);
+        }
+        for policy in self.element.all("pendingQueuePolicy") {
+            policy.dismiss();
+        }
         match out.size(self.element, "memoryLimit") {
             Some((limit, attribute)) if has_control && self.kind == "topic" => {
                 table.set("spill_bytes_max", limit.to_string(), attribute);
@@ -239,15 +251,7 @@ impl Entry<'_> {
             property,
             "conditionalNetworkBridgeFilterFactory",
         ) {
-            if let Some((is_on, attribute)) = out.flag(factory, "replayWhenNoConsumers") {
-                table.set("replay_when_no_consumers", is_on, attribute);
-            }
-            let reason = "messages return as soon as no local consumer is left";
-            out.skip(
-                factory,
-                "rateDuration rateLimit replayDelay selectorAware",
-                reason,
-            );
+            bridge_filter(factory, table, out);
         }
     }
 

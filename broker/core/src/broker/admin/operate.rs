@@ -448,6 +448,7 @@ impl Broker {
         }
         self.outbox.touch_feed(key, feed);
         self.flow.free_of(key, bytes);
+        self.flow.temp.truncate(Target::Queue(key), 0);
         self.flow.free_volatile(key);
         for sequence in failed {
             self.forget_failure(key, sequence);

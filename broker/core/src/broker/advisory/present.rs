@@ -50,7 +50,8 @@ impl Broker {
 
     pub(in crate::broker) fn tell_present(&mut self, key: Key<Subscription>, topic: Key<Topic>) {
         let name = &self.topics[topic].record.name;
-        let Some(subject) = name.strip_prefix(ADVISORIES) else {
+        let is_published = self.topics[topic].policy.publish_advisories;
+        let Some(subject) = name.strip_prefix(ADVISORIES).filter(|_| is_published) else {
             return;
         };
         let bundle = self.clients.subscriptions[key].bundle.as_ref();

@@ -117,6 +117,7 @@ impl Broker {
         feed.backlog.drop_from(&mut self.memory);
         if let Owner::Queue(queue) = &feed.owner {
             self.flow.free_of(key, queue.record.bytes);
+            self.flow.temp.truncate(Target::Queue(key), 0);
             self.flow.free_volatile(key);
         }
         self.forget_queue(key);

@@ -10,6 +10,7 @@
 //! send only those wait that go to the same destination.
 
 mod commands;
+mod usage;
 
 use std::cell::LazyCell;
 use std::collections::BTreeSet;
@@ -261,23 +262,10 @@ impl Broker {
             .any(|bound| bound.is_reached())
     }
 
-    /// What one destination may take: where its policy says nothing, it leaves something for others.
-    fn share_of_store(&self, own: u64) -> u64 {
-        match own {
-            0 => self.limits.store_bytes_max / 4 * 3,
-            own => own,
-        }
-    }
-
     fn bounds(&self, place: Place) -> [Bound; 3] {
-        let (stored, limits) = (self.stored_bytes(), &self.limits);
-        let store = Bound(stored, limits.store_bytes_max, "bytes", "store_bytes_max");
         let key = match place {
-            Place::Store => return [store, NONE, NONE],
-            Place::Temp => {
-                let temp = Bound(stored, limits.temp_bytes_max, "bytes", "temp_bytes_max");
-                return [temp, store, NONE];
-            }
+            Place::Store => return [self.store_bound(), NONE, NONE],
+            Place::Temp => return [self.overflow_bound(), NONE, NONE],
             Place::Memory => {
                 let max = self.limits.volatile_bytes_max as u64 * MEMORY_FACTOR;
                 let held = self.memory.volatile as u64;
@@ -442,7 +430,8 @@ impl Broker {
 
     /// Whether what a topic keeps may be in the way of others.
     pub(in crate::broker) fn is_crowded(&self, key: Key<Topic>) -> bool {
-        self.is_full(Place::Temp) || self.is_full(Place::Disk) || self.is_full(Place::Topic(key))
+        let places = [Place::Store, Place::Temp, Place::Disk, Place::Topic(key)];
+        places.into_iter().any(|place| self.is_full(place))
     }
 
     /// What durable subscriptions are done with is deleted in large parts; not while it is in the way

@@ -145,6 +145,9 @@ impl Broker {
             queue.record.add(bytes);
             queue.record.place(sequence, level(&message));
             self.flow.stored_bytes += bytes as u64;
+            self.flow
+                .temp
+                .add(Target::Queue(key), sequence, &message, bytes as u64);
         }
         let message_key = feed.log.key(sequence);
         self.outbox
@@ -333,6 +336,9 @@ impl Broker {
         topic.record.bytes += bytes;
         topic.is_mortal |= message.expires_ms != 0;
         self.flow.stored_bytes += bytes;
+        self.flow
+            .temp
+            .add(Target::Topic(*key), *sequence, message, bytes);
         let message_key = Log::Topic(topic.number).key(*sequence);
         self.outbox
             .encoder

@@ -10,7 +10,7 @@ use replicamq_proto::store::v1::{Header, Message};
 use crate::api::cron::{Cron, CronError};
 use crate::api::effect::{Effect, LoadRequest};
 use crate::api::refusal::Refusal;
-use crate::api::schedule::{Due, Schedule};
+use crate::api::schedule::{Due, Repeat, Schedule};
 use crate::broker::{Broker, LoadFor};
 use crate::compatibility::Compatibility;
 use crate::keyspace::schedule::{self, Job, Place, Record, TOTALS_KIND};
@@ -34,6 +34,28 @@ pub(in crate::broker) const JOB_ID: &str = "scheduledJobId";
 const RETRY_DOUBLED_MAX: u32 = 4;
 
 impl Broker {
+    /// Drops or refuses the schedule of a send, as the policy of its destination says.
+    pub(in crate::broker) fn apply_schedule_policy(
+        &self,
+        target: Target,
+        schedule: &mut Option<Schedule>,
+    ) -> Result<(), Refusal> {
+        let Some(repeat) = schedule.as_ref().map(|it| it.repeat) else {
+            return Ok(());
+        };
+        let policy = self.policy_of(target);
+        if !policy.scheduled_delivery {
+            *schedule = None;
+        } else if matches!(repeat, Repeat::Times(count) if count > policy.scheduled_repeats_max) {
+            return Err(Refusal::LimitReached {
+                what: "AMQ_SCHEDULED_REPEAT",
+                limit: policy.scheduled_repeats_max.into(),
+                cure: "lower it, or raise scheduled_repeats_max",
+            });
+        }
+        Ok(())
+    }
+
     /// When a message of so many bytes is due; none if that is now.
     pub(in crate::broker) fn plan(
         &self,

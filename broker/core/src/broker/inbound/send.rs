@@ -73,6 +73,7 @@ impl Broker {
         };
         let delivery_mode = self.policy_of(named.target).delivery_mode;
         delivery_mode.apply(&mut send.message);
+        self.apply_schedule_policy(named.target, &mut send.schedule)?;
         let arrived_at = named.target;
         let Some(route) = self.expand_send(connection, named, &send)? else {
             self.count_discard(DiscardReason::Unmatched, &send.message);

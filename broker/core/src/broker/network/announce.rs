@@ -12,6 +12,7 @@ use crate::api::network::{BridgeEvent, Demand, DemandId};
 use crate::api::refusal::Refusal;
 use crate::broker::Broker;
 use crate::broker::access::{denied, url};
+use crate::policy::Policies;
 use crate::policy::permission::{Right, Rights};
 use crate::state::connection::{Connection, Source, Subscription};
 use crate::state::mqtt::Member;
@@ -263,7 +264,7 @@ impl Broker {
             return;
         }
         let rights = self.clients.connections[key].rights.as_deref();
-        let passes = passes(link, rights, demand);
+        let passes = passes(link, rights, &self.limits.policies, demand);
         // A changed route must not cost a durable subscription its messages, or a temporary queue its replies.
         if !passes || matches!(demand.id, DemandId::Consumer(_)) {
             self.retract_from(key, &demand.id, effects);
@@ -307,13 +308,15 @@ fn durable_id((client_id, name): &(String, String)) -> DemandId {
 ///
 /// Durable subscriptions pass the destination lists, because the remote broker deletes those that
 /// are not announced, and it may have them from another connector.
-fn passes(link: &Link, rights: Option<&Rights>, demand: &Demand) -> bool {
+fn passes(link: &Link, rights: Option<&Rights>, policies: &Policies, demand: &Demand) -> bool {
     let (remote, options) = (&link.bridge.remote, &link.bridge.options);
     let is_durable = matches!(demand.id, DemandId::Durable { .. });
     let is_wanted = |destination: &Destination| {
         let (kind, name) = (DestinationKind::Topic, advisory_topic(demand, destination));
         let name = name.as_str();
-        (is_durable || link.filter.permits(destination))
+        let is_advised =
+            || destination.is_temporary || policies.of(Address { kind, name }).publish_advisories;
+        (is_durable || (link.filter.permits(destination) && is_advised()))
             && rights.is_none_or(|rights| rights.has(Right::Read, Address { kind, name }))
     };
     !demand.path.contains(&remote.id)

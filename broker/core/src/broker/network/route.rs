@@ -17,7 +17,7 @@ use crate::broker::Broker;
 use crate::broker::subscriptions::durable::Terms;
 use crate::keyspace::durable;
 use crate::policy::pending_max::{PendingLimits, PendingMax};
-use crate::selector::{Crossing, Selector};
+use crate::selector::{Crossing, Replay, Selector};
 use crate::state::connection::{Connection, NewSubscription, Source, Subscription};
 use crate::state::network::Remote;
 use crate::state::network::demands::RemoteDemand;
@@ -29,9 +29,6 @@ use crate::state::topic::Topic;
 use crate::state::topic::collection::DurableKey;
 use crate::state::transaction::Target;
 use crate::util::slab::Key;
-
-/// ActiveMQ's priority for a consumer one bridge away, with `decreaseNetworkConsumerPriority`.
-const DECREASED_PRIORITY: i64 = -5;
 
 /// One peer's demand for one destination.
 #[derive(Debug, Default)]
@@ -123,6 +120,9 @@ impl Broker {
     }
 
     fn route_target(&mut self, destination: &Destination, target: Target) -> Result<(), Refusal> {
+        if let Target::Queue(queue) = target {
+            self.set_replay_clock(queue);
+        }
         let plans = self.plans(destination);
         let wanted = plans.into_iter();
         let mut wanted: BTreeMap<Key<Remote>, Wanted> = wanted
@@ -213,7 +213,7 @@ impl Broker {
             selector: None,
             consumer: None,
             priority: 0,
-            replays: false,
+            replay: None,
             is_durable: plan.is_durable,
         };
         let Target::Queue(queue) = target else {
@@ -222,44 +222,30 @@ impl Broker {
             return wanted;
         };
         let options = &self.network.links[&link].bridge.options;
+        let merges_distant =
+            options.conduit_network_queue_subscriptions || !self.limits.compatibility.is_activemq();
         let mut groups = BTreeMap::new();
         for demand in demands {
             let selector = demand.selector.as_ref();
-            let consumer = (!options.conduit_subscriptions).then_some(&demand.relayed.id);
+            let is_merged =
+                options.conduit_subscriptions && (merges_distant || demand.relayed.path.len() == 1);
+            let consumer = (!is_merged).then_some(&demand.relayed.id);
             let group = groups.entry((selector.map(|it| it.as_str()), consumer));
             let (highest, _) = group.or_insert((i8::MIN, selector));
             *highest = priority(options, demand).max(*highest);
         }
-        let replays = self.replays(queue);
+        let replay = self.replay(queue);
         for ((text, consumer), (priority, selector)) in groups {
             let forwarder = Forwarder {
                 selector: text.map(str::to_owned),
                 consumer: consumer.cloned(),
                 priority,
-                replays,
+                replay: replay.clone(),
                 ..plain
             };
             wanted.forwarders.insert(forwarder, selector.cloned());
         }
         wanted
-    }
-
-    fn replays(&self, queue: Key<Feed>) -> bool {
-        let feed = &self.feeds[queue];
-        let is_remote = |key: &Key<Subscription>| self.clients.subscriptions[*key].stream.is_some();
-        feed.policy.replay_when_no_consumers && feed.consumers.iter().all(is_remote)
-    }
-
-    /// A consumer has come to a queue or left it, which may start or end replay.
-    pub(in crate::broker) fn note_consumers(&mut self, key: Key<Feed>) {
-        let feed = &self.feeds[key];
-        if feed.policy.replay_when_no_consumers
-            && matches!(feed.owner, Owner::Queue(_))
-            && !self.network.is_unused()
-        {
-            let destination = self.bridged_destination(Target::Queue(key));
-            self.network.stale.insert(destination);
-        }
     }
 
     fn apply(&mut self, key: Key<Stream>, target: Target, wanted: Wanted) -> Result<(), Refusal> {
@@ -373,7 +359,7 @@ impl Broker {
             ..Subscribe::plain(id, &stream.address)
         };
         let is_queue = stream.destination.kind == DestinationKind::Queue;
-        let crossing = self.crossing(forwarder.link, forwarder.replays);
+        let crossing = self.crossing(forwarder.link, forwarder.replay.clone());
         let selector = selector.or_else(everything).filter(|_| is_queue);
         let selector = selector.map(|selector| Arc::new(selector.for_bridge(crossing)));
         let new = NewSubscription {
@@ -393,12 +379,12 @@ impl Broker {
         Ok(())
     }
 
-    pub(super) fn crossing(&self, link: Key<Connection>, may_return: bool) -> Crossing {
+    pub(super) fn crossing(&self, link: Key<Connection>, replay: Option<Replay>) -> Crossing {
         let bridge = &self.network.links[&link].bridge;
         Crossing {
             broker: bridge.remote.id.clone(),
             ttl: bridge.options.message_ttl,
-            may_return,
+            replay,
         }
     }
 
@@ -474,5 +460,5 @@ fn priority(options: &BridgeOptions, demand: &RemoteDemand) -> i8 {
         return demand.relayed.priority;
     }
     let farther = i64::try_from(demand.relayed.path.len() - 1).unwrap_or(i64::MAX / 2);
-    i8::try_from(DECREASED_PRIORITY - farther).unwrap_or(i8::MIN)
+    i8::try_from(i64::from(options.consumer_priority_base) - farther).unwrap_or(i8::MIN)
 }

@@ -25,6 +25,7 @@ use crate::state::connection::{Connection, Source, Subscription};
 use crate::state::discard::DiscardReason;
 use crate::state::network::Remote;
 use crate::state::network::stream::{Custody, Stream, Transfer};
+use crate::state::queue::feed::Owner;
 use crate::state::transaction::Acknowledged;
 use crate::util::slab::Key;
 
@@ -128,13 +129,14 @@ impl Broker {
             custody,
             is_in_flight: false,
         };
+        self.network.streams[key].rate.count(self.now_ms);
         self.network.insert_transfer(key, number, transfer);
     }
 
     /// Whether a topic message is for the remote broker. A queue's subscription selects by itself.
     fn crosses(&self, key: Key<Stream>, link: Key<Connection>, message: &Message) -> bool {
         let selectors = self.network.streams[key].selectors.as_ref();
-        (message.broker_path.is_empty() || self.crossing(link, false).permits(message))
+        (message.broker_path.is_empty() || self.crossing(link, None).permits(message))
             && selectors.is_none_or(|all| all.iter().any(|it| wants(Some(it), message)))
     }
 
@@ -189,6 +191,16 @@ impl Broker {
         let Some((link, stream)) = link.zip(subscription.stream) else {
             return;
         };
+        let allowance = match subscription.source {
+            Source::Feed(feed) if matches!(self.feeds[feed].owner, Owner::Queue(_)) => {
+                let rate = &mut self.network.streams[stream].rate;
+                rate.allowance(&self.feeds[feed].policy, self.now_ms)
+            }
+            Source::Feed(_) | Source::Topic(_) | Source::Browse(_) | Source::Several => u32::MAX,
+        };
+        if allowance == 0 {
+            self.network.paused.insert(stream);
+        }
         let (stream, limits) = (&self.network.streams[stream], &self.limits);
         let window = if stream.blocked.is_some()
             || stream.bytes >= limits.connection_outstanding_bytes_max / 4
@@ -201,7 +213,7 @@ impl Broker {
             link.bridge.options.prefetch.max(1)
         };
         let taken = u32::try_from(stream.transfers.len()).unwrap_or(u32::MAX);
-        let credit = Credit::Outstanding(window.saturating_sub(taken));
+        let credit = Credit::Outstanding(window.saturating_sub(taken).min(allowance));
         self.clients.set_credit(key, credit);
     }
 

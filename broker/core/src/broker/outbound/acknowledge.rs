@@ -19,7 +19,7 @@ use crate::state::entry::{Entry, Held};
 use crate::state::outbox::Safe;
 use crate::state::queue::feed::{Feed, Owner};
 use crate::state::queue::groups;
-use crate::state::transaction::Acknowledged;
+use crate::state::transaction::{Acknowledged, Target};
 use crate::util::slab::Key;
 
 /// Why a message was refused, as it is kept with it.
@@ -334,6 +334,10 @@ impl Broker {
                 let bytes = queue.record.remove(entry.sequence, entry.stored_bytes());
                 queue.record.displace(level(&entry.message));
                 self.flow.free_of(key, bytes);
+                let cost = entry.stored_bytes() as u64;
+                self.flow
+                    .temp
+                    .remove(Target::Queue(key), entry.sequence, &entry.message, cost);
                 self.outbox.encoder.delete(&feed.log.key(entry.sequence));
                 feed.delete(entry.sequence, self.outbox.number());
             }

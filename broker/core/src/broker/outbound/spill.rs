@@ -70,6 +70,7 @@ impl Broker {
             if record.is_blocking {
                 topic.spilled_bytes += u64::from(record.stored_bytes);
                 self.flow.stored_bytes += u64::from(record.stored_bytes);
+                self.flow.temp.spilled_bytes += u64::from(record.stored_bytes);
             }
             position
         });
@@ -170,6 +171,7 @@ impl Broker {
         let released = self.spills.log.release(position);
         if let Some(record) = released.filter(|record| record.is_blocking) {
             self.flow.free_stored(record.stored_bytes.into());
+            self.flow.temp.spilled_bytes -= u64::from(record.stored_bytes);
             self.wake_spill_producers(record.topic);
             if let Some(topic) = self.topics.get_mut(record.topic) {
                 topic.spilled_bytes -= u64::from(record.stored_bytes);

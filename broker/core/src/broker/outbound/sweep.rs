@@ -25,6 +25,7 @@ use crate::state::connection::Source;
 use crate::state::entry::stored_cost;
 use crate::state::queue::backlog::{Loaded, never_if_0};
 use crate::state::queue::feed::{Feed, Owner};
+use crate::state::transaction::Target;
 use crate::util::slab::Key;
 
 /// A subscription's sweep waits for a live message that expires within this time.
@@ -251,9 +252,8 @@ impl Broker {
                 && feed.gone.insert(sequence, self.outbox.number())
                 && let Owner::Queue(queue) = &mut feed.owner
             {
-                let bytes = queue
-                    .record
-                    .remove(sequence, stored_cost(&message, encoded_bytes));
+                let cost = stored_cost(&message, encoded_bytes);
+                let bytes = queue.record.remove(sequence, cost);
                 queue.record.displace(level(&message));
                 self.outbox.encoder.delete(&feed.log.key(sequence));
                 if feed.failed.forget(sequence) {
@@ -262,6 +262,9 @@ impl Broker {
                 feed.views.taken(sequence, &message, &mut self.memory);
                 self.outbox.touch_feed(sweep.feed, feed);
                 self.flow.free_of(sweep.feed, bytes);
+                self.flow
+                    .temp
+                    .remove(Target::Queue(sweep.feed), sequence, &message, cost as u64);
                 expired.push((sequence, message));
             }
         }

@@ -18,6 +18,7 @@ use crate::state::entry::stored_cost;
 use crate::state::outbox::Outbox;
 use crate::state::queue::feed::{Feed, Owner};
 use crate::state::topic::Topic;
+use crate::state::transaction::Target;
 use crate::util::slab::Key;
 
 /// The bytes of subscription records that one batch rewrites only to update their counts.
@@ -50,19 +51,26 @@ struct Recount {
 pub(in crate::broker) struct Tally {
     messages: u64,
     bytes: u64,
+    non_persistent_bytes: u64,
     /// For each selective subscription.
     pending: BTreeMap<Key<Feed>, u64>,
 }
 
 impl Tally {
-    pub(in crate::broker) fn add(&mut self, bytes: u64) {
+    pub(in crate::broker) fn add(&mut self, retained: Retained<'_>) {
         self.messages += 1;
-        self.bytes += bytes;
+        self.bytes += retained.bytes;
+        if !retained.message.persistent {
+            self.non_persistent_bytes += retained.bytes;
+        }
     }
 
-    pub(in crate::broker) fn remove(&mut self, bytes: u64) {
+    pub(in crate::broker) fn remove(&mut self, retained: Retained<'_>) {
         self.messages = self.messages.saturating_sub(1);
-        self.bytes = self.bytes.saturating_sub(bytes);
+        self.bytes = self.bytes.saturating_sub(retained.bytes);
+        if !retained.message.persistent {
+            self.non_persistent_bytes = self.non_persistent_bytes.saturating_sub(retained.bytes);
+        }
     }
 
     pub(in crate::broker) fn add_pending(&mut self, subscription: Key<Feed>) {
@@ -205,7 +213,7 @@ impl Broker {
         if !durables.iter().any(|feed| needs(&feed)) {
             return false;
         }
-        tally.add(retained.bytes);
+        tally.add(retained);
         for feed in durables.selective().filter(needs) {
             tally.add_pending(feed);
         }
@@ -257,6 +265,9 @@ impl Broker {
         let estimate = std::mem::replace(&mut topic.record.bytes, tally.bytes);
         self.flow.stored_bytes += tally.bytes;
         self.flow.free_of_topic(key, estimate);
+        self.flow
+            .temp
+            .truncate(Target::Topic(key), tally.non_persistent_bytes);
         for subscription in topic.durables.iter() {
             let pending = Some(tally.pending.get(&subscription).copied().unwrap_or(0));
             let feed = &mut self.feeds[subscription];

@@ -13,6 +13,7 @@ use crate::keyspace::message::Log;
 use crate::keyspace::{format, mark};
 use crate::state::queue::feed::{Feed, Owner};
 use crate::state::topic::Topic;
+use crate::state::transaction::Target;
 use crate::util::slab::Key;
 
 /// A subscription with fewer marks gets single ones, which release 0.1.0 can read.
@@ -60,7 +61,7 @@ impl Broker {
             topic.expires_first_ms = topic.expires_first_ms.min(retained.message.expires_ms);
         }
         if let Some(tally) = self.durables.recounts.covering(key, retained.sequence) {
-            tally.add(retained.bytes);
+            tally.add(retained);
         }
         for subscription in topic.durables.selective() {
             let feed = &mut self.feeds[subscription];
@@ -140,8 +141,14 @@ impl Broker {
         self.outbox.encoder.delete(&message_key);
         let freed = topic.record.remove(retained.bytes);
         self.flow.free_of_topic(key, freed);
+        self.flow.temp.remove(
+            Target::Topic(key),
+            retained.sequence,
+            retained.message,
+            freed,
+        );
         if let Some(tally) = self.durables.recounts.covering(key, retained.sequence) {
-            tally.remove(retained.bytes);
+            tally.remove(retained);
         }
         self.outbox.touch_topic(key, &mut self.topics);
     }

@@ -49,6 +49,9 @@ impl Broker {
         if let Some(name) = &subscribe.name {
             self.check_name("the length of a consumer's name", name)?;
         }
+        if subscribe.durable.is_some() {
+            self.check_durables_allowed(&subscribe.destination)?;
+        }
         let selector = self.selector(subscribe)?;
         let selector = self.apply_no_local(connection, subscribe, selector);
         if let Some(addresses) = self.several(&subscribe.destination)? {
@@ -86,6 +89,17 @@ impl Broker {
             self.shed(key, effects);
         }
         Ok(safe)
+    }
+
+    fn check_durables_allowed(&self, destination: &str) -> Result<(), Refusal> {
+        let mut addresses = Address::parse_all(destination, usize::MAX)
+            .unwrap_or_default()
+            .into_iter();
+        if addresses.any(|it| self.limits.policies.of(it).reject_durable_consumers) {
+            let reason = "Durable Consumers are not allowed".to_owned();
+            return Err(Refusal::Unfit { reason });
+        }
+        Ok(())
     }
 
     pub(in crate::broker) fn check_subscriptions(&self) -> Result<(), Refusal> {

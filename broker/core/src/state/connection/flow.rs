@@ -8,6 +8,7 @@ use crate::api::command::Command;
 use crate::api::refusal::Refusal;
 use crate::state::connection::Connection;
 use crate::state::queue::feed::Feed;
+use crate::state::temp_usage::TempUsage;
 use crate::state::topic::Topic;
 use crate::state::transaction::Target;
 use crate::util::slab::Key;
@@ -85,6 +86,8 @@ pub(crate) struct Delayed {
 pub(crate) struct Flow {
     /// Bytes of all messages in the store.
     pub(crate) stored_bytes: u64,
+    /// The part of them that has overflowed from memory.
+    pub(crate) temp: TempUsage,
     /// Bytes of all commands that wait.
     pub(crate) waiting_bytes: usize,
     pub(crate) disk_shortage: Option<DiskShortage>,

@@ -8,7 +8,8 @@ use replicamq_proto::store::v1::Message;
 use super::Remote;
 use super::destination::Destination;
 use crate::api::network::DemandId;
-use crate::selector::Selector;
+use crate::policy::Policy;
+use crate::selector::{Replay, Selector};
 use crate::state::body::external_bytes;
 use crate::state::connection::{Connection, Subscription};
 use crate::state::queue::feed::Feed;
@@ -54,10 +55,38 @@ pub(crate) struct Forwarder {
     /// The remote consumer that it stands for, unless it stands for all with its selector.
     pub(crate) consumer: Option<DemandId>,
     pub(crate) priority: i8,
-    /// It takes messages that have been on the remote broker.
-    pub(crate) replays: bool,
+    /// The messages that it takes although they have been on the remote broker.
+    pub(crate) replay: Option<Replay>,
     /// It reads a proxy durable subscription.
     pub(crate) is_durable: bool,
+}
+
+/// The current period of a queue's `bridge_rate_messages`.
+#[derive(Debug, Default)]
+pub(crate) struct RatePeriod {
+    start_ms: u64,
+    messages: u32,
+}
+
+impl RatePeriod {
+    /// Counts a forwarded message. The first one starts the period.
+    pub(crate) fn count(&mut self, now_ms: u64) {
+        if self.messages == 0 {
+            self.start_ms = now_ms;
+        }
+        self.messages = self.messages.saturating_add(1);
+    }
+
+    /// How many more messages may be forwarded now.
+    pub(crate) fn allowance(&mut self, policy: &Policy, now_ms: u64) -> u32 {
+        if policy.bridge_rate_messages == 0 {
+            return u32::MAX;
+        }
+        if now_ms.abs_diff(self.start_ms) >= policy.bridge_rate_period_ms {
+            self.messages = 0;
+        }
+        policy.bridge_rate_messages.saturating_sub(self.messages)
+    }
 }
 
 /// The state of a stream after a refusal, until a message is accepted again.
@@ -83,6 +112,7 @@ pub(crate) struct Stream {
     pub(crate) selectors: Option<Vec<Arc<Selector>>>,
     /// A proxy durable subscription collects its messages.
     pub(crate) has_proxy: bool,
+    pub(crate) rate: RatePeriod,
     /// The queue or proxy that has got messages back, and has to dispatch them.
     pub(crate) returned: Option<Key<Feed>>,
     pub(crate) transfers: BTreeMap<u64, Transfer>,
@@ -108,6 +138,7 @@ impl Stream {
             forwarders: BTreeMap::new(),
             selectors: None,
             has_proxy: false,
+            rate: RatePeriod::default(),
             returned: None,
             transfers: BTreeMap::new(),
             bytes: 0,

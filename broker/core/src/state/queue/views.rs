@@ -44,6 +44,10 @@ pub(crate) struct Views {
 }
 
 impl Views {
+    pub(crate) fn is_loading(&self) -> bool {
+        self.slab.iter().any(|(_, view)| view.loading().is_some())
+    }
+
     pub(crate) fn new() -> Self {
         Self {
             slab: Slab::new(),

@@ -292,8 +292,8 @@ impl Broker {
     fn lacks_spill_space(&self) -> bool {
         let log = &self.spills.log;
         let lacks_store = || {
-            !self.may_store_spills()
-                || self.stored_bytes() + log.droppable_bytes > self.spill_store_bytes_max()
+            let (used, limit, _) = self.overflow_usage();
+            !self.may_store_spills() || used + log.droppable_bytes > limit
         };
         log.index_bytes as u64 > self.spill_index_bytes_max()
             || (log.droppable_bytes > self.limits.volatile_queue_bytes_max as u64 && lacks_store())
@@ -301,12 +301,6 @@ impl Broker {
 
     fn may_store_spills(&self) -> bool {
         self.flow.disk_shortage.is_none() && self.may_write(format::RELEASE_0_2)
-    }
-
-    pub(super) fn spill_store_bytes_max(&self) -> u64 {
-        let limits = [self.limits.store_bytes_max, self.limits.temp_bytes_max];
-        let set = limits.into_iter().filter(|limit| *limit > 0);
-        set.min().unwrap_or(u64::MAX)
     }
 
     fn spill_index_bytes_max(&self) -> u64 {
@@ -339,17 +333,12 @@ impl Broker {
         let (log, limits) = (&self.spills.log, &self.limits);
         let index_max = self.spill_index_bytes_max() / 2;
         let memory_max = limits.volatile_queue_bytes_max as u64 / 2;
-        let store_max = self.spill_store_bytes_max();
+        let (used, store_max, name) = self.overflow_usage();
         if log.index_bytes as u64 >= index_max {
             Some((index_max, "index of spilled messages"))
         } else if spilled_bytes.max(log.unwritten_bytes as u64) < memory_max {
             None
-        } else if self.stored_bytes() >= store_max {
-            let name = if store_max == limits.store_bytes_max {
-                "store_bytes_max"
-            } else {
-                "temp_bytes_max"
-            };
+        } else if used >= store_max {
             Some((store_max, name))
         } else if let Some(shortage) = self.flow.disk_shortage {
             Some((shortage.free_bytes_min, "minimum free space"))

@@ -182,11 +182,12 @@ impl Broker {
         queue: Key<Feed>,
         topic: Key<Topic>,
     ) -> bool {
+        let (used, limit, _) = self.overflow_usage();
         let (feed, policy) = (&self.feeds[queue], &self.topics[topic].policy);
         let activity = self.spills.watch.mqtt_queues.entry(queue).or_default();
         activity.idle_ms(feed.dequeued) < policy.stall_timeout_ms()
             && feed.bytes() < droppable_bytes_max(policy, &self.limits)
             && self.flow.disk_shortage.is_none()
-            && self.stored_bytes() < self.spill_store_bytes_max() / 2
+            && used < limit / 2
     }
 }

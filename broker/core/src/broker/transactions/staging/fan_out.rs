@@ -135,7 +135,7 @@ impl Broker {
         let limits = &self.limits;
         let free = match limits.store_bytes_max {
             0 => u64::MAX,
-            most => most.saturating_sub(self.stored_bytes()),
+            most => most.saturating_sub(self.store_usage()),
         };
         let limit = (free.saturating_add(limits.overdraft_bytes_max))
             .min(limits.transaction_sent_bytes_max)

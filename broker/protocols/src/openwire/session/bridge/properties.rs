@@ -32,6 +32,10 @@ pub(crate) fn text(options: &BridgeOptions, broker_name: &str, login: &Login) ->
         ("messageTTL", ttl(options.message_ttl)),
         ("consumerTTL", ttl(options.consumer_ttl)),
         ("prefetchSize", options.prefetch.to_string()),
+        (
+            "consumerPriorityBase",
+            options.consumer_priority_base.to_string(),
+        ),
     ];
     let mut options = options.clone();
     all.extend(flags(&mut options).map(|(name, value)| (name, value.to_string())));
@@ -60,6 +64,10 @@ pub(crate) fn options(text: &str, is_duplex: bool) -> BridgeOptions {
             ("consumerTTL", Some(ttl)) => options.consumer_ttl = ttl,
             ("networkTTL", Some(ttl)) => (options.message_ttl, options.consumer_ttl) = (ttl, ttl),
             ("prefetchSize", Some(Some(size))) => options.prefetch = size.clamp(1, PREFETCH_MAX),
+            ("consumerPriorityBase", _) => {
+                let base = &mut options.consumer_priority_base;
+                *base = value.trim().parse().unwrap_or(*base);
+            }
             _ => {}
         }
         if let Some((_, flag)) = flags(&mut options).into_iter().find(|(it, _)| *it == name) {
@@ -82,7 +90,7 @@ pub(crate) fn options(text: &str, is_duplex: bool) -> BridgeOptions {
     options
 }
 
-fn flags(options: &mut BridgeOptions) -> [(&'static str, &mut bool); 7] {
+fn flags(options: &mut BridgeOptions) -> [(&'static str, &mut bool); 8] {
     [
         ("duplex", &mut options.duplex),
         ("dynamicOnly", &mut options.dynamic_only),
@@ -91,6 +99,10 @@ fn flags(options: &mut BridgeOptions) -> [(&'static str, &mut bool); 7] {
             &mut options.decrease_consumer_priority,
         ),
         ("conduitSubscriptions", &mut options.conduit_subscriptions),
+        (
+            "conduitNetworkQueueSubscriptions",
+            &mut options.conduit_network_queue_subscriptions,
+        ),
         (
             "suppressDuplicateQueueSubscriptions",
             &mut options.suppress_duplicate_queue_subscriptions,
