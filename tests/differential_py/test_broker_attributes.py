@@ -62,7 +62,9 @@ def test_scheduler(broker, value, expected):
 @scenario("broker maxSchedulerRepeatAllowed", outcomes={"5": True, "4": False})
 def test_repeat_limit(broker, value, expected):
     client = broker.serve(schedulerSupport="true", maxSchedulerRepeatAllowed=value).stomp()
-    client.connection.send("/queue/q", "again", receipt="asked", AMQ_SCHEDULED_PERIOD="600000", AMQ_SCHEDULED_REPEAT="5")
+    client.connection.send(
+        "/queue/q", "again", receipt="asked", AMQ_SCHEDULED_PERIOD="600000", AMQ_SCHEDULED_REPEAT="5"
+    )
     assert is_confirmed(client) == expected
 
 

@@ -1,5 +1,6 @@
 """Which messages cross a <networkConnector>."""
 
+import select
 import socket
 from contextlib import closing
 
@@ -79,12 +80,22 @@ def test_reconnect_delay(broker, value, expected):
                 peer.accept()
 
 
-@scenario("networkConnector name", outcomes={"one": "one_a_outbound", "two": "two_a_outbound"})
-def test_name(install, value, expected):
-    b = install("b").serve()
-    watcher = consumer(b, "/topic/ActiveMQ.Advisory.Connection")
-    install("a").serve(network(connector(b, f'name="{value}"')))
-    watcher.until(lambda: any(expected.encode() in frame.body for frame in watcher.inbox.frames), expected)
+@scenario("networkConnector name", outcomes={"one": b"name=one", "two": b"name=two"})
+def test_name_in_the_handshake(broker, install, value, expected):
+    remote = install("remote")
+    with socket.create_server(remote.address("openwire")) as listener:
+        broker.serve(network(connector(remote, f'name="{value}" duplex="true"')), networkConnectorStartAsync="true")
+        listener.settimeout(WAIT_SECONDS)
+        real = install("real").serve().address("openwire")
+        with listener.accept()[0] as dialer, socket.create_connection(real) as acceptor:
+            seen = b""
+            while expected not in seen:
+                source = select.select([dialer, acceptor], [], [], WAIT_SECONDS)[0][0]
+                data = source.recv(65536)
+                assert data, seen
+                assert b"_outbound" not in seen, seen
+                (acceptor if source is dialer else dialer).sendall(data)
+                seen += data if source is dialer else b""
 
 
 @scenario(
@@ -224,12 +235,14 @@ def test_messages_left_by_a_stalled_bridge(install, value, expected):
 
 @scenario("networkConnector dynamicOnly", outcomes={"true": 0, "false": 1})
 def test_durable_subscription_that_is_not_announced_again(install, value, expected):
-    a, b = pair(install)
-    subscriber = b.stomp(headers={"client-id": "c"})
-    subscriber.subscribe("/topic/t", **DURABLE)
-    settle(a, b)
+    a, b = pair(install, f'dynamicOnly="{value}"', static())
+    b.stomp(headers={"client-id": "c"}).subscribe("/topic/t", **DURABLE)
+    assert_forwards(a, b, 1)
     a.stop()
-    a.serve(network(connector(b, f'staticBridge="true" dynamicOnly="{value}"', static())))
+    b.stop()
+    subscriber = b.serve(advisorySupport="false").stomp(headers={"client-id": "c"})
+    subscriber.subscribe("/topic/t", **DURABLE)
+    a.start()
     settle(a, b)
     produce(a, 1, "/topic/t")
     assert_receives(subscriber, expected)

@@ -12,8 +12,10 @@ FAIL = 'sendFailIfNoSpace="true"'
 VM_CURSOR = "<pendingQueuePolicy><vmQueueCursor/></pendingQueuePolicy>"
 SMALL_MEMORY = 'limit="16 mb"'
 # ActiveMQ counts whole journal files, which have 32 MB by default.
-SMALL_FILES = """<persistenceAdapter><kahaDB directory="${activemq.data}/store" journalMaxFileLength="1mb"/></persistenceAdapter>
-    <tempDataStore><pListStoreImpl directory="${activemq.data}/temp" journalMaxFileLength="1048576"/></tempDataStore>"""
+SMALL_FILES = """
+    <persistenceAdapter><kahaDB directory="${activemq.data}/store" journalMaxFileLength="1mb"/></persistenceAdapter>
+    <tempDataStore><pListStoreImpl directory="${activemq.data}/temp" journalMaxFileLength="1048576"/></tempDataStore>
+"""
 
 
 def usage(attributes=FAIL, **limits):

@@ -10,6 +10,8 @@ from support.java.classes import Classes
 LIBRARIES = f"{HOME}/lib/*:{HOME}/lib/optional/*"
 # Debian's broker does not link the libraries of its MQTT connector.
 MQTT = ":".join(f"/usr/share/java/{name}.jar" for name in ("mqtt-client", "hawtdispatch", "hawtdispatch-transport"))
+# Nor those with which it renders advisories for STOMP clients.
+XSTREAM = "/usr/share/java/xstream.jar:/usr/share/java/jettison.jar"
 JDBC_JARS = ("postgresql", "mariadb-java-client", "commons-dbcp2")
 JDBC = ":".join(f"/usr/share/java/{name}.jar" for name in JDBC_JARS)
 CLASSES = Classes([Path(__file__).with_name("BrokerHost.java")], "-proc:none", "-cp", LIBRARIES)
@@ -21,7 +23,8 @@ class Host:
         CLASSES.compile()
         command = ["java", "-Xmx1g", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]
         command += [f"-D{name}={value}" for name, value in properties.items()]
-        command += ["-cp", f"{CLASSES.folder}:{folder}/conf:{folder}/lib/*:{LIBRARIES}:{MQTT}:{JDBC}", "BrokerHost"]
+        libraries = f"{LIBRARIES}:{MQTT}:{XSTREAM}:{JDBC}"
+        command += ["-cp", f"{CLASSES.folder}:{folder}/conf:{folder}/lib/*:{libraries}", "BrokerHost"]
         with (folder / "log").open("ab") as log:
             self.process = subprocess.Popen(
                 command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log, text=True, cwd=folder

@@ -36,8 +36,7 @@ const FLAGS: [(&str, &str); 8] = [
     ),
 ];
 
-const NUMBERS: [(&str, &str); 5] = [
-    ("consumerPriorityBase", "consumer_priority_base"),
+const NUMBERS: [(&str, &str); 4] = [
     ("networkTTL", "network_ttl"),
     ("messageTTL", "message_ttl"),
     ("consumerTTL", "consumer_ttl"),
@@ -123,6 +122,13 @@ fn settings(document: &Document, element: &Element, table: &mut Table, out: &mut
             table.set(key, value, attribute);
         }
     }
+    if let Some((base, attribute)) = out.number(element, "consumerPriorityBase") {
+        table.set(
+            "consumer_priority_base",
+            base.clamp(i8::MIN.into(), i8::MAX.into()),
+            attribute,
+        );
+    }
     for (name, key) in LISTS {
         let destinations = document.objects(element, name).into_iter();
         let destinations: Vec<String> = destinations
@@ -163,7 +169,7 @@ pub(super) fn bridge_filter(factory: &Element, table: &mut Table, out: &mut Outp
         }
     }
     if let Some((count, attribute)) = out.number(factory, "rateLimit") {
-        table.set("bridge_rate_messages", count, attribute);
+        table.set("bridge_rate_messages", count.max(0), attribute);
     }
 }
 

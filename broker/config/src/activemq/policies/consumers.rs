@@ -18,7 +18,7 @@ const QUEUE_FLAGS: [(&str, &str); 3] = [
 ];
 
 /// Attributes and elements without an effect, and the reason.
-const UNNEEDED: [(&str, &str); 5] = [
+const UNNEEDED: [(&str, &str); 4] = [
     (
         "maxAuditDepth maxProducersToAudit maxQueueAuditDepth",
         "all destinations share one duplicate detection",
@@ -26,10 +26,6 @@ const UNNEEDED: [(&str, &str); 5] = [
     (
         "maxExpirePageSize maxPageSize",
         "expiry and selectors cover the whole queue",
-    ),
-    (
-        "pendingQueuePolicy",
-        "a queue keeps one order, whether its messages are in memory or in the store",
     ),
     (
         "persistJMSRedelivered",

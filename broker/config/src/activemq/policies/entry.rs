@@ -103,7 +103,9 @@ impl Entry<'_> {
                 table.set("queue_bytes_max", memory.clone(), cursor);
             }
         } else {
-            out.skip(self.element, "pendingQueuePolicy", JVM_TUNING);
+            let reason =
+                "a queue keeps one order, whether its messages are in memory or in the store";
+            out.skip(self.element, "pendingQueuePolicy", reason);
         }
         for policy in self.element.all("pendingQueuePolicy") {
             policy.dismiss();
