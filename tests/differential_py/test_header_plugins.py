@@ -2,6 +2,7 @@
 
 import time
 
+from bridged import send_over_bridge
 from observations import frames, texts
 from variation import scenario
 
@@ -32,3 +33,24 @@ def test_forced_delivery_mode(broker, value, expected):
         client.send("/queue/q", persistent, persistent=persistent)
     broker.restart()
     assert texts(broker, "/queue/q") == expected
+
+
+@scenario(
+    "timeStampingBrokerPlugin",
+    "timeStampingBrokerPlugin futureOnly",
+    outcomes={"": 5, "<timeStampingBrokerPlugin/>": 1, '<timeStampingBrokerPlugin futureOnly="true"/>': 5},
+)
+def test_producer_whose_clock_is_ahead(broker, value, expected):
+    now = int(time.time() * 1000)
+    client = broker.serve(value and f"<plugins>{value}</plugins>").stomp()
+    client.send("/queue/q", "order", timestamp=now + 4 * HOUR_MS, expires=now + 5 * HOUR_MS)
+    [frame] = frames(broker, "/queue/q")
+    assert round((int(frame.headers["expires"]) - now) / HOUR_MS) == expected
+
+
+@scenario("timeStampingBrokerPlugin processNetworkMessages", outcomes={"true": False, "false": True})
+def test_timestamp_from_another_broker(install, broker, value, expected):
+    client = broker.serve(f'<plugins><timeStampingBrokerPlugin processNetworkMessages="{value}"/></plugins>').stomp()
+    client.subscribe("/queue/q")
+    send_over_bridge(install("a"), broker, "q", timestamp="1000")
+    assert (client.take(1)[0].headers["timestamp"] == "1000") == expected

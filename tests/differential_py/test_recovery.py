@@ -1,8 +1,26 @@
 """The earlier messages of a topic that a retroactive subscriber gets."""
 
+import pytest
+
 from installation import policies
-from observations import texts
+from observations import drain, texts
 from variation import scenario
+
+RETROACTIVE = {"activemq.retroactive": "true"}
+DURABLE = {"activemq.subscriptionName": "s"}
+
+
+def publish(broker, policy="timedSubscriptionRecoveryPolicy", attributes="", topic="t", **headers):
+    recovery = f"<subscriptionRecoveryPolicy><{policy}/></subscriptionRecoveryPolicy>"
+    client = broker.serve(policies(f'<policyEntry topic="{topic}" {attributes}>{recovery}</policyEntry>')).stomp()
+    for text in "abc":
+        client.send(f"/topic/{topic}", text, **headers)
+
+
+def received(broker, destination, marked, **headers):
+    client = broker.stomp(headers={"client-id": "c"})
+    client.subscribe(destination, **headers)
+    return b"".join(frame.body for frame in drain(client, marked))
 
 
 @scenario(
@@ -10,16 +28,31 @@ from variation import scenario
     "lastImageSubscriptionRecoveryPolicy",
     "fixedCountSubscriptionRecoveryPolicy",
     "timedSubscriptionRecoveryPolicy",
+    "fixedSizedSubscriptionRecoveryPolicy",
     outcomes={
         "noSubscriptionRecoveryPolicy": [],
         "lastImageSubscriptionRecoveryPolicy": ["c"],
         'fixedCountSubscriptionRecoveryPolicy maximumSize="2"': ["b", "c"],
+        'fixedSizedSubscriptionRecoveryPolicy maximumSize="2500"': ["b", "c"],
         'timedSubscriptionRecoveryPolicy recoverDuration="3600000"': ["a", "b", "c"],
     },
 )
 def test_recovery_policy(broker, value, expected):
-    entry = f'<policyEntry topic="t"><subscriptionRecoveryPolicy><{value}/></subscriptionRecoveryPolicy></policyEntry>'
-    client = broker.serve(policies(entry)).stomp()
-    for text in "abc":
-        client.send("/topic/t", text)
-    assert texts(broker, "/topic/t", **{"activemq.retroactive": "true"}) == expected
+    publish(broker, value)
+    assert texts(broker, "/topic/t", **RETROACTIVE) == expected
+
+
+@scenario("policyEntry alwaysRetroactive", outcomes={"true": b"abc", "false": b""})
+@pytest.mark.parametrize("source", ["/topic/VirtualTopic.t", "/topic/*.t", "/queue/Consumer.A.VirtualTopic.t"])
+def test_always_retroactive(broker, value, expected, source):
+    publish(broker, attributes=f'alwaysRetroactive="{value}"', topic="VirtualTopic.t")
+    assert received(broker, source, "/topic/VirtualTopic.t") == expected
+
+
+@pytest.mark.parametrize("source", ["/topic/a.t", "/topic/a.*"])
+def test_a_durable_subscription_is_retroactive_only_on_request(broker, source):
+    publish(broker, attributes='alwaysRetroactive="true"', topic="a.t", persistent="false")
+    other = broker.stomp(headers={"client-id": "other"})
+    other.subscribe(source, **DURABLE)
+    assert received(broker, source, "/topic/a.t", **DURABLE, **RETROACTIVE) == b"abc"
+    assert other.bodies(1) == [b"end"]

@@ -1,6 +1,10 @@
 """Where virtual topics, composite destinations and mirrored queues put their copies."""
 
+from contextlib import closing
+
+from bridged import send_over_bridge
 from observations import drain, texts
+from support.clients.jms import Jms
 from variation import scenario
 
 COPY = '<forwardTo><queue physicalName="copy"/></forwardTo>'
@@ -94,3 +98,45 @@ def test_mirrored_queues(broker, value, expected):
 def test_mirror_name(broker, value, expected):
     broker.serve(interceptors(f"<mirroredQueue {value}/>"))
     assert is_copied(broker, "/queue/q", "/topic/a.q.z") == expected
+
+
+@scenario("virtualDestinationInterceptor", outcomes={"": True, virtual('<virtualTopic name="other"/>'): False})
+def test_an_interceptor_replaces_the_default(broker, value, expected):
+    assert is_copied(broker.serve(value), "/topic/VirtualTopic.t", "/queue/Consumer.A.VirtualTopic.t") == expected
+
+
+@scenario("compositeQueue sendWhenNotMatched", outcomes={"true": ["blue"], "false": []})
+def test_unmatched_messages(broker, value, expected):
+    target = """<forwardTo><filteredDestination selector="color = 'red'" queue="copy"/></forwardTo>"""
+    broker.serve(virtual(f'<compositeQueue name="in" sendWhenNotMatched="{value}">{target}</compositeQueue>'))
+    for color in ("red", "blue"):
+        broker.stomp().send("/queue/in", color, color=color)
+    broker.stop()
+    assert texts(broker.serve(), "/queue/in") == expected
+
+
+@scenario("virtualTopic local", outcomes={"true": [], "false": [b"order"]})
+def test_virtual_topic_for_local_messages(install, broker, value, expected):
+    forward = '<compositeQueue name="in"><forwardTo><topic physicalName="t"/></forwardTo></compositeQueue>'
+    broker.serve(virtual(f'{forward}<virtualTopic name="t" local="{value}"/>'))
+    subscriber, consumer = broker.stomp(), broker.stomp()
+    subscriber.subscribe("/topic/t")
+    consumer.subscribe("/queue/Consumer.A.t")
+    send_over_bridge(install("a"), broker, "in")
+    subscriber.take(1)
+    assert [frame.body for frame in drain(consumer, "/queue/Consumer.A.t")] == expected
+
+
+@scenario("queue", outcomes={"A": ["order"], "B": []})
+def test_startup_queue(broker, value, expected):
+    broker.serve(f'<destinations><queue physicalName="Consumer.{value}.VirtualTopic.t"/></destinations>')
+    broker.stomp().send("/topic/VirtualTopic.t", "order")
+    assert texts(broker, "/queue/Consumer.A.VirtualTopic.t") == expected
+
+
+@scenario("topic", outcomes={"prices": "topic://prices", "other": "topic://other"})
+def test_startup_topic(broker, shell, value, expected):
+    broker.serve(f'<destinations><topic physicalName="{value}"/></destinations>')
+    with closing(Jms(shell, broker.url)) as jms:
+        jms("subscribe", "/topic/ActiveMQ.Advisory.Topic")
+        assert jms("receive-subject") == expected

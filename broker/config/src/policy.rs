@@ -6,6 +6,7 @@ pub(crate) mod routing;
 mod slow_consumer;
 mod slow_subscriber;
 pub(crate) mod temporary;
+mod topic;
 
 use std::fmt;
 use std::str::FromStr;
@@ -20,6 +21,7 @@ use super::value::{Bytes, Factor, Interval, Percent, reads_like_a_flag};
 use routing::{Affix, Forwards, Persistence, Postfix, Prefixes};
 use slow_consumer::SlowWhen;
 use slow_subscriber::Overflow;
+use topic::{Advisories, Eviction};
 
 /// The name of the tables.
 pub(super) const POLICY: &str = "policy";
@@ -150,6 +152,11 @@ settings! {
     /// The messages kept for one slow topic subscriber before the oldest are discarded; the default applies only to a
     /// subscriber that has stopped reading, and not to advisories
     pending_messages_max: u32 => pending_messages_max, "1000", "constantPendingMessageLimitStrategy";
+    /// Limit the messages kept for a slow topic subscriber to this percentage of its prefetch; 0 means no such limit
+    pending_prefetch_percent: u32 => pending_prefetch_percent, "0", "prefetchRatePendingMessageLimitStrategy";
+    /// The messages that a subscriber loses at a configured pending limit: `"oldest"`, `"lowest_priority"` or
+    /// `"unique:PROPERTY"`
+    pending_eviction: Eviction => pending_eviction, r#""oldest""#, "messageEvictionStrategy";
     /// The bytes kept for one slow topic subscriber before the oldest messages are discarded; the default applies only to
     /// a subscriber that has stopped reading
     pending_bytes_max: Bytes => pending_bytes_max, r#""4MiB""#, "";
@@ -164,6 +171,20 @@ settings! {
     recovery_messages: u32 => recovery_messages, "0", "fixedCountSubscriptionRecoveryPolicy lastImageSubscriptionRecoveryPolicy";
     /// How long a topic's messages are kept for retroactive consumers; 0 leaves it to `recovery_messages`
     recovery_time: Interval => recovery_ms, r#""0ms""#, "timedSubscriptionRecoveryPolicy";
+    /// The size of the messages kept for retroactive consumers, counting 1 KiB extra for each; 0 leaves it to
+    /// `recovery_messages` and `recovery_time`
+    recovery_bytes: Bytes => recovery_bytes, "0", "fixedSizedSubscriptionRecoveryPolicy";
+    /// Treat every non-durable subscriber as retroactive
+    always_retroactive: bool => always_retroactive, "false", "alwaysRetroactive";
+    /// Deliver a message that has this property only to the subscribers with the client ID that it names
+    recipient_property: String => recipient_property, r#""""#, "clientIdFilterDispatchPolicy ptpClientId";
+    /// Deliver such a message to no subscriber unless the topic's name ends with this text
+    recipient_topic_suffix: String => recipient_topic_suffix, r#""""#, "ptpSuffix";
+    /// The optional advisories to publish, separated by commas, such as `"NoConsumer,FULL"`
+    advisories: Advisories => advisories, r#""auto""#, "advisoryForDelivery advisoryForDispatched advisoryForConsumed \
+        advisoryForDiscardingMessages sendAdvisoryIfNoConsumers advisoryForSlowConsumers advisoryForFastProducers advisoryWhenFull";
+    /// Include the body in advisories that quote a message
+    advisory_body: bool => advisory_body, "false", "includeBodyForAdvisory";
     /// Delete a durable subscription that has had no consumer for this long; 0 means never
     forget_durable_after: Interval => forget_durable_after_ms, r#""0ms""#, "offlineDurableSubscriberTimeout";
     /// In a network of brokers, forward messages back to a broker that they came from once the queue has no local consumer
@@ -257,6 +278,12 @@ const OF_ONE_KIND: &[(&str, DestinationKind)] = &[
     ("pending_bytes_max", DestinationKind::Topic),
     ("recovery_messages", DestinationKind::Topic),
     ("recovery_time", DestinationKind::Topic),
+    ("recovery_bytes", DestinationKind::Topic),
+    ("always_retroactive", DestinationKind::Topic),
+    ("pending_prefetch_percent", DestinationKind::Topic),
+    ("pending_eviction", DestinationKind::Topic),
+    ("recipient_property", DestinationKind::Topic),
+    ("recipient_topic_suffix", DestinationKind::Topic),
     ("forget_durable_after", DestinationKind::Topic),
     ("virtual_topic_prefix", DestinationKind::Topic),
     ("virtual_topic_postfix", DestinationKind::Topic),

@@ -86,6 +86,10 @@ pub use message::view::{BodyKind, Content, MessageView, StoredFormat};
 pub use message::xid::{InvalidXid, Xid};
 pub use pattern::{Pattern, RestInside};
 #[doc(hidden)]
+pub use policy::advisories::AdvisorySet;
+#[doc(hidden)]
+pub use policy::eviction::EvictionStrategy;
+#[doc(hidden)]
 pub use policy::forward::{DeliveryMode, Forward};
 pub use policy::letters::DeadLetterQueue;
 #[doc(hidden)]

@@ -1,5 +1,7 @@
 //! What operators set for some destinations and not for others.
 
+pub(crate) mod advisories;
+pub(crate) mod eviction;
 pub(crate) mod forward;
 pub(crate) mod letters;
 pub(crate) mod pending_max;
@@ -12,6 +14,8 @@ use std::sync::Arc;
 
 use crate::api::address::{ADVISORIES, Address, DestinationKind};
 use crate::pattern::{Pattern, is_wild};
+use crate::policy::advisories::AdvisorySet;
+use crate::policy::eviction::EvictionStrategy;
 use crate::policy::forward::{DeliveryMode, Forward};
 use crate::policy::letters::DeadLetterQueue;
 use crate::policy::pending_max::{PendingLimits, PendingMax, SlowSubscriber};
@@ -146,6 +150,10 @@ settings! {
     pending_messages_max: u32 = 1_000;
     /// The same in bytes.
     pending_bytes_max: u64 = 4 << 20;
+    /// Of a topic: limits a subscriber's pending messages to this percentage of its prefetch; 0: no such limit.
+    pending_prefetch_percent: u32 = 0;
+    /// Of a topic: which messages a subscriber loses at a pending limit that a rule or the client has set.
+    pending_eviction: EvictionStrategy = EvictionStrategy::Oldest;
     /// Of a topic: whether a subscriber that stays behind loses messages or blocks producers. Advisory topics never block.
     slow_subscriber: SlowSubscriber = SlowSubscriber::Drop;
     /// Of a topic: a subscriber that takes nothing for so long has stopped reading; 0: never.
@@ -166,8 +174,20 @@ settings! {
     /// came in `recovery_ms`.
     recovery_messages: u32 = 0;
     /// Of a topic: messages are kept for retroactive consumers for so long; 0: however old the last
-    /// `recovery_messages` are. None are kept if both are 0.
+    /// `recovery_messages` are. None are kept if both and `recovery_bytes` are 0.
     recovery_ms: u64 = 0;
+    /// Of a topic: the size of the messages that are kept for retroactive consumers; 0: the other two limits decide.
+    recovery_bytes: u64 = 0;
+    /// Of a topic: whether every non-durable subscriber is retroactive.
+    always_retroactive: bool = false;
+    /// Of a topic: a message with this property goes only to the client id that it names; empty: off.
+    recipient_property: Arc<str> = Arc::default();
+    /// Of a topic: such a message goes to no subscriber unless the topic's name ends with this.
+    recipient_topic_suffix: Arc<str> = Arc::default();
+    /// The optional advisories about this destination.
+    advisories: AdvisorySet = AdvisorySet::default();
+    /// Whether an advisory that quotes a message includes its body.
+    advisory_body: bool = false;
     /// Of a queue: while it has no local consumer, its messages may return to a broker that they came through.
     replay_when_no_consumers: bool = false;
     /// How long a message stays on this broker before it may be replayed.
@@ -256,6 +276,18 @@ impl Policy {
             explicit,
             is_set_by_client: false,
         }
+    }
+
+    /// The pending limits of a subscriber with this prefetch. One that pulls its messages has none to scale.
+    pub(crate) fn pending_max_for(&self, prefetch: u32) -> PendingLimits {
+        let hundredths = u64::from(prefetch) * u64::from(self.pending_prefetch_percent);
+        let scaled = u32::try_from(hundredths / 100).ok();
+        self.pending_max().within(scaled.filter(|_| hundredths > 0))
+    }
+
+    /// Whether a topic keeps messages for retroactive consumers.
+    pub(crate) fn has_recovery(&self) -> bool {
+        self.recovery_messages > 0 || self.recovery_ms > 0 || self.recovery_bytes > 0
     }
 
     /// Whether the subscribers of a topic can block its producers.
@@ -427,6 +459,9 @@ impl Policies {
         }
         if policy.blocks() && address.name.starts_with(ADVISORIES) {
             (policy.slow_subscriber, policy.spill_bytes_max) = (SlowSubscriber::Drop, 0);
+        }
+        if address.name.starts_with(ADVISORIES) {
+            policy.pending_prefetch_percent = 0;
         }
         Arc::new(policy)
     }

@@ -7,6 +7,7 @@ mod consumers;
 mod entry;
 mod slow_consumers;
 mod temporary;
+mod topic;
 
 use std::collections::BTreeMap;
 
@@ -26,6 +27,7 @@ const ADVISORIES: &str = "ActiveMQ.Advisory.>";
 pub(super) fn translate(document: &Document, broker: &Element, out: &mut Output) {
     let mut queues = Table::new(POLICY, broker);
     queues.set("queue", ">", broker);
+    queues.set("advisories", "", broker);
     queues.set("forget_after", "0ms", broker);
     system_usage(document, broker, &mut queues, out);
     let mut topics = queues.clone();

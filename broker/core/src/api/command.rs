@@ -430,7 +430,8 @@ pub struct Subscribe {
     /// id does, if it is durable.
     pub no_local: bool,
     /// Of a topic: begin with the messages that are kept for those who come late. How many these
-    /// are is set for each topic ([`Policy`](crate::Policy)).
+    /// are is set for each topic ([`Policy`](crate::Policy)). A durable subscription ignores it, unless it is
+    /// new and the broker is compatible with ActiveMQ.
     pub retroactive: bool,
     /// Of a topic: so many messages may wait for it without credit, if the topic's policy does not
     /// say fewer; then the oldest are dropped.

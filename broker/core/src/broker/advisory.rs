@@ -15,6 +15,8 @@ use crate::api::effect::Effect;
 use crate::broker::Broker;
 use crate::broker::inbound::produce::Aim;
 use crate::pattern::{Pattern, is_wild};
+use crate::policy::Policy;
+use crate::policy::advisories::Optional;
 use crate::state::connection::{Connection, Source, Subscription};
 use crate::state::queue::feed::Owner;
 use crate::state::topic::Topic;
@@ -23,6 +25,7 @@ use crate::util::slab::Key;
 
 mod present;
 pub(super) mod statistics;
+mod traffic;
 
 const FAMILY: &str = "ActiveMQ";
 
@@ -39,8 +42,12 @@ pub(in crate::broker) enum Change {
 /// What happened to a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::broker) enum Fate {
-    /// Into a queue.
+    /// Into its destination.
     Delivered,
+    /// It arrived where no consumer takes it.
+    NoConsumer,
+    /// Sent to this consumer.
+    Dispatched(Key<Subscription>),
     Consumed,
     /// Moved to the dead letters.
     Dead,
@@ -51,10 +58,12 @@ pub(in crate::broker) enum Fate {
 
 impl Fate {
     /// One of each variant.
-    fn all() -> [Self; 5] {
+    fn all() -> [Self; 7] {
         let discarded = Self::Discarded(Key::nothing());
         [
             Self::Delivered,
+            Self::NoConsumer,
+            Self::Dispatched(Key::nothing()),
             Self::Consumed,
             Self::Dead,
             discarded,
@@ -62,9 +71,22 @@ impl Fate {
         ]
     }
 
+    fn optional(self) -> Option<Optional> {
+        match self {
+            Self::Delivered => Some(Optional::Delivered),
+            Self::NoConsumer => Some(Optional::NoConsumer),
+            Self::Dispatched(_) => Some(Optional::Dispatched),
+            Self::Consumed => Some(Optional::Consumed),
+            Self::Discarded(_) => Some(Optional::Discarded),
+            Self::Dead | Self::Expired => None,
+        }
+    }
+
     fn as_str(self) -> &'static str {
         match self {
             Self::Delivered => "MessageDelivered",
+            Self::NoConsumer => "NoConsumer",
+            Self::Dispatched(_) => "MessageDispatched",
             Self::Consumed => "MessageConsumed",
             Self::Dead => "MessageDLQd",
             Self::Discarded(_) => "MessageDiscarded",
@@ -87,8 +109,7 @@ pub(in crate::broker) struct Advisories {
 struct Advisory {
     /// The name of its topic.
     topic: String,
-    headers: Vec<Header>,
-    about: Option<Box<Message>>,
+    message: Message,
 }
 
 impl Advisories {
@@ -156,7 +177,10 @@ impl Broker {
 
     /// A subscriber of a topic begins to lose messages.
     pub(in crate::broker) fn tell_slow_consumer(&mut self, source: Source, key: Key<Subscription>) {
-        self.tell_of_consumer("SlowConsumer", source, key);
+        let policy = self.advised_policy(source);
+        if policy.is_some_and(|it| it.advisories.allows(Optional::SlowConsumer)) {
+            self.tell_of_consumer("SlowConsumer", source, key);
+        }
     }
 
     fn tell_of_consumer(&mut self, subject: &str, source: Source, key: Key<Subscription>) {
@@ -255,7 +279,10 @@ impl Broker {
             let aim = self.aim_at(target);
             let headers = self.of_producer((connection, &producer), &aim, Change::Made);
             let about = self.about_target(target);
-            self.tell(&format!("FastProducer.{}", about.topic), headers);
+            let enabled = self.policy_of(target).advisories;
+            if enabled.allows(Optional::FastProducer) {
+                self.tell(&format!("FastProducer.{}", about.topic), headers);
+            }
             let bytes = match target {
                 Target::Queue(queue) => self.feeds[queue].bytes(),
                 Target::Topic(topic) => self.topics[topic].record.bytes,
@@ -265,7 +292,9 @@ impl Broker {
                 header("usageName", &about.url),
                 header("usageCount", bytes.to_string()),
             ];
-            self.tell(&format!("FULL.{}", about.topic), headers);
+            if enabled.allows(Optional::Full) {
+                self.tell(&format!("FULL.{}", about.topic), headers);
+            }
         }
     }
 
@@ -276,18 +305,34 @@ impl Broker {
         message: &Message,
     ) {
         self.count_fate(fate, source, message);
-        let is_of_each = matches!(fate, Fate::Delivered | Fate::Consumed);
-        if !self.is_advised() || is_of_each && self.advisories.of_each == 0 {
+        let Some(policy) = self.advised_policy(source) else {
+            return;
+        };
+        let (enabled, has_body) = (policy.advisories, policy.advisory_body);
+        let is_off = fate.optional().is_some_and(|it| !enabled.allows(it));
+        let is_of_each = matches!(fate, Fate::Delivered | Fate::Consumed)
+            && !fate.optional().is_some_and(|it| enabled.lists(it));
+        if is_off || is_of_each && self.advisories.of_each == 0 {
             return;
         }
         let Some(about) = self.about(source) else {
             return;
         };
         let topic = format!("{ADVISORIES}{}.{}", fate.as_str(), about.topic);
-        // Where there are as many as there are messages, only for those who name them.
+        // Where there are as many as there are messages, only for those who name them, or by policy.
         let is_named = self.topics_by_name.get(&topic).is_some();
         if !is_named && (is_of_each || !self.is_overheard_topic(&topic)) {
             return;
+        }
+        if fate == Fate::NoConsumer {
+            let message = Message {
+                destination: format!("/topic/{topic}"),
+                ..message.clone()
+            };
+            return self
+                .advisories
+                .waiting
+                .push_back(Advisory { topic, message });
         }
         let mut headers = vec![
             header("destinationUrl", &about.url),
@@ -298,33 +343,27 @@ impl Broker {
         if !message.id.is_empty() {
             headers.push(header("orignalMessageId", &message.id));
         }
-        if let Fate::Discarded(consumer) = fate {
+        if let Fate::Discarded(consumer) | Fate::Dispatched(consumer) = fate {
             let subscription = &self.clients.subscriptions[consumer];
             headers.push(header("consumerId", self.consumer_id(subscription)));
-            headers.push(header("discardedCount", subscription.dropped.to_string()));
+            if fate == Fate::Discarded(consumer) {
+                headers.push(header("discardedCount", subscription.dropped.to_string()));
+            }
         }
-        let about = Message {
-            body: Bytes::new(),
-            external_body: None,
-            envelope: Bytes::new(),
-            // They may be a part of all that came with the message.
-            properties: Bytes::copy_from_slice(&message.properties),
-            ..message.clone()
-        };
-        self.advisories.waiting.push_back(Advisory {
-            topic,
-            headers,
-            about: Some(Box::new(about)),
-        });
+        self.queue_advisory(topic, headers, Some(Box::new(quote(message, has_body))));
     }
 
     fn tell(&mut self, topic: &str, headers: Vec<Header>) {
-        let topic = format!("{ADVISORIES}{topic}");
-        self.advisories.waiting.push_back(Advisory {
-            topic,
-            headers,
-            about: None,
-        });
+        self.queue_advisory(format!("{ADVISORIES}{topic}"), headers, None);
+    }
+
+    fn queue_advisory(&mut self, topic: String, headers: Vec<Header>, about: Option<Box<Message>>) {
+        let mut message = message(&topic, headers);
+        message.about = about;
+        message.headers.extend(self.origin_headers());
+        self.advisories
+            .waiting
+            .push_back(Advisory { topic, message });
     }
 
     /// Hands out what is to be told to those who listen.
@@ -335,9 +374,7 @@ impl Broker {
             let Some(key) = key.filter(|key| self.topics[*key].policy.publish_advisories) else {
                 continue;
             };
-            let mut message = message(topic, advisory.headers);
-            message.about = advisory.about;
-            message.headers.extend(self.origin_headers());
+            let mut message = advisory.message;
             self.complete(&mut message);
             let encoded_bytes = message.encoded_len();
             self.publish_to_topic(key, None, (message, encoded_bytes), effects);
@@ -363,6 +400,18 @@ impl Broker {
 
     fn is_advised(&self) -> bool {
         self.advisories.topics > 0
+    }
+
+    /// The policy of a source that still exists, if any advisory has a subscriber.
+    fn advised_policy(&self, source: Source) -> Option<&Policy> {
+        if !self.is_advised() {
+            return None;
+        }
+        match source {
+            Source::Feed(key) | Source::Browse(key) => Some(&self.feeds.get(key)?.policy),
+            Source::Topic(key) => Some(&self.topics.get(key)?.policy),
+            Source::Several => None,
+        }
     }
 
     fn about(&self, source: Source) -> Option<About> {
@@ -432,6 +481,21 @@ fn message(topic: &str, mut headers: Vec<Header>) -> Message {
         format: Format::Stomp.into(),
         headers,
         ..Message::default()
+    }
+}
+
+/// A message as an advisory carries it. A body that is stored in chunks is always left out.
+fn quote(message: &Message, has_body: bool) -> Message {
+    if has_body && message.external_body.is_none() {
+        return message.clone();
+    }
+    Message {
+        body: Bytes::new(),
+        external_body: None,
+        envelope: Bytes::new(),
+        // They may be a part of all that came with the message.
+        properties: Bytes::copy_from_slice(&message.properties),
+        ..message.clone()
     }
 }
 

@@ -72,7 +72,7 @@ impl Broker {
     fn apply_to_topic(&mut self, key: Key<Topic>) {
         let policy = self.limits.policies.of(self.address(Target::Topic(key)));
         let topic = &mut self.topics[key];
-        if (policy.recovery_messages, policy.recovery_ms) == (0, 0) {
+        if !policy.has_recovery() {
             topic.recovery.drop_from(&mut self.memory);
             topic.recovery = Recovery::default();
         }

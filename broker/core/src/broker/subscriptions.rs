@@ -1,5 +1,6 @@
 //! Opens and closes subscriptions, and retains topic messages for durable ones.
 
+mod backfill;
 pub(super) mod collection;
 mod consumer_policy;
 pub(super) mod durable;

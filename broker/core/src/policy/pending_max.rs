@@ -88,7 +88,7 @@ impl PendingLimits {
         Self {
             buffer: self.buffer.within(own),
             explicit: self.explicit.within(own),
-            is_set_by_client: own.is_some(),
+            is_set_by_client: self.is_set_by_client || own.is_some(),
         }
     }
 }

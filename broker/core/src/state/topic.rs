@@ -3,6 +3,7 @@
 
 pub(crate) mod collection;
 pub(crate) mod durables;
+mod recipient;
 pub(crate) mod recovery;
 
 use std::collections::VecDeque;

@@ -10,6 +10,7 @@ use crate::openwire::{
     ConnectionId, ConsumerId, Destination, DestinationType, MessageId, ProducerId, Structure,
     advisory_subject, destination_of,
 };
+use crate::plain;
 
 /// A named value.
 #[derive(Debug)]
@@ -125,8 +126,17 @@ fn about_message(message: &Message) -> Field {
         text("type", header(message, "type")),
         Some(literal("priority", &message.priority)),
         text("groupID", header(message, "JMSXGroupID")),
+        quoted_text(message),
     ];
     object(class, fields.into_iter().flatten().collect())
+}
+
+/// The body of a quoted text message. A compressed one is left out, because inflating it could stall the thread.
+fn quoted_text(message: &Message) -> Option<Field> {
+    if message.body.is_empty() || message.compressed || !plain::is_utf8_text(message) {
+        return None;
+    }
+    text("text", str::from_utf8(&plain::body(message).ok()?).ok())
 }
 
 fn connection(id: &ConnectionId) -> Vec<Field> {

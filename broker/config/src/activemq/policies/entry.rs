@@ -13,28 +13,14 @@ const TUNING: &str = "advancedMessageStatisticsEnabled advancedNetworkStatistics
     optimizeMessageStoreInFlightLimit pendingDurableSubscriberPolicy pendingSubscriberPolicy reduceMemoryFootprint \
     useCache useTopicSubscriptionInflightStats";
 
-const ADVISORIES: &str = "advisoryForConsumed advisoryForDelivery advisoryForDiscardingMessages advisoryForFastProducers \
-    advisoryForSlowConsumers advisoryWhenFull advisdoryForFastProducers";
-
-/// Features that ReplicaMQ lacks, by the attribute and the value that turn them on.
-const LACKING: [(&str, bool); 5] = [
-    ("advisoryForDispatched", true),
-    ("alwaysRetroactive", true),
-    ("includeBodyForAdvisory", true),
-    ("sendAdvisoryIfNoConsumers", true),
-    ("gcWithNetworkConsumers", true),
-];
-
 const QUEUE_ONLY: &str = "allConsumersExclusiveByDefault consumersBeforeDispatchStarts maxBrowsePageSize \
     messageGroupMapFactory messageGroupMapFactoryType networkBridgeFilterFactory queueBrowserPrefetch queuePrefetch \
     strictOrderDispatch timeBeforeDispatchStarts useConsumerPriority";
-const TOPIC_ONLY: &str = "durableTopicPrefetch messageEvictionStrategy pendingMessageLimitStrategy subscriptionRecoveryPolicy topicPrefetch";
+const TOPIC_ONLY: &str = "alwaysRetroactive dispatchPolicy durableTopicPrefetch messageEvictionStrategy \
+    pendingMessageLimitStrategy subscriptionRecoveryPolicy topicPrefetch";
 
 /// ActiveMQ's defaults.
 const INACTIVE_TIMEOUT_MS: i64 = 60_000;
-const TOPIC_PREFETCH: f64 = 32_767.0;
-const RECOVERY_MESSAGES: i64 = 100;
-const RECOVERY_MS: i64 = 60_000;
 
 /// An entry as it applies to one kind of destination.
 #[derive(Clone, Copy)]
@@ -53,6 +39,7 @@ impl Entry<'_> {
         flow_control(element, table, out);
         self.memory_limit(table, out);
         self.inactivity(table, out);
+        self.advisories(table, out);
         self.dead_letters(table, out);
         if let Some(strategy) = self.strategy("slowConsumerStrategy") {
             slow_consumers::translate(strategy, table, out);
@@ -68,8 +55,7 @@ impl Entry<'_> {
             self.queue(table, out);
             ("topic", TOPIC_ONLY)
         } else {
-            self.pending_limit(table, out);
-            self.recovery(table, out);
+            self.topic(table, out);
             ("queue", QUEUE_ONLY)
         };
         if !is_for_both_kinds(element) {
@@ -257,79 +243,6 @@ impl Entry<'_> {
         }
     }
 
-    fn pending_limit(self, table: &mut Table, out: &mut Output) {
-        let eviction = "messageEvictionStrategy";
-        if let Some(strategy) =
-            self.document
-                .first(self.element, eviction, "oldestMessageEvictionStrategy")
-        {
-            out.applied(strategy, "the oldest messages are discarded first");
-            out.skip(strategy, "evictExpiredMessagesHighWatermark", JVM_TUNING);
-        }
-        let Some(strategy) = self.strategy("pendingMessageLimitStrategy") else {
-            return;
-        };
-        let limit = match strategy.name.as_str() {
-            "constantPendingMessageLimitStrategy" => {
-                let limit = out.number(strategy, "limit").map(|(limit, _)| limit);
-                limit
-                    .and_then(|limit| u32::try_from(limit).ok())
-                    .unwrap_or(u32::MAX)
-            }
-            "prefetchRatePendingMessageLimitStrategy" => {
-                let parse = |text: &str| {
-                    text.parse::<f64>()
-                        .map_err(|_| format!("`{text}` is not a number"))
-                };
-                let multiplier = out
-                    .parsed(strategy, "multiplier", parse)
-                    .map_or(0.5, |(it, _)| it);
-                out.applied(
-                    strategy,
-                    "taken as a multiple of the default prefetch of topics",
-                );
-                format!("{:.0}", multiplier * TOPIC_PREFETCH)
-                    .parse()
-                    .unwrap_or(u32::MAX)
-            }
-            _ => return,
-        };
-        table.set("pending_messages_max", limit, strategy);
-    }
-
-    fn recovery(self, table: &mut Table, out: &mut Output) {
-        let Some(policy) = self.strategy("subscriptionRecoveryPolicy") else {
-            return;
-        };
-        match policy.name.trim_end_matches("SubscriptionRecoveryPolicy") {
-            "lastImage" => table.set("recovery_messages", 1, policy.accept()),
-            "fixedCount" => {
-                let count = out
-                    .number(policy, "maximumSize")
-                    .map_or(RECOVERY_MESSAGES, |it| it.0);
-                table.set("recovery_messages", count, policy);
-            }
-            "timed" => {
-                let ms = out
-                    .number(policy, "recoverDuration")
-                    .map_or(RECOVERY_MS, |it| it.0);
-                table.set("recovery_time", duration(ms), policy);
-            }
-            "no" | "retainedMessage" => out.applied(
-                policy.accept(),
-                "only MQTT's retained messages are recovered",
-            ),
-            "fixedSized" => {
-                table.set("recovery_messages", RECOVERY_MESSAGES, policy);
-                out.unsupported(
-                    policy,
-                    &format!("the last {RECOVERY_MESSAGES} messages are kept, whatever their size"),
-                );
-            }
-            _ => {}
-        }
-    }
-
     fn without_settings(self, out: &mut Output) {
         let element = self.element;
         out.skip(element, TUNING, JVM_TUNING);
@@ -341,34 +254,15 @@ impl Entry<'_> {
             ),
             None => {}
         }
-        out.skip(element, ADVISORIES, "this advisory is always available");
-        for (name, lacking) in LACKING {
-            match out.flag(element, name) {
-                Some((value, attribute)) if value == lacking => {
-                    out.unsupported(attribute, "there is no equivalent");
-                }
-                Some((_, attribute)) => out.no_effect(attribute, "it is the default"),
-                None => {}
-            }
-        }
-        let known = [
-            "roundRobinDispatchPolicy",
-            "simpleDispatchPolicy",
-            "strictOrderDispatchPolicy",
-        ];
-        if let Some(policy) = self
-            .strategy("dispatchPolicy")
-            .filter(|it| known.contains(&it.name.as_str()))
-        {
-            out.no_effect(
-                policy,
-                "a queue's consumers take turns, and a topic's subscribers see one order",
-            );
+        match out.flag(element, "gcWithNetworkConsumers") {
+            Some((true, attribute)) => out.unsupported(attribute, "there is no equivalent"),
+            Some((false, attribute)) => out.no_effect(attribute, "it is the default"),
+            None => {}
         }
     }
 
     /// The object of a property. It stays unread, and is thus reported, unless the caller knows it.
-    fn strategy(&self, property: &str) -> Option<&Element> {
+    pub(super) fn strategy(&self, property: &str) -> Option<&Element> {
         self.document
             .objects(self.element, property)
             .first()

@@ -8,12 +8,11 @@ use replicamq_proto::store::v1::Message;
 
 use crate::api::effect::Effect;
 use crate::broker::Broker;
-use crate::broker::advisory::Fate;
 use crate::broker::subscriptions::retention::Retained;
 use crate::keyspace::format;
 use crate::keyspace::message::Log;
 use crate::message::priority::level;
-use crate::state::connection::{Connection, Source};
+use crate::state::connection::Connection;
 use crate::state::discard::DiscardReason;
 use crate::state::entry::{Entry, Held, cost, stored_cost};
 use crate::state::outbox::Safe;
@@ -103,9 +102,7 @@ impl Broker {
             message,
             encoded_bytes,
         } = copy;
-        if let Target::Queue(feed) = target {
-            self.tell_message(Fate::Delivered, Source::Feed(feed), &message);
-        }
+        self.tell_arrival(target, from, &message);
         match target {
             // What comes there dies with this master, whatever its producer wishes.
             Target::Queue(feed) if self.is_temporary(target) => {

@@ -155,7 +155,10 @@ impl Broker {
                 from,
             };
             let groups = self.mqtt.group_index.find(name);
-            self.match_sessions(published, &mut route.sessions);
+            self.match_sessions(published, message, &mut route.sessions);
+            if self.topics[topic].withholds(message, || None) {
+                continue;
+            }
             for group in groups {
                 route.sessions.extend(self.match_group(group, published));
             }
@@ -163,8 +166,18 @@ impl Broker {
         route.sessions.retain_mut(|copy| self.admits_copy(copy));
     }
 
+    /// Whether the filter of any MQTT subscription matches a topic.
+    pub(in crate::broker) fn has_mqtt_subscription(&self, name: &str) -> bool {
+        !(self.mqtt.index.find(name).is_empty() && self.mqtt.group_index.find(name).is_empty())
+    }
+
     /// A session gets one copy, with the highest QoS and all identifiers of its matching subscriptions.
-    fn match_sessions(&self, published: Published, copies: &mut Vec<SessionCopy>) {
+    fn match_sessions(
+        &self,
+        published: Published,
+        message: &Message,
+        copies: &mut Vec<SessionCopy>,
+    ) {
         let name = &*self.topics[published.topic].record.name;
         let members = self.mqtt.index.find(name);
         for members in members.chunk_by(|one, other| one.0 == other.0) {
@@ -185,6 +198,8 @@ impl Broker {
                 });
             let rights = session.rights.as_deref();
             if let Some(fields) = fields
+                && !self.topics[published.topic]
+                    .withholds(message, || Some(&*session.record.client_id))
                 && (fields.qos > 0 || session.connection.is_some())
                 && rights.is_none_or(|rights| may_read(rights, topic(name)))
             {

@@ -65,7 +65,7 @@ impl Broker {
                 topic.subscribers.is_empty()
                     && topic.shared.is_empty()
                     && topic.durables.is_empty()
-                    && (topic.policy.recovery_messages, topic.policy.recovery_ms) == (0, 0)
+                    && !topic.policy.has_recovery()
             }),
         };
         if prepared.targets().all(|(target, _)| is_unheard(target))

@@ -20,7 +20,7 @@ use crate::util::slab::Key;
 enum Next {
     /// Nothing does.
     Deliver,
-    /// It is over, or not to be delivered twice.
+    /// It is over, addressed to another client, or not to be delivered twice.
     Expired,
     Wait,
 }
@@ -108,7 +108,9 @@ impl Broker {
             Next::Expired => {
                 let entry = self.feeds[key].take(lane, &mut self.memory);
                 let entry = entry.expect("an expired message was ready");
-                if entry.is_expired(self.now_ms)
+                if self.feeds[key].is_withheld(&entry.message, &self.topics) {
+                    self.consume(key, &entry);
+                } else if entry.is_expired(self.now_ms)
                     || self.feeds[key].expired_unsent(&entry, self.now_ms)
                 {
                     self.expire(key, &entry);
@@ -216,6 +218,7 @@ impl Broker {
         entry: Entry,
         effects: &mut Vec<Effect>,
     ) {
+        self.tell_dispatched(to, Source::Feed(key), &entry.message);
         let feed = &mut self.feeds[key];
         let begins_group = feed.groups.begin(&entry.message, to);
         let (held, sequence) = (entry.held, entry.sequence);
@@ -320,7 +323,10 @@ impl Broker {
         let sequence = entry.sequence;
         let is_stored = entry.held == Held::Stored;
         let is_over = entry.is_expired(self.now_ms) || feed.expired_unsent(entry, self.now_ms);
-        if is_over || feed.is_lost(sequence, &entry.message) {
+        if is_over
+            || feed.is_lost(sequence, &entry.message)
+            || feed.is_withheld(&entry.message, &self.topics)
+        {
             // What is only in memory may leave a dead letter.
             let is_buried = entry.held == Held::Volatile && matches!(feed.owner, Owner::Queue(_));
             let is_for_batch = is_stored || is_buried;
@@ -427,6 +433,9 @@ impl Broker {
             if is_expired {
                 self.count_discard(DiscardReason::Expired, &entry.message);
             } else {
+                if let Some(source @ Source::Topic(_)) = entry.source {
+                    self.tell_dispatched(key, source, &entry.message);
+                }
                 let delivery = self.clients.deliver(key, entry, false, &mut self.memory);
                 self.pass_delivery(key, delivery, effects);
             }

@@ -2,9 +2,11 @@
 
 use std::sync::Arc;
 
+use replicamq_proto::store::v1::Message;
+
 use crate::api::effect::Effect;
 use crate::broker::Broker;
-use crate::state::connection::{Source, Subscription};
+use crate::state::connection::{Connection, Source, Subscription};
 use crate::state::entry::{Entry, Held, stored_cost};
 use crate::state::queue::feed::{Feed, Owner};
 use crate::state::spill::Subscriber;
@@ -98,12 +100,11 @@ impl Broker {
         key: Key<Subscription>,
         publication: &Publication,
     ) {
-        let subscription = &mut self.clients.subscriptions[key];
         let message = &publication.message;
-        let is_left_out = publication.from.is_some() && publication.from == subscription.leaves_out;
-        if is_left_out || !subscription.wants(message) {
+        if !self.takes_copy(key, publication.topic, publication.from, message) {
             return;
         }
+        let subscription = &mut self.clients.subscriptions[key];
         // Of several topics, too, in the order in which they came.
         subscription.arrived += 1;
         let bytes = publication.encoded_bytes;
@@ -117,6 +118,27 @@ impl Broker {
         }
         entry.level = topic.level_of(message);
         subscription.pending.insert(entry);
+    }
+
+    /// Whether a non-durable subscriber gets a message that the connection `from` published to `topic`.
+    #[inline]
+    pub(in crate::broker) fn takes_copy(
+        &self,
+        key: Key<Subscription>,
+        topic: Key<Topic>,
+        from: Option<Key<Connection>>,
+        message: &Message,
+    ) -> bool {
+        let subscription = &self.clients.subscriptions[key];
+        let is_left_out = from.is_some() && from == subscription.leaves_out;
+        let client_id = || {
+            self.clients.connections[subscription.connection]
+                .client_id
+                .as_deref()
+        };
+        !is_left_out
+            && subscription.wants(message)
+            && !self.topics[topic].withholds(message, client_id)
     }
 
     fn offer_durable(&mut self, key: Key<Feed>, publication: &Publication) {

@@ -3,6 +3,7 @@
 //! A subscriber that keeps up never gets here. `limits` decides what is dropped and when producers block, and
 //! `store` moves messages to the store and back.
 
+mod evict;
 mod limits;
 mod stall;
 mod store;
@@ -104,7 +105,12 @@ impl Broker {
         if self.clients.room(key, &self.limits, &self.memory) != Room::Free {
             return false;
         }
-        let Some(mut entry) = self.take_spilled(subscriber) else {
+        self.buffer_spilled(key)
+    }
+
+    /// Moves a subscriber's next spilled message to its buffer. Returns false if that has to be read first.
+    fn buffer_spilled(&mut self, key: Key<Subscription>) -> bool {
+        let Some(mut entry) = self.take_spilled(Subscriber::Plain(key)) else {
             return false;
         };
         let subscription = &mut self.clients.subscriptions[key];

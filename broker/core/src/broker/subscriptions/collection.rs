@@ -36,6 +36,7 @@ impl Broker {
             shared: subscribe.shared.is_some(),
             client_id: subscribe.client_id.as_deref(),
         };
+        let first_new = self.numbers.durable;
         let (key, safe) = self.collection(connection, addresses, (name, terms))?;
         let new = NewSubscription {
             selector: self.durables.collections[key].selector.clone(),
@@ -53,6 +54,7 @@ impl Broker {
             self.put_collection(key);
         }
         for part in parts {
+            self.backfill_durable(part, first_new, subscribe.retroactive);
             let member = self.join_feed(head, part);
             // Each begins with one message.
             self.clients.line_up(member);

@@ -11,7 +11,7 @@ impl Broker {
     /// Keeps a message that subscribers get now, if the topic's policy says so.
     pub(in crate::broker) fn keep_for_late(&mut self, key: Key<Topic>, publication: &Publication) {
         let topic = &mut self.topics[key];
-        if topic.policy.recovery_messages == 0 && topic.policy.recovery_ms == 0 {
+        if !topic.policy.has_recovery() {
             return;
         }
         let publication = publication.clone();
@@ -31,8 +31,12 @@ impl Broker {
             let age_ms = self.now_ms.saturating_sub(since_ms);
             let is_old = policy.recovery_ms != 0 && age_ms >= policy.recovery_ms;
             let messages_max = policy.recovery_messages as usize;
+            let is_too_large = match policy.recovery_bytes {
+                0 => recovery.bytes() > limits.topic_recovery_bytes_max,
+                bytes_max => recovery.nominal_bytes() > bytes_max,
+            };
             let is_too_much = messages_max != 0 && recovery.len() > messages_max
-                || recovery.bytes() > limits.topic_recovery_bytes_max
+                || is_too_large
                 || memory.recovery > limits.recovery_bytes_max;
             if !is_old && !is_too_much {
                 break;
@@ -41,7 +45,7 @@ impl Broker {
         }
     }
 
-    /// Whether a shared subscription has one consumer and was offered nothing yet.
+    /// Whether a shared subscription or a queue has one consumer and was offered nothing yet.
     fn is_first(&self, feed: Key<Feed>) -> bool {
         let feed = &self.feeds[feed];
         feed.next == 0 && feed.consumers.len() == 1
@@ -52,6 +56,7 @@ impl Broker {
     pub(in crate::broker) fn give_kept(
         &mut self,
         key: Key<Subscription>,
+        is_requested: bool,
         effects: &mut Vec<Effect>,
     ) {
         let source = self.clients.subscriptions[key].source;
@@ -60,11 +65,17 @@ impl Broker {
             Source::Several => self.clients.bundle(key).topics.iter().copied().collect(),
             Source::Feed(feed) => match &self.feeds[feed].owner {
                 Owner::Shared(shared) if self.is_first(feed) => vec![shared.topic],
+                Owner::Queue(_) if self.is_first(feed) => {
+                    return self.backfill_queue(feed, is_requested, effects);
+                }
                 Owner::Shared(_) | Owner::Queue(_) | Owner::Durable(_) => return,
             },
             Source::Browse(_) => return,
         };
         for topic in topics {
+            if !is_requested && !self.topics[topic].policy.always_retroactive {
+                continue;
+            }
             self.trim_recovery(topic);
             for publication in self.topics[topic].recovery.all() {
                 match source {

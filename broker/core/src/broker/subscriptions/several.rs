@@ -123,9 +123,7 @@ impl Broker {
         }
         self.hold_named(head);
         self.refill(head, effects);
-        if subscribe.retroactive {
-            self.give_kept(head, effects);
-        }
+        self.give_kept(head, subscribe.retroactive, effects);
         self.shed(head, effects);
         Ok(safe)
     }
@@ -135,7 +133,12 @@ impl Broker {
         let topics = addresses
             .iter()
             .filter(|address| address.kind == DestinationKind::Topic);
-        let set = topics.map(|topic| self.limits.policies.of(*topic).pending_max());
+        let set = topics.map(|topic| {
+            self.limits
+                .policies
+                .of(*topic)
+                .pending_max_for(subscribe.credit)
+        });
         let most = set.reduce(PendingLimits::or).unwrap_or(PendingLimits::NONE);
         most.within(subscribe.pending_max)
     }

@@ -58,7 +58,11 @@ impl Broker {
             let wants = (subscribe, selector);
             return self.subscribe_to_several(connection, wants, &addresses, effects);
         }
+        let first_new = self.numbers.durable;
         let (source, safe) = self.source(connection, subscribe, selector.as_ref())?;
+        if let Source::Feed(feed) = source {
+            self.backfill_durable(feed, first_new, subscribe.retroactive);
+        }
         let selector = self.stored_selector(source).or(selector);
         let lane = self.lane(source, selector.as_ref());
         let browse = match source {
@@ -82,9 +86,7 @@ impl Broker {
             self.tell_present(key, topic);
         }
         self.refill(key, effects);
-        if subscribe.retroactive {
-            self.give_kept(key, effects);
-        }
+        self.give_kept(key, subscribe.retroactive, effects);
         if let Source::Topic(_) = source {
             self.shed(key, effects);
         }
@@ -233,7 +235,9 @@ impl Broker {
     /// How many copies may wait for a subscriber of a topic.
     fn pending_max(&self, source: Source, subscribe: &Subscribe) -> PendingLimits {
         let set = match source {
-            Source::Topic(topic) => self.topics[topic].policy.pending_max(),
+            Source::Topic(topic) => self.topics[topic]
+                .policy
+                .pending_max_for(self.credit(source, subscribe)),
             Source::Feed(_) | Source::Browse(_) | Source::Several => PendingLimits::NONE,
         };
         set.within(subscribe.pending_max)
@@ -445,10 +449,6 @@ pub(in crate::broker) fn mismatch(
             (
                 is_shared && subscribe.no_local,
                 "noLocal cannot be used with a shared subscription",
-            ),
-            (
-                is_durable && subscribe.retroactive,
-                "a durable subscription cannot be retroactive",
             ),
         ],
     };

@@ -128,12 +128,10 @@ fn the_first_consumer_of_a_shared_subscription_brings_them() {
     harness.subscribe_with(C, 1, T, |subscribe| {
         subscribe.retroactive = true;
         subscribe.durable = Some("d".to_owned());
+        subscribe.client_id = Some("c".to_owned());
     });
-    assert!(
-        harness.refusals[0]
-            .to_string()
-            .contains("cannot be retroactive")
-    );
+    assert!(harness.refusals.is_empty());
+    assert_eq!(harness.bodies_of(C), [""; 0]);
 }
 
 #[test]

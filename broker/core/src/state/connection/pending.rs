@@ -62,6 +62,16 @@ impl Pending {
         Some(entry)
     }
 
+    pub(crate) fn remove(&mut self, sequence: u64) -> Option<Entry> {
+        let index = self
+            .entries
+            .iter()
+            .position(|entry| entry.sequence == sequence)?;
+        let entry = self.entries.remove(index)?;
+        self.bytes -= entry.bytes;
+        Some(entry)
+    }
+
     /// Whether [`Self::shed`] would take a copy.
     pub(crate) fn exceeds(&self, most: PendingMax) -> bool {
         most.is_exceeded(self.entries.len(), self.bytes)

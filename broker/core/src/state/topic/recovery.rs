@@ -2,8 +2,18 @@
 
 use std::collections::VecDeque;
 
+use crate::state::body::external_bytes;
 use crate::state::entry::{Memory, cost};
 use crate::state::topic::Publication;
+
+/// ActiveMQ's `minimumMessageSize`.
+const NOMINAL_OVERHEAD_BYTES: usize = 1_024;
+
+/// The size of a message as ActiveMQ counts it.
+fn nominal_size(Publication { message, .. }: &Publication) -> u64 {
+    let content = message.body.len() + external_bytes(message) + message.properties.len();
+    (NOMINAL_OVERHEAD_BYTES + content) as u64
+}
 
 /// Of one topic. Whoever adds to it bounds it, too.
 #[derive(Debug, Default)]
@@ -11,6 +21,7 @@ pub(crate) struct Recovery {
     /// With the time at which each came, oldest first.
     kept: VecDeque<(u64, Publication)>,
     bytes: usize,
+    nominal_bytes: u64,
 }
 
 impl Recovery {
@@ -26,6 +37,11 @@ impl Recovery {
         self.bytes
     }
 
+    /// The size that `recovery_bytes` limits.
+    pub(crate) fn nominal_bytes(&self) -> u64 {
+        self.nominal_bytes
+    }
+
     /// When the oldest came.
     pub(crate) fn since_ms(&self) -> Option<u64> {
         self.kept.front().map(|(at_ms, _)| *at_ms)
@@ -34,6 +50,7 @@ impl Recovery {
     pub(crate) fn push(&mut self, now_ms: u64, publication: Publication, memory: &mut Memory) {
         let bytes = cost(publication.encoded_bytes);
         self.bytes += bytes;
+        self.nominal_bytes += nominal_size(&publication);
         memory.recovery += bytes;
         self.kept.push_back((now_ms, publication));
     }
@@ -43,6 +60,7 @@ impl Recovery {
         if let Some((_, publication)) = self.kept.pop_front() {
             let bytes = cost(publication.encoded_bytes);
             self.bytes -= bytes;
+            self.nominal_bytes -= nominal_size(&publication);
             memory.recovery -= bytes;
         }
     }

@@ -220,7 +220,7 @@ fn subscribe(
         credit: window(info.prefetch_size),
         browse: info.browser,
         no_local: info.no_local && is_topic,
-        retroactive: info.retroactive && durable.is_none(),
+        retroactive: info.retroactive,
         pending_max: u32::try_from(info.maximum_pending_message_limit)
             .ok()
             .filter(|limit| *limit > 0),

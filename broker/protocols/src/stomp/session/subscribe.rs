@@ -82,7 +82,7 @@ impl Session {
             durable: durable.map(str::to_owned),
             shared: shared.map(str::to_owned),
             no_local: NO_LOCAL_NAMES.into_iter().any(|name| flag(frame, name)),
-            retroactive: flag(frame, "activemq.retroactive") && durable.is_none(),
+            retroactive: flag(frame, "activemq.retroactive"),
             pending_max: pending_max(frame),
             selector: selector(frame),
             priority: number(frame, "activemq.priority").unwrap_or(0),

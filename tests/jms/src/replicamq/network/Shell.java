@@ -30,6 +30,8 @@ import javax.jms.Topic;
 import org.apache.activemq.ActiveMQConnection;
 import org.apache.activemq.ActiveMQConnectionFactory;
 import org.apache.activemq.ActiveMQMessageConsumer;
+import org.apache.activemq.command.ActiveMQMessage;
+import org.apache.activemq.command.DestinationInfo;
 
 /**
  * JMS clients with default settings, driven by tests/network_py so that many tests share one JVM.
@@ -104,6 +106,16 @@ public final class Shell {
             }
             case "receive" -> {
                 return ((TextMessage) receive()).getText();
+            }
+            case "receive-quoted" -> {
+                return ((TextMessage) ((ActiveMQMessage) receive()).getDataStructure()).getText();
+            }
+            case "receive-destination" -> {
+                Message message = receive();
+                return message.getJMSDestination() + (message instanceof TextMessage text ? " " + text.getText() : "");
+            }
+            case "receive-subject" -> {
+                return String.valueOf(((DestinationInfo) ((ActiveMQMessage) receive()).getDataStructure()).getDestination());
             }
             case "answer" -> {
                 TextMessage request = (TextMessage) receive();

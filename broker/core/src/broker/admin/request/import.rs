@@ -195,7 +195,11 @@ impl Broker {
     }
 
     /// The limit that keeps a message out of the store. An import stores non-persistent messages too.
-    fn import_limit(&self, target: Target, message: &Message) -> Option<Refusal> {
+    pub(in crate::broker) fn import_limit(
+        &self,
+        target: Target,
+        message: &Message,
+    ) -> Option<Refusal> {
         let own = match target {
             Target::Queue(key) => Place::Queue(key),
             Target::Topic(key) => Place::Topic(key),

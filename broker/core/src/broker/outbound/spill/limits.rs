@@ -24,6 +24,8 @@ use crate::util::slab::Key;
 
 /// The messages that one new message may displace. The periodic check drops the rest.
 const DISPLACED_MAX: usize = 1_024;
+/// The same for runs of an eviction strategy, each of which compares many messages.
+const STRATEGY_RUNS_MAX: usize = 64;
 
 /// The credit of an auto-acknowledging subscriber returns only after a write to its socket, so in a burst it runs out
 /// although the client reads at once. Such a subscriber may exceed its pending limit by this much.
@@ -99,14 +101,22 @@ impl Broker {
         drops_max: usize,
         effects: &mut Vec<Effect>,
     ) -> usize {
-        let mut dropped = 0;
+        let (mut dropped, mut runs) = (0, 0);
         while dropped < drops_max
+            && runs < STRATEGY_RUNS_MAX
             && let Some(class) = self.excess(subscriber)
-            && self.drop_oldest(subscriber, class, effects)
         {
-            dropped += 1;
+            let evicted = (class == Class::Limited)
+                .then(|| self.evict_by_strategy(subscriber, effects))
+                .flatten();
+            runs += usize::from(evicted.is_some());
+            dropped += match evicted {
+                Some(count @ 1..) => count,
+                _ if self.drop_oldest(subscriber, class, effects) => 1,
+                _ => break,
+            };
         }
-        dropped
+        dropped.min(drops_max)
     }
 
     /// The strongest class from which a message has to be dropped, if any.
@@ -167,7 +177,11 @@ impl Broker {
     }
 
     /// The topic of the oldest message in a subscriber's buffer, unless that is of a stronger class.
-    fn buffered_topic(&self, subscriber: Subscriber, class: Class) -> Option<Key<Topic>> {
+    pub(super) fn buffered_topic(
+        &self,
+        subscriber: Subscriber,
+        class: Class,
+    ) -> Option<Key<Topic>> {
         let source = match subscriber {
             Subscriber::Plain(key) => self.clients.subscriptions[key].pending.oldest_source()?,
             Subscriber::Shared(key) => Source::Feed(key),
@@ -223,7 +237,7 @@ impl Broker {
     }
 
     /// Counts a dropped message, and logs the first one since the subscriber last caught up.
-    fn report_drop(
+    pub(super) fn report_drop(
         &mut self,
         subscriber: Subscriber,
         topic: Key<Topic>,

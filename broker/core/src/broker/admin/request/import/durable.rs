@@ -50,7 +50,13 @@ impl Broker {
             parts.entry((topic, feed)).or_default().push(arrival);
         }
         for (part, arrivals) in parts {
-            self.publish_for_one(part, arrivals);
+            let numbered = arrivals
+                .into_iter()
+                .zip(self.topics[part.0].record.next_sequence..);
+            let messages = numbered
+                .map(|(arrival, sequence)| Arc::new(self.stored_form(arrival, part.1, sequence)))
+                .collect();
+            self.publish_for_one(part, messages);
         }
         Ok((count, None))
     }
@@ -160,9 +166,14 @@ impl Broker {
         part.ok_or_else(|| unfit_message(message, problem).into())
     }
 
-    fn publish_for_one(&mut self, (key, feed): Part, arrivals: Vec<Arrival>) {
+    /// Stores at least one message for a single durable subscription of a topic.
+    pub(in crate::broker) fn publish_for_one(
+        &mut self,
+        (key, feed): Part,
+        messages: Vec<Arc<Message>>,
+    ) {
         let first = self.topics[key].record.next_sequence;
-        let sequences = first..first + arrivals.len() as u64;
+        let sequences = first..first + messages.len() as u64;
         // Marks of ranges need this format.
         self.note_format(format::RELEASE_0_2);
         let others = self.topics[key]
@@ -172,8 +183,7 @@ impl Broker {
         for other in others.collect::<Vec<_>>() {
             self.mark(other, sequences.end - 1, &sequences);
         }
-        for (sequence, arrival) in sequences.zip(arrivals) {
-            let message = self.stored_form(arrival, feed, sequence);
+        for (sequence, message) in sequences.zip(messages) {
             let (topic, batch) = (&mut self.topics[key], self.outbox.number());
             topic.record.next_sequence += 1;
             topic.enqueued += 1;
@@ -183,7 +193,7 @@ impl Broker {
                 sequence,
                 from: None,
                 encoded_bytes: message.encoded_len(),
-                message: Arc::new(message),
+                message,
                 is_stored: true,
                 batch,
                 // Later publications may overtake it only if they may overtake those before it.
