@@ -2,7 +2,7 @@
 
 import pytest
 
-from installation import policies
+from installation import ReplicaMQ, policies
 from observations import drain, texts
 from variation import scenario
 
@@ -55,4 +55,17 @@ def test_a_durable_subscription_is_retroactive_only_on_request(broker, source):
     other = broker.stomp(headers={"client-id": "other"})
     other.subscribe(source, **DURABLE)
     assert received(broker, source, "/topic/a.t", **DURABLE, **RETROACTIVE) == b"abc"
+    assert other.bodies(1) == [b"end"]
+
+
+def test_recovered_messages_of_a_durable_subscription_survive_a_restart_on_replicamq(request, tmp_path):
+    broker = ReplicaMQ(tmp_path / "b")
+    request.addfinalizer(broker.stop)
+    publish(broker)
+    for client_id, headers in {"other": {}, "c": RETROACTIVE}.items():
+        broker.stomp(headers={"client-id": client_id}).subscribe("/topic/t", ack="client", **DURABLE, **headers)
+    broker.restart()
+    assert received(broker, "/topic/t", "/topic/t", **DURABLE) == b"abc"
+    other = broker.stomp(headers={"client-id": "other"})
+    other.subscribe("/topic/t", **DURABLE)
     assert other.bodies(1) == [b"end"]

@@ -7,6 +7,7 @@ use crate::refusal::Refusal;
 const SETTINGS: &str = "abort_slow_connection abort_slow_consumer_after abort_slow_consumer_when consumer_priority \
     consumers_before_dispatch dead_letter_expired dead_letter_non_persistent dead_letter_queue \
     dead_letter_time_to_live exclusive_consumers pending_bytes_max pending_messages_max prefetch prefetch_extension \
+    advisories advisory_body pending_eviction pending_prefetch_percent \
     prioritized strict_order_dispatch temporary time_before_dispatch";
 
 /// Whether a setting can apply to temporary destinations.

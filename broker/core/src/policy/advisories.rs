@@ -77,3 +77,17 @@ impl fmt::Display for AdvisorySet {
         f.write_str(&names.join(","))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_set_round_trips_and_unknown_names_are_refused() {
+        for bits in 0..=u8::MAX {
+            let set = AdvisorySet(Some(std::array::from_fn(|index| (bits >> index) & 1 == 1)));
+            assert_eq!(set.to_string().parse::<AdvisorySet>(), Ok(set));
+        }
+        assert!("FULL,auto".parse::<AdvisorySet>().is_err());
+    }
+}

@@ -102,13 +102,14 @@ impl Broker {
         let new = NewSubscription {
             source: first.map_or(Source::Several, Source::Browse),
             leaves_out: subscribe.no_local.then_some(connection),
-            pending_max: self.pending_max_of(addresses, subscribe),
             selector,
             browse,
             ..NewSubscription::new(connection, subscribe)
         };
         let head = self.clients.subscribe(new, &mut self.memory);
         self.apply_prefetch(head, subscribe);
+        let most = self.pending_max_of(addresses, self.clients.subscriptions[head].prefetch());
+        self.clients.subscriptions[head].pending_max = most.within(subscribe.pending_max);
         if subscribe.browse && first.is_none() {
             // There is nothing to see, and what comes later is not for it.
             named = Named::default();
@@ -129,18 +130,12 @@ impl Broker {
     }
 
     /// How many copies may wait, of all its topics together: as many as of the one that lets most wait.
-    fn pending_max_of(&self, addresses: &[Address<'_>], subscribe: &Subscribe) -> PendingLimits {
+    fn pending_max_of(&self, addresses: &[Address<'_>], prefetch: u32) -> PendingLimits {
         let topics = addresses
             .iter()
             .filter(|address| address.kind == DestinationKind::Topic);
-        let set = topics.map(|topic| {
-            self.limits
-                .policies
-                .of(*topic)
-                .pending_max_for(subscribe.credit)
-        });
-        let most = set.reduce(PendingLimits::or).unwrap_or(PendingLimits::NONE);
-        most.within(subscribe.pending_max)
+        let set = topics.map(|topic| self.limits.policies.of(*topic).pending_max_for(prefetch));
+        set.reduce(PendingLimits::or).unwrap_or(PendingLimits::NONE)
     }
 
     /// Destinations that are named in full come to be, as everywhere.

@@ -73,13 +73,13 @@ impl Broker {
             source,
             lane,
             leaves_out: subscribe.no_local.then_some(connection),
-            pending_max: self.pending_max(source, subscribe),
             selector,
             browse,
             ..NewSubscription::new(connection, subscribe)
         };
         let key = self.clients.subscribe(new, &mut self.memory);
         self.apply_prefetch(key, subscribe);
+        self.clients.subscriptions[key].pending_max = self.pending_max(key, subscribe);
         self.hold_named(key);
         self.enter_source(key);
         if let Source::Topic(topic) = source {
@@ -233,11 +233,12 @@ impl Broker {
     }
 
     /// How many copies may wait for a subscriber of a topic.
-    fn pending_max(&self, source: Source, subscribe: &Subscribe) -> PendingLimits {
-        let set = match source {
+    fn pending_max(&self, key: Key<Subscription>, subscribe: &Subscribe) -> PendingLimits {
+        let subscription = &self.clients.subscriptions[key];
+        let set = match subscription.source {
             Source::Topic(topic) => self.topics[topic]
                 .policy
-                .pending_max_for(self.credit(source, subscribe)),
+                .pending_max_for(subscription.prefetch()),
             Source::Feed(_) | Source::Browse(_) | Source::Several => PendingLimits::NONE,
         };
         set.within(subscribe.pending_max)
