@@ -9,6 +9,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         "replicamq/store/v1/batch.proto",
         "replicamq/store/v1/message.proto",
         "replicamq/archive/v1/archive.proto",
+        "replicamq/management/v1/management.proto",
     ];
     let services = [
         "replicamq/replication/v1/replication.proto",
@@ -29,6 +30,8 @@ fn main() -> Result<(), Box<dyn Error>> {
         let mut builder = tonic_prost_build::configure()
             .bytes(".")
             .extern_path(".replicamq.archive.v1", "crate::archive::v1")
+            .extern_path(".replicamq.management.v1", "crate::management::v1")
+            .boxed("statistics")
             .extern_path(".replicamq.store.v1", "crate::store::v1");
         if std::env::var_os("CARGO_FEATURE_JSON").is_some() {
             builder = with_json(builder);
@@ -45,6 +48,10 @@ fn with_json(builder: Builder) -> Builder {
     builder
         .message_attribute(ADMIN, derive)
         .message_attribute(ADMIN, "#[serde(default, deny_unknown_fields)]")
+// Only the management beans read these.
+.field_attribute("statistics", "#[serde(skip)]")
+.field_attribute(format!("{ADMIN}.MqttSubscription.pattern"), "#[serde(skip)]")
+.field_attribute(format!("{ADMIN}.MqttSubscription.is_no_local"), "#[serde(skip)]")
         .field_attribute(
             format!("{ADMIN}.BackupResponse.data"),
             "#[serde(skip)]",

@@ -22,6 +22,14 @@ pub mod archive {
     }
 }
 
+/// The statistics behind the management beans.
+#[doc(hidden)]
+pub mod management {
+    pub mod v1 {
+        include!(concat!(env!("OUT_DIR"), "/replicamq.management.v1.rs"));
+    }
+}
+
 /// What nodes say to each other.
 #[cfg(feature = "grpc")]
 pub mod replication {

@@ -192,6 +192,7 @@ def test_a_monitor_sees_no_bodies_and_changes_nothing(guarded, name):
         shown = json.dumps(viewer.execute(queue, *operation))
         assert value_of(response) in shown and "confidential" not in shown
     denied = [viewer.attempt(queue, "purge"), viewer.attempt(queue, "sendTextMessage(S)", "x")]
+    denied += [viewer.attempt(queue, one) for one in ("resetStatistics", "removeAllMessageGroups")]
     assert {one["status"] for one in (*denied, worker.attempt(worker.broker, "removeQueue", name))} == {403}
     assert viewer.read(queue, "QueueSize") == 1
     for path in ("/api/jolokia/version", "/admin/xml/queues.jsp"):
@@ -241,6 +242,8 @@ def test_a_replica_answers_for_the_master(cluster, name):
     jolokia.execute(jolokia.broker, "addQueue", name)
     jolokia.execute(jolokia.queue(name), "sendTextMessage(S)", "forwarded")
     assert [one["Text"] for one in jolokia.execute(jolokia.queue(name), "browse()")] == ["forwarded"]
+    jolokia.execute(jolokia.queue(name), "resetStatistics")
+    assert jolokia.read(jolokia.queue(name), "MaxMessageSize") == 0
     assert jolokia.read(jolokia.broker)["Slave"] is True
     assert Jolokia(cluster.master_node()).read(jolokia.broker, "Slave") is False
     assert [one["size"] for one in page(replica, "queues") if one["name"] == name] == ["1"]

@@ -18,10 +18,26 @@ SCHEDULER = f"{BROKER},service=JobScheduler,name=JMS"
 OWN_VALUES = re.compile(
     r"Broker(Id|Version)|DataDirectory|Uptime.*|Persistent|.*Limit|.*Usage.*|.*MessageSize|.*EnqueueTime|ConnectionId"
     r"|TransportConnectors|RemoteAddress|PrefetchSize|UpdateClusterClients|AllJobs|NextSchedule.*|TotalMessageCount"
+    r"|MaxPageSize|MaxAuditDepth|SessionId|SubscriptionId|DynamicDestinationProducers|CacheEnabled|ConsumedCount"
 )
 # ActiveMQ counts an inactive durable subscription as a consumer, and says that it is not durable.
 INACTIVE = re.compile(r".*Name=prices,.* (ConsumerCount|Durable)|.* TotalConsumerCount")
 NOT_MEASURED = {"Slow", "DispatchQueueSize", "ActiveTransactionCount"}
+# The members of ActiveMQ's MBean interfaces that are not offered: a class, its members, and the reason.
+NO_MEANING = [
+    ("Broker", "gc reloadLog4jProperties terminateJVM VMURL", "there is no JVM"),
+    ("Broker", "start stop restart stopGracefully", "the service manager runs each node, and a bean spans all nodes"),
+    ("Broker", "addConnector removeConnector addNetworkConnector removeNetworkConnector", "they are configuration"),
+    ("Connector", "start stop", "connectors follow the master role"),
+    ("Connector", "resetStatistics", "a connector has no counters"),
+    ("Broker|Connector", "enableStatistics disableStatistics", "statistics are always on"),
+    ("Queue|Topic", "DuplicateFromStoreCount SendDuplicateFromStoreToDLQ", "duplicates are detected before storing"),
+    ("Queue|Topic", "MaxProducersToAudit", "all producers share one duplicate window"),
+    ("Queue|Topic", "MemoryUsagePortion", "a destination's limit is not a share of the broker's"),
+    ("Queue|Topic", "BlockedProducerWarningInterval", "it is not a setting of a destination"),
+    ("Queue|Topic", "SlowConsumerStrategy", "it refers to a Java plugin; policies abort slow consumers"),
+    ("Queue|Topic", "Options", "options in a destination's name belong to the consumer that gave them"),
+]
 
 
 def traffic(node, stack):
@@ -90,19 +106,37 @@ def test_the_same_beans_exist_with_the_same_types_and_values(both):
     assert not differences, "\n".join(differences)
 
 
+def signatures(bean):
+    overloads = ((name, one if isinstance(one, list) else [one]) for name, one in bean.get("op", {}).items())
+    return {(name, one["ret"], *(arg["type"] for arg in one["args"])) for name, every in overloads for one in every}
+
+
+def types(bean):
+    return {(name, attribute["type"]) for name, attribute in bean["attr"].items()}
+
+
 def test_attributes_and_operations_are_declared_as_in_activemq(both):
     theirs, ours = (normal(one.get(f"list/{DOMAIN}")["value"]) for one in both)
-
-    def signatures(bean):
-        overloads = ((name, one if isinstance(one, list) else [one]) for name, one in bean.get("op", {}).items())
-        return {(name, one["ret"], *(arg["type"] for arg in one["args"])) for name, every in overloads for one in every}
-
-    def types(bean):
-        return {(name, attribute["type"]) for name, attribute in bean["attr"].items()}
 
     for name, bean in ours.items():
         assert not types(bean) - types(theirs[name]), name
         assert not signatures(bean) - signatures(theirs[name]), name
+
+
+def test_every_member_of_activemqs_interfaces_is_offered_or_has_no_meaning(both):
+    """ActiveMQ's `list` reflects the MBean interfaces in its jars."""
+    classes = ["Broker", "Queue", "Topic", "Subscription", "TopicSubscription", "DurableSubscription", "Connector"]
+
+    def members(jolokia):
+        for bean in jolokia.get(f"list/{DOMAIN}")["value"].values():
+            kind = bean["class"].rpartition(".")[2].removesuffix("View")
+            if kind in classes:
+                yield from ((kind, *member) for member in types(bean) | signatures(bean))
+
+    theirs, ours = (set(members(one)) for one in both)
+    assert {kind for kind, *_ in theirs} == set(classes)
+    excused = {(kind, name) for kinds, names, _ in NO_MEANING for kind in kinds.split("|") for name in names.split()}
+    assert {member[:2] for member in theirs - ours} == excused
 
 
 GETS = [
@@ -148,6 +182,10 @@ GETS = [
     f"exec/{HEALTH}/healthList",
     f"exec/{HEALTH}/health",
     f"exec/{QUEUE}/browse",
+    f"exec/{QUEUE}/doesCursorHaveSpace",
+    f"exec/{QUEUE}/removeMessageGroup/none",
+    f"exec/{BROKER}/getTransportConnectorByType/nothing",
+    f"exec/{BROKER},connector=clientConnectors,connectorName=stomp/connectionCount",
     f"exec/{QUEUE}/nothing",
     f"exec/{QUEUE}/purge(int)",
     f"exec/{QUEUE}*/purge",
@@ -229,6 +267,9 @@ def changes(jolokia):
     yield execute(target, "removeMatchingMessages(S)", "number = 2")
     yield execute(source, "pause"), jolokia.read(source, ["Paused", "QueueSize"]), execute(source, "resume")
     yield jolokia.read(target, "QueueSize"), execute(target, "purge"), jolokia.read(target, "QueueSize")
+    sent = execute(target, "sendTextMessageWithProperties(S,S)", "body=a,b|color=red|odd|password=x", r"\|")
+    yield [execute(target, "getMessage", sent)[field] for field in ("Text", "StringProperties")]
+    yield execute(target, "resetStatistics"), jolokia.read(target, ["QueueSize", "EnqueueCount", "MaxMessageSize"])
     durable = execute(BROKER, "createDurableSubscriber", "client", "name", "prices", "a = 1")["objectName"]
     yield durable, jolokia.read(durable, ["Selector", "Active"]), execute(durable, "destroy()")
     yield jolokia.get(f"read/{durable}")["status"]

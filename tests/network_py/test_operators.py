@@ -110,6 +110,9 @@ def test_jolokia_has_a_bean_for_the_bridge(pair):
     [bean] = a.master().request("POST", "/api/jolokia/", {"type": "read", "mbean": name}).json()["value"].values()
     expected = {"RemoteBrokerName": "b", "EnqueueCounter": 5, "DequeueCounter": 5, "CreatedByDuplex": False}
     assert expected.items() <= bean.items()
+    queues = "org.apache.activemq:type=Broker,brokerName=a,destinationType=Queue,destinationName=*"
+    counts = a.master().get(f"/api/jolokia/read/{queues}/ForwardCount").json()["value"].values()
+    assert sum(one["ForwardCount"] for one in counts) == 5
 
 
 def test_a_wrong_address_and_a_refused_login_are_problems(network, tmp_path):

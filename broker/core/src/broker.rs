@@ -72,7 +72,7 @@ mod upgrade;
 #[cfg(test)]
 mod tests;
 
-pub use admin::status::{DestinationStatus, DurableStatus, WaitingStatus};
+pub use admin::status::{DestinationStatus, DurableStatus, ManagedDestination, WaitingStatus};
 pub use boot::{Boot, BootError};
 pub use outbound::dead_letter::{DEAD_LETTER_COPY, DEAD_LETTER_HEADERS};
 
@@ -421,7 +421,7 @@ impl Broker {
     /// Everything that the connection holds goes back, then others get it.
     fn disconnect(&mut self, key: Key<Connection>, effects: &mut Vec<Effect>) -> Safe {
         for waiting in std::mem::take(&mut self.clients.connections[key].waiting) {
-            self.flow.leave(&waiting);
+            self.end_blocking(&waiting);
             for delayed in &waiting.commands {
                 self.count_unprocessed(&delayed.command);
             }

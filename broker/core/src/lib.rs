@@ -53,6 +53,8 @@ pub use api::refusal::Refusal;
 pub use api::schedule::{Repeat, Schedule};
 #[doc(hidden)]
 pub use api::{command::DurableRequest, effect::DurableTerms};
+#[doc(hidden)]
+pub use broker::ManagedDestination;
 pub use broker::{
     Boot, BootError, Broker, DEAD_LETTER_COPY, DEAD_LETTER_HEADERS, DestinationStatus,
     DurableStatus, WaitingStatus,

@@ -18,3 +18,4 @@ pub(crate) mod statistics;
 pub(crate) mod temp_usage;
 pub(crate) mod topic;
 pub(crate) mod transaction;
+pub(crate) mod usage;

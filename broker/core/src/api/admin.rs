@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use replicamq_proto::archive::v1 as archive;
+use replicamq_proto::management::v1::{ConsumerStatistics, DurableStatistics};
 use replicamq_proto::store::v1::{BodyType, Message};
 
 use crate::api::address::DestinationKind;
@@ -22,6 +23,56 @@ impl std::fmt::Display for Destination {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "/{}/{}", self.kind.as_str(), self.name)
     }
+}
+
+/// A destination that may be temporary. `Display` gives its address.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ManagedName {
+    pub destination: Destination,
+    pub is_temporary: bool,
+}
+
+impl ManagedName {
+    /// `queue`, `topic`, `temp-queue` or `temp-topic`.
+    pub fn kind_name(&self) -> String {
+        let prefix = if self.is_temporary { "temp-" } else { "" };
+        format!("{prefix}{}", self.destination.kind.as_str())
+    }
+}
+
+impl std::fmt::Display for ManagedName {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        if self.is_temporary {
+            write!(f, "{}://{}", self.kind_name(), self.destination.name)
+        } else {
+            self.destination.fmt(f)
+        }
+    }
+}
+
+/// The object of a [`Request::ResetStatistics`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum StatisticsOf {
+    Broker,
+    Destination(ManagedName),
+    Consumer {
+        connection: ConnectionId,
+        id: String,
+    },
+    Durable {
+        client_id: String,
+        name: String,
+    },
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ProducerStatus {
+    pub id: String,
+    pub connection: ConnectionId,
+    pub client_id: Option<String>,
+    /// `None` unless it sends to exactly one destination.
+    pub destination: Option<ManagedName>,
+    pub is_blocked: bool,
 }
 
 /// A request to [`Broker::request`](crate::Broker::request). A change is answered after its commit.
@@ -48,6 +99,24 @@ pub enum Request {
     Create(Destination),
     Delete(Destination),
     Close(ConnectionId),
+    /// Reads a page of the messages that a topic stores. The answer is [`Response::Messages`].
+    BrowseTopic {
+        topic: String,
+        from: u64,
+    },
+    /// Restarts the time after which an unused destination is deleted.
+    MarkUsed(ManagedName),
+    ResetStatistics(StatisticsOf),
+    /// Unassigns one message group, or all.
+    RemoveGroups {
+        queue: ManagedName,
+        group: Option<String>,
+    },
+    /// The answer is a count if the page has the message, or else [`Response::Exported`] with the next cursor.
+    RemoveDurableMessage {
+        page: Box<archive::ExportRequest>,
+        id: String,
+    },
     CreateDurable {
         client_id: String,
         name: String,
@@ -60,6 +129,8 @@ pub enum Request {
     ReleasePeer(String),
     /// Deletes the offline MQTT session with this client id. The count is that of its messages.
     DeleteMqttSession(String),
+    /// Deletes a subscription of the offline MQTT session with this client id, and with the last one the session.
+    DeleteMqttSubscription(String, crate::mqtt::Filter),
     /// Deletes the retained message of the topic with this name.
     DeleteRetained(String),
     /// The answer is [`Response::Imported`].
@@ -171,6 +242,7 @@ pub struct DestinationDetails {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct DurableDetails {
     pub connection: Option<ConnectionId>,
+    pub statistics: DurableStatistics,
     pub in_flight: u64,
     pub enqueued: u64,
     pub dequeued: u64,
@@ -244,6 +316,7 @@ pub struct ConsumerStatus {
     pub pending: u64,
     pub is_exclusive: bool,
     pub is_browser: bool,
+    pub statistics: Box<ConsumerStatistics>,
 }
 
 /// A reason why messages of a destination are not being consumed or accepted.

@@ -193,6 +193,8 @@ pub struct SessionStatus {
 /// A subscription, for operators.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SubscriptionStatus {
+    /// Whether it excludes the session's own publications.
+    pub is_no_local: bool,
     /// Its pattern and share name.
     pub filter: Filter,
     /// The granted QoS.

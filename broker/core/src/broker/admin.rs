@@ -4,6 +4,7 @@ mod inspect;
 pub(super) mod operate;
 pub(super) mod request;
 pub(super) mod status;
+mod usage;
 
 use crate::state::import::Imports;
 use operate::Operating;

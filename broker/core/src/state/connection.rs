@@ -23,6 +23,7 @@ use crate::state::network::stream::Stream;
 use crate::state::queue::feed::{Feed, Lane};
 use crate::state::topic::Topic;
 use crate::state::transaction::{Target, Transaction};
+use crate::state::usage::ConsumerUsage;
 use crate::util::ring::Standing;
 use crate::util::slab::{Key, Slab};
 
@@ -201,6 +202,7 @@ pub(crate) struct Subscription {
     /// Deliveries that it has been given.
     pub(crate) dispatched: u64,
     pub(crate) browse: Option<Browse>,
+    pub(crate) usage: ConsumerUsage,
     share: Option<Share>,
     /// If it is to several destinations.
     pub(crate) bundle: Option<Box<Bundle>>,
@@ -243,6 +245,7 @@ impl Subscription {
             arrived: 0,
             dispatched: 0,
             browse: new.browse,
+            usage: new.usage,
             share: None,
             bundle: None,
             stream: None,
@@ -287,6 +290,7 @@ pub(crate) struct NewSubscription {
     pub(crate) credit: u32,
     pub(crate) keeps_aborted: bool,
     pub(crate) browse: Option<Browse>,
+    pub(crate) usage: ConsumerUsage,
 }
 
 impl NewSubscription {
@@ -309,6 +313,7 @@ impl NewSubscription {
             credit: subscribe.credit,
             keeps_aborted: subscribe.keeps_aborted,
             browse: None,
+            usage: ConsumerUsage::new(subscribe),
         }
     }
 }

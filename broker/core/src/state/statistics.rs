@@ -1,11 +1,14 @@
 //! Counters that only statistics and administrative queries read. They start at zero with each master.
 
+use crate::state::usage::Usage;
+
 /// Counts for the whole broker, which outlive destinations and connections.
 #[derive(Debug, Default)]
 pub(crate) struct Traffic {
     pub(crate) enqueued: u64,
     pub(crate) dequeued: u64,
     pub(crate) connections: u64,
+    pub(crate) usage: Usage,
 }
 
 /// The cached result of reading a destination's oldest message.
@@ -36,6 +39,13 @@ impl Counters {
             min_ms: Some(ms),
             max_ms: ms,
         });
+    }
+
+    pub(crate) fn reset_times(&mut self) {
+        *self = Self {
+            expired: self.expired,
+            ..Self::default()
+        };
     }
 
     pub(crate) fn add(&mut self, other: &Self) {

@@ -21,6 +21,7 @@ use crate::state::queue::feed::Feed;
 use crate::state::statistics::{Counters, Oldest};
 use crate::state::topic::durables::Durables;
 use crate::state::topic::recovery::Recovery;
+use crate::state::usage::Usage;
 use crate::util::crowd::Crowd;
 use crate::util::rest::Rest;
 use crate::util::slab::Key;
@@ -86,6 +87,7 @@ pub(crate) struct Topic {
     pub(crate) enqueued: u64,
     pub(crate) dequeued: u64,
     pub(crate) counters: Counters,
+    pub(crate) usage: Usage,
     pub(crate) oldest: Option<Oldest>,
     /// Copies that slow subscribers lost.
     pub(crate) dropped: u64,
@@ -124,6 +126,7 @@ impl Topic {
             enqueued: 0,
             dequeued: 0,
             counters: Counters::default(),
+            usage: Usage::default(),
             oldest: None,
             dropped: 0,
             spilled_bytes: 0,

@@ -5,6 +5,7 @@
 mod attributes;
 mod beans;
 mod bridges;
+mod destinations;
 mod exec;
 mod facts;
 mod failure;
@@ -15,6 +16,7 @@ mod operations;
 pub(super) mod path;
 mod read;
 pub(super) mod request;
+mod subscribers;
 
 use axum::extract::Request as HttpRequest;
 use axum::http::{Method, header};

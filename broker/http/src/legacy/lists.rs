@@ -38,6 +38,43 @@ pub(super) async fn destinations(
     all_pages!(admin.list_destinations(request).destinations)
 }
 
+pub(super) async fn managed(
+    admin: &AdminHandle,
+    kind: &str,
+    search: &str,
+) -> Result<Vec<wire::DestinationStatus>, AdminError> {
+    let request = wire::ListManagedRequest {
+        kind: kind.to_owned(),
+        search: search.to_owned(),
+        ..Default::default()
+    };
+    all_pages!(admin.list_managed(request).destinations)
+}
+
+/// Empty if the master runs release 0.2.0.
+pub(super) async fn producers(
+    admin: &AdminHandle,
+) -> Result<Vec<wire::ProducerStatus>, AdminError> {
+    let request = wire::ListProducersRequest::default();
+    let all: Result<_, AdminError> =
+        async { all_pages!(admin.list_producers(request).producers) }.await;
+    match all {
+        Err(error) if error.is_unimplemented() => Ok(Vec::new()),
+        all => all,
+    }
+}
+
+pub(super) async fn mqtt_sessions(
+    admin: &AdminHandle,
+    search: &str,
+) -> Result<Vec<wire::MqttSession>, AdminError> {
+    let request = wire::ListMqttSessionsRequest {
+        search: search.to_owned(),
+        ..Default::default()
+    };
+    all_pages!(admin.list_mqtt_sessions(request).sessions)
+}
+
 pub(super) async fn consumers(
     admin: &AdminHandle,
     filter: wire::ListConsumersRequest,
@@ -66,7 +103,7 @@ pub(super) async fn connections(
 
 /// ActiveMQ reports no size for a topic, whatever its subscriptions hold.
 pub(super) fn queue_size(destination: &wire::DestinationStatus) -> u64 {
-    if destination.kind == "queue" {
+    if destination.kind.ends_with("queue") {
         destination.depth
     } else {
         0

@@ -20,12 +20,23 @@ macro_rules! master_calls {
             list_connections, own_list_connections, ListConnectionsRequest, ListConnectionsResponse;
             list_consumers, own_list_consumers, ListConsumersRequest, ListConsumersResponse;
             list_durables, own_list_durables, ListDurablesRequest, ListDurablesResponse;
-            browse, browse_as_caller, BrowseRequest, BrowseResponse;
+            browse, own_browse, BrowseRequest, BrowseResponse;
             dead_letters, own_dead_letters, DeadLettersRequest, DeadLettersResponse;
             list_scheduled, own_list_scheduled, ListScheduledRequest, ListScheduledResponse;
             network, own_network, NetworkRequest, NetworkStatus;
             list_mqtt_sessions, own_list_mqtt_sessions, ListMqttSessionsRequest, ListMqttSessionsResponse;
             list_retained, own_list_retained, ListRetainedRequest, ListRetainedResponse;
+            get_managed, own_get_managed, DestinationRequest, DestinationStatus;
+            list_managed, own_list_managed, ListManagedRequest, ListDestinationsResponse;
+            list_producers, own_list_producers, ListProducersRequest, ListProducersResponse;
+            list_groups, own_list_groups, DestinationRequest, ListGroupsResponse;
+            browse_topic, own_browse_topic, BrowseTopicRequest, BrowseResponse;
+            remove_groups, own_remove_groups, RemoveGroupsRequest, Affected,
+                Operator "remove message groups" |one| format!("/{}/{}", one.kind, one.name), |done| done.count;
+            reset_statistics, own_reset_statistics, ResetStatisticsRequest, Affected,
+                Operator "reset statistics" |one| format!("{} {}", one.kind, one.name), |done| done.count;
+            remove_durable_message, own_remove_durable_message, RemoveDurableMessageRequest, Affected,
+                Operator "delete messages" |one| format!("{} of {}:{}", one.id, one.client_id, one.name), |done| done.count;
             send, own_send, SendRequest, SendResponse,
                 Operator "send" |one| format!("/{}/{}", one.kind, one.name), |_| 1;
             create_destination, own_create_destination, DestinationRequest, Affected,
@@ -40,6 +51,8 @@ macro_rules! master_calls {
                 Operator "delete scheduled" |one| if one.all { "all".to_owned() } else { one.id.clone() }, |done| done.count;
             delete_mqtt_session, own_delete_mqtt_session, DeleteMqttSessionRequest, Affected,
                 Admin "delete MQTT session" |one| one.client_id.clone(), |done| done.count;
+            delete_mqtt_subscription, own_delete_mqtt_subscription, DeleteMqttSubscriptionRequest, Affected,
+                Admin "delete durable subscription" |one| format!("{} of {}", one.filter, one.client_id), |done| done.count;
             delete_retained, own_delete_retained, DeleteRetainedRequest, Affected,
                 Operator "delete retained" |one| format!("{}{}", one.topic, one.name), |done| done.count;
             release_peer, own_release_peer, ReleasePeerRequest, Affected,
@@ -80,18 +93,17 @@ macro_rules! methods {
 master_calls!(methods);
 
 impl AdminHandle {
-    /// Leaves the bodies out for a monitor.
-    async fn browse_as_caller(
+    /// Leaves the bodies out for a monitor, and reserves memory for the response.
+    pub(super) async fn permitted_page(
         &self,
-        request: &wire::BrowseRequest,
-    ) -> Result<wire::BrowseResponse, AdminError> {
-        let mut request = request.clone();
+        mut request: wire::BrowseRequest,
+    ) -> wire::BrowseRequest {
         if !self.caller.has(Role::Operator) {
             request.body_bytes_max = 0;
         }
         // A replica needs the memory too, for the answer of the master.
         budget::reserve_response(browsed_bytes_max(&request)).await;
-        self.own_browse(&request).await
+        request
     }
 
     /// The call of this name in `admin.proto`. It needs no role.

@@ -66,7 +66,8 @@ impl AdminError {
     }
 
     /// Whether the master runs a release that lacks the call.
-    pub(super) fn is_unimplemented(&self) -> bool {
+    #[doc(hidden)]
+    pub fn is_unimplemented(&self) -> bool {
         matches!(self, Self::Forwarding(status) if status.code() == Code::Unimplemented)
     }
 }

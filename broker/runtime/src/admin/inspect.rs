@@ -9,6 +9,7 @@ mod causes;
 mod clients;
 mod dead_letters;
 mod destinations;
+mod management;
 mod mqtt;
 mod network;
 mod property;

@@ -1,6 +1,7 @@
 //! Administrative queries that are answered from memory: details of destinations, and totals.
 
 mod clients;
+mod management;
 mod stalls;
 
 use crate::api::address::DestinationKind;
@@ -13,7 +14,6 @@ use crate::state::statistics::Counters;
 use crate::state::topic::Topic;
 use crate::state::topic::collection::DurableKey;
 use crate::state::transaction::Target;
-use crate::util::slab::Key;
 
 impl Broker {
     pub(in crate::broker) fn existing(&self, destination: &Destination) -> Result<Target, Failure> {
@@ -44,11 +44,16 @@ impl Broker {
     /// The further numbers of a destination.
     #[doc(hidden)]
     pub fn destination_details(&self, status: &DestinationStatus) -> DestinationDetails {
-        let Some(target) = self.named_target(status.kind, &status.name) else {
-            return DestinationDetails::default();
-        };
+        let target = self.named_target(status.kind, &status.name);
+        target
+            .map(|target| self.details_of(target))
+            .unwrap_or_default()
+    }
+
+    fn details_of(&self, target: Target) -> DestinationDetails {
+        let address = self.address(target);
         let (policy, counters) = (self.policy_of(target), self.counters_of(target));
-        let is_queue = status.kind == DestinationKind::Queue;
+        let is_queue = address.kind == DestinationKind::Queue;
         DestinationDetails {
             producers: self.producers.of(&self.aim_at(target)).len(),
             expired: counters.expired,
@@ -59,7 +64,7 @@ impl Broker {
             } else {
                 policy.topic_bytes_max
             },
-            is_dead_letter_queue: is_queue && self.limits.policies.takes_dead_letters(&status.name),
+            is_dead_letter_queue: is_queue && self.limits.policies.takes_dead_letters(address.name),
         }
     }
 
@@ -128,23 +133,24 @@ impl Broker {
     #[doc(hidden)]
     pub fn durable_details(&self, status: &DurableStatus) -> DurableDetails {
         let name = (status.client_id.clone(), status.name.clone());
-        let (feeds, consumer): (Vec<Key<Feed>>, _) = match self.durables.by_name.get(&name) {
-            None => return DurableDetails::default(),
-            Some(DurableKey::ToOne(key)) => (vec![*key], self.feeds[*key].consumers.get(0)),
-            Some(DurableKey::ToSeveral(key)) => {
-                let collection = &self.durables.collections[*key];
-                let parts = collection.parts.values().copied();
-                (parts.collect(), collection.consumers.first().copied())
-            }
+        let Some(key) = self.durables.by_name.get(&name).copied() else {
+            return DurableDetails::default();
         };
+        let consumer = match key {
+            DurableKey::ToOne(key) => self.feeds[key].consumers.get(0),
+            DurableKey::ToSeveral(key) => self.durables.collections[key].consumers.first().copied(),
+        };
+        let feeds = self.durable_feeds(key);
         let sum = |of: fn(&Feed) -> u64| feeds.iter().map(|key| of(&self.feeds[*key])).sum();
-        let dequeued: u64 = sum(|feed| feed.dequeued);
         DurableDetails {
             connection: consumer.map(|key| self.clients.subscriptions[key].connection_id),
             in_flight: sum(|feed| feed.in_flight),
-            // An inactive subscription does not count the messages that its topic stores for it.
-            enqueued: sum(|feed| feed.enqueued).max(dequeued + status.depth),
-            dequeued,
+            enqueued: feeds
+                .iter()
+                .map(|key| self.durable_counters(*key).enqueued)
+                .sum(),
+            dequeued: sum(|feed| feed.dequeued),
+            statistics: self.durable_statistics(key),
         }
     }
 

@@ -146,6 +146,11 @@ impl Broker {
     }
 
     pub(super) fn known_queue(&self, text: &str) -> Result<Key<Feed>, Refusal> {
+        if let Some(name) = text.strip_prefix("temp-queue://")
+            && let Some(Target::Queue(key)) = self.named_temporary(DestinationKind::Queue, name)
+        {
+            return Ok(key);
+        }
         let address = self.parse_existing(text)?;
         let known = match address.kind {
             DestinationKind::Queue => self.queues_by_name.get(address.name),
@@ -158,6 +163,12 @@ impl Broker {
 
     /// Where messages go, if all go to one place, must be another one.
     fn check_target(&mut self, operation: &Operation, from: Key<Feed>) -> Result<(), Refusal> {
+        if operation.action == Action::Forget && self.is_temporary(Target::Queue(from)) {
+            return Err(Refusal::WrongKind {
+                address: operation.queue.clone(),
+                reason: "a temporary queue ends with its connection",
+            });
+        }
         let (Action::Move { to } | Action::Copy { to }) = &operation.action else {
             return Ok(());
         };
@@ -352,7 +363,7 @@ impl Broker {
     }
 
     /// A message that nobody has leaves its queue.
-    fn take_out(&mut self, key: Key<Feed>, entry: &Entry) {
+    pub(super) fn take_out(&mut self, key: Key<Feed>, entry: &Entry) {
         let feed = &mut self.feeds[key];
         if let Some(due_ms) = feed.failed.end_wait(entry.sequence) {
             self.redeliveries
@@ -367,7 +378,7 @@ impl Broker {
     }
 
     /// What waits for the owners of its groups is with nobody, and in its place for a while.
-    fn recall_held(&mut self, key: Key<Feed>) {
+    pub(super) fn recall_held(&mut self, key: Key<Feed>) {
         let feed = &mut self.feeds[key];
         for (_, entry) in feed.groups.take_all(&mut self.memory) {
             feed.give_back(entry, &mut self.memory);
@@ -395,7 +406,9 @@ impl Broker {
         if let Owner::Queue(queue) = &mut feed.owner {
             queue.record.is_paused = is_paused;
         }
-        self.outbox.touch_feed(key, feed);
+        if !self.is_temporary(Target::Queue(key)) {
+            self.outbox.touch_feed(key, &mut self.feeds[key]);
+        }
         if is_paused {
             self.note_format(format::MODEL);
         } else {
@@ -413,7 +426,11 @@ impl Broker {
             && operation.from == 0
             && operation.to >= feed.next
             && operation.messages_max >= feed.depth();
-        is_all && !operation.dry_run && feed.backlog.open().len() <= PURGE_OPEN_MAX
+        // A purge writes the record of its queue, and a temporary queue has none.
+        is_all
+            && !self.is_temporary(Target::Queue(key))
+            && !operation.dry_run
+            && feed.backlog.open().len() <= PURGE_OPEN_MAX
     }
 
     /// Deletes all messages that nobody has, without a look at them.

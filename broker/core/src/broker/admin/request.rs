@@ -3,6 +3,7 @@
 mod change;
 mod export;
 mod import;
+mod management;
 mod read;
 
 use std::collections::BTreeMap;
@@ -46,8 +47,11 @@ impl Broker {
         effects: &mut Vec<Effect>,
     ) {
         self.now_ms = now_ms;
-        // A read sees only committed batches. These two do not depend on recent ones.
-        let is_immediate = matches!(request, Request::Chunk { .. } | Request::Oldest(_));
+        // A read sees only committed batches. These do not depend on recent ones.
+        let is_immediate = matches!(
+            request,
+            Request::Chunk { .. } | Request::Oldest(_) | Request::MarkUsed(_)
+        );
         match self.begin_request(token, request, effects) {
             Ok(step) if is_immediate => self.take_step(token, step, effects),
             Ok(step) => self.after_commit(token, step, effects),
@@ -93,10 +97,20 @@ impl Broker {
                 return Ok(Step::Answer(Response::Imported(self.import(*request)?)));
             }
             Request::ImportBody(part) => self.import_body(&part)?.into(),
+            Request::BrowseTopic { topic, from } => return self.read_topic(&topic, from),
+            Request::RemoveDurableMessage { page, id } => return self.read_for_removal(*page, id),
+            Request::MarkUsed(name) => self.mark_used(&name)?,
+            Request::ResetStatistics(of) => self.reset_statistics(of)?,
+            Request::RemoveGroups { queue, group } => {
+                self.remove_groups(&queue, group.as_deref(), effects)?
+            }
             Request::Create(destination) => self.create_destination(&destination)?,
             Request::Delete(destination) => self.delete_destination(&destination)?,
             Request::Close(connection) => self.close_connection(connection, effects)?,
             Request::DeleteMqttSession(client_id) => self.delete_session(&client_id, effects)?,
+            Request::DeleteMqttSubscription(client_id, filter) => {
+                self.delete_mqtt_subscription(&client_id, &filter, effects)?
+            }
             Request::DeleteRetained(topic) if self.delete_retained(&topic) => 1,
             Request::DeleteRetained(topic) => {
                 return Err(Failure::NotFound(format!(
@@ -165,8 +179,18 @@ impl Broker {
         effects: &mut Vec<Effect>,
     ) {
         if let Some((token, read)) = self.admin.requests.loading.remove(&load) {
+            let changed = if let Read::Removal(key, ..) = read {
+                Some(key)
+            } else {
+                None
+            };
             let response = self.finish_read(load, read, page);
-            effects.push(answered(token, Ok(response)));
+            if let (Some(key), Response::Count(count)) = (changed, &response) {
+                self.serve_all(key, effects);
+                self.answer_committed(token, *count, effects);
+            } else {
+                effects.push(answered(token, Ok(response)));
+            }
         }
     }
 }

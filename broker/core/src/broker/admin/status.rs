@@ -4,7 +4,10 @@ mod durables;
 
 use std::collections::BTreeMap;
 
+use replicamq_proto::management::v1::DestinationStatistics;
+
 use crate::api::address::DestinationKind;
+use crate::api::admin::DestinationDetails;
 use crate::api::command::Peer;
 use crate::api::ids::ConnectionId;
 use crate::api::refusal::Refusal;
@@ -44,6 +47,15 @@ pub struct DestinationStatus {
     pub in_flight: u64,
     /// Messages that subscribers of a topic lost because they were too slow.
     pub dropped: u64,
+}
+
+/// A destination whose counters start at its last reset.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq)]
+pub struct ManagedDestination {
+    pub status: DestinationStatus,
+    pub details: DestinationDetails,
+    pub statistics: DestinationStatistics,
 }
 
 /// A connection that waits for room.

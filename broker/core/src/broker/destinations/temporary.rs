@@ -8,6 +8,7 @@
 mod awaited;
 
 use std::collections::BTreeMap;
+use std::ops::Bound::{Excluded, Unbounded};
 
 use replicamq_proto::store::v1::Message;
 
@@ -389,12 +390,30 @@ impl Broker {
     }
 
     pub(in crate::broker) fn temporary_targets(&self, kind: DestinationKind) -> Vec<Target> {
-        let targets = self.temporaries.by_address.values().map(|one| one.target);
-        let is_of_kind = |target: &Target| match target {
-            Target::Queue(_) => kind == DestinationKind::Queue,
-            Target::Topic(_) => kind == DestinationKind::Topic,
-        };
-        targets.filter(is_of_kind).collect()
+        self.temporaries_after(kind, "").collect()
+    }
+
+    /// The temporary destinations of one kind whose names follow `name`.
+    pub(in crate::broker) fn temporaries_after(
+        &self,
+        kind: DestinationKind,
+        name: &str,
+    ) -> impl Iterator<Item = Target> {
+        let range = (Excluded(others_address(kind, name)), Unbounded);
+        let targets = self
+            .temporaries
+            .by_address
+            .range(range)
+            .map(|(_, one)| one.target);
+        targets.take_while(move |target| self.address(*target).kind == kind)
+    }
+
+    pub(in crate::broker) fn named_temporary(
+        &self,
+        kind: DestinationKind,
+        name: &str,
+    ) -> Option<Target> {
+        self.temporary_target(&others_address(kind, name))
     }
 
     /// By the address that others write.

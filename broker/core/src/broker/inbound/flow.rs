@@ -371,6 +371,7 @@ impl Broker {
         });
         let until_ms = (patience_ms > 0).then(|| self.now_ms.saturating_add(patience_ms));
         let times = (self.now_ms, until_ms);
+        self.count_blocked_send(target);
         let waiting = self.flow.join(key, (target, place, refusal), times);
         let lines = &mut self.clients.connections[key].waiting;
         lines.push(waiting);
@@ -522,9 +523,9 @@ impl Broker {
         let lines = &mut connection.waiting;
         let line = lines.iter().position(|waiting| waiting.turn == turn);
         let waiting = lines.remove(line.expect("each line is that of a connection"));
-        self.flow.leave(&waiting);
         let others = lines.len();
         let connection = connection.id;
+        self.end_blocking(&waiting);
         let (mut commands, mut left) = (waiting.commands, waiting.bytes);
         if is_late && let Some(Delayed { command, .. }) = commands.pop_front() {
             left -= bytes(&command);

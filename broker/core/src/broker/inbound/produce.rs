@@ -48,8 +48,15 @@ impl Producers {
         &self,
         connection: Key<Connection>,
     ) -> impl Iterator<Item = (&String, &Aim)> {
-        let own = self.by_connection.get(&connection).into_iter().flatten();
+        let own = self.all_of(connection);
         own.filter_map(|(name, aim)| Some((name, aim.as_ref()?)))
+    }
+
+    pub(in crate::broker) fn all_of(
+        &self,
+        connection: Key<Connection>,
+    ) -> impl Iterator<Item = (&String, &Option<Aim>)> {
+        self.by_connection.get(&connection).into_iter().flatten()
     }
 
     pub(in crate::broker) fn count_of(&self, connection: Key<Connection>) -> usize {

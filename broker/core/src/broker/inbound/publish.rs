@@ -102,6 +102,11 @@ impl Broker {
             message,
             encoded_bytes,
         } = copy;
+        if let Target::Queue(feed) = target
+            && let Some(safe) = self.expire_on_arrival(feed, &message)
+        {
+            return safe;
+        }
         self.tell_arrival(target, from, &message);
         match target {
             // What comes there dies with this master, whatever its producer wishes.
@@ -135,10 +140,11 @@ impl Broker {
         let sequence = feed.next;
         feed.next += 1;
         feed.enqueued += 1;
+        let bytes = stored_cost(&message, encoded_bytes);
+        feed.usage.record_size(&mut self.traffic.usage, bytes);
         self.traffic.enqueued += 1;
         feed.last_put = self.outbox.number();
         if let Owner::Queue(queue) = &mut feed.owner {
-            let bytes = stored_cost(&message, encoded_bytes);
             queue.record.add(bytes);
             queue.record.place(sequence, level(&message));
             self.flow.stored_bytes += bytes as u64;
@@ -192,6 +198,8 @@ impl Broker {
         let sequence = feed.next;
         feed.next += 1;
         feed.enqueued += 1;
+        let bytes = stored_cost(&message, encoded_bytes);
+        feed.usage.record_size(&mut self.traffic.usage, bytes);
         self.traffic.enqueued += 1;
         if let Owner::Queue(queue) = &mut feed.owner {
             queue.volatile_depth += 1;
@@ -249,6 +257,8 @@ impl Broker {
         let is_awaited = is_stored && message.persistent;
         let topic = &mut self.topics[key];
         topic.enqueued += 1;
+        let bytes = stored_cost(&message, encoded_bytes);
+        topic.usage.record_size(&mut self.traffic.usage, bytes);
         self.traffic.enqueued += 1;
         let sequence = topic.record.next_sequence;
         topic.record.next_sequence += 1;

@@ -43,9 +43,11 @@ impl Broker {
                 false
             });
         }
-        for line in (connection.waiting).extract_if(.., |line| line.commands.is_empty()) {
-            self.flow.leave(&line);
+        let ended = (connection.waiting).extract_if(.., |line| line.commands.is_empty());
+        for line in ended.collect::<Vec<_>>() {
+            self.end_blocking(&line);
         }
+        let connection = &mut self.clients.connections[key];
         if connection.waiting.is_empty() {
             connection.is_held = false;
             effects.push(Effect::Resume {

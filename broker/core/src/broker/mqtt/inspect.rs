@@ -7,12 +7,13 @@ use super::subscribe::topic;
 use crate::api::address::ADVISORIES;
 use crate::api::admin::Failure;
 use crate::api::effect::Effect;
-use crate::api::mqtt::{RetainedStatus, SessionStatus, SubscriptionStatus, Totals};
+use crate::api::mqtt::{Filter, RetainedStatus, SessionStatus, SubscriptionStatus, Totals};
 use crate::broker::Broker;
 use crate::state::body::external_bytes;
 use crate::state::mqtt::Session;
 use crate::state::queue::feed::Feed;
 use crate::state::transaction::Target;
+use crate::util::slab::Key;
 
 impl Broker {
     /// The numbers of sessions, subscriptions and retained messages.
@@ -36,6 +37,14 @@ impl Broker {
         keys.map(|(_, key)| self.session_status(&self.mqtt.sessions[*key]))
     }
 
+    /// The filters of one session; none if it does not exist.
+    #[doc(hidden)]
+    pub fn mqtt_filters(&self, client_id: &str) -> Vec<Filter> {
+        let session = self.mqtt.by_client_id.get(client_id).into_iter();
+        let all = session.flat_map(|key| self.mqtt.sessions[*key].subscriptions.values());
+        all.map(|one| one.record.filter()).collect()
+    }
+
     fn session_status(&self, session: &Session) -> SessionStatus {
         let record = &session.record;
         let queue = session.queue.map(|queue| &self.feeds[queue]);
@@ -44,6 +53,7 @@ impl Broker {
             SubscriptionStatus {
                 filter: one.record.filter(),
                 qos: one.record.qos,
+                is_no_local: one.record.no_local,
                 queue: queue.map(|queue| self.address(Target::Queue(queue)).name.to_owned()),
             }
         });
@@ -105,6 +115,28 @@ impl Broker {
         client_id: &str,
         effects: &mut Vec<Effect>,
     ) -> Result<u64, Failure> {
+        let key = self.offline_session(client_id)?;
+        let session = &self.mqtt.sessions[key];
+        let messages = session.queue.map_or(0, |queue| self.feeds[queue].depth());
+        self.end_session(key, effects);
+        Ok(messages)
+    }
+
+    pub(in crate::broker) fn delete_mqtt_subscription(
+        &mut self,
+        client_id: &str,
+        filter: &Filter,
+        effects: &mut Vec<Effect>,
+    ) -> Result<u64, Failure> {
+        let key = self.offline_session(client_id)?;
+        self.unsubscribe_session(key, filter, effects)?;
+        if self.mqtt.sessions[key].subscriptions.is_empty() {
+            self.end_session(key, effects);
+        }
+        Ok(1)
+    }
+
+    fn offline_session(&self, client_id: &str) -> Result<Key<Session>, Failure> {
         let name = format!("MQTT session {client_id:?}");
         let Some(key) = self.mqtt.by_client_id.get(client_id).copied() else {
             return Err(Failure::NotFound(name));
@@ -114,8 +146,6 @@ impl Broker {
             let text = format!("{name} is connected: close its connection first");
             return Err(Failure::Conflict(text));
         }
-        let messages = session.queue.map_or(0, |queue| self.feeds[queue].depth());
-        self.end_session(key, effects);
-        Ok(messages)
+        Ok(key)
     }
 }

@@ -283,6 +283,8 @@ impl Broker {
         let stream = &mut self.network.streams[key];
         stream.note_confirmation();
         self.network.peers[stream.peer].counters.forwarded += 1;
+        let destination = stream.destination.clone();
+        self.count_forward(&destination);
         if let Some(Transfer {
             custody: Custody::Source(taken),
             ..

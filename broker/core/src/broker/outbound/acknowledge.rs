@@ -253,6 +253,7 @@ impl Broker {
         match (acknowledged.source, acknowledged.disposition) {
             (Source::Feed(feed), Disposition::Accepted) => {
                 self.tell_message(Fate::Consumed, acknowledged.source, &entry.message);
+                self.count_consumed(acknowledged.subscription);
                 self.feeds[feed].in_flight -= 1;
                 self.feeds[feed].dequeued += 1;
                 self.traffic.dequeued += 1;
@@ -262,6 +263,9 @@ impl Broker {
                 if acknowledged.disposition == Disposition::Expired {
                     self.tell_message(Fate::Expired, acknowledged.source, &entry.message);
                     self.count_discard(DiscardReason::Expired, &entry.message);
+                } else {
+                    self.count_fate(Fate::Consumed, acknowledged.source, &entry.message);
+                    self.count_consumed(acknowledged.subscription);
                 }
                 // It may be forgotten, and its copy not.
                 if let Some(topic) = self.topics.get_mut(topic) {

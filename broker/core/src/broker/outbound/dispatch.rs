@@ -239,6 +239,7 @@ impl Broker {
         if failures > 0 && self.clients.subscriptions[to].stream.is_none() {
             mark_retry(&self.feeds[key].policy, (sequence, failures), &mut delivery);
         }
+        self.count_dispatch(Source::Feed(key));
         self.pass_delivery(to, delivery, effects);
         if held == Held::Stored {
             self.lift_watermark(key, sequence);
@@ -436,6 +437,7 @@ impl Broker {
                 if let Some(source @ Source::Topic(_)) = entry.source {
                     self.tell_dispatched(key, source, &entry.message);
                 }
+                self.count_dispatch(self.clients.subscriptions[key].source_of(&entry));
                 let delivery = self.clients.deliver(key, entry, false, &mut self.memory);
                 self.pass_delivery(key, delivery, effects);
             }

@@ -1,5 +1,7 @@
 //! Messages whose time is over leave memory and store.
 
+use replicamq_proto::store::v1::Message;
+
 use crate::api::effect::Effect;
 use crate::broker::Broker;
 use crate::broker::advisory::Fate;
@@ -86,6 +88,22 @@ impl Broker {
                 self.outbox.touch_feed(key, feed);
             }
         }
+    }
+
+    /// Dead-letters or discards a message that had expired when it arrived. `None` if it must be enqueued.
+    pub(in crate::broker) fn expire_on_arrival(
+        &mut self,
+        key: Key<Feed>,
+        message: &Message,
+    ) -> Option<Safe> {
+        let arrival_ms = message.broker_in_ms.min(self.now_ms);
+        if !(1..=arrival_ms).contains(&message.expires_ms) || self.feeds[key].is_mqtt() {
+            return None;
+        }
+        let source = Source::Feed(key);
+        self.feeds[key].rest.end();
+        self.tell_message(Fate::Expired, source, message);
+        Some(self.bury(source, self.feeds[key].next, message, &Cause::Expired))
     }
 
     /// The time of a message that was taken from a feed is over.

@@ -461,6 +461,8 @@ impl Broker {
         }
         let topic = &mut self.topics[durable.topic];
         topic.durables.remove(key);
+        topic.dequeued += feed.dequeued;
+        topic.counters.add(&feed.counters);
         topic.awake.remove(key);
         topic.wants_trim = true;
         if feed.backlog.lowest(feed.next) < topic.record.next_sequence {

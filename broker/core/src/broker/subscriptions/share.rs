@@ -145,6 +145,7 @@ impl Broker {
         let topic = &mut self.topics[shared.topic];
         topic.shared.remove(key);
         topic.dequeued += feed.dequeued;
+        topic.counters.add(&feed.counters);
         self.close_spill(Subscriber::Shared(key));
         self.discard_copies(key);
     }

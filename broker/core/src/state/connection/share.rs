@@ -6,6 +6,7 @@ use crate::state::connection::bundle::Bundle;
 use crate::state::entry::Memory;
 use crate::state::queue::feed::{Feed, Lane};
 use crate::state::topic::collection::Collection;
+use crate::state::usage::ConsumerUsage;
 use crate::util::slab::Key;
 
 impl Subscription {
@@ -73,6 +74,7 @@ impl Clients {
             credit: u32::MAX,
             keeps_aborted: false,
             browse: None,
+            usage: ConsumerUsage::default(),
         };
         let mut member = Subscription::new(new, known.connection_id);
         member.share = Some(Share { head, waits: false });

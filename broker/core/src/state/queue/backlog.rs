@@ -127,6 +127,10 @@ impl Backlog {
         }
     }
 
+    pub(crate) fn kept_bytes(&self) -> usize {
+        self.kept_bytes
+    }
+
     /// Whether one more stored message may be kept in memory.
     pub(crate) fn has_room(&self, bytes: usize, limits: &Limits, memory: &Memory) -> bool {
         self.kept_messages < limits.window_messages_max

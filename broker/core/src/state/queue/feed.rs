@@ -24,6 +24,7 @@ use crate::state::queue::views::Views;
 use crate::state::statistics::{Counters, Oldest};
 use crate::state::topic::Topic;
 use crate::state::topic::collection::Collection;
+use crate::state::usage::Usage;
 use crate::util::crowd::Crowd;
 use crate::util::rest::Rest;
 use crate::util::ring::Ring;
@@ -168,6 +169,7 @@ pub(crate) struct Feed {
     pub(crate) enqueued: u64,
     pub(crate) dequeued: u64,
     pub(crate) counters: Counters,
+    pub(crate) usage: Usage,
     pub(crate) oldest: Option<Oldest>,
 }
 
@@ -236,6 +238,7 @@ impl Feed {
             enqueued: 0,
             dequeued: 0,
             counters: Counters::default(),
+            usage: Usage::default(),
             oldest: None,
         }
     }

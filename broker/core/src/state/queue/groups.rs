@@ -21,6 +21,10 @@ use crate::util::slab::Key;
 /// Groups that are looked at for one that may be forgotten.
 const LOOKS_MAX: usize = 100;
 
+/// The group names that one queue keeps for operators, and their length.
+const NAMES_MAX: usize = 1_024;
+const NAME_BYTES_MAX: usize = 128;
+
 /// A group, by a hash of its name: names may be long, and so many groups cost as much whatever they are
 /// called. Two that have the same one have the same consumer, too.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -28,7 +32,10 @@ pub(crate) struct Group(u64);
 
 /// The group of a message, if it has one.
 pub(crate) fn group(message: &Message) -> Option<Group> {
-    let name = MessageView::new(message).group_id()?;
+    group_named(MessageView::new(message).group_id()?)
+}
+
+fn group_named(name: &str) -> Option<Group> {
     let mut hasher = DefaultHasher::new();
     name.hash(&mut hasher);
     (!name.is_empty()).then(|| Group(hasher.finish()))
@@ -57,6 +64,8 @@ pub(crate) struct Groups {
     /// What waits for an owner comes by priority, too.
     is_prioritized: bool,
     owners: BTreeMap<Group, Owner>,
+    /// The names of some keys of `owners`.
+    names: BTreeMap<Group, Box<str>>,
     by_use: BTreeMap<u64, Group>,
     /// The uses again, by owner.
     by_owner: BTreeSet<(Key<Subscription>, u64)>,
@@ -167,9 +176,39 @@ impl Groups {
         if self.owners.is_empty() {
             return false;
         }
-        let owner = group(message).and_then(|group| self.owners.get_mut(&group));
-        let owner = owner.filter(|owner| owner.consumer == to);
-        owner.is_some_and(|owner| !std::mem::replace(&mut owner.has_begun, true))
+        let Some(group) = group(message) else {
+            return false;
+        };
+        let owner = self
+            .owners
+            .get_mut(&group)
+            .filter(|owner| owner.consumer == to);
+        let is_first = owner.is_some_and(|owner| !std::mem::replace(&mut owner.has_begun, true));
+        if is_first && self.names.len() < NAMES_MAX {
+            let name = MessageView::new(message).group_id().unwrap_or_default();
+            self.names.insert(
+                group,
+                name[..name.floor_char_boundary(NAME_BYTES_MAX)].into(),
+            );
+        }
+        is_first
+    }
+
+    /// The groups whose names are known, with their owners.
+    pub(crate) fn named(&self) -> impl ExactSizeIterator<Item = (&str, Key<Subscription>)> {
+        self.names
+            .iter()
+            .map(|(group, name)| (&**name, self.owners[group].consumer))
+    }
+
+    /// Unassigns a group, and returns its messages that waited for the owner.
+    pub(crate) fn remove(&mut self, name: &str, memory: &mut Memory) -> Vec<Entry> {
+        let group = group_named(name);
+        let Some((group, owner)) = group.zip(group.and_then(|group| self.owner(group))) else {
+            return Vec::new();
+        };
+        self.close(group, memory);
+        self.take_group(group, owner, memory)
     }
 
     /// A message was delivered: it may have been the last one of its group. Gives what waited for
@@ -209,6 +248,7 @@ impl Groups {
     fn close(&mut self, group: Group, memory: &mut Memory) {
         if let Some(owner) = self.owners.remove(&group) {
             memory.groups -= 1;
+            self.names.remove(&group);
             self.disown(owner.consumer);
             self.by_use.remove(&owner.used);
             self.by_owner.remove(&(owner.consumer, owner.used));
@@ -337,6 +377,7 @@ impl Groups {
         self.early.clear();
         memory.groups -= self.owners.len();
         self.owners.clear();
+        self.names.clear();
         self.owned.clear();
         self.by_use.clear();
         self.by_owner.clear();

@@ -306,7 +306,10 @@ impl View {
 
     /// Gives up all memory: the view is no more.
     pub(crate) fn drop_from(&self, memory: &mut Memory) {
-        let kept: usize = self.levels.iter().map(|level| level.kept_bytes).sum();
-        memory.windows -= kept + self.loading.as_ref().map_or(0, |one| one.bytes);
+        memory.windows -= self.kept_bytes() + self.loading.as_ref().map_or(0, |one| one.bytes);
+    }
+
+    pub(crate) fn kept_bytes(&self) -> usize {
+        self.levels.iter().map(|level| level.kept_bytes).sum()
     }
 }

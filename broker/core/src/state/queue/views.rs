@@ -65,6 +65,10 @@ impl Views {
         self.consumers == 0
     }
 
+    pub(crate) fn kept_bytes(&self) -> usize {
+        self.slab.iter().map(|(_, view)| view.kept_bytes()).sum()
+    }
+
     pub(crate) fn consumers(&self) -> usize {
         self.consumers
     }

@@ -3,17 +3,24 @@
 use std::time::Duration;
 
 use replicamq_proto::admin::v1 as wire;
+use replicamq_proto::management::v1::{BrokerStatistics, Cache, DestinationStatistics, Summary};
 use replicamq_transport::clock;
 use serde_json::{Value, json};
 
-use self::Getter::{Bridge as N, Broker as B, Connection as C, Destination as D, Subscriber as S};
-use super::beans::{Bean, Class, Subject, Subscriber, reference, remote_address};
+use self::Getter::{
+    Bridge as N, Broker as B, BrokerUsage as BU, Connection as C, Connector, Cursor,
+    Destination as D, DestinationUsage as DU, Producer as P, Subscriber as S,
+};
+use super::beans::{Bean, Class, Subject, reference, remote_address};
 use super::bridges::Bridge;
+use super::destinations::is_temporary;
 use super::facts::Facts;
 use super::facts::Need::{
-    self, Connections, Destinations, Health, Jobs, NextJobs, Nothing, Status, Subscribers, Totals,
+    self, Connections, Destinations, Groups, Health, Jobs, NextJobs, Nothing, Producers, Status,
+    Subscribers, Totals,
 };
 use super::messages::{iso_time, or_null};
+use super::subscribers::Subscriber;
 use crate::legacy::lists;
 
 /// The name, the Java type, the facts that the getter reads, and the getter.
@@ -32,6 +39,12 @@ enum Getter {
     Subscriber(fn(&Subscriber, &Facts) -> Value),
     Connection(fn(&wire::ConnectionStatus, &Facts) -> Value),
     Bridge(fn(&Bridge, &Facts) -> Value),
+    Producer(fn(&wire::ProducerStatus, &Facts) -> Value),
+    Connector(fn(&str, &Facts) -> Value),
+    // These are null while the master runs release 0.2.0.
+    BrokerUsage(fn(&BrokerStatistics, &Facts) -> Value),
+    DestinationUsage(fn(&DestinationStatistics) -> Value),
+    Cursor(fn(Cache) -> Value),
 }
 
 impl Attribute {
@@ -42,24 +55,37 @@ impl Attribute {
             (S(get), Subject::Subscriber(one)) => get(one, facts),
             (C(get), Subject::Connection(one)) => get(one, facts),
             (N(get), Subject::Bridge(one)) => get(one, facts),
+            (P(get), Subject::Producer(one)) => get(one, facts),
+            (Connector(get), Subject::Connector(name)) => get(name, facts),
+            (BU(get), _) => facts
+                .totals
+                .statistics
+                .as_ref()
+                .map(|own| get(own, facts))
+                .into(),
+            (DU(get), Subject::Destination(one)) => one.statistics.as_deref().map(get).into(),
+            (Cursor(get), _) => bean.cache().map(get).into(),
             _ => unreachable!("{} is in the table of another class", self.0),
         }
     }
 }
 
 pub(super) fn of(class: Class) -> impl Iterator<Item = &'static Attribute> {
-    let (common, own): (&[_], &[_]) = match class {
-        Class::Broker => (BROKER, &[]),
-        Class::Health => (HEALTH, &[]),
-        Class::Scheduler => (SCHEDULER, &[]),
-        Class::Connector => (CONNECTOR, &[]),
-        Class::Connection => (CONNECTION, &[]),
-        Class::Queue => (DESTINATION, QUEUE),
-        Class::Topic => (DESTINATION, &[]),
-        Class::Consumer | Class::Durable => (SUBSCRIBER, &[]),
-        Class::NetworkBridge => (BRIDGE, &[]),
+    let tables: &[&[_]] = match class {
+        Class::Broker => &[BROKER],
+        Class::Health => &[HEALTH],
+        Class::Scheduler => &[SCHEDULER],
+        Class::Connector => &[CONNECTOR],
+        Class::Connection => &[CONNECTION],
+        Class::Queue => &[DESTINATION, QUEUE, CURSOR],
+        Class::Topic => &[DESTINATION],
+        Class::Consumer => &[SUBSCRIBER],
+        Class::TopicConsumer => &[SUBSCRIBER, TOPIC_SUBSCRIBER],
+        Class::Durable => &[SUBSCRIBER, CURSOR],
+        Class::Producer => &[PRODUCER],
+        Class::NetworkBridge => &[BRIDGE],
     };
-    common.iter().chain(own)
+    tables.iter().copied().flatten()
 }
 
 pub(super) const STRING: &str = "java.lang.String";
@@ -67,6 +93,9 @@ pub(super) const NAME: &str = "javax.management.ObjectName";
 pub(super) const TABLE: &str = "javax.management.openmbean.TabularData";
 pub(super) const MAP: &str = "java.util.Map";
 const NAMES: &str = "[Ljavax.management.ObjectName;";
+
+/// For a setting of ActiveMQ whose behavior cannot be turned off here.
+const ALWAYS: Getter = B(|_| true.into());
 
 #[rustfmt::skip]
 const BROKER: &[Attribute] = &[
@@ -84,18 +113,32 @@ const BROKER: &[Attribute] = &[
     Attribute("TotalConnectionsCount", "long", Totals, B(|f| f.totals.connections_opened.into())),
     Attribute("TotalConsumerCount", "long", Totals, B(|f| f.totals.consumers.into())),
     Attribute("TotalProducerCount", "long", Totals, B(|f| f.totals.producers.into())),
-    Attribute("TotalEnqueueCount", "long", Totals, B(|f| f.totals.enqueued.into())),
-    Attribute("TotalDequeueCount", "long", Totals, B(|f| f.totals.dequeued.into())),
+    Attribute("TotalEnqueueCount", "long", Totals, B(|f| f.totals.statistics.as_ref().map_or(f.totals.enqueued, |own| own.enqueued).into())),
+    Attribute("TotalDequeueCount", "long", Totals, B(|f| f.totals.statistics.as_ref().map_or(f.totals.dequeued, |own| own.dequeued).into())),
     Attribute("TotalMessageCount", "long", Totals, B(|f| f.totals.depth.into())),
     Attribute("MemoryLimit", "long", Totals, B(|f| long(f.totals.memory_bytes_max))),
     Attribute("MemoryPercentUsage", "int", Totals, B(|f| percent(f.totals.memory_bytes, f.totals.memory_bytes_max))),
     Attribute("StoreLimit", "long", Totals, B(|f| long(f.totals.store_bytes_max))),
-    Attribute("StorePercentUsage", "int", Totals, B(|f| percent(f.totals.store_bytes, f.totals.store_bytes_max))),
+    Attribute("StorePercentUsage", "int", Totals, B(|f| percent(f.totals.statistics.as_ref().map_or(f.totals.store_bytes, |own| own.store_bytes), f.totals.store_bytes_max))),
     Attribute("TempLimit", "long", Totals, B(|f| long(f.totals.temp_bytes_max))),
-    // Non-persistent messages are never written to temporary files.
-    Attribute("TempPercentUsage", "int", Nothing, B(|_| 0.into())),
-    Attribute("Queues", NAMES, Destinations, B(|f| f.destinations("queue"))),
-    Attribute("Topics", NAMES, Destinations, B(|f| f.destinations("topic"))),
+    Attribute("TempPercentUsage", "int", Totals, BU(|u, f| percent(u.temp_bytes, f.totals.temp_bytes_max))),
+    Attribute("JobSchedulerStoreLimit", "long", Totals, BU(|u, _| long(u.scheduled_bytes_max))),
+    Attribute("JobSchedulerStorePercentUsage", "int", Totals, BU(|u, _| percent(u.scheduled_bytes, u.scheduled_bytes_max))),
+    Attribute("AverageMessageSize", "long", Totals, BU(|u, _| whole(mean(u.message_bytes)))),
+    Attribute("MinMessageSize", "long", Totals, BU(|u, _| u.message_bytes.unwrap_or_default().min.into())),
+    Attribute("MaxMessageSize", "long", Totals, BU(|u, _| u.message_bytes.unwrap_or_default().max.into())),
+    Attribute("StatisticsEnabled", "boolean", Nothing, ALWAYS),
+    Attribute("Queues", NAMES, Destinations("queue"), B(|f| f.destinations("queue"))),
+    Attribute("Topics", NAMES, Destinations("topic"), B(|f| f.destinations("topic"))),
+    Attribute("TemporaryQueues", NAMES, Destinations("temp-queue"), B(|f| f.destinations("temp-queue"))),
+    Attribute("TemporaryTopics", NAMES, Destinations("temp-topic"), B(|f| f.destinations("temp-topic"))),
+    Attribute("QueueProducers", NAMES, Producers, B(|f| f.producers("queue"))),
+    Attribute("TopicProducers", NAMES, Producers, B(|f| f.producers("topic"))),
+    Attribute("TemporaryQueueProducers", NAMES, Producers, B(|f| f.producers("temp-queue"))),
+    Attribute("TemporaryTopicProducers", NAMES, Producers, B(|f| f.producers("temp-topic"))),
+    Attribute("DynamicDestinationProducers", NAMES, Producers, B(|f| f.producers(""))),
+    Attribute("TemporaryQueueSubscribers", NAMES, Subscribers, B(|f| f.subscribers(|s| s.consumer.kind == "temp-queue"))),
+    Attribute("TemporaryTopicSubscribers", NAMES, Subscribers, B(|f| f.subscribers(|s| s.consumer.kind == "temp-topic"))),
     Attribute("QueueSubscribers", NAMES, Subscribers, B(|f| f.subscribers(|s| s.consumer.kind == "queue"))),
     Attribute("TopicSubscribers", NAMES, Subscribers, B(|f| f.subscribers(|s| s.consumer.kind == "topic" && s.durable.is_none()))),
     Attribute("DurableTopicSubscribers", NAMES, Subscribers, B(|f| f.subscribers(|s| s.durable.is_some() && s.is_active()))),
@@ -123,8 +166,27 @@ const SCHEDULER: &[Attribute] = &[
 
 #[rustfmt::skip]
 const CONNECTOR: &[Attribute] = &[
-    Attribute("UpdateClusterClients", "boolean", Nothing, B(|f| f.admin.config().update_cluster_clients.into())),
+    Attribute("UpdateClusterClients", "boolean", Nothing, Connector(updates_clients)),
+    Attribute("UpdateClusterClientsOnRemove", "boolean", Nothing, Connector(updates_clients)),
+    // Only the master accepts clients, and they are told of every node.
+    Attribute("RebalanceClusterClients", "boolean", Nothing, B(|_| false.into())),
+    Attribute("UpdateClusterFilter", STRING, Nothing, B(|_| Value::Null)),
+    Attribute("AllowLinkStealingEnabled", "boolean", Nothing, Connector(|name, f| overrides(name, f).link_stealing.unwrap_or(name.starts_with("mqtt")).into())),
+    Attribute("StatisticsEnabled", "boolean", Nothing, ALWAYS),
 ];
+
+fn overrides(connector: &str, facts: &Facts) -> replicamq_config::Overrides {
+    let mut ports = facts.admin.config().clients.iter();
+    let port = ports.find(|port| port.name() == connector);
+    port.map(|port| port.protocols.overrides)
+        .unwrap_or_default()
+}
+
+fn updates_clients(connector: &str, facts: &Facts) -> Value {
+    let own = overrides(connector, facts).cluster_updates;
+    own.unwrap_or(facts.admin.config().update_cluster_clients)
+        .into()
+}
 
 #[rustfmt::skip]
 const BRIDGE: &[Attribute] = &[
@@ -146,27 +208,66 @@ const DESTINATION: &[Attribute] = &[
     Attribute("ProducerCount", "long", Nothing, D(|d, _| d.producers.into())),
     Attribute("EnqueueCount", "long", Nothing, D(|d, _| d.enqueued.into())),
     Attribute("DequeueCount", "long", Nothing, D(|d, _| d.dequeued.into())),
-    Attribute("DispatchCount", "long", Nothing, D(|d, _| (d.dequeued + d.in_flight).into())),
+    Attribute("DispatchCount", "long", Nothing, D(|d, f| as_activemq(d, f).map_or(d.dequeued + d.in_flight, |u| u.dispatched).into())),
     Attribute("InFlightCount", "long", Nothing, D(|d, _| d.in_flight.into())),
     Attribute("ExpiredCount", "long", Nothing, D(|d, _| d.expired.into())),
     Attribute("AverageEnqueueTime", "double", Nothing, D(|d, _| d.enqueue_time_average_ms.into())),
     Attribute("MinEnqueueTime", "long", Nothing, D(|d, _| whole(d.enqueue_time_min_ms))),
     Attribute("MaxEnqueueTime", "long", Nothing, D(|d, _| whole(d.enqueue_time_max_ms))),
-    Attribute("AverageMessageSize", "long", Nothing, D(|d, _| d.bytes.checked_div(d.depth).unwrap_or(0).into())),
+    Attribute("AverageMessageSize", "long", Nothing, D(average_size)),
     Attribute("StoreMessageSize", "long", Nothing, D(|d, _| d.bytes.into())),
     Attribute("MemoryUsageByteCount", "long", Nothing, D(|d, _| d.bytes.into())),
     Attribute("MemoryLimit", "long", Nothing, D(|d, _| long(d.bytes_max))),
     Attribute("MemoryPercentUsage", "int", Nothing, D(|d, _| percent(d.bytes, d.bytes_max))),
+    Attribute("MinMessageSize", "long", Nothing, DU(|u| u.message_bytes.unwrap_or_default().min.into())),
+    Attribute("MaxMessageSize", "long", Nothing, DU(|u| u.message_bytes.unwrap_or_default().max.into())),
+    Attribute("ForwardCount", "long", Nothing, DU(|u| u.forwarded.into())),
+    Attribute("BlockedSends", "long", Nothing, DU(|u| u.blocked_sends.into())),
+    Attribute("TotalBlockedTime", "long", Nothing, DU(|u| u.blocked_ms.unwrap_or_default().total.into())),
+    Attribute("AverageBlockedTime", "double", Nothing, DU(|u| mean(u.blocked_ms).into())),
+    Attribute("TempUsageLimit", "long", Nothing, DU(|u| long(u.temp_bytes_max))),
+    Attribute("TempUsagePercentUsage", "int", Nothing, DU(|u| percent(u.temp_bytes, u.temp_bytes_max))),
+    Attribute("MaxPageSize", "int", Nothing, DU(|u| u.cached_messages_max.into())),
+    Attribute("MaxAuditDepth", "int", Nothing, DU(|u| u.duplicate_window.into())),
+    Attribute("PrioritizedMessages", "boolean", Nothing, DU(|u| u.is_prioritized.into())),
+    Attribute("AlwaysRetroactive", "boolean", Nothing, DU(|u| u.is_always_retroactive.into())),
+    Attribute("ProducerFlowControl", "boolean", Nothing, ALWAYS),
+    Attribute("UseCache", "boolean", Nothing, ALWAYS),
     Attribute("DLQ", "boolean", Nothing, D(|d, _| d.is_dead_letter_queue.into())),
     Attribute("Subscriptions", NAMES, Subscribers, D(|d, f| f.subscribers_of(d))),
 ];
 
-const QUEUE: &[Attribute] = &[Attribute(
-    "Paused",
-    "boolean",
-    Nothing,
-    D(|d, _| d.is_paused.into()),
-)];
+/// The statistics, for the two attributes that have ActiveMQ's meaning only in its compatibility mode.
+fn as_activemq<'a>(
+    one: &'a wire::DestinationStatus,
+    facts: &Facts,
+) -> Option<&'a DestinationStatistics> {
+    let is_compatible = facts.admin.config().compatibility.is_activemq();
+    one.statistics.as_deref().filter(|_| is_compatible)
+}
+
+fn average_size(one: &wire::DestinationStatus, facts: &Facts) -> Value {
+    match as_activemq(one, facts) {
+        Some(statistics) => whole(mean(statistics.message_bytes)),
+        None => one.bytes.checked_div(one.depth).unwrap_or(0).into(),
+    }
+}
+
+#[rustfmt::skip]
+const QUEUE: &[Attribute] = &[
+    Attribute("Paused", "boolean", Nothing, D(|d, _| d.is_paused.into())),
+    Attribute("CacheEnabled", "boolean", Nothing, Cursor(|c| (!c.is_paging).into())),
+    Attribute("MessageGroups", MAP, Groups, D(|d, f| f.groups_of(d))),
+    // ActiveMQ's name for a bounded table that evicts the least recently used group.
+    Attribute("MessageGroupType", STRING, Nothing, B(|_| "cached".into())),
+];
+
+#[rustfmt::skip]
+const CURSOR: &[Attribute] = &[
+    Attribute("CursorFull", "boolean", Nothing, Cursor(|c| c.is_full.into())),
+    Attribute("CursorMemoryUsage", "long", Nothing, Cursor(|c| c.bytes.into())),
+    Attribute("CursorPercentUsage", "int", Nothing, Cursor(|c| percent(c.bytes, c.bytes_max))),
+];
 
 #[rustfmt::skip]
 const SUBSCRIBER: &[Attribute] = &[
@@ -176,8 +277,8 @@ const SUBSCRIBER: &[Attribute] = &[
     Attribute("Connection", NAME, Connections, S(connection_of)),
     Attribute("SubscriptionName", STRING, Nothing, S(|s, _| or_null(&s.consumer.durable))),
     Attribute("DestinationName", STRING, Nothing, S(|s, _| json!(s.consumer.name))),
-    Attribute("DestinationQueue", "boolean", Nothing, S(|s, _| (s.consumer.kind == "queue").into())),
-    Attribute("DestinationTopic", "boolean", Nothing, S(|s, _| (s.consumer.kind == "topic").into())),
+    Attribute("DestinationQueue", "boolean", Nothing, S(|s, _| s.consumer.kind.ends_with("queue").into())),
+    Attribute("DestinationTopic", "boolean", Nothing, S(|s, _| s.consumer.kind.ends_with("topic").into())),
     Attribute("Selector", STRING, Nothing, S(|s, _| or_null(&s.consumer.selector))),
     Attribute("Active", "boolean", Nothing, S(|s, _| s.is_active().into())),
     Attribute("Durable", "boolean", Nothing, S(|s, _| s.durable.is_some().into())),
@@ -186,9 +287,40 @@ const SUBSCRIBER: &[Attribute] = &[
     Attribute("PendingQueueSize", "int", Nothing, S(|s, _| s.consumer.pending.into())),
     Attribute("DispatchedQueueSize", "int", Nothing, S(|s, _| s.consumer.in_flight.into())),
     Attribute("MessageCountAwaitingAcknowledge", "int", Nothing, S(|s, _| s.consumer.in_flight.into())),
-    Attribute("DispatchedCounter", "long", Nothing, S(|s, _| s.consumer.dispatched.into())),
-    Attribute("EnqueueCounter", "long", Nothing, S(|s, _| (s.consumer.dispatched + s.consumer.pending).into())),
-    Attribute("DequeueCounter", "long", Nothing, S(|s, _| s.consumer.dispatched.saturating_sub(s.consumer.in_flight).into())),
+    Attribute("DispatchedCounter", "long", Nothing, S(|s, _| s.counts().dispatched.into())),
+    Attribute("EnqueueCounter", "long", Nothing, S(|s, _| s.counts().enqueued.into())),
+    Attribute("DequeueCounter", "long", Nothing, S(|s, _| s.counts().dequeued.into())),
+    Attribute("ConsumedCount", "long", Nothing, S(|s, _| s.counts().dequeued.into())),
+    Attribute("SessionId", "long", Nothing, S(|s, _| id_part(&s.consumer.id, 1))),
+    Attribute("SubscriptionId", "long", Nothing, S(|s, _| id_part(&s.consumer.id, 0))),
+    Attribute("DestinationTemporary", "boolean", Nothing, S(|s, _| s.statistics.is_temporary.into())),
+    Attribute("Network", "boolean", Nothing, S(|s, _| s.statistics.is_network.into())),
+    Attribute("Retroactive", "boolean", Nothing, S(|s, _| s.statistics.is_retroactive.into())),
+    Attribute("NoLocal", "boolean", Nothing, S(|s, _| s.statistics.is_no_local.into())),
+    Attribute("SlowConsumer", "boolean", Nothing, S(|s, _| s.statistics.is_slow.into())),
+    Attribute("Priority", "byte", Nothing, S(|s, _| s.statistics.priority.into())),
+    Attribute("MaximumPendingMessageLimit", "int", Nothing, S(|s, _| s.statistics.requested_pending_max.into())),
+    Attribute("DispatchAsync", "boolean", Nothing, S(|s, _| s.is_active().into())),
+];
+
+#[rustfmt::skip]
+const TOPIC_SUBSCRIBER: &[Attribute] = &[
+    Attribute("DiscardedCount", "int", Nothing, S(|s, _| s.statistics.dropped.into())),
+    Attribute("MaximumPendingQueueSize", "int", Nothing, S(|s, _| s.statistics.pending_max.map_or(-1, i64::from).into())),
+];
+
+#[rustfmt::skip]
+const PRODUCER: &[Attribute] = &[
+    Attribute("ProducerId", STRING, Nothing, P(|p, _| json!(p.id))),
+    Attribute("SessionId", "long", Nothing, P(|p, _| id_part(&p.id, 1))),
+    Attribute("ClientId", STRING, Nothing, P(|p, _| json!(p.client_id))),
+    Attribute("ConnectionId", STRING, Connections, P(|p, f| lists::connection_id(f.connections.get(&p.connection)).into())),
+    Attribute("UserName", STRING, Connections, P(|p, f| f.connections.get(&p.connection).map(|c| or_null(&c.user)).into())),
+    Attribute("DestinationName", STRING, Nothing, P(|p, _| or_null(&p.name))),
+    Attribute("DestinationQueue", "boolean", Nothing, P(|p, _| p.kind.ends_with("queue").into())),
+    Attribute("DestinationTopic", "boolean", Nothing, P(|p, _| p.kind.ends_with("topic").into())),
+    Attribute("DestinationTemporary", "boolean", Nothing, P(|p, _| is_temporary(&p.kind).into())),
+    Attribute("ProducerBlocked", "boolean", Nothing, P(|p, _| p.is_blocked.into())),
 ];
 
 #[rustfmt::skip]
@@ -215,10 +347,26 @@ fn long(limit: u64) -> Value {
 
 #[expect(
     clippy::cast_possible_truncation,
-    reason = "ActiveMQ gives whole milliseconds"
+    reason = "ActiveMQ gives whole numbers"
 )]
-fn whole(ms: f64) -> Value {
-    (ms as i64).into()
+fn whole(number: f64) -> Value {
+    (number as i64).into()
+}
+
+#[expect(
+    clippy::cast_precision_loss,
+    reason = "statistics need not be exact beyond 2^53"
+)]
+fn mean(summary: Option<Summary>) -> f64 {
+    summary.map_or(0.0, |all| all.total as f64 / all.count.max(1) as f64)
+}
+
+/// A number of a JMS consumer or producer id, counted from its end; 0 if there is none.
+fn id_part(id: &str, index: usize) -> Value {
+    let part = id.rsplit(':').nth(index);
+    part.and_then(|part| part.parse::<i64>().ok())
+        .unwrap_or(0)
+        .into()
 }
 
 fn percent(used: u64, limit: u64) -> Value {

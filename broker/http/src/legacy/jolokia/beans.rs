@@ -1,14 +1,17 @@
 //! The management beans that exist, under ActiveMQ's names, and the search for those that match a name.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use replicamq::host::{AdminError, AdminHandle};
 use replicamq_proto::admin::v1 as wire;
+use replicamq_proto::management::v1::Cache;
 use serde_json::{Value, json};
 
 use super::bridges::{self, Bridge};
+use super::destinations::{self, KINDS};
 use super::failure::Failure;
 use super::name::ObjectName;
+use super::subscribers::{self, Subscriber};
 use crate::legacy::lists;
 
 pub(super) const DOMAIN: &str = "org.apache.activemq";
@@ -20,9 +23,12 @@ const SUBSCRIBER_KEYS: [&str; 4] = [
     "consumerId",
 ];
 const CONNECTION_KEYS: [&str; 3] = ["connectorName", "connectionViewType", "connectionName"];
-
-/// With more connections than this, one call for all consumers is cheaper than a call for each connection.
-const CONNECTION_CALLS_MAX: usize = 16;
+const PRODUCER_KEYS: [&str; 4] = [
+    "destinationType",
+    "destinationName",
+    "clientId",
+    "producerId",
+];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Class {
@@ -34,6 +40,8 @@ pub(super) enum Class {
     Queue,
     Topic,
     Consumer,
+    TopicConsumer,
+    Producer,
     Durable,
     NetworkBridge,
 }
@@ -51,43 +59,29 @@ pub(super) enum Subject {
     Broker,
     Destination(wire::DestinationStatus),
     Subscriber(Box<Subscriber>),
+    Producer(wire::ProducerStatus),
+    Connector(&'static str),
     Connection(wire::ConnectionStatus),
     Bridge(Box<Bridge>),
 }
 
-/// A consumer, or a durable subscription with or without one.
-#[derive(Debug)]
-pub(super) struct Subscriber {
-    /// For an inactive subscription, `connection` is 0 and the fields that only a consumer has are empty.
-    pub(super) consumer: wire::ConsumerStatus,
-    pub(super) durable: Option<wire::DurableStatus>,
-}
-
-impl Subscriber {
-    pub(super) fn is_active(&self) -> bool {
-        self.durable
-            .as_ref()
-            .is_none_or(|durable| durable.consumers > 0)
+impl Bean {
+    /// `None` for a bean that has no messages of its own.
+    pub(super) fn cache(&self) -> Option<Cache> {
+        match &self.subject {
+            Subject::Destination(one) => one.statistics.as_ref()?.cache,
+            Subject::Subscriber(one) => one.durable.as_ref()?.statistics.as_ref()?.cache,
+            _ => None,
+        }
     }
 
-    /// A durable subscription, with its consumer if it has one.
-    pub(super) fn of_durable(
-        durable: wire::DurableStatus,
-        consumer: Option<wire::ConsumerStatus>,
-    ) -> Self {
-        let consumer = wire::ConsumerStatus {
-            client_id: durable.client_id.clone(),
-            durable: durable.name.clone(),
-            kind: "topic".to_owned(),
-            name: lists::topic_names(&durable),
-            selector: durable.selector.clone(),
-            in_flight: durable.in_flight,
-            dispatched: durable.dequeued + durable.in_flight,
-            pending: durable.depth.saturating_sub(durable.in_flight),
-            ..consumer.unwrap_or_default()
-        };
-        let durable = Some(durable);
-        Self { consumer, durable }
+    /// The messages that wait for delivery.
+    pub(super) fn pending(&self) -> u64 {
+        match &self.subject {
+            Subject::Destination(one) => one.depth.saturating_sub(one.in_flight),
+            Subject::Subscriber(one) => one.consumer.pending,
+            _ => 0,
+        }
     }
 }
 
@@ -117,10 +111,8 @@ impl Names {
     }
 
     fn of_kind(&self, kind: &str) -> ObjectName {
-        self.below(&[(
-            "destinationType",
-            if kind == "queue" { "Queue" } else { "Topic" },
-        )])
+        let known = KINDS.iter().find(|known| known.0 == kind);
+        self.below(&[("destinationType", known.map_or(kind, |known| known.1))])
     }
 
     pub(super) fn destination(&self, kind: &str, name: &str) -> ObjectName {
@@ -137,6 +129,17 @@ impl Names {
             .destination(&one.kind, &one.name)
             .with("endpoint", "Consumer");
         name.with("clientId", &one.client_id).with("consumerId", id)
+    }
+
+    pub(super) fn producer(&self, one: &wire::ProducerStatus) -> ObjectName {
+        let name = match &*one.kind {
+            "" => self.below(&[("endpoint", "dynamicProducer")]),
+            kind => self
+                .destination(kind, &one.name)
+                .with("endpoint", "Producer"),
+        };
+        name.with("clientId", &one.client_id)
+            .with("producerId", &one.id)
     }
 
     fn connector(&self, name: &str) -> ObjectName {
@@ -165,7 +168,7 @@ impl Names {
     }
 
     /// A port accepts every protocol, so a connection may belong to another protocol's connector.
-    fn connector_of<'a>(&self, one: &'a wire::ConnectionStatus) -> &'a str {
+    pub(super) fn connector_of<'a>(&self, one: &'a wire::ConnectionStatus) -> &'a str {
         let names = match &*one.transport {
             "tcp" => ["openwire", "stomp", "amqp", "mqtt"],
             "ssl" => ["ssl", "stomp+ssl", "amqp+ssl", "mqtt+ssl"],
@@ -217,11 +220,19 @@ pub(super) async fn find(admin: &AdminHandle, pattern: &ObjectName) -> Result<Ve
     );
     add(names.scheduler(), Class::Scheduler, Subject::Broker);
     for name in BTreeMap::from_iter(names.connectors.clone()).keys() {
-        add(names.connector(name), Class::Connector, Subject::Broker);
+        add(
+            names.connector(name),
+            Class::Connector,
+            Subject::Connector(name),
+        );
     }
-    for (kind, class) in [("queue", Class::Queue), ("topic", Class::Topic)] {
+    for (kind, _, class) in KINDS {
         if pattern.may_match(&names.of_kind(kind), &["destinationName"]) {
-            for one in destinations(admin, kind, pattern.literal("destinationName")).await? {
+            let all = match pattern.literal("destinationName") {
+                Some(name) => destinations::named(admin, kind, name).await?,
+                None => destinations::list(admin, kind, "").await?,
+            };
+            for one in all {
                 add(
                     names.destination(kind, &one.name),
                     class,
@@ -231,18 +242,14 @@ pub(super) async fn find(admin: &AdminHandle, pattern: &ObjectName) -> Result<Ve
         }
     }
     if pattern.may_match(&names.below(&[("endpoint", "Consumer")]), &SUBSCRIBER_KEYS) {
-        for one in subscribers(admin, None).await? {
-            let class = if one.durable.is_some() {
-                Class::Durable
-            } else {
-                Class::Consumer
-            };
-            add(
-                names.subscriber(&one),
-                class,
-                Subject::Subscriber(one.into()),
-            );
+        for one in subscribers::list(admin, None).await? {
+            let name = names.subscriber(&one);
+            add(name, one.class(), Subject::Subscriber(one.into()));
         }
+    }
+    for one in producers(admin, &names, pattern).await? {
+        let name = names.producer(&one);
+        add(name, Class::Producer, Subject::Producer(one));
     }
     if pattern.may_match(
         &names.below(&[("connector", "clientConnectors")]),
@@ -289,96 +296,19 @@ pub(super) fn missing(admin: &AdminHandle, name: &ObjectName) -> String {
     }
 }
 
-/// The destinations whose encoded name may be `name`, or all of this kind.
-async fn destinations(
+/// The producers, unless the pattern cannot match one.
+async fn producers(
     admin: &AdminHandle,
-    kind: &str,
-    name: Option<String>,
-) -> Result<Vec<wire::DestinationStatus>, AdminError> {
-    let Some(name) = name else {
-        return lists::destinations(admin, kind, "").await;
-    };
-    let request = wire::DestinationRequest {
-        kind: kind.to_owned(),
-        name: name.clone(),
-    };
-    let ambiguous = ['_', '?', '=', '*'];
-    match admin.get_destination(request).await {
-        Ok(detail) => Ok(detail.status.into_iter().collect()),
-        Err(AdminError::NotFound(_) | AdminError::Invalid(_)) if name.contains(ambiguous) => {
-            let certain = name.split(ambiguous).max_by_key(|part| part.len());
-            lists::destinations(admin, kind, certain.unwrap_or("")).await
-        }
-        Err(AdminError::NotFound(_) | AdminError::Invalid(_)) => Ok(Vec::new()),
-        Err(error) => Err(error),
+    names: &Names,
+    pattern: &ObjectName,
+) -> Result<Vec<wire::ProducerStatus>, AdminError> {
+    let may_match =
+        |endpoint, keys| pattern.may_match(&names.below(&[("endpoint", endpoint)]), keys);
+    if may_match("Producer", &PRODUCER_KEYS[..])
+        || may_match("dynamicProducer", &PRODUCER_KEYS[2..])
+    {
+        lists::producers(admin).await
+    } else {
+        Ok(Vec::new())
     }
-}
-
-/// The subscribers of all destinations, or at least those of one.
-pub(super) async fn subscribers(
-    admin: &AdminHandle,
-    destination: Option<&wire::DestinationStatus>,
-) -> Result<Vec<Subscriber>, AdminError> {
-    let durables = match destination {
-        Some(one) if one.kind == "queue" => Vec::new(),
-        _ => lists::durables(admin, "").await?,
-    };
-    let (mut all, mut of_durables) = (Vec::new(), BTreeMap::new());
-    for consumer in consumers(admin, destination).await? {
-        if consumer.durable.is_empty() {
-            all.push(Subscriber {
-                consumer,
-                durable: None,
-            });
-        } else {
-            of_durables.insert((consumer.connection, consumer.durable.clone()), consumer);
-        }
-    }
-    all.extend(durables.into_iter().map(|durable| {
-        let consumer = of_durables.remove(&(durable.connection, durable.name.clone()));
-        Subscriber::of_durable(durable, consumer)
-    }));
-    Ok(all)
-}
-
-/// A list that is filtered by destination names each consumer after that destination. The bean of a consumer with a
-/// wildcard is named after the wildcard, so the consumers of the connections found are listed again.
-async fn consumers(
-    admin: &AdminHandle,
-    destination: Option<&wire::DestinationStatus>,
-) -> Result<Vec<wire::ConsumerStatus>, AdminError> {
-    let everywhere = wire::ListConsumersRequest::default;
-    let Some(one) = destination else {
-        return lists::consumers(admin, everywhere()).await;
-    };
-    let (kind, name) = (one.kind.clone(), one.name.clone());
-    let found = lists::consumers(
-        admin,
-        wire::ListConsumersRequest {
-            kind,
-            name,
-            ..everywhere()
-        },
-    )
-    .await?;
-    let connections: BTreeSet<_> = found.iter().map(|one| one.connection).collect();
-    if connections.len() > CONNECTION_CALLS_MAX {
-        return lists::consumers(admin, everywhere()).await;
-    }
-    let mut all = Vec::new();
-    for connection in connections {
-        match lists::consumers(
-            admin,
-            wire::ListConsumersRequest {
-                connection,
-                ..everywhere()
-            },
-        )
-        .await
-        {
-            Err(AdminError::NotFound(_)) => {}
-            listed => all.extend(listed?),
-        }
-    }
-    Ok(all)
 }

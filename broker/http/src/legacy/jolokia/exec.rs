@@ -8,12 +8,15 @@ use replicamq_proto::admin::v1::{self as wire, QueueAction};
 use serde_json::{Map, Value, json};
 
 use super::attributes::{self, job_table, job_time};
-use super::beans::{self, Bean, Class, Names, Subject, Subscriber, reference};
+use super::beans::{self, Bean, Class, Names, Subject, reference};
+use super::destinations::{self, address};
 use super::facts::{Facts, Need};
 use super::failure::Failure;
+use super::messages::{self, Holder, Shape};
 use super::operations::{self, Action, Arguments, Operation};
+use super::read;
 use super::request::{Call, Wanted, text_of};
-use super::{messages, read};
+use super::subscribers::{self, Subscriber};
 use crate::legacy::lists;
 
 pub(super) async fn exec(admin: &AdminHandle, call: &Call) -> Result<Value, Failure> {
@@ -21,10 +24,7 @@ pub(super) async fn exec(admin: &AdminHandle, call: &Call) -> Result<Value, Fail
     let operation = operations::resolve(bean.class, call)?;
     let arguments = Arguments::bind(operation, &call.arguments)?;
     let destination = |kind: &str| match &bean.subject {
-        Subject::Destination(one) => wire::DestinationRequest {
-            kind: one.kind.clone(),
-            name: one.name.clone(),
-        },
+        Subject::Destination(one) => destinations::request(one),
         _ => wire::DestinationRequest {
             kind: kind.to_owned(),
             name: arguments.text("name"),
@@ -38,18 +38,19 @@ pub(super) async fn exec(admin: &AdminHandle, call: &Call) -> Result<Value, Fail
         Action::CreateDurable => create_durable(admin, &arguments).await?,
         Action::DeleteDurable => delete_durable(admin, &bean, &arguments).await?,
         Action::Operate(action) => {
-            let done = operate(admin, destination("queue").name, action, &arguments).await?;
+            let done = operate(admin, address(destination("queue")), action, &arguments).await?;
             count(operation, done)
         }
-        Action::Browse(shape) => {
-            messages::browse(
-                admin,
-                destination("queue").name,
-                selector(&arguments)?,
-                shape,
-            )
-            .await?
-        }
+        Action::Browse(shape) => browse(admin, &bean, &arguments, shape).await?,
+        Action::Get(get) => get(&bean),
+        Action::Matches(kind) => subscriber(&bean)
+            .matches(kind, &arguments.text("name"))
+            .into(),
+        Action::ResetStatistics => void(admin.reset_statistics(statistics_of(&bean)).await)?,
+        Action::RemoveGroups => remove_groups(admin, destination("queue"), &arguments).await?,
+        Action::RemoveFromDurable => remove_message(admin, subscriber(&bean), &arguments).await?,
+        Action::ConnectorUrl => connector_url(admin, &arguments.text("type")),
+        Action::ConnectionCount => connection_count(admin, &bean).await?,
         Action::Send => {
             let request = messages::to_send(destination("queue"), &arguments)?;
             admin.send(request).await?.id.into()
@@ -79,6 +80,109 @@ pub(super) async fn exec(admin: &AdminHandle, call: &Call) -> Result<Value, Fail
         Action::DeleteJob => delete_jobs(admin, arguments.text("jobId"), false).await?,
         Action::DeleteJobs => delete_jobs(admin, String::new(), true).await?,
     })
+}
+
+fn subscriber(bean: &Bean) -> &Subscriber {
+    match &bean.subject {
+        Subject::Subscriber(one) => one,
+        _ => unreachable!("only subscriptions have this operation"),
+    }
+}
+
+async fn browse(
+    admin: &AdminHandle,
+    bean: &Bean,
+    arguments: &Arguments,
+    shape: Shape,
+) -> Result<Value, Failure> {
+    let (holder, name) = match &bean.subject {
+        Subject::Destination(one) => match &*one.kind {
+            // It has no durable subscriptions, so it stores nothing.
+            "temp-topic" if matches!(shape, Shape::Table) => return Ok(json!({})),
+            "temp-topic" => return Ok(json!([])),
+            "topic" => (Holder::Topic(None), one.name.clone()),
+            _ => (Holder::Queue, address(destinations::request(one))),
+        },
+        Subject::Subscriber(one) => match &one.mqtt_queue {
+            Some(queue) => (Holder::Queue, queue.clone()),
+            None => (
+                Holder::Topic(Some(&one.consumer.client_id)),
+                one.consumer.durable.clone(),
+            ),
+        },
+        _ => (Holder::Queue, arguments.text("name")),
+    };
+    messages::browse(admin, holder, name, selector(arguments)?, shape).await
+}
+
+fn statistics_of(bean: &Bean) -> wire::ResetStatisticsRequest {
+    let named = |kind: &str, name: &str| wire::ResetStatisticsRequest {
+        kind: kind.to_owned(),
+        name: name.to_owned(),
+        ..Default::default()
+    };
+    match &bean.subject {
+        Subject::Destination(one) => named(&one.kind, &one.name),
+        Subject::Subscriber(one) => wire::ResetStatisticsRequest {
+            client_id: one.consumer.client_id.clone(),
+            connection: one.consumer.connection,
+            ..match (&one.mqtt_queue, &one.durable) {
+                (Some(queue), _) => named("queue", queue),
+                (None, Some(durable)) => named("durable", &durable.name),
+                (None, None) => named("consumer", &one.consumer.id),
+            }
+        },
+        _ => named("broker", ""),
+    }
+}
+
+async fn remove_groups(
+    admin: &AdminHandle,
+    queue: wire::DestinationRequest,
+    arguments: &Arguments,
+) -> Result<Value, AdminError> {
+    let request = wire::RemoveGroupsRequest {
+        kind: queue.kind,
+        name: queue.name,
+        group: arguments.get("groupName").map(text_of),
+    };
+    void(admin.remove_groups(request).await)
+}
+
+async fn remove_message(
+    admin: &AdminHandle,
+    from: &Subscriber,
+    arguments: &Arguments,
+) -> Result<Value, Failure> {
+    if let Some(queue) = &from.mqtt_queue {
+        operate(admin, queue.clone(), QueueAction::DeleteMessages, arguments).await?;
+        return Ok(Value::Null);
+    }
+    let request = wire::RemoveDurableMessageRequest {
+        client_id: from.consumer.client_id.clone(),
+        name: from.consumer.durable.clone(),
+        id: arguments.text("messageId"),
+    };
+    Ok(void(admin.remove_durable_message(request).await)?)
+}
+
+/// Finds a connector by its name or by the scheme of its URL.
+fn connector_url(admin: &AdminHandle, wanted: &str) -> Value {
+    let mut all = admin.connectors().into_iter();
+    let found = all.find(|(name, url)| *name == wanted || url.split(':').next() == Some(wanted));
+    found.map(|(_, url)| url).into()
+}
+
+async fn connection_count(admin: &AdminHandle, bean: &Bean) -> Result<Value, AdminError> {
+    let Subject::Connector(name) = bean.subject else {
+        unreachable!("only connectors have this operation");
+    };
+    let (names, all) = (Names::new(admin), lists::connections(admin).await?);
+    Ok(all
+        .iter()
+        .filter(|one| names.connector_of(one) == name)
+        .count()
+        .into())
 }
 
 /// Returns the number of affected messages.
@@ -191,6 +295,15 @@ async fn delete_durable(
         Subject::Subscriber(one) => (one.consumer.client_id.clone(), one.consumer.durable.clone()),
         _ => (arguments.text("clientId"), arguments.text("subscriberName")),
     };
+    let sessions = lists::mqtt_sessions(admin, &client_id).await?;
+    let own = sessions.into_iter().find(|one| one.client_id == client_id);
+    let mut subscriptions = own.unwrap_or_default().subscriptions.into_iter();
+    if let Some(wire::MqttSubscription { filter, .. }) =
+        subscriptions.find(|one| subscribers::mqtt_name(one) == name)
+    {
+        let request = wire::DeleteMqttSubscriptionRequest { client_id, filter };
+        return Ok(void(admin.delete_mqtt_subscription(request).await)?);
+    }
     let request = wire::OperateRequest {
         queue: name,
         client_id,
@@ -219,7 +332,7 @@ async fn query(admin: &AdminHandle, kind: &str, arguments: &Arguments) -> Result
         _ => true,
     };
     let names = Names::new(admin);
-    let all = lists::destinations(admin, kind, &search).await?.into_iter();
+    let all = destinations::list(admin, kind, &search).await?.into_iter();
     let bean = |one: wire::DestinationStatus| Bean {
         name: names.destination(kind, &one.name),
         class: if kind == "queue" {

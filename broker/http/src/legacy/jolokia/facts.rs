@@ -7,7 +7,9 @@ use replicamq_core::Pattern;
 use replicamq_proto::admin::v1 as wire;
 use serde_json::Value;
 
-use super::beans::{self, Names, Subscriber, reference};
+use super::beans::{Names, reference};
+use super::destinations;
+use super::subscribers::{self, Subscriber};
 use crate::legacy::lists;
 
 /// The scheduled messages that are listed, earliest first.
@@ -19,7 +21,11 @@ pub(super) enum Need {
     Totals,
     Status,
     Health,
-    Destinations,
+    /// Those of one kind.
+    Destinations(&'static str),
+    Producers,
+    /// See [`Facts::load_groups`].
+    Groups,
     Subscribers,
     Connections,
     Jobs,
@@ -38,6 +44,9 @@ pub(super) struct Facts {
     pub(super) connections: BTreeMap<u64, wire::ConnectionStatus>,
     destinations: Vec<wire::DestinationStatus>,
     subscribers: Vec<Subscriber>,
+    producers: Vec<wire::ProducerStatus>,
+    /// By the kind and name of a queue.
+    groups: BTreeMap<(String, String), Vec<wire::MessageGroup>>,
     /// Indexes into `subscribers`: by the name of a destination, by wildcard, and by connection.
     by_name: BTreeMap<String, Vec<usize>>,
     by_wildcard: Vec<(Pattern, usize)>,
@@ -61,6 +70,8 @@ impl Facts {
             connections: BTreeMap::new(),
             destinations: Vec::new(),
             subscribers: Vec::new(),
+            producers: Vec::new(),
+            groups: BTreeMap::new(),
             by_name: BTreeMap::new(),
             by_wildcard: Vec::new(),
             by_connection: BTreeMap::new(),
@@ -78,20 +89,55 @@ impl Facts {
                 Need::Health => {
                     facts.health = admin.health(wire::HealthRequest { local: true }).await?;
                 }
-                Need::Destinations => {
-                    facts.destinations = lists::destinations(admin, "", "").await?;
+                Need::Destinations(kind) => {
+                    let all = destinations::list(admin, kind, "").await?;
+                    facts.destinations.extend(all);
                 }
-                Need::Subscribers => facts.index(beans::subscribers(admin, only).await?),
+                Need::Producers => facts.producers = lists::producers(admin).await?,
+                Need::Subscribers => facts.index(subscribers::list(admin, only).await?),
                 Need::Connections => {
                     let all = lists::connections(admin).await?;
                     facts.connections = all.into_iter().map(|one| (one.id, one)).collect();
                 }
                 Need::Jobs => facts.jobs = jobs(admin, JOBS_MAX).await?,
                 Need::NextJobs if facts.jobs.is_empty() => facts.jobs = jobs(admin, 1).await?,
-                Need::NextJobs | Need::Nothing => {}
+                Need::NextJobs | Need::Groups | Need::Nothing => {}
             }
         }
         Ok(facts)
+    }
+
+    /// Fetches the message groups of a queue, if it has any.
+    pub(super) async fn load_groups(
+        &mut self,
+        queue: &wire::DestinationStatus,
+    ) -> Result<(), AdminError> {
+        if queue.statistics.as_ref().is_none_or(|own| own.groups == 0) {
+            return Ok(());
+        }
+        let groups = match self.admin.list_groups(destinations::request(queue)).await {
+            Err(AdminError::NotFound(_)) => Vec::new(),
+            listed => listed?.groups,
+        };
+        self.groups
+            .insert((queue.kind.clone(), queue.name.clone()), groups);
+        Ok(())
+    }
+
+    pub(super) fn groups_of(&self, queue: &wire::DestinationStatus) -> Value {
+        let groups = self.groups.get(&(queue.kind.clone(), queue.name.clone()));
+        groups
+            .into_iter()
+            .flatten()
+            .map(|one| (&one.name, one.consumer.as_str()))
+            .collect()
+    }
+
+    /// References to the producers of one kind of destination.
+    pub(super) fn producers(&self, kind: &str) -> Value {
+        let all = self.producers.iter().filter(|one| one.kind == kind);
+        all.map(|one| reference(&self.names.producer(one)))
+            .collect()
     }
 
     fn index(&mut self, subscribers: Vec<Subscriber>) {
@@ -112,7 +158,7 @@ impl Facts {
         self.subscribers = subscribers;
     }
 
-    /// References to all queues or all topics.
+    /// References to all destinations of one kind.
     pub(super) fn destinations(&self, kind: &str) -> Value {
         let all = self.destinations.iter().filter(|one| one.kind == kind);
         all.map(|one| reference(&self.names.destination(kind, &one.name)))

@@ -105,6 +105,7 @@ fn describe(class: Class) -> Value {
     let view = match class {
         Class::Scheduler => "JobScheduler".to_owned(),
         Class::Consumer => "Subscription".to_owned(),
+        Class::TopicConsumer => "TopicSubscription".to_owned(),
         Class::Durable => "DurableSubscription".to_owned(),
         other => format!("{other:?}"),
     };

@@ -53,15 +53,24 @@ pub(super) enum Shape {
     Objects,
 }
 
+/// The kind of object that is browsed.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Holder<'a> {
+    Queue,
+    /// With the client id of a durable subscription.
+    Topic(Option<&'a String>),
+}
+
 pub(super) async fn browse(
     admin: &AdminHandle,
-    queue: String,
+    holder: Holder<'_>,
+    name: String,
     selector: String,
     shape: Shape,
 ) -> Result<Value, Failure> {
     let is_table = matches!(shape, Shape::Table);
     let mut request = wire::BrowseRequest {
-        queue,
+        queue: name,
         selector,
         from: 0,
         limit: if matches!(shape, Shape::Single) {
@@ -73,7 +82,15 @@ pub(super) async fn browse(
     };
     let (mut messages, mut bytes) = (Vec::new(), 0);
     while request.limit > 0 && bytes < BROWSED_BYTES_MAX {
-        let page = admin.browse(request.clone()).await?;
+        let page = match holder {
+            Holder::Queue => admin.browse(request.clone()).await?,
+            Holder::Topic(client_id) => {
+                let (page, client_id) = (Some(request.clone()), client_id.cloned());
+                admin
+                    .browse_topic(wire::BrowseTopicRequest { page, client_id })
+                    .await?
+            }
+        };
         bytes += page.encoded_len();
         let count = u32::try_from(page.messages.len()).unwrap_or(u32::MAX);
         request.limit = if page.is_done {
@@ -224,9 +241,10 @@ pub(super) fn to_send(
     to: wire::DestinationRequest,
     arguments: &Arguments,
 ) -> Result<wire::SendRequest, Failure> {
+    let (headers, text) = content(arguments);
     let body = wire::Body {
         kind: "text".to_owned(),
-        text: arguments.text("body"),
+        text,
         ..Default::default()
     };
     let mut send = wire::SendRequest {
@@ -236,12 +254,7 @@ pub(super) fn to_send(
         persistent: Some(false),
         ..Default::default()
     };
-    let none = Map::new();
-    for (name, value) in arguments
-        .get("headers")
-        .and_then(Value::as_object)
-        .unwrap_or(&none)
-    {
+    for (name, value) in &headers {
         let text = text_of(value);
         let number = || {
             text.parse::<u64>()
@@ -268,6 +281,28 @@ pub(super) fn to_send(
         }
     }
     Ok(send)
+}
+
+/// The headers and body, which `sendTextMessageWithProperties` takes as one list of `name=value` pairs.
+fn content(arguments: &Arguments) -> (Map<String, Value>, String) {
+    let Some(pairs) = arguments.get("properties").and_then(Value::as_str) else {
+        let headers = arguments.get("headers").and_then(Value::as_object);
+        return (headers.cloned().unwrap_or_default(), arguments.text("body"));
+    };
+    // ActiveMQ takes a regular expression, so scripts escape a delimiter such as `|`.
+    let delimiter = arguments.text("delimiter").replace('\\', "");
+    let mut headers: Map<_, _> = pairs
+        .split(if delimiter.is_empty() {
+            ","
+        } else {
+            &delimiter
+        })
+        .filter_map(|pair| pair.split_once('='))
+        .filter(|(name, value)| !value.is_empty() && !matches!(*name, "username" | "password"))
+        .map(|(name, value)| (name.to_owned(), value.into()))
+        .collect();
+    let body = headers.remove("body");
+    (headers, body.as_ref().map(text_of).unwrap_or_default())
 }
 
 fn java_type(value: &Value) -> &'static str {

@@ -32,13 +32,7 @@ impl ObjectName {
 
     /// Adds a property, whose value is encoded as ActiveMQ does it. Different values can give the same name.
     pub(in crate::legacy) fn with(mut self, key: &str, value: &str) -> Self {
-        let mut value = value.replace([':', ',', '\'', '"', '\n'], "_");
-        for (character, entity) in ENTITIES {
-            if value.contains(character) {
-                value = value.replace(character, entity);
-            }
-        }
-        self.properties.push((key.to_owned(), value));
+        self.properties.push((key.to_owned(), encode(value)));
         self
     }
 
@@ -144,6 +138,16 @@ impl fmt::Display for ObjectName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.write(&self.properties))
     }
+}
+
+pub(super) fn encode(value: &str) -> String {
+    let mut value = value.replace([':', ',', '\'', '"', '\n'], "_");
+    for (character, entity) in ENTITIES {
+        if value.contains(character) {
+            value = value.replace(character, entity);
+        }
+    }
+    value
 }
 
 /// The length of the value at the start of `text`.

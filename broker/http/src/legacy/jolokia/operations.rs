@@ -9,7 +9,7 @@ use serde_json::{Map, Value};
 
 use self::Action::{Browse, Operate};
 use super::attributes::{MAP, NAME, STRING, TABLE};
-use super::beans::Class;
+use super::beans::{Bean, Class};
 use super::failure::Failure;
 use super::messages::Shape;
 use super::request::{Call, text_of};
@@ -20,6 +20,14 @@ pub(super) enum Action {
     Create(&'static str),
     Delete(&'static str),
     Query(&'static str),
+    Matches(&'static str),
+    /// Needs nothing but the bean.
+    Get(fn(&Bean) -> Value),
+    ResetStatistics,
+    RemoveGroups,
+    RemoveFromDurable,
+    ConnectorUrl,
+    ConnectionCount,
     CreateDurable,
     DeleteDurable,
     Operate(QueueAction),
@@ -66,20 +74,24 @@ impl Operation {
 }
 
 pub(super) fn of(class: Class) -> impl Iterator<Item = &'static Operation> {
-    let (common, own): (&[_], &[_]) = match class {
-        Class::Broker => (BROKER, &[]),
-        Class::Health => (HEALTH, &[]),
-        Class::Scheduler => (SCHEDULER, &[]),
-        Class::Connection => (&[Operation("stop", &[], "void", Action::Close)], &[]),
-        Class::Queue => (DESTINATION, QUEUE),
-        Class::Topic => (DESTINATION, &[]),
-        Class::Durable => (
-            &[Operation("destroy", &[], "void", Action::DeleteDurable)],
+    let tables: &[&[_]] = match class {
+        Class::Broker => &[BROKER, RESET],
+        Class::Health => &[HEALTH],
+        Class::Scheduler => &[SCHEDULER],
+        Class::Connector => &[&[Operation(
+            "connectionCount",
             &[],
-        ),
-        Class::Connector | Class::Consumer | Class::NetworkBridge => (&[], &[]),
+            "int",
+            Action::ConnectionCount,
+        )]],
+        Class::Connection => &[&[Operation("stop", &[], "void", Action::Close)]],
+        Class::Queue => &[BROWSE, DESTINATION, QUEUE, CURSOR, RESET],
+        Class::Topic => &[BROWSE, DESTINATION, RESET],
+        Class::Consumer | Class::TopicConsumer => &[SUBSCRIBER_MATCHES, RESET],
+        Class::Durable => &[SUBSCRIBER_MATCHES, BROWSE, DURABLE, CURSOR, RESET],
+        Class::Producer | Class::NetworkBridge => &[],
     };
-    common.iter().chain(own)
+    tables.iter().copied().flatten()
 }
 
 const LIST: &str = "java.util.List";
@@ -94,6 +106,7 @@ const MESSAGE_ID: Parameter = ("messageId", STRING);
 const TARGET: Parameter = ("destinationName", STRING);
 const MAXIMUM: Parameter = ("maximumMessages", "int");
 const HEADERS: Parameter = ("headers", MAP);
+const PROPERTIES: Parameter = ("properties", STRING);
 const BODY: Parameter = ("body", STRING);
 const USER: Parameter = ("user", STRING);
 const PASSWORD: Parameter = ("password", STRING);
@@ -107,6 +120,7 @@ const BROKER: &[Operation] = &[
     Operation("removeTopic", &[DESTINATION_NAME], "void", Action::Delete("topic")),
     Operation("queryQueues", QUERY, STRING, Action::Query("queue")),
     Operation("queryTopics", QUERY, STRING, Action::Query("topic")),
+    Operation("getTransportConnectorByType", &[("type", STRING)], STRING, Action::ConnectorUrl),
     Operation("browseQueue", &[DESTINATION_NAME], COMPOSITES, Browse(Shape::Composites)),
     Operation("createDurableSubscriber", &[CLIENT_ID, SUBSCRIBER, ("topicName", STRING), SELECTOR], NAME, Action::CreateDurable),
     Operation("destroyDurableSubscriber", &[CLIENT_ID, SUBSCRIBER], "void", Action::DeleteDurable),
@@ -114,6 +128,12 @@ const BROKER: &[Operation] = &[
 
 #[rustfmt::skip]
 const DESTINATION: &[Operation] = &[
+    Operation("browse", &[SELECTOR], COMPOSITES, Browse(Shape::Composites)),
+    Operation("browseAsTable", &[SELECTOR], TABLE, Browse(Shape::Table)),
+    Operation("browseMessages", &[], LIST, Browse(Shape::Objects)),
+    Operation("browseMessages", &[SELECTOR], LIST, Browse(Shape::Objects)),
+    Operation("sendTextMessageWithProperties", &[PROPERTIES], STRING, Action::Send),
+    Operation("sendTextMessageWithProperties", &[PROPERTIES, ("delimiter", STRING)], STRING, Action::Send),
     Operation("sendTextMessage", &[BODY], STRING, Action::Send),
     Operation("sendTextMessage", &[HEADERS, BODY], STRING, Action::Send),
     Operation("sendTextMessage", &[BODY, USER, PASSWORD], STRING, Action::Send),
@@ -122,16 +142,12 @@ const DESTINATION: &[Operation] = &[
 
 #[rustfmt::skip]
 const QUEUE: &[Operation] = &[
-    Operation("browse", &[], COMPOSITES, Browse(Shape::Composites)),
-    Operation("browse", &[SELECTOR], COMPOSITES, Browse(Shape::Composites)),
-    Operation("browseAsTable", &[], TABLE, Browse(Shape::Table)),
-    Operation("browseAsTable", &[SELECTOR], TABLE, Browse(Shape::Table)),
-    Operation("browseMessages", &[], LIST, Browse(Shape::Objects)),
-    Operation("browseMessages", &[SELECTOR], LIST, Browse(Shape::Objects)),
     Operation("getMessage", &[MESSAGE_ID], COMPOSITE, Browse(Shape::Single)),
     Operation("purge", &[], "void", Operate(DeleteMessages)),
     Operation("pause", &[], "void", Operate(Pause)),
     Operation("resume", &[], "void", Operate(Resume)),
+    Operation("removeMessageGroup", &[("groupName", STRING)], "void", Action::RemoveGroups),
+    Operation("removeAllMessageGroups", &[], "void", Action::RemoveGroups),
     Operation("removeMessage", &[MESSAGE_ID], "boolean", Operate(DeleteMessages)),
     Operation("removeMatchingMessages", &[SELECTOR], "int", Operate(DeleteMessages)),
     Operation("removeMatchingMessages", &[SELECTOR, MAXIMUM], "int", Operate(DeleteMessages)),
@@ -143,6 +159,33 @@ const QUEUE: &[Operation] = &[
     Operation("copyMatchingMessagesTo", &[SELECTOR, TARGET, MAXIMUM], "int", Operate(Copy)),
     Operation("retryMessage", &[MESSAGE_ID], "boolean", Operate(Retry)),
     Operation("retryMessages", &[], "int", Operate(Retry)),
+];
+
+const BROWSE: &[Operation] = &[
+    Operation("browse", &[], COMPOSITES, Browse(Shape::Composites)),
+    Operation("browseAsTable", &[], TABLE, Browse(Shape::Table)),
+];
+
+#[rustfmt::skip]
+const RESET: &[Operation] = &[Operation("resetStatistics", &[], "void", Action::ResetStatistics)];
+
+#[rustfmt::skip]
+const CURSOR: &[Operation] = &[
+    Operation("cursorSize", &[], "int", Action::Get(|bean| bean.pending().into())),
+    Operation("doesCursorHaveSpace", &[], "boolean", Action::Get(|bean| bean.cache().map(|cache| !cache.is_full).into())),
+    Operation("doesCursorHaveMessagesBuffered", &[], "boolean", Action::Get(|bean| bean.cache().map(|cache| cache.bytes > 0 && bean.pending() > 0).into())),
+];
+
+#[rustfmt::skip]
+const SUBSCRIBER_MATCHES: &[Operation] = &[
+    Operation("isMatchingQueue", &[DESTINATION_NAME], "boolean", Action::Matches("queue")),
+    Operation("isMatchingTopic", &[DESTINATION_NAME], "boolean", Action::Matches("topic")),
+];
+
+#[rustfmt::skip]
+const DURABLE: &[Operation] = &[
+    Operation("destroy", &[], "void", Action::DeleteDurable),
+    Operation("removeMessage", &[MESSAGE_ID], "void", Action::RemoveFromDurable),
 ];
 
 const HEALTH: &[Operation] = &[

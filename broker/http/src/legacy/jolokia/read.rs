@@ -7,7 +7,7 @@ use serde_json::{Map, Value};
 
 use super::attributes::{self, Attribute};
 use super::beans::{self, Bean, Subject};
-use super::facts::Facts;
+use super::facts::{Facts, Need};
 use super::failure::Failure;
 use super::name::ObjectName;
 use super::request::{Options, Wanted};
@@ -104,7 +104,15 @@ pub(super) async fn facts(
         ] => Some(one),
         _ => None,
     };
-    Ok(Facts::load(admin, &needs, only).await?)
+    let mut facts = Facts::load(admin, &needs, only).await?;
+    for bean in beans {
+        if let Subject::Destination(one) = &bean.subject
+            && needs.contains(&Need::Groups)
+        {
+            facts.load_groups(one).await?;
+        }
+    }
+    Ok(facts)
 }
 
 pub(super) fn values(bean: &Bean, wanted: &Wanted, facts: &Facts) -> Map<String, Value> {

@@ -202,6 +202,12 @@ impl Request {
                 {
                     *password = "***".into();
                 }
+                if let [properties, ..] = &mut *arguments
+                    && call.operation.starts_with("sendTextMessageWithProperties")
+                    && text_of(properties).contains("password=")
+                {
+                    *properties = "***".into();
+                }
                 if !arguments.is_empty() {
                     echo["arguments"] = arguments.into();
                 }

@@ -8,6 +8,7 @@ use replicamq_core::{
     StringNumbers, body_id, dead_letter_keys,
 };
 use replicamq_proto::admin::v1 as wire;
+use replicamq_proto::archive::v1::{ExportRequest, ExportedEntry};
 use replicamq_proto::store::v1::Message;
 use replicamq_protocols::local::Preview;
 
@@ -27,10 +28,19 @@ const ENTRIES_MAX: usize = 10_000;
 const SCAN_MESSAGES_MAX: usize = 10_000;
 const SCAN_BYTES_MAX: usize = 32 << 20;
 
+/// The kind of object that a [`Scan`] reads.
+pub(super) enum Scanned {
+    Queue,
+    Topic,
+    /// Holds the request for the next page.
+    Durable(Box<ExportRequest>),
+}
+
 /// A bounded walk through a queue.
 pub(super) struct Scan<'a> {
     admin: &'a AdminHandle,
     queue: String,
+    pub(super) source: Scanned,
     /// The position of the first message that has not been returned.
     pub(super) next: u64,
     pub(super) is_done: bool,
@@ -43,6 +53,7 @@ impl<'a> Scan<'a> {
         Ok(Self {
             admin,
             queue: required("queue", queue)?,
+            source: Scanned::Queue,
             next: from,
             is_done: false,
             messages: 0,
@@ -58,13 +69,27 @@ impl<'a> Scan<'a> {
         if self.is_done || self.messages >= SCAN_MESSAGES_MAX || self.bytes >= SCAN_BYTES_MAX {
             return Ok(None);
         }
-        let request = Request::Browse {
-            queue: self.queue.clone(),
-            from: self.next,
-            messages_max: most,
+        let (queue, from) = (self.queue.clone(), self.next);
+        let request = match &self.source {
+            Scanned::Queue => Request::Browse {
+                queue,
+                from,
+                messages_max: most,
+            },
+            Scanned::Topic => Request::BrowseTopic { topic: queue, from },
+            Scanned::Durable(page) => Request::Export(page.clone()),
         };
-        let Response::Messages(page) = self.admin.request(request).await? else {
-            return Err(mismatched());
+        let page = match (self.admin.request(request).await?, &mut self.source) {
+            (Response::Messages(page), _) => page,
+            (Response::Exported(read), Scanned::Durable(page)) => {
+                page.from = read.next;
+                MessagePage {
+                    messages: read.entries.into_iter().filter_map(queued).collect(),
+                    next: 0,
+                    is_done: read.next.is_none(),
+                }
+            }
+            _ => return Err(mismatched()),
         };
         let MessagePage {
             messages,
@@ -84,6 +109,18 @@ impl<'a> Scan<'a> {
     }
 }
 
+fn queued(exported: ExportedEntry) -> Option<QueuedMessage> {
+    let entry = exported.entry?;
+    let message = entry.message?;
+    Some(QueuedMessage {
+        position: exported.number,
+        bytes: message.encoded_len(),
+        message: message.into(),
+        redeliveries: entry.redeliveries,
+        is_in_flight: false,
+    })
+}
+
 /// An upper bound for the size of the bodies in the response.
 pub(in crate::admin) fn browsed_bytes_max(request: &wire::BrowseRequest) -> usize {
     let each = BODY_BYTES_MAX.min(request.body_bytes_max as usize);
@@ -95,12 +132,21 @@ impl AdminHandle {
         &self,
         request: &wire::BrowseRequest,
     ) -> Result<wire::BrowseResponse, AdminError> {
+        let request = self.permitted_page(request.clone()).await;
+        self.browse_scan(&request, Scan::new(self, &request.queue, request.from)?)
+            .await
+    }
+
+    pub(super) async fn browse_scan(
+        &self,
+        request: &wire::BrowseRequest,
+        mut scan: Scan<'_>,
+    ) -> Result<wire::BrowseResponse, AdminError> {
         let dialect = self.config().compatibility;
         let selector = Selector::parse_in(&request.selector, StringNumbers::Keep, dialect);
         let selector = selector.map_err(|error| AdminError::Invalid(error.to_string()))?;
         let limit = page_size(request.limit, STORED_PAGE_MAX);
         let body_bytes_max = BODY_BYTES_MAX.min(request.body_bytes_max as usize);
-        let mut scan = Scan::new(self, &request.queue, request.from)?;
         let (mut messages, mut bytes) = (Vec::new(), 0);
         'scan: while messages.len() < limit {
             let wanted = selector

@@ -100,6 +100,7 @@ impl AdminHandle {
                     in_flight: details.in_flight,
                     enqueued: details.enqueued,
                     dequeued: details.dequeued,
+                    statistics: Some(details.statistics.into()),
                     ..convert::durable(status)
                 }
             });
@@ -168,5 +169,6 @@ fn consumer(status: ConsumerStatus) -> wire::ConsumerStatus {
         pending: status.pending,
         is_exclusive: status.is_exclusive,
         is_browser: status.is_browser,
+        statistics: Some(status.statistics),
     }
 }

@@ -192,13 +192,14 @@ impl AdminHandle {
                 mqtt_subscriptions: mqtt.subscriptions,
                 retained_messages: mqtt.retained_messages,
                 retained_bytes: mqtt.retained_bytes,
+                statistics: Some(broker.broker_statistics().into()),
             })
         })
         .await
     }
 }
 
-fn listed(status: DestinationStatus, details: &DestinationDetails) -> Listed {
+pub(super) fn listed(status: DestinationStatus, details: &DestinationDetails) -> Listed {
     let [min, average, max] = details.enqueue_times_ms;
     let status = wire::DestinationStatus {
         producers: count(details.producers),

@@ -130,6 +130,27 @@ impl AdminHandle {
         }
     }
 
+    pub(in crate::admin) async fn own_delete_mqtt_subscription(
+        &self,
+        request: &wire::DeleteMqttSubscriptionRequest,
+    ) -> Result<wire::Affected, AdminError> {
+        let client_id = required("client_id", &request.client_id)?;
+        let filters = self
+            .query(move |broker| Ok(broker.mqtt_filters(&client_id)))
+            .await?;
+        let filter = filters
+            .into_iter()
+            .find(|one| mqtt_names::filter(one) == request.filter);
+        let missing =
+            || AdminError::NotFound(format!("subscription {} does not exist", request.filter));
+        let filter = filter.ok_or_else(missing)?;
+        self.commit(Request::DeleteMqttSubscription(
+            request.client_id.clone(),
+            filter,
+        ))
+        .await
+    }
+
     pub(in crate::admin) async fn own_delete_mqtt_session(
         &self,
         request: &wire::DeleteMqttSessionRequest,
@@ -166,6 +187,8 @@ fn session(status: SessionStatus) -> wire::MqttSession {
         .map(|one| wire::MqttSubscription {
             filter: mqtt_names::filter(&one.filter),
             qos: one.qos,
+            is_no_local: one.is_no_local,
+            pattern: one.filter.pattern,
             queue: one.queue.unwrap_or_default(),
         });
     wire::MqttSession {

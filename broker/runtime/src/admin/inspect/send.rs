@@ -7,7 +7,8 @@ use replicamq_core::{Address, Principal};
 use replicamq_proto::admin::v1 as wire;
 use replicamq_protocols::local::Body;
 
-use super::{ANSWER_TIMEOUT, destination, property, unconfirmed};
+use super::management::managed_name;
+use super::{ANSWER_TIMEOUT, property, required, unconfirmed};
 use crate::admin::{AdminError, AdminHandle, Caller, budget};
 use crate::{Error, Message};
 
@@ -21,8 +22,10 @@ impl AdminHandle {
         &self,
         request: &wire::SendRequest,
     ) -> Result<wire::SendResponse, AdminError> {
-        let address = destination(&request.kind, &request.name)?.to_string();
-        Address::parse(&address, usize::MAX).map_err(|error| invalid(&error.to_string()))?;
+        let to = managed_name(&request.kind, &required("name", &request.name)?)?;
+        Address::parse(&to.destination.to_string(), usize::MAX)
+            .map_err(|error| invalid(&error.to_string()))?;
+        let address = to.to_string();
         // In the form of a JMS client's ids: a connection, a session, a producer and a sequence number.
         let id = format!("ID:admin-{:024x}:1:1:1:1", rand::random::<u128>() >> 32);
         let message = message(request)?.with_id(&id);

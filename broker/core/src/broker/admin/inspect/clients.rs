@@ -120,6 +120,7 @@ impl Broker {
             pending: consumer.pending.len() as u64 + stored,
             is_exclusive: consumer.is_exclusive,
             is_browser: consumer.browse.is_some(),
+            statistics: self.consumer_statistics(consumer).into(),
         }
     }
 

@@ -187,7 +187,7 @@ impl Broker {
     }
 
     /// The subscription whose credit a consumer uses, which its client knows.
-    fn head(&self, key: Key<Subscription>) -> &Subscription {
+    pub(super) fn head(&self, key: Key<Subscription>) -> &Subscription {
         let subscriptions = &self.clients.subscriptions;
         &subscriptions[subscriptions[key].head().unwrap_or(key)]
     }

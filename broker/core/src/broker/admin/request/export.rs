@@ -107,15 +107,8 @@ impl Broker {
         let feeds: Vec<Key<Feed>> = match target.kind() {
             TargetKind::Queue => self.queues_by_name.get(&target.name).into_iter().collect(),
             TargetKind::Durable => {
-                match self.durables.by_name.get(&(target.client_id, target.name)) {
-                    None => Vec::new(),
-                    Some(DurableKey::ToOne(key)) => vec![*key],
-                    Some(DurableKey::ToSeveral(key)) => self.durables.collections[*key]
-                        .parts
-                        .values()
-                        .copied()
-                        .collect(),
-                }
+                let key = self.durables.by_name.get(&(target.client_id, target.name));
+                key.map(|key| self.durable_feeds(*key)).unwrap_or_default()
             }
             TargetKind::Scheduled => {
                 let (due_ms, job) = (from.part, from.position);

@@ -1,4 +1,4 @@
-//! Administrative reads of the store. They change nothing but the cached arrival time of the oldest message.
+//! Administrative reads of the store. Except for a removal, they change only the cached arrival time of the oldest message.
 
 use std::sync::Arc;
 
@@ -23,7 +23,7 @@ use crate::state::statistics::Oldest;
 use crate::state::transaction::Target;
 use crate::util::slab::Key;
 
-type Pairs = Vec<(Bytes, Bytes)>;
+pub(super) type Pairs = Vec<(Bytes, Bytes)>;
 
 /// The purpose of a load.
 #[derive(Debug)]
@@ -35,6 +35,9 @@ pub(super) enum Read {
     Jobs,
     Export(Key<Feed>, Cursor),
     ExportJobs,
+    Topic(Log),
+    /// Searches a page of a durable subscription for the message with this id.
+    Removal(Key<Feed>, Cursor, String),
 }
 
 /// The part of a queue that a page covers at most.
@@ -156,6 +159,11 @@ impl Broker {
             Read::Export(key, from) => {
                 Response::Exported(self.exported_messages(load, (key, from), page))
             }
+            Read::Topic(log) => self.topic_page(log, page),
+            Read::Removal(key, from, id) => {
+                let page = self.exported_messages(load, (key, from), page);
+                self.remove_from_page(key, page, &id)
+            }
             Read::ExportJobs => Response::Exported(exported_jobs(page)),
             Read::Jobs => Response::Scheduled(job_page(page, self.agenda.totals.messages)),
         }
@@ -232,7 +240,7 @@ impl Broker {
     }
 }
 
-fn last_page(next: u64) -> Response {
+pub(super) fn last_page(next: u64) -> Response {
     Response::Messages(MessagePage {
         messages: Vec::new(),
         next,

@@ -1,0 +1,81 @@
+//! The statistics that an operator can reset. Counters that also feed metrics keep growing, and get a baseline here.
+
+use replicamq_proto::management::v1::Summary;
+
+use crate::api::command::Subscribe;
+
+/// The statistics of a destination, a durable subscription or the broker.
+#[derive(Debug, Default)]
+pub(crate) struct Usage {
+    pub(crate) message_bytes: Summary,
+    pub(crate) dispatched: u64,
+    /// Allocated on first use, which most destinations never see.
+    rare: Option<Box<RareUsage>>,
+}
+
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct RareUsage {
+    pub(crate) forwarded: u64,
+    pub(crate) blocked_sends: u64,
+    pub(crate) blocked_ms: Summary,
+    pub(crate) baseline: Baseline,
+}
+
+/// The values of the monotonic counters at the last reset.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Baseline {
+    pub(crate) enqueued: u64,
+    pub(crate) dequeued: u64,
+    pub(crate) expired: u64,
+}
+
+impl Usage {
+    pub(crate) fn rare(&self) -> RareUsage {
+        self.rare.as_deref().copied().unwrap_or_default()
+    }
+
+    pub(crate) fn rare_mut(&mut self) -> &mut RareUsage {
+        self.rare.get_or_insert_default()
+    }
+
+    pub(crate) fn reset(&mut self, baseline: Baseline) {
+        *self = Self::default();
+        self.rare_mut().baseline = baseline;
+    }
+
+    /// Records the size of a new message, here and for the whole broker.
+    pub(crate) fn record_size(&mut self, broker: &mut Self, bytes: usize) {
+        record(&mut self.message_bytes, bytes as u64);
+        record(&mut broker.message_bytes, bytes as u64);
+    }
+}
+
+pub(crate) fn record(summary: &mut Summary, value: u64) {
+    if summary.count == 0 || value < summary.min {
+        summary.min = value;
+    }
+    summary.max = summary.max.max(value);
+    summary.total = summary.total.saturating_add(value);
+    summary.count += 1;
+}
+
+/// A consumer's statistics, and the options that only operators read after it has subscribed.
+#[derive(Debug, Default)]
+pub(crate) struct ConsumerUsage {
+    pub(crate) consumed: u64,
+    /// The consumer's counts at the last reset.
+    pub(crate) enqueued_before: u64,
+    pub(crate) dispatched_before: u64,
+    pub(crate) requested_pending_max: u32,
+    pub(crate) is_retroactive: bool,
+}
+
+impl ConsumerUsage {
+    pub(crate) fn new(subscribe: &Subscribe) -> Self {
+        Self {
+            requested_pending_max: subscribe.pending_max.unwrap_or(0),
+            is_retroactive: subscribe.retroactive,
+            ..Self::default()
+        }
+    }
+}

@@ -1,0 +1,184 @@
+//! The calls that exist for the management beans.
+
+use replicamq_core::admin::{
+    Destination, ManagedName, ProducerStatus, Request, Response, StatisticsOf,
+};
+use replicamq_core::{ConnectionId, ManagedDestination};
+use replicamq_proto::admin::v1 as wire;
+use replicamq_proto::archive::v1::{ExportRequest, Target, TargetKind};
+
+use super::browse::{Scan, Scanned};
+use super::destinations::listed;
+use super::{TURN_ENTRIES_MAX, affected, kind, page, searcher};
+use crate::admin::query::all_pages;
+use crate::admin::{AdminError, AdminHandle};
+
+impl AdminHandle {
+    pub(in crate::admin) async fn own_get_managed(
+        &self,
+        request: &wire::DestinationRequest,
+    ) -> Result<wire::DestinationStatus, AdminError> {
+        let name = managed_name(&request.kind, &request.name)?;
+        self.request(Request::MarkUsed(name.clone())).await?;
+        let found = self.query(move |broker| Ok(broker.managed_destination(&name)?));
+        Ok(status(found.await?, &request.kind))
+    }
+
+    pub(in crate::admin) async fn own_list_managed(
+        &self,
+        request: &wire::ListManagedRequest,
+    ) -> Result<wire::ListDestinationsResponse, AdminError> {
+        let mut all = all_pages(|last: Option<ManagedDestination>| async move {
+            let last = last.map(|one| one.status.name).unwrap_or_default();
+            let last = managed_name(&request.kind, &last)?;
+            self.query(move |broker| Ok(broker.managed_destinations_after(&last, TURN_ENTRIES_MAX)))
+                .await
+        })
+        .await?;
+        let is_found = searcher(&request.search);
+        all.retain(|one| is_found(&[&one.status.name]));
+        let (shown, total) = page(all, request.offset, request.limit);
+        let destinations = shown
+            .into_iter()
+            .map(|one| status(one, &request.kind))
+            .collect();
+        Ok(wire::ListDestinationsResponse {
+            destinations,
+            total,
+        })
+    }
+
+    pub(in crate::admin) async fn own_list_producers(
+        &self,
+        request: &wire::ListProducersRequest,
+    ) -> Result<wire::ListProducersResponse, AdminError> {
+        let all = all_pages(|last: Option<ProducerStatus>| {
+            let last = last.map(|last| last.connection);
+            self.query(move |broker| Ok(broker.producers_after(last, TURN_ENTRIES_MAX)))
+        });
+        let (shown, total) = page(all.await?, request.offset, request.limit);
+        let producers = shown.into_iter().map(producer).collect();
+        Ok(wire::ListProducersResponse { producers, total })
+    }
+
+    pub(in crate::admin) async fn own_list_groups(
+        &self,
+        request: &wire::DestinationRequest,
+    ) -> Result<wire::ListGroupsResponse, AdminError> {
+        let queue = managed_name(&request.kind, &request.name)?;
+        let groups = self.query(move |broker| Ok(broker.message_groups(&queue)?));
+        let group = |(name, consumer)| wire::MessageGroup { name, consumer };
+        let groups = groups.await?.into_iter().map(group).collect();
+        Ok(wire::ListGroupsResponse { groups })
+    }
+
+    pub(in crate::admin) async fn own_remove_groups(
+        &self,
+        request: &wire::RemoveGroupsRequest,
+    ) -> Result<wire::Affected, AdminError> {
+        let queue = managed_name(&request.kind, &request.name)?;
+        let group = request.group.clone();
+        self.commit(Request::RemoveGroups { queue, group }).await
+    }
+
+    pub(in crate::admin) async fn own_reset_statistics(
+        &self,
+        request: &wire::ResetStatisticsRequest,
+    ) -> Result<wire::Affected, AdminError> {
+        let name = request.name.clone();
+        let of = match request.kind.as_str() {
+            "broker" => StatisticsOf::Broker,
+            "consumer" => StatisticsOf::Consumer {
+                connection: ConnectionId(request.connection),
+                id: name,
+            },
+            "durable" => StatisticsOf::Durable {
+                client_id: request.client_id.clone(),
+                name,
+            },
+            kind => StatisticsOf::Destination(managed_name(kind, &name)?),
+        };
+        self.commit(Request::ResetStatistics(of)).await
+    }
+
+    pub(in crate::admin) async fn own_browse_topic(
+        &self,
+        request: &wire::BrowseTopicRequest,
+    ) -> Result<wire::BrowseResponse, AdminError> {
+        let page = self
+            .permitted_page(request.page.clone().unwrap_or_default())
+            .await;
+        let mut scan = Scan::new(self, &page.queue, page.from)?;
+        scan.source = match &request.client_id {
+            Some(client_id) => Scanned::Durable(first_page(client_id, &page.queue)),
+            None => Scanned::Topic,
+        };
+        let mut response = self.browse_scan(&page, scan).await?;
+        response.is_done |= request.client_id.is_some();
+        Ok(response)
+    }
+
+    pub(in crate::admin) async fn own_remove_durable_message(
+        &self,
+        request: &wire::RemoveDurableMessageRequest,
+    ) -> Result<wire::Affected, AdminError> {
+        let mut page = first_page(&request.client_id, &request.name);
+        loop {
+            let step = Request::RemoveDurableMessage {
+                page: page.clone(),
+                id: request.id.clone(),
+            };
+            match self.request(step).await? {
+                Response::Exported(read) if read.next.is_some() => page.from = read.next,
+                Response::Exported(_) => return Ok(wire::Affected { count: 0 }),
+                response => return affected(&response),
+            }
+        }
+    }
+}
+
+/// `kind_name` may begin with `temp-`.
+pub(super) fn managed_name(kind_name: &str, name: &str) -> Result<ManagedName, AdminError> {
+    let temporary = kind_name.strip_prefix("temp-");
+    let (kind, name) = (kind(temporary.unwrap_or(kind_name))?, name.to_owned());
+    Ok(ManagedName {
+        destination: Destination { kind, name },
+        is_temporary: temporary.is_some(),
+    })
+}
+
+fn first_page(client_id: &str, name: &str) -> Box<ExportRequest> {
+    let target = Target {
+        kind: TargetKind::Durable.into(),
+        client_id: client_id.to_owned(),
+        name: name.to_owned(),
+        ..Target::default()
+    };
+    Box::new(ExportRequest {
+        target: Some(target),
+        from: None,
+    })
+}
+
+fn status(one: ManagedDestination, kind: &str) -> wire::DestinationStatus {
+    wire::DestinationStatus {
+        kind: kind.to_owned(),
+        statistics: Some(one.statistics.into()),
+        ..listed(one.status, &one.details).0
+    }
+}
+
+fn producer(status: ProducerStatus) -> wire::ProducerStatus {
+    let (kind, name) = status
+        .destination
+        .map(|one| (one.kind_name(), one.destination.name))
+        .unwrap_or_default();
+    wire::ProducerStatus {
+        id: status.id,
+        connection: status.connection.0,
+        client_id: status.client_id.unwrap_or_default(),
+        kind,
+        name,
+        is_blocked: status.is_blocked,
+    }
+}
