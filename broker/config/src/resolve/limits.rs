@@ -64,7 +64,10 @@ impl Resolver {
             duplicate_window: self.duplicate_window(usual.duplicate_window)?,
             destinations_max: self.count("destinations_max", usual.destinations_max)?,
             durables_max: self.count("durables_max", usual.durables_max)?,
-            connection_temporaries_max: self.temporaries_max(usual.connection_temporaries_max)?,
+            connection_temporaries_max: self.count(
+                "connection_temporaries_max",
+                usual.connection_temporaries_max,
+            )?,
             mqtt_retained_bytes_max: self.retained_bytes_max(usual.retained_bytes_max)?,
             selector_bytes_max: length(
                 self.within(
@@ -169,12 +172,6 @@ impl Resolver {
             Bytes(64 << 10)..=Bytes(64 << 30),
         )?;
         Ok(length(bytes.0))
-    }
-
-    fn temporaries_max(&mut self, usual: usize) -> Result<usize, Refusal> {
-        let field: Field<u32> = |keys| &mut keys.connection_temporaries_max;
-        let usual = u32::try_from(usual).expect("it is far below 2^32");
-        Ok(self.within(("connection_temporaries_max", field), usual, NAMED)? as usize)
     }
 
     fn connections_max(&mut self) -> Result<usize, Refusal> {
@@ -297,6 +294,7 @@ impl Resolver {
     fn count(&mut self, key: &'static str, usual: usize) -> Result<usize, Refusal> {
         let said = match key {
             "destinations_max" => &mut self.keys.destinations_max,
+            "connection_temporaries_max" => &mut self.keys.connection_temporaries_max,
             _ => &mut self.keys.durables_max,
         };
         let usual = u32::try_from(usual).expect("it is far below 2^32");
@@ -308,7 +306,7 @@ impl Resolver {
         Err(self
             .refuse(key, format!("{key} = {count} is out of range"))
             .cure(&format!(
-                "use {fewest} to {most}: each one is loaded when a master starts and uses a few kilobytes of memory"
+                "use {fewest} to {most}: each one uses a few kilobytes of memory"
             )))
     }
 }
