@@ -309,7 +309,7 @@ pub(super) fn plugins(document: &Document, broker: &Element, out: &mut Output) {
     for plugin in document.objects(broker, "plugins") {
         match plugin.name.as_str() {
             "statisticsBrokerPlugin" => {
-                out.applied(plugin.accept(), "statistics queries are always answered");
+                out.no_effect(plugin, "statistics queries are always answered");
             }
             "runtimeConfigurationPlugin" => {
                 out.unsupported(
