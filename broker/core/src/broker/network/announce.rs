@@ -50,8 +50,20 @@ impl Broker {
         for demand in self.all_demand() {
             self.announce_to(connection, &Arc::new(demand), effects);
         }
-        self.announce_committed(Announcement::Synchronized(connection));
+        if self.announces_durables() {
+            self.announce_committed(Announcement::Synchronized(connection));
+        }
         Ok(())
+    }
+
+    /// All durable subscriptions are announced or none, because the remote broker deletes those that a list lacks.
+    fn announces_durables(&self) -> bool {
+        let name = format!("{ADVISORIES}Consumer.Topic.>");
+        let (kind, name) = (DestinationKind::Topic, name.as_str());
+        self.limits
+            .policies
+            .of(Address { kind, name })
+            .publish_advisories
     }
 
     /// Temporary destinations come first, because ActiveMQ rejects a consumer of an unknown one.
@@ -260,7 +272,9 @@ impl Broker {
         let Some(announced) = &link.announced else {
             return;
         };
-        if announced.get(&demand.id) == Some(demand) {
+        let is_withheld =
+            matches!(demand.id, DemandId::Durable { .. }) && !self.announces_durables();
+        if is_withheld || announced.get(&demand.id) == Some(demand) {
             return;
         }
         let rights = self.clients.connections[key].rights.as_deref();
