@@ -1,11 +1,16 @@
 """MQTT with `compatibility = "activemq"`, and the answers to unexpected packets in both modes."""
 
 import json
+import shutil
+import subprocess
+from contextlib import ExitStack, closing
 
 import pytest
 
+from cluster_handle import free_ports
 from support.brokers.nodes import until
-from support.brokers.servers import Broker
+from support.brokers.servers import Broker, accepts
+from support.clients import stomp
 from support.clients.mqtt import (
     CONNACK,
     PUBACK,
@@ -21,6 +26,7 @@ from support.clients.mqtt import (
     string,
     subscribe_packet,
 )
+from support.lacking import not_tested
 
 COMPATIBLE = 'compatibility = "activemq"\n'
 RULES = """
@@ -38,6 +44,15 @@ write = ["devices"]
 admin = ["devices"]
 """
 USERS = {"root:admins": "secret", "device:devices": "secret"}
+BRIDGE = """
+listener {port} 127.0.0.1
+allow_anonymous true
+connection uplink
+address 127.0.0.1:{remote_port}
+remote_username device
+remote_password secret
+topic # out 1
+"""
 
 
 @pytest.fixture(scope="module")
@@ -75,6 +90,30 @@ def test_a_denied_publication_is_dropped(guarded, paho, name, version, qos, code
     assert root.drain_texts(f"data/{name}") == ["reading"]
     until("both are counted", lambda: refused(guarded) == before + 2)
     until("a denial is logged", lambda: "topic://other." in guarded.log())
+
+
+def test_a_mosquitto_bridge_continues_after_denied_publications(start_broker, paho, tmp_path):
+    """The bridge's status message and its will, both below $SYS, are denied too."""
+    program = shutil.which("mosquitto") or shutil.which("/usr/sbin/mosquitto")
+    if not program:
+        not_tested("no Mosquitto: run `make deps DEPS=tests`")
+    broker, (port,) = start_broker(COMPATIBLE + RULES, USERS), free_ports(1)
+    root = paho().login("root").connect(broker.mqtt)
+    root.subscribe("#")
+    configuration = tmp_path / "mosquitto.conf"
+    configuration.write_text(BRIDGE.format(port=port, remote_port=broker.mqtt[1]))
+    with ExitStack() as stack:
+        stack.callback(stack.enter_context(subprocess.Popen([program, "-c", configuration])).kill)
+        until("Mosquitto listens", lambda: accepts(("127.0.0.1", port)))
+        device = paho().connect(("127.0.0.1", port))
+        device.subscribe("$SYS/broker/connection/+/state")
+        until("the bridge is up", lambda: device.texts(1) == ["1"])
+        device.publish("other/x", "denied")
+        readings = [str(number) for number in range(10)]
+        for reading in readings:
+            device.publish("data/x", reading)
+        assert root.texts(10) == readings
+        assert device.messages.empty(), "the bridge has reconnected"
 
 
 @pytest.mark.parametrize("version", VERSIONS)
@@ -184,6 +223,82 @@ def test_an_expired_qos_1_message_is_repeated_only_if_it_was_sent(compatible, pa
     publisher.receive()
     messages = paho(name, clean=False).connect(address).drain(name)
     assert [(message.payload, message.dup) for message in messages] == [(b"sent", True)]
+
+
+def test_an_expired_qos_1_message_is_repeated_after_a_restart(start_broker, paho, raw_mqtt):
+    broker = start_broker(COMPATIBLE)
+    raw_mqtt(broker.mqtt, "offline", clean=False).subscribe("t", 1).disconnect()
+    online = raw_mqtt(broker.mqtt, "online", clean=False).subscribe("t", 1)
+    paho().connect(broker.mqtt).publish("t", "sent", MessageExpiryInterval=3)
+    online.receive()
+    broker.kill()
+    broker.start()
+    until(
+        "the unsent copy expires", lambda: json.loads(broker.command("status", "--json").stdout)["discarded"]["expired"]
+    )
+    assert paho("offline", clean=False).connect(broker.mqtt).drain("t") == []
+    messages = paho("online", clean=False).connect(broker.mqtt).drain("t")
+    assert [(message.payload, message.dup) for message in messages] == [(b"sent", True)]
+
+
+def test_a_long_topic_name_survives_a_restart(start_broker, broker, paho):
+    server, topic = start_broker(COMPATIBLE + RULES, USERS), "n" * (32 << 10)
+    assert paho().connect(broker.mqtt).publish(topic, "x") == 0x97
+    client = paho("long", clean=False).login("root").connect(server.mqtt)
+    client.subscribe(topic)
+    client.disconnect()
+    publisher = paho().login("root").connect(server.mqtt)
+    assert [publisher.publish(it, "kept", retain=True) for it in (topic, "n" * 65_535)] == [0, 0x97]
+    server.kill()
+    server.start()
+    client.connect(server.mqtt).subscribe("#")
+    assert [(it.topic == topic, it.retain) for it in client.drain("end")] == [(True, False), (True, True)]
+
+
+@pytest.mark.long
+def test_long_names_have_a_total_limit_that_unused_topics_do_not_exhaust(start_broker, paho):
+    client = paho().connect(start_broker(COMPATIBLE).mqtt)
+    names = [f"{number:040960}" for number in range(1_700)]
+    assert {client.publish(it, "x") for it in names} == {0}
+    assert any(client.subscribe(it) == 0x97 for it in names)
+    assert (client.publish(names[0], "x"), client.publish("short", "x")) == (0x97, 0)
+    client.unsubscribe(names[0])
+    assert client.publish(names[0], "x") == 0
+
+
+def test_other_protocols_and_brokers_get_many_retained_messages_after_a_restart(start_broker, paho, raw_mqtt):
+    source, topics = start_broker(COMPATIBLE), sorted([*(f"s/{number}" for number in range(2_100)), "s/" + "n" * 5_000])
+    publisher = raw_mqtt(source.mqtt, "publisher")
+    publisher.send(
+        *(publish_packet(it, it.encode(), flags=1) for it in topics), publish_packet("end", b"x", 1, flags=1)
+    )
+    publisher.expect(PUBACK)
+    source.kill()
+    source.start()
+    with closing(stomp.Client(source.connector("stomp"))) as consumer:
+        consumer.subscribe("/topic/s.>", **{"activemq.retroactive": "true"})
+        assert [frame.body.decode() for frame in consumer.take(len(topics))] == topics
+    uri = "static:(tcp://{}:{})".format(*source.connector("openwire"))
+    target = start_broker(f'{COMPATIBLE}broker_name = "target"\n[[network]]\nuri = "{uri}"\nduplex = true')
+    declining, device = paho().connect(target.mqtt), paho().connect(target.mqtt)
+    declining.subscribe("s/#", retainHandling=2)
+    declining.subscribe("$share/g/s/#")
+    device.subscribe("s/#")
+    assert sorted(device.texts(len(topics))) == topics
+    assert declining.drain("s/end") == []
+
+
+def test_statistics_queries_leave_out_the_queues_of_sessions(start_broker, paho):
+    broker = start_broker()
+    paho("device").connect(broker.mqtt).subscribe("$share/g/t")
+    with closing(stomp.Client(broker.connector("stomp"))) as client:
+        client.subscribe("/queue/replies", transformation="jms-map-json")
+        for query in ("Destination.>", "Subscription"):
+            client.send(f"/queue/ActiveMQ.Statistics.{query}", "", **{"reply-to": "/queue/replies"})
+        client.send("/queue/replies", "end")
+        *replies, last = client.take(3)
+        assert [b"replies" in reply.body for reply in replies] == [True, True]
+        assert last.body == b"end"
 
 
 def test_the_longest_credentials_are_read(compatible, guarded, raw_mqtt, name):

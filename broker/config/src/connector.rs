@@ -28,9 +28,11 @@ const DISCOVERY: &str = "discoveryUri";
 const AMQP_FRAME: &str = "wireFormat.maxAmqpFrameSize";
 const AMQP_IDLE: &str = "wireFormat.idleTimeout";
 const MQTT_KEEP_ALIVE: &str = "transport.defaultKeepAlive";
+const MQTT_STRATEGY: &str = "transport.subscriptionStrategy";
 const NEED_CERTIFICATE: &str = "needClientAuth";
 const TLS_VERSION: &str = "enabledProtocols";
-const KNOWN: [&str; 9] = [
+const KNOWN: [&str; 10] = [
+    MQTT_STRATEGY,
     TLS_VERSION,
     NEED_CERTIFICATE,
     CONNECTIONS,
@@ -41,6 +43,9 @@ const KNOWN: [&str; 9] = [
     AMQP_IDLE,
     MQTT_KEEP_ALIVE,
 ];
+
+const DEFAULT_STRATEGY: &str = "mqtt-default-subscriptions";
+const VIRTUAL_STRATEGY: &str = "mqtt-virtual-topic-subscriptions";
 
 /// AMQP's smallest `max-frame-size`, and the largest frame that a session holds in memory.
 const AMQP_FRAME_BYTES: RangeInclusive<u32> = 512..=1 << 20;
@@ -102,6 +107,8 @@ pub struct ProtocolOptions {
     pub amqp_idle_timeout_ms: Option<u64>,
     /// For clients that ask for no keep-alive.
     pub mqtt_keep_alive_ms: Option<u64>,
+    /// The clients' topics are those below `VirtualTopic.`.
+    pub mqtt_virtual_topics: bool,
     /// The only version that is offered. `None` offers all.
     pub tls_version: Option<TlsVersion>,
     pub overrides: Overrides,
@@ -119,6 +126,7 @@ impl ConnectorOptions {
             AMQP_FRAME => self.protocols.amqp_frame_bytes_max = Some(amqp_frame_bytes(value)?),
             AMQP_IDLE => self.protocols.amqp_idle_timeout_ms = Some(number(name, value, 0)?),
             MQTT_KEEP_ALIVE => self.protocols.mqtt_keep_alive_ms = Some(number(name, value, 0)?),
+            MQTT_STRATEGY => self.protocols.mqtt_virtual_topics = is_virtual_strategy(value)?,
             NEED_CERTIFICATE if value == "true" => self.needs_certificate = true,
             TLS_VERSION => self.protocols.tls_version = Some(value.parse()?),
             _ if self.protocols.overrides.set(name, value)? => {}
@@ -140,6 +148,16 @@ fn amqp_frame_bytes(value: &str) -> Result<u32, String> {
         .filter(|bytes| AMQP_FRAME_BYTES.contains(bytes));
     let (least, most) = AMQP_FRAME_BYTES.into_inner();
     bytes.ok_or_else(|| format!("the option {AMQP_FRAME}={value} must be {least} to {most}; larger messages take several frames"))
+}
+
+fn is_virtual_strategy(value: &str) -> Result<bool, String> {
+    match value {
+        DEFAULT_STRATEGY => Ok(false),
+        VIRTUAL_STRATEGY => Ok(true),
+        _ => Err(format!(
+            "the option {MQTT_STRATEGY}={value} must be {DEFAULT_STRATEGY} or {VIRTUAL_STRATEGY}"
+        )),
+    }
 }
 
 fn check_fixed(name: &str, value: &str) -> Result<(), String> {
@@ -203,6 +221,10 @@ impl fmt::Display for ConnectorOptions {
                 write!(f, "{before}{name}={value}")?;
                 before = '&';
             }
+        }
+        if self.protocols.mqtt_virtual_topics {
+            write!(f, "{before}{MQTT_STRATEGY}={VIRTUAL_STRATEGY}")?;
+            before = '&';
         }
         if self.needs_certificate {
             write!(f, "{before}{NEED_CERTIFICATE}=true")?;
@@ -319,6 +341,7 @@ mod tests {
             amqp_frame_bytes_max: Some(4_096),
             amqp_idle_timeout_ms: Some(0),
             mqtt_keep_alive_ms: Some(60_000),
+            mqtt_virtual_topics: false,
             tls_version: None,
             overrides: Overrides::default(),
         };

@@ -32,7 +32,7 @@
 //! | `i` | peer u32, user, NUL, address | u64: the last transfer accepted from it; without an address, the floor | `network.rs` |
 //! | `M` | session u64 | record of an MQTT session | `mqtt.rs` |
 //! | `P` | session u64, kind u32, id u32 | its will, a subscription, or a packet id of QoS 2 | `mqtt.rs` |
-//! | `R` | topic name | retained message | `mqtt.rs` |
+//! | `R` | topic name, or 0xff and the digest of a long one | retained message | `mqtt.rs` |
 //! | `p` | import u64 | progress of an import from one source into one target | `import.rs` |
 //! | `I` | nothing | the broker id, as text | `identity.rs` |
 //! | `V` | nothing | u32: the format of all this, if it is not the first | `format.rs` |

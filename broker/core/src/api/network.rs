@@ -126,6 +126,8 @@ pub struct Demand {
     pub destination: String,
     pub selector: Option<String>,
     pub priority: i8,
+    /// The consumer asks for the retained messages of its topics.
+    pub is_retroactive: bool,
     /// The ids of the brokers that it came through, from its origin on, without the announcing one.
     pub path: Vec<String>,
 }

@@ -106,7 +106,7 @@ impl Broker {
         if let Some(name) = Written::parse(text) {
             return authorize_temporary(rights, ClientAction::Write, name);
         }
-        for address in Address::parse_all(text, self.limits.name_bytes_max)? {
+        for address in Address::parse_all(text, self.name_limit(text))? {
             if !rights.has(Right::Write, address) {
                 return Err(denied(rights, ClientAction::Write, url(address)));
             }
@@ -122,7 +122,7 @@ impl Broker {
         if let Some(name) = Written::parse(text) {
             return authorize_temporary(rights, ClientAction::Read, name);
         }
-        let addresses = Address::parse_all(text, self.limits.name_bytes_max)?;
+        let addresses = Address::parse_all(text, self.name_limit(text))?;
         let must_exist = subscribe.must_exist && !text.contains(',');
         for address in addresses {
             if !may_subscribe(rights, address, subscribe.durable.is_some()) {

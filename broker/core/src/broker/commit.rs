@@ -204,6 +204,7 @@ impl Broker {
         let is_batch_full = self.is_batch_full();
         let feed = &mut self.feeds[key];
         let mut loaded = read(feed, pairs, &self.outbox.encoder.bodies);
+        feed.suspend_sent_expiry(&mut loaded, self.limits.compatibility);
         let end = loaded.last().map(|(sequence, ..)| *sequence + 1);
         if let Owner::Durable(durable) = &feed.owner {
             // Below it there are no marks any more, and those of one priority may be read from further

@@ -6,6 +6,7 @@ pub(super) mod delete;
 pub(super) mod destination;
 pub(super) mod evict;
 pub(super) mod forget;
+mod long_name;
 pub(super) mod name_syntax;
 pub(super) mod temporary;
 pub(super) mod visible;

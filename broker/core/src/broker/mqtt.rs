@@ -10,6 +10,7 @@ mod publish;
 mod queue;
 mod restore;
 mod retained;
+mod retroactive;
 mod route;
 mod session;
 mod subscribe;
@@ -75,5 +76,6 @@ impl Broker {
         self.run_session_timers(effects);
         self.expire_retained();
         self.continue_replays(None, effects);
+        self.continue_consumer_replays(effects);
     }
 }

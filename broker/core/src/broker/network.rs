@@ -15,6 +15,7 @@ mod peer;
 mod receive;
 mod replay;
 mod restore;
+mod retained;
 mod route;
 mod temporary;
 mod transfer;
@@ -160,6 +161,7 @@ impl Broker {
         if self.network.is_unused() {
             return;
         }
+        self.send_retained();
         loop {
             self.take_arrivals(effects);
             if let Some(destination) = self.network.stale.pop_first() {

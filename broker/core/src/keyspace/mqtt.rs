@@ -1,14 +1,19 @@
-//! The records of MQTT sessions and retained messages. All belong to keyspace format 6.
+//! The records of MQTT sessions and retained messages. They belong to keyspace format 6, except where noted.
 
 use bytes::Bytes;
 use prost::Message as _;
 use replicamq_proto::store::v1::Message;
+use sha2::{Digest, Sha256};
 
 use super::{Damage, parse_wide, parse_wide_pair, wide_key, wide_pair_key};
+use crate::util::names::long_bytes;
 
 pub(crate) const SESSION_KIND: u8 = b'M';
 pub(crate) const PART_KIND: u8 = b'P';
 pub(crate) const RETAINED_KIND: u8 = b'R';
+
+/// No UTF-8 text starts with the second byte.
+const DIGEST_PREFIX: [u8; 2] = [RETAINED_KIND, 0xff];
 
 /// A session that outlives its connection, or one that has a will.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -63,6 +68,9 @@ pub(crate) struct SubscriptionRecord {
     /// Set while retained messages are still to be queued: those of this topic name and later ones.
     #[prost(string, optional, tag = "8")]
     pub(crate) replay_from: Option<String>,
+    /// It gets no retained messages from other brokers either. Builds before format 7 ignore this field.
+    #[prost(bool, tag = "9")]
+    pub(crate) declines_retained: bool,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -125,12 +133,30 @@ pub(crate) fn parse_session(key: &[u8], value: Bytes) -> Result<(u64, SessionRec
     Ok((parse_wide(SESSION_KIND, key)?, record))
 }
 
-pub(crate) fn retained_key(topic: &str) -> Vec<u8> {
-    [&[RETAINED_KIND], topic.as_bytes()].concat()
+/// Stands for a long topic name in a key, because SQL databases limit the length of keys.
+pub(crate) fn long_name_digest(topic: &str) -> Option<u128> {
+    (long_bytes(topic) > 0).then(|| {
+        let hash = Sha256::digest(topic.as_bytes());
+        u128::from_be_bytes(*hash.first_chunk().expect("it has 32 bytes"))
+    })
 }
 
-/// The topic name in the key of a retained message.
-pub(crate) fn parse_retained(key: &[u8]) -> Result<&str, Damage> {
+/// A key with a digest belongs to format 7. The topic name is then the message's destination.
+pub(crate) fn retained_key(topic: &str) -> Vec<u8> {
+    match long_name_digest(topic) {
+        Some(digest) => [&DIGEST_PREFIX[..], &digest.to_be_bytes()].concat(),
+        None => [&[RETAINED_KIND], topic.as_bytes()].concat(),
+    }
+}
+
+/// The topic name of a retained message that has this key and destination.
+pub(crate) fn parse_retained<'a>(key: &'a [u8], destination: &'a str) -> Result<&'a str, Damage> {
+    if key.starts_with(&DIGEST_PREFIX) {
+        let name = destination.strip_prefix("/topic/").ok_or(Damage::Value)?;
+        return (retained_key(name) == key)
+            .then_some(name)
+            .ok_or(Damage::Key);
+    }
     let name = key.strip_prefix(&[RETAINED_KIND]).ok_or(Damage::Key)?;
     str::from_utf8(name).map_err(|_| Damage::Key)
 }

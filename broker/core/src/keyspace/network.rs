@@ -60,6 +60,9 @@ pub(crate) struct DurableRecord {
     pub(crate) statically_included: Vec<String>,
     #[prost(string, repeated, tag = "9")]
     pub(crate) excluded: Vec<String>,
+    /// Builds before format 7 ignore it.
+    #[prost(bool, tag = "10")]
+    pub(crate) is_retroactive: bool,
 }
 
 /// An entry of the kind [`ACCEPTED_KIND`].

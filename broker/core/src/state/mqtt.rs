@@ -10,10 +10,10 @@ use crate::api::mqtt::Filter;
 use crate::keyspace::mqtt::{SessionRecord, SubscriptionRecord, User, WillRecord};
 use crate::pattern::{Pattern, PatternIndex};
 use crate::policy::permission::Rights;
-use crate::state::connection::Connection;
+use crate::state::connection::{self, Connection};
 use crate::state::queue::feed::Feed;
 use crate::util::slab::{Key, Slab};
-use retained::Retained;
+use retained::{Cursor, Retained};
 
 /// A subscription: its session, and its number there.
 pub(crate) type Member = (Key<Session>, u32);
@@ -26,6 +26,8 @@ pub(crate) struct Mqtt {
     pub(crate) subscriptions: usize,
     /// The levels of all their filters, each of which can be a node of an index.
     pub(crate) levels: usize,
+    /// The total length of the filters that count as long names.
+    pub(crate) long_filter_bytes: usize,
     pub(crate) will_bytes: usize,
     /// The queues of sessions and groups, including ended ones that a transaction still refers to.
     pub(crate) queues: usize,
@@ -42,6 +44,8 @@ pub(crate) struct Mqtt {
     pub(crate) restored: Vec<Key<Session>>,
     /// The subscriptions that have a `replay_from`.
     pub(crate) replays: BTreeSet<Member>,
+    /// The retroactive consumers of other protocols that still get retained messages.
+    pub(crate) consumer_replays: Vec<(Key<connection::Subscription>, Cursor)>,
     pub(crate) retained: Retained,
 }
 

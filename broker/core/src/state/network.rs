@@ -7,12 +7,14 @@ pub(crate) mod destination;
 pub(crate) mod stream;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ops::Range;
 use std::sync::Arc;
 
 use crate::api::ids::{ConnectionId, DeliveryId};
 use crate::api::network::{Bridge, Demand, DemandId};
 use crate::keyspace::network::PeerRecord;
 use crate::state::connection::{Connection, Subscription};
+use crate::state::mqtt::retained::Cursor;
 use crate::state::queue::feed::Feed;
 use crate::state::transaction::Target;
 use crate::util::slab::{Key, Slab};
@@ -103,6 +105,14 @@ pub(crate) struct ReplayClock {
     pub(crate) last_arrival_ms: u64,
 }
 
+/// The retained messages that a remote consumer has yet to get.
+#[derive(Debug)]
+pub(crate) struct Recovery {
+    pub(crate) cursor: Cursor,
+    /// The transfer numbers of its last page.
+    pub(crate) sent: Range<u64>,
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct Network {
     pub(crate) links: BTreeMap<Key<Connection>, Link>,
@@ -133,6 +143,9 @@ pub(crate) struct Network {
     /// The peers with accepted numbers for the batch being built.
     pub(crate) dirty: BTreeSet<Key<Remote>>,
     pub(crate) releases: VecDeque<Release>,
+    pub(crate) recoveries: BTreeMap<Key<RemoteDemand>, Recovery>,
+    /// The recovery that had the last turn.
+    pub(crate) last_recovery: Option<Key<RemoteDemand>>,
 }
 
 impl Network {

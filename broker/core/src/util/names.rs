@@ -8,12 +8,25 @@ use std::sync::Arc;
 
 use crate::util::slab::Key;
 
+/// The default of `name_bytes_max`. Store keys hold the digest of a longer name, so this value must not change.
+const SHORT_BYTES_MAX: usize = 1_024;
+
+/// The length of a long name, and 0 for any other.
+pub(crate) fn long_bytes(name: &str) -> usize {
+    if name.len() > SHORT_BYTES_MAX {
+        name.len()
+    } else {
+        0
+    }
+}
+
 /// Finds one of very many at once: an ordered map alone compares with about twenty other names on
 /// the way, each of which lies elsewhere in memory.
 #[derive(Debug)]
 pub(crate) struct Names<T> {
     sorted: BTreeMap<Arc<str>, Key<T>>,
     hashed: Hashed<T>,
+    long_bytes: usize,
 }
 
 #[expect(
@@ -27,6 +40,7 @@ impl<T> Names<T> {
         Self {
             sorted: BTreeMap::new(),
             hashed: Hashed::default(),
+            long_bytes: 0,
         }
     }
 
@@ -34,16 +48,24 @@ impl<T> Names<T> {
     pub(crate) fn insert(&mut self, name: Arc<str>, key: Key<T>) {
         let before = self.hashed.insert(Arc::clone(&name), key);
         assert!(before.is_none(), "a name stands for one thing");
+        self.long_bytes += long_bytes(&name);
         self.sorted.insert(name, key);
     }
 
     pub(crate) fn remove(&mut self, name: &str) {
-        self.hashed.remove(name);
+        if self.hashed.remove(name).is_some() {
+            self.long_bytes -= long_bytes(name);
+        }
         self.sorted.remove(name);
     }
 
     pub(crate) fn get(&self, name: &str) -> Option<Key<T>> {
         self.hashed.get(name).copied()
+    }
+
+    /// The sum of [`long_bytes`] over all names.
+    pub(crate) fn long_bytes(&self) -> usize {
+        self.long_bytes
     }
 
     pub(crate) fn len(&self) -> usize {

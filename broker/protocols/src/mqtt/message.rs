@@ -26,8 +26,10 @@ pub(crate) use outgoing::{Payload, inline_payload, is_laborious, payload, put_pr
 const QOS: &str = "ActiveMQ.MQTT.QoS";
 /// ActiveMQ's property for the publisher's retain flag.
 const RETAIN: &str = "ActiveMQ.Retain";
+/// ActiveMQ's property for the retain flag of a delivery.
+const RETAINED: &str = "ActiveMQ.Retained";
 
-/// With the two above, as many properties as a JMS message may have.
+/// With the QoS and the retain flag, as many properties as a JMS message may have.
 const USER_PROPERTIES_MAX: usize = 998;
 
 const PRIORITY_DEFAULT: u32 = 4;
@@ -107,6 +109,18 @@ pub(crate) fn will(publication: Publication<'_>) -> Result<Will, Invalid> {
     })
 }
 
+/// Moves a publication and its response topic below the prefix of virtual topics.
+pub(crate) fn make_virtual(message: &mut Message) {
+    topic::make_virtual(&mut message.destination);
+    for reply_to in message
+        .headers
+        .iter_mut()
+        .filter(|it| it.name == header::REPLY_TO)
+    {
+        topic::make_virtual(&mut reply_to.value);
+    }
+}
+
 /// Whether a message from another broker can be delivered.
 pub(crate) fn is_valid(message: &Message) -> bool {
     matches!(message.body_type(), BodyType::Text | BodyType::Bytes)
@@ -149,7 +163,7 @@ fn project(publication: Publication<'_>) -> Result<(Message, Intervals), Invalid
             add(name, (*value).to_owned());
             false
         }
-        header::USER_ID | QOS | RETAIN => false,
+        header::USER_ID | QOS | RETAIN | RETAINED => false,
         _ => !name.starts_with(schedule::PREFIX) && text::fits(name, TEXT_BYTES_MAX),
     });
     let is_checked = body_type == BodyType::Text && publication.chunked_bytes == 0;

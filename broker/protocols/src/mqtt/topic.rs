@@ -11,6 +11,7 @@ use thiserror::Error;
 
 const TOPIC: &str = "/topic/";
 const SHARE: &str = "$share/";
+const VIRTUAL_PREFIX: &str = "VirtualTopic.";
 
 /// Lets an MQTT client reply to a destination that is not a topic: its MQTT prefix, the address prefix that it
 /// publishes to, and the other prefixes under which the destination appears in messages.
@@ -83,8 +84,7 @@ pub(crate) fn filter(text: &str) -> Result<Filter, InvalidTopic> {
 
 /// The topic name for an address. One without a prefix is a queue.
 pub(crate) fn name(address: &str) -> Cow<'_, str> {
-    let topic = address.strip_prefix(TOPIC);
-    if let Some(name) = topic.or_else(|| address.strip_prefix("topic://")) {
+    if let Some(name) = broker_name(address) {
         return from_broker(name);
     }
     let other = OTHER_KINDS.iter().find_map(|(own, prefixes)| {
@@ -93,6 +93,36 @@ pub(crate) fn name(address: &str) -> Cow<'_, str> {
     });
     let (prefix, name) = other.unwrap_or(("$queue/", address));
     [prefix, &from_broker(name)].concat().into()
+}
+
+/// Adds the prefix of virtual topics to a broker name or pattern that lacks it.
+pub(crate) fn virtual_name(name: &str) -> String {
+    [
+        VIRTUAL_PREFIX,
+        name.strip_prefix(VIRTUAL_PREFIX).unwrap_or(name),
+    ]
+    .concat()
+}
+
+/// Applies [`virtual_name`] to a result of [`destination`] that is a topic.
+pub(crate) fn make_virtual(address: &mut String) {
+    if let Some(name) = address.strip_prefix(TOPIC) {
+        *address = [TOPIC, &virtual_name(name)].concat();
+    }
+}
+
+/// Like [`name`], but without the prefix of virtual topics.
+pub(crate) fn name_of_virtual(address: &str) -> Cow<'_, str> {
+    let rest = broker_name(address).and_then(|it| it.strip_prefix(VIRTUAL_PREFIX));
+    rest.filter(|it| !it.is_empty())
+        .map_or_else(|| name(address), from_broker)
+}
+
+/// `None` unless the address is that of a topic.
+fn broker_name(address: &str) -> Option<&str> {
+    address
+        .strip_prefix(TOPIC)
+        .or_else(|| address.strip_prefix("topic://"))
 }
 
 fn check(text: &str) -> Result<(), InvalidTopic> {

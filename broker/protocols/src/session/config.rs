@@ -86,6 +86,8 @@ pub struct MqttSettings {
     pub drops_dollar_topics: bool,
     /// The keep-alive interval of clients that ask for none; 0 lets them stay silent.
     pub default_keep_alive_ms: u64,
+    /// Whether the clients' topics are those below `VirtualTopic.`.
+    pub virtual_topics: bool,
 }
 
 impl MqttSettings {
@@ -100,6 +102,7 @@ impl Default for MqttSettings {
             packet_bytes_max: 16 * 1024 * 1024,
             drops_dollar_topics: false,
             default_keep_alive_ms: 0,
+            virtual_topics: false,
         }
     }
 }

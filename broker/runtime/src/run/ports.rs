@@ -97,6 +97,7 @@ fn configured(port: &ClientPort, settings: &Settings) -> Settings {
         amqp.frame_bytes_max = options.amqp_frame_bytes_max.unwrap_or(amqp.frame_bytes_max);
         amqp.idle_timeout_ms = options.amqp_idle_timeout_ms.unwrap_or(amqp.idle_timeout_ms);
         mqtt.packet_bytes_max = port.frame_bytes_max;
+        mqtt.virtual_topics = options.mqtt_virtual_topics;
         mqtt.default_keep_alive_ms = options
             .mqtt_keep_alive_ms
             .unwrap_or(mqtt.default_keep_alive_ms);

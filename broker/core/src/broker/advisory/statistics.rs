@@ -206,7 +206,8 @@ impl Broker {
 
     fn matching(&self, kind: DestinationKind, name: &str) -> Result<Vec<Target>, Refusal> {
         if !is_wild(name) {
-            return Ok(self.named_target(kind, name).into_iter().collect());
+            let target = self.named_target(kind, name).into_iter();
+            return Ok(target.filter(|it| !self.is_hidden(*it)).collect());
         }
         let pattern = Pattern::parse(name).map_err(|error| Refusal::Unfit {
             reason: format!("invalid pattern in the statistics query: {error}"),
@@ -219,7 +220,7 @@ impl Broker {
     }
 
     fn named_targets(&self) -> impl Iterator<Item = Target> {
-        let queues = self.queues_by_name.keys().copied().map(Target::Queue);
+        let queues = self.visible_queues().keys().map(Target::Queue);
         queues.chain(self.topics_by_name.keys().copied().map(Target::Topic))
     }
 
@@ -268,7 +269,7 @@ impl Broker {
     /// `None` for a subscription to several destinations, whose members have one reply each.
     fn subscription_reply(&self, subscription: &Subscription) -> Option<Reply> {
         let target = self.target_of(subscription.source);
-        let target = target.filter(|target| self.is_known(*target))?;
+        let target = target.filter(|target| self.is_known(*target) && !self.is_hidden(*target))?;
         let connection = subscription.connection;
         let mut reply = self.new_reply();
         reply.extend([

@@ -14,7 +14,7 @@ use crate::util::slab::Key;
 
 impl Broker {
     pub(in crate::broker) fn parse<'a>(&self, text: &'a str) -> Result<Address<'a>, Refusal> {
-        Address::parse(text, self.limits.name_bytes_max)
+        Address::parse(text, self.name_limit(text))
     }
 
     /// The destination of this address; made if it is new.
@@ -42,6 +42,7 @@ impl Broker {
         self.check_permitted(Address { kind, name })?;
         self.check_matching_destinations(Address { kind, name })?;
         self.check_welcome(Address { kind, name })?;
+        self.admit_name(name)?;
         let key = self.make_queue(name);
         self.spare(Target::Queue(key))?;
         Ok(key)
@@ -91,6 +92,7 @@ impl Broker {
         self.check_permitted(Address { kind, name })?;
         self.check_matching_destinations(Address { kind, name })?;
         self.check_welcome(Address { kind, name })?;
+        self.admit_name(name)?;
         let key = self.make_topic(name);
         self.spare(Target::Topic(key))?;
         Ok(key)
@@ -108,6 +110,7 @@ impl Broker {
         };
         let key = self.add_topic(number, record);
         self.topics[key].is_stored = false;
+        self.eviction.note_name(key, name);
         self.welcome_topic(key, name);
         self.route_new(Target::Topic(key));
         self.store_lasting_topic(key);

@@ -10,11 +10,15 @@ use crate::broker::Broker;
 use crate::broker::destinations::forget::Places;
 use crate::state::topic::Topic;
 use crate::state::transaction::Target;
+use crate::util::names::long_bytes;
 use crate::util::slab::Key;
 
 /// A retained message does not need its topic, which takes several times its memory. Of the unused topics
 /// that began with a retained message, only this many of the newest are kept.
 const RETAINING_TOPICS_MAX: usize = 10_000;
+
+/// The same for unused topics with long names, which would otherwise use up the limit on such names.
+const LONG_NAMED_TOPICS_MAX: usize = 256;
 
 /// The selection for the current command, and where the search for victims continues.
 #[derive(Debug, Default)]
@@ -27,6 +31,8 @@ pub(in crate::broker) struct Eviction {
     prefers_queue: bool,
     /// Topics whose first message was retained, oldest first.
     retaining: VecDeque<Key<Topic>>,
+    /// Topics with long names, oldest first.
+    long_named: VecDeque<Key<Topic>>,
     /// Where the search for what nobody uses goes on.
     pub(super) unused_next: Places,
 }
@@ -34,6 +40,23 @@ pub(in crate::broker) struct Eviction {
 impl Eviction {
     pub(in crate::broker) fn note_retaining(&mut self, topic: Key<Topic>) {
         self.retaining.push_back(topic);
+    }
+
+    pub(super) fn note_name(&mut self, topic: Key<Topic>, name: &str) {
+        if long_bytes(name) > 0 {
+            self.long_named.push_back(topic);
+        }
+    }
+
+    /// The oldest topic of a list that is above its limit.
+    fn pop_surplus(&mut self) -> Option<Key<Topic>> {
+        if self.retaining.len() > RETAINING_TOPICS_MAX {
+            self.retaining.pop_front()
+        } else if self.long_named.len() > LONG_NAMED_TOPICS_MAX {
+            self.long_named.pop_front()
+        } else {
+            None
+        }
     }
 }
 
@@ -117,9 +140,7 @@ impl Broker {
     /// Deletes victims until the limit holds again. No caller may hold a destination's key.
     pub(in crate::broker) fn evict_destinations(&mut self) {
         self.eviction.named.clear();
-        while self.eviction.retaining.len() > RETAINING_TOPICS_MAX
-            && let Some(key) = self.eviction.retaining.pop_front()
-        {
+        while let Some(key) = self.eviction.pop_surplus() {
             if self.is_evictable(Target::Topic(key)) {
                 self.forget_topic(key);
             }

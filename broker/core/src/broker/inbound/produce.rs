@@ -14,6 +14,7 @@ use crate::broker::inbound::schedule::is_errand_address;
 use crate::state::connection::Connection;
 use crate::state::outbox::Safe;
 use crate::state::transaction::Target;
+use crate::util::names::long_bytes;
 use crate::util::slab::Key;
 
 /// Where a producer always sends to. The destination may be forgotten and made again meanwhile.
@@ -104,7 +105,7 @@ impl Broker {
         Ok(Safe::Now)
     }
 
-    /// None if it is several, or gone for ever.
+    /// None if it is several, gone for ever, or has a name that is too long to copy for each producer.
     fn aim(&mut self, text: &str) -> Result<Option<Aim>, Refusal> {
         if is_statistics(text) {
             // A query may contain wildcards, and creates no destination.
@@ -115,7 +116,8 @@ impl Broker {
             return Ok(None);
         }
         let route = self.find_route(text)?;
-        let route = route.filter(|_| !is_list(text));
+        let route =
+            route.filter(|it| !is_list(text) && long_bytes(self.address(it.target).name) == 0);
         Ok(route.map(|route| self.aim_at(route.target)))
     }
 

@@ -99,8 +99,8 @@ impl Broker {
         self.number_copy(&mut copy);
         let Copied {
             target,
-            message,
-            encoded_bytes,
+            mut message,
+            mut encoded_bytes,
         } = copy;
         if let Target::Queue(feed) = target
             && let Some(safe) = self.expire_on_arrival(feed, &message)
@@ -122,7 +122,7 @@ impl Broker {
             }
             Target::Queue(feed) => self.spill(feed, message, encoded_bytes),
             Target::Topic(topic) => {
-                let safe = self.retain_message(topic, &message);
+                let safe = self.retain_message(topic, &mut message, &mut encoded_bytes);
                 safe.max(self.publish_to_topic(topic, from, (message, encoded_bytes), effects))
             }
         }

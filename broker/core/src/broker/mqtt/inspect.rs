@@ -2,7 +2,7 @@
 
 use std::ops::Bound::{Excluded, Unbounded};
 
-use super::route::{hides, qos_of};
+use super::route::qos_of;
 use super::subscribe::topic;
 use crate::api::address::ADVISORIES;
 use crate::api::admin::Failure;
@@ -105,7 +105,7 @@ impl Broker {
         let members = mqtt.index.find(topic).into_iter().chain(shared);
         members
             .filter(|member| mqtt.sessions[member.0].connection.is_some())
-            .filter(|member| !hides(&mqtt.subscription(*member).record.pattern, topic))
+            .filter(|member| !mqtt.subscription(*member).record.hides(topic))
             .count()
     }
 

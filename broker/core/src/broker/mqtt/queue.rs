@@ -14,17 +14,47 @@ use crate::api::ids::{DeliveryId, SubscriptionId};
 use crate::api::mqtt::{PACKET_ID_MAX, SESSION_QUEUE};
 use crate::api::refusal::Refusal;
 use crate::broker::Broker;
+use crate::compatibility::Compatibility;
 use crate::keyspace::queue;
 use crate::state::connection::flow::Place;
 use crate::state::connection::{Connection, NewSubscription, Source, Subscription};
 use crate::state::mqtt::{Member, Session};
 use crate::state::outbox::Safe;
+use crate::state::queue::backlog::Loaded;
 use crate::state::queue::feed::Feed;
 use crate::state::transaction::{Copied, Target};
 use crate::util::slab::Key;
 
 /// The characters of a client id or share name that the name of its queue shows.
 const LABEL_CHARACTERS_MAX: usize = 100;
+
+/// Moves the expiry of a copy with a packet id to the field that applies only until the copy is first sent.
+fn suspend(message: &mut Message) {
+    if let Some(fields) = &mut message.mqtt
+        && fields.packet_id != 0
+        && message.expires_ms != 0
+    {
+        fields.expires_ms = std::mem::take(&mut message.expires_ms);
+    }
+}
+
+impl Feed {
+    /// Suspends the expiry of copies that were read from the store, if any master may have sent them.
+    pub(in crate::broker) fn suspend_sent_expiry(
+        &self,
+        loaded: &mut [Loaded],
+        compatibility: Compatibility,
+    ) {
+        if !compatibility.is_activemq() || !self.is_mqtt() {
+            return;
+        }
+        for (sequence, _, message) in loaded {
+            if self.backlog.may_have_delivered(*sequence) {
+                suspend(message);
+            }
+        }
+    }
+}
 
 impl Broker {
     /// Creates the queue of a session or group, which holds it. The name is never used again, so a prepared
@@ -205,10 +235,7 @@ impl Broker {
             .outstanding
             .values_mut();
         for entry in outstanding.filter(|entry| entry.message.expires_ms != 0) {
-            let message = Arc::make_mut(&mut entry.message);
-            if let Some(fields) = &mut message.mqtt {
-                fields.expires_ms = std::mem::take(&mut message.expires_ms);
-            }
+            suspend(Arc::make_mut(&mut entry.message));
         }
     }
 

@@ -37,8 +37,10 @@ impl StoredMqtt {
             }
             Some(&mqtt::PART_KIND) => self.add_part(Part::parse(key)?, value),
             _ => {
-                let topic = mqtt::parse_retained(key)?;
-                self.retained.insert(topic, parse_value(value)?);
+                let mut message = parse_value(value)?;
+                let destination = std::mem::take(&mut message.destination);
+                self.retained
+                    .insert(mqtt::parse_retained(key, &destination)?, message);
                 Ok(())
             }
         }

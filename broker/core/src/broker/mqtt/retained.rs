@@ -3,13 +3,11 @@
 //! A new subscription gets them a page at a time, as its queue drains. Each page has the current
 //! messages, so an older one never follows a newer one.
 
-use std::ops::Bound::Included;
-
 use bytes::Bytes;
 use prost::Message as _;
 use replicamq_proto::store::v1::Message;
 
-use super::route::{hides, is_retained, mark_copy, numbered, qos_of};
+use super::route::{is_retained, mark_copy, numbered, qos_of};
 use super::subscribe::topic;
 use crate::api::address::{ADVISORIES, DestinationKind};
 use crate::api::effect::Effect;
@@ -18,19 +16,17 @@ use crate::broker::Broker;
 use crate::broker::access::may_read;
 use crate::keyspace::format;
 use crate::keyspace::mqtt::retained_key;
+use crate::message::retain;
+use crate::state::mqtt::retained::{PAGE_BYTES_MAX, PAGE_MESSAGES_MAX};
 use crate::state::mqtt::{Member, Session};
 use crate::state::outbox::Safe;
 use crate::state::topic::Topic;
 use crate::state::transaction::{Copied, Target};
+use crate::util::names::long_bytes;
 use crate::util::slab::Key;
 
-/// A page ends after so many topics were examined, messages were queued, or bytes.
-const PAGE_TOPICS_MAX: usize = 20_000;
-const PAGE_MESSAGES_MAX: usize = 1_000;
-const PAGE_BYTES_MAX: usize = 1 << 20;
-
 /// Pages that one step or tick queues, and expired messages that one tick deletes.
-const PAGES_MAX: usize = 4;
+pub(super) const PAGES_MAX: usize = 4;
 const EXPIRED_MAX: usize = 2_000;
 
 /// A copy that shares no memory with the buffer that the message was read into.
@@ -47,7 +43,11 @@ impl Broker {
     /// Refuses a message that would grow the retained messages beyond their limit.
     pub(in crate::broker) fn check_retained(&self, message: &Message) -> Result<(), Refusal> {
         let (retained, limit) = (&self.mqtt.retained, self.limits.retained_bytes_max);
-        if retained.bytes() < limit || !is_retained(message) || is_deletion(message) {
+        if retained.bytes() < limit
+            || !is_retained(message)
+            || is_deletion(message)
+            || self.is_retained_remotely(message)
+        {
             return Ok(());
         }
         if let Ok(address) = self.parse(&message.destination)
@@ -63,12 +63,55 @@ impl Broker {
         })
     }
 
-    /// Replaces or deletes the retained message of a topic, if `message` asks for that.
-    pub(in crate::broker) fn retain_message(&mut self, key: Key<Topic>, message: &Message) -> Safe {
-        if !is_retained(message)
-            || self.is_temporary(Target::Topic(key))
+    /// A broker that sends its retained messages on demand forwards MQTT's retain flag without the property.
+    fn is_retained_remotely(&self, message: &Message) -> bool {
+        self.limits.compatibility.is_activemq()
+            && !message.broker_path.is_empty()
+            && !retain::has_request(message)
+    }
+
+    /// Replaces or deletes the retained message of a topic, if `message` asks for that. With ActiveMQ
+    /// compatibility the request is then removed, so that no subscriber or other broker gets it.
+    pub(in crate::broker) fn retain_message(
+        &mut self,
+        key: Key<Topic>,
+        message: &mut Message,
+        encoded_bytes: &mut usize,
+    ) -> Safe {
+        if !is_retained(message) {
+            return Safe::Now;
+        }
+        if self.is_retained_remotely(message) {
+            // A copy that was forwarded with the request would never be replaced.
+            let name = self.topics[key].record.name.clone();
+            if self
+                .mqtt
+                .retained
+                .get(&name)
+                .is_some_and(|it| !it.decode().broker_path.is_empty())
+            {
+                self.delete_retained(&name);
+            }
+            return Safe::Now;
+        }
+        let safe = self.store_retained(key, message);
+        if self.limits.compatibility.is_activemq() {
+            retain::clear(message);
+            *encoded_bytes = message.encoded_len();
+        }
+        safe
+    }
+
+    fn store_retained(&mut self, key: Key<Topic>, message: &Message) -> Safe {
+        let is_long = long_bytes(&self.topics[key].record.name) > 0;
+        let format = if is_long {
+            format::RELEASE_0_3
+        } else {
+            format::RELEASE_0_2
+        };
+        if self.is_temporary(Target::Topic(key))
             || self.topics[key].record.name.starts_with(ADVISORIES)
-            || !self.may_write(format::RELEASE_0_2)
+            || !self.may_write(format)
         {
             return Safe::Now;
         }
@@ -79,11 +122,15 @@ impl Broker {
         // The deletion releases the body of the earlier message.
         self.delete_retained(&name);
         if !is_deletion(message) {
-            self.note_format(format::RELEASE_0_2);
+            self.note_format(format);
+            let mut message = message.clone();
+            if is_long {
+                message.destination = topic(&name).to_string();
+            }
             let (key, encoder) = (retained_key(&name), &mut self.outbox.encoder);
-            encoder.put_encoded(&key, message, message.encoded_len());
-            encoder.refer(&key, message);
-            self.mqtt.retained.insert(&name, message.clone());
+            encoder.put_encoded(&key, &message, message.encoded_len());
+            encoder.refer(&key, &message);
+            self.mqtt.retained.insert(&name, message);
         }
         if message.persistent {
             self.outbox.everything()
@@ -171,40 +218,32 @@ impl Broker {
         let (Some(queue), Some(from)) = (session.queue, record.replay_from.as_deref()) else {
             return (Vec::new(), None);
         };
-        let prefix = pattern.prefix();
-        let is_exact = prefix == record.pattern;
-        let topics = self.mqtt.retained.starting_at(Included(from.max(&prefix)));
-        let topics = topics.take_while(|(name, _)| name.starts_with(&prefix));
-        let topics = topics.take(if is_exact { 1 } else { usize::MAX });
-        let (mut copies, mut bytes) = (Vec::new(), 0);
-        for (examined, (name, encoded)) in topics.enumerate() {
-            if examined >= PAGE_TOPICS_MAX
-                || copies.len() >= PAGE_MESSAGES_MAX
-                || bytes >= PAGE_BYTES_MAX
-            {
-                return (copies, Some(name.to_owned()));
-            }
-            let rights = session.rights.as_deref();
-            if !pattern.matches(name)
-                || hides(&record.pattern, name)
-                || rights.is_some_and(|rights| !may_read(rights, topic(name)))
-            {
-                continue;
-            }
-            let mut copy = encoded.decode();
-            if (1..=self.now_ms).contains(&copy.expires_ms) {
-                continue;
-            }
-            self.outbox.encoder.bodies.pin(&mut copy);
+        let rights = session.rights.as_deref();
+        let page = self.mqtt.retained.page(pattern, from, |name| {
+            !record.hides(name) && rights.is_none_or(|rights| may_read(rights, topic(name)))
+        });
+        let copies = page.messages.into_iter().filter_map(|(name, message)| {
+            let mut copy = self.retained_copy(&name, message)?;
             let mut fields = numbered(record.fields(qos_of(&copy), false));
             fields.retain = true;
             let is_stored = session.record.is_persistent && fields.qos > 0 && copy.persistent;
-            copy.destination = topic(name).to_string();
             mark_copy(&mut copy, fields, is_stored);
-            let copy = Copied::new(Target::Queue(queue), copy);
-            bytes += copy.encoded_bytes;
-            copies.push(copy);
+            Some(Copied::new(Target::Queue(queue), copy))
+        });
+        (copies.collect(), page.next)
+    }
+
+    /// Completes a message of a page for delivery. `None` if it has expired.
+    pub(in crate::broker) fn retained_copy(
+        &self,
+        name: &str,
+        mut message: Message,
+    ) -> Option<Message> {
+        if (1..=self.now_ms).contains(&message.expires_ms) {
+            return None;
         }
-        (copies, None)
+        self.outbox.encoder.bodies.pin(&mut message);
+        message.destination = topic(name).to_string();
+        Some(message)
     }
 }

@@ -9,6 +9,7 @@ use crate::broker::access::may_read;
 use crate::broker::inbound::route::Route;
 use crate::keyspace::mqtt::SubscriptionRecord;
 use crate::message::primitive::Primitive;
+use crate::message::retain::{has_request, is_recovered};
 use crate::message::view::{MessageView, Property};
 use crate::state::connection::Connection;
 use crate::state::connection::flow::Place;
@@ -19,9 +20,8 @@ use crate::state::topic::Topic;
 use crate::state::transaction::{Copied, Target};
 use crate::util::slab::Key;
 
-/// The properties by which a JMS or STOMP producer chooses a QoS and retains a message, as in ActiveMQ.
+/// The property by which a JMS or STOMP producer chooses a QoS, as in ActiveMQ.
 const QOS_PROPERTY: &str = "ActiveMQ.MQTT.QoS";
-const RETAIN_PROPERTY: &str = "ActiveMQ.Retain";
 
 /// Marks a copy that gets its packet id when it enters its queue.
 const PACKET_ID_PENDING: u32 = 1;
@@ -76,20 +76,15 @@ pub(in crate::broker) fn is_retained(message: &Message) -> bool {
     if let Some(fields) = &message.mqtt {
         return fields.retain;
     }
-    match MessageView::new(message).property(RETAIN_PROPERTY) {
-        Some(Property::Header(text)) => text == "true",
-        Some(Property::Typed(Primitive::Text(text))) => text.0 == b"true",
-        Some(Property::Typed(value)) => value == Primitive::Bool(true),
-        None => false,
-    }
-}
-
-/// A filter that starts with a wildcard does not match a topic that starts with `$`.
-pub(super) fn hides(pattern: &str, name: &str) -> bool {
-    name.starts_with('$') && !pattern.starts_with('$')
+    has_request(message)
 }
 
 impl SubscriptionRecord {
+    /// A filter that starts with a wildcard does not match a topic that starts with `$`.
+    pub(super) fn hides(&self, name: &str) -> bool {
+        name.starts_with('$') && !self.pattern.starts_with('$')
+    }
+
     /// The fields with which this subscription delivers a message, except the packet id.
     pub(super) fn fields(&self, qos: u32, retain: bool) -> MqttFields {
         MqttFields {
@@ -125,6 +120,8 @@ struct Published {
     topic: Key<Topic>,
     qos: u32,
     retain: bool,
+    /// Another broker sends its retained message for a new subscription.
+    is_recovered: bool,
     from: Option<Key<Session>>,
 }
 
@@ -152,6 +149,7 @@ impl Broker {
                 topic,
                 qos: qos_of(message),
                 retain: is_retained(message),
+                is_recovered: is_recovered(message),
                 from,
             };
             let groups = self.mqtt.group_index.find(name);
@@ -187,7 +185,8 @@ impl Broker {
                 .iter()
                 .map(|one| &session.subscriptions[&one.1].record);
             let fields = records
-                .filter(|record| !hides(&record.pattern, name))
+                .filter(|record| !record.hides(name))
+                .filter(|record| !(published.is_recovered && record.declines_retained))
                 .filter(|record| !(record.no_local && published.from == Some(key)))
                 .map(|record| record.fields(published.qos, published.retain))
                 .reduce(|mut all, one| {
@@ -197,12 +196,13 @@ impl Broker {
                     all
                 });
             let rights = session.rights.as_deref();
-            if let Some(fields) = fields
+            if let Some(mut fields) = fields
                 && !self.topics[published.topic]
                     .withholds(message, || Some(&*session.record.client_id))
                 && (fields.qos > 0 || session.connection.is_some())
                 && rights.is_none_or(|rights| may_read(rights, topic(name)))
             {
+                fields.retain |= published.is_recovered;
                 copies.extend(session_copy(session, published.topic, fields));
             }
         }
@@ -214,7 +214,7 @@ impl Broker {
         let (mqtt, name) = (&self.mqtt, &self.topics[published.topic].record.name);
         let group = &mqtt.groups[key];
         let first = mqtt.subscription(*group.members.front()?);
-        if hides(&first.record.pattern, name) {
+        if published.is_recovered || first.record.hides(name) {
             return None;
         }
         let is_online = |member: &Member| mqtt.sessions[member.0].connection.is_some();

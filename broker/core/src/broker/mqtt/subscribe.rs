@@ -17,6 +17,7 @@ use crate::pattern::Pattern;
 use crate::state::mqtt::{Group, Member, Mqtt, Session, Subscription};
 use crate::state::outbox::Safe;
 use crate::state::transaction::Target;
+use crate::util::names::long_bytes;
 use crate::util::slab::Key;
 
 /// The levels of one filter, as in Mosquitto, and of all filters. Each takes up to 400 bytes in the index.
@@ -48,6 +49,9 @@ impl Broker {
     ) -> Result<Safe, Refusal> {
         let known = self.mqtt.sessions[key].numbers.get(&filter).copied();
         let pattern = self.check_filter(key, &filter, known.is_none())?;
+        if known.is_none() {
+            self.admit_name(&filter.pattern)?;
+        }
         if self.mqtt.sessions[key].queue.is_none() {
             let client_id = self.mqtt.sessions[key].record.client_id.clone();
             let (queue, name) = self.new_mqtt_queue("Session", &client_id);
@@ -64,11 +68,13 @@ impl Broker {
                 RetainHandling::IfNew => known.is_none(),
                 RetainHandling::Never => false,
             };
+        let declines_retained = options.retain_handling == RetainHandling::Never;
         let number = known.unwrap_or_else(|| {
             let number = self.mqtt.sessions[key].last_subscription + 1;
             let record = SubscriptionRecord {
                 pattern: filter.pattern,
                 share: filter.share,
+                declines_retained,
                 ..SubscriptionRecord::default()
             };
             self.add_subscription((key, number), record, pattern);
@@ -79,6 +85,7 @@ impl Broker {
         record.qos = options.qos.min(2).into();
         record.no_local = options.no_local;
         record.retain_as_published = options.retain_as_published;
+        record.declines_retained = declines_retained;
         record.identifier = options.identifier;
         if replays {
             record.replay_from = Some(String::new());
@@ -95,7 +102,7 @@ impl Broker {
         is_new: bool,
     ) -> Result<Pattern, Refusal> {
         let text = topic(&filter.pattern).to_string();
-        let addresses = Address::parse_all(&text, self.limits.name_bytes_max)?;
+        let addresses = Address::parse_all(&text, self.topic_name_limit())?;
         let pattern = Pattern::parse(&filter.pattern).ok();
         let pattern = pattern.filter(|_| addresses == [topic(&filter.pattern)]);
         let wrong = |reason| Refusal::WrongKind {
@@ -173,6 +180,7 @@ impl Broker {
         }
         self.mqtt.subscriptions += 1;
         self.mqtt.levels += levels(&record.pattern);
+        self.mqtt.long_filter_bytes += long_bytes(&record.pattern);
         let session = &mut self.mqtt.sessions[member.0];
         session.last_subscription = member.1;
         session.numbers.insert(Box::new(record.filter()), member.1);
@@ -246,6 +254,7 @@ impl Broker {
         session.numbers.remove(&filter);
         mqtt.subscriptions -= 1;
         mqtt.levels -= levels(&filter.pattern);
+        mqtt.long_filter_bytes -= long_bytes(&filter.pattern);
         mqtt.replays.remove(&member);
         let Some(key) = subscription.group else {
             mqtt.index.remove(&subscription.pattern, member);

@@ -83,9 +83,9 @@ impl Broker {
         let relayed = remote.map(|demand| demand.relayed.clone());
         let sessions = self.mqtt.sessions.iter().flat_map(|(key, session)| {
             let numbers = session.subscriptions.keys();
-            numbers.map(move |number| self.mqtt_demand((key, *number)))
+            numbers.map(move |number| self.session_demand((key, *number)))
         });
-        let durables = durables.chain(sessions.map(|(id, topic)| local(id, topic)));
+        let durables = durables.chain(sessions);
         (temporaries.chain(consumers).chain(durables).chain(relayed)).collect()
     }
 
@@ -122,8 +122,20 @@ impl Broker {
         (!addresses.is_empty()).then(|| Demand {
             selector: (subscription.selector.as_ref()).map(|it| it.condition_text().to_owned()),
             priority: subscription.priority,
+            is_retroactive: subscription.usage.is_retroactive
+                && self.limits.compatibility.is_activemq(),
             ..local(id, addresses.join(","))
         })
+    }
+
+    fn session_demand(&self, member: Member) -> Demand {
+        let (id, topic) = self.mqtt_demand(member);
+        let record = &self.mqtt.subscription(member).record;
+        let wants_retained = record.share.is_none() && !record.declines_retained;
+        Demand {
+            is_retroactive: wants_retained && self.limits.compatibility.is_activemq(),
+            ..local(id, topic)
+        }
     }
 
     fn durable_demand(&self, name: &(String, String), key: DurableKey) -> Option<Demand> {
@@ -190,8 +202,7 @@ impl Broker {
 
     pub(in crate::broker) fn announce_mqtt(&mut self, member: Member) {
         if self.network.is_watched() {
-            let (id, topic) = self.mqtt_demand(member);
-            self.announce(local(id, topic));
+            self.announce(self.session_demand(member));
         }
     }
 

@@ -43,6 +43,7 @@ pub(super) fn local(id: DemandId, destination: String) -> Demand {
         destination,
         selector: None,
         priority: 0,
+        is_retroactive: false,
         path: Vec::new(),
     }
 }
@@ -158,26 +159,39 @@ impl Broker {
         self.check_demand(key, &demand, &wanted)?;
         demand.path.push(link.bridge.remote.id.clone());
         let id = demand.id.clone();
-        if let DemandId::Durable { client_id, name } = id {
+        let known = self.announced_demand(key, &id);
+        if let DemandId::Durable { client_id, name } = id.clone() {
             let record = DurableRecord {
                 client_id,
                 name,
                 destination: demand.destination,
                 selector: demand.selector,
                 path: demand.path,
+                is_retroactive: demand.is_retroactive,
                 ..DurableRecord::default()
             };
             let record = with_lists(record, &link.bridge.options);
             self.put_durable_demand((peer, Some(key)), record);
         } else {
             let demand = self.remote_demand((peer, Some(key)), demand, wanted);
-            let old = self.network.links[&key].demands.get(&id).copied();
-            let new = self.replace_demand(old, Some(demand));
+            let new = self.replace_demand(known, Some(demand));
             if let Some(link) = self.network.links.get_mut(&key) {
-                link.demands.extend(new.map(|new| (id, new)));
+                link.demands.extend(new.map(|new| (id.clone(), new)));
             }
         }
+        if known.is_none()
+            && let Some(new) = self.announced_demand(key, &id)
+        {
+            self.start_recovery(new);
+        }
         Ok(())
+    }
+
+    /// Finds a demand by the id that the remote broker of a bridge uses for it.
+    fn announced_demand(&self, key: Key<Connection>, id: &DemandId) -> Option<Key<RemoteDemand>> {
+        let link = &self.network.links[&key];
+        let durable = || self.network.peers[link.peer].durables.get(id);
+        link.demands.get(id).or_else(durable).copied()
     }
 
     fn check_demand(
@@ -269,6 +283,7 @@ impl Broker {
         let demand = Demand {
             selector: record.selector.clone(),
             path: record.path.clone(),
+            is_retroactive: record.is_retroactive,
             ..local(id.clone(), record.destination.clone())
         };
         let demand = RemoteDemand {
@@ -380,6 +395,7 @@ impl Broker {
         new: Option<RemoteDemand>,
     ) -> Option<Key<RemoteDemand>> {
         let demands = &mut self.network.demands;
+        let recovery = old.and_then(|old| self.network.recoveries.remove(&old));
         let old = old.and_then(|old| demands.remove(old));
         // The new one is announced first, so that an upstream proxy is never without a subscription.
         let mut changed: Vec<_> = (new.iter().chain(&old))
@@ -387,6 +403,7 @@ impl Broker {
             .collect();
         changed.dedup();
         let new = new.map(|new| demands.insert(new));
+        self.network.recoveries.extend(new.zip(recovery));
         for (id, wanted) in changed {
             self.mark_stale(&wanted);
             match (&id, self.network.demands.best(&id)) {

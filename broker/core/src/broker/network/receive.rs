@@ -9,8 +9,10 @@ use crate::api::ids::Receipt;
 use crate::api::network::TransferNumbers;
 use crate::api::refusal::Refusal;
 use crate::broker::Broker;
+use crate::keyspace::mqtt::long_name_digest;
 use crate::limits::identity::ID_PREFIX;
 use crate::message::header::{ORIGINAL_DESTINATION, REPLY_TO, header};
+use crate::message::retain::is_recovered;
 use crate::state::connection::Connection;
 use crate::state::discard::DiscardReason;
 use crate::state::network::Link;
@@ -45,7 +47,7 @@ impl Broker {
             self.network.peers[peer].counters.received += 1;
             return Ok(safe);
         };
-        let destination = message.destination.clone();
+        let destination = accepted_name(&message.destination);
         match self.accepted(key).classify(&destination, numbers) {
             Arrival::Next => {}
             Arrival::Duplicate => {
@@ -58,7 +60,7 @@ impl Broker {
                 return Err(Refusal::Unfit { reason });
             }
         }
-        super::demand::destinations(&destination, self.limits.name_bytes_max)?;
+        super::demand::destinations(&message.destination, self.name_limit(&message.destination))?;
         let safe = self.send_forwarded(key, (message, receipt), effects)?;
         let is_stored = matches!(safe, Safe::Committed(_));
         self.accepted(key)
@@ -143,6 +145,12 @@ impl Broker {
     }
 }
 
+/// Identifies a destination among the accepted transfers, and so in a store key.
+fn accepted_name(address: &str) -> String {
+    let digest = address.strip_prefix(TOPIC).and_then(long_name_digest);
+    digest.map_or_else(|| address.to_owned(), |it| format!("/digest/{it:032x}"))
+}
+
 fn shorten(path: &mut Vec<String>) {
     path.drain(..path.len().saturating_sub(2 * PATH_MAX));
     while path.len() > PATH_MAX
@@ -161,6 +169,10 @@ fn duplicate_key(link: &Link, message: &Message) -> Option<String> {
     let route = if message.destination.starts_with(TOPIC) {
         let may_converge = bridge.options.message_ttl != Some(1);
         let first = path.first().filter(|_| may_repeat || may_converge)?;
+        // A retained message comes again, with the same id, for each new subscription.
+        if is_recovered(message) {
+            return None;
+        }
         // STOMP clients of two ReplicaMQ brokers can choose the same id. ActiveMQ's ids are unique, and
         // its broker id changes with each start.
         if first.starts_with(ID_PREFIX) {

@@ -169,7 +169,7 @@ impl Broker {
     }
 
     /// The bridge on which a demand gets the messages of a destination, if there is one.
-    fn serving_link(
+    pub(super) fn serving_link(
         &self,
         demand: &RemoteDemand,
         destination: &Destination,

@@ -140,7 +140,7 @@ impl Broker {
             && selectors.is_none_or(|all| all.iter().any(|it| wants(Some(it), message)))
     }
 
-    fn next_transfer_number(&mut self, peer: Key<Remote>) -> u64 {
+    pub(super) fn next_transfer_number(&mut self, peer: Key<Remote>) -> u64 {
         let remote = &mut self.network.peers[peer];
         if remote.next_number >= remote.record.numbers_end {
             let clock = self.now_ms.min(NUMBER_MAX >> (CLOCK_SHIFT + 1)) << CLOCK_SHIFT;

@@ -229,7 +229,8 @@ impl Broker {
             // Its first messages came into memory since: it is read again from behind them.
             return expired;
         }
-        let loaded = read(feed, pairs, &self.outbox.encoder.bodies);
+        let mut loaded = read(feed, pairs, &self.outbox.encoder.bodies);
+        feed.suspend_sent_expiry(&mut loaded, self.limits.compatibility);
         let last = loaded.last().map(|(sequence, ..)| *sequence + 1);
         sweep.cursor = if more {
             last.expect("the store says there is more but gives nothing")

@@ -39,16 +39,16 @@ impl Broker {
         effects: &mut Vec<Effect>,
     ) {
         let queue = Target::Queue(key);
-        if self.memory.recovery == 0 || self.is_temporary(queue) || self.is_hidden(queue) {
+        let has_nothing = self.memory.recovery == 0 && self.mqtt.retained.len() == 0;
+        if has_nothing || self.is_temporary(queue) || self.is_hidden(queue) {
             return;
         }
         let names = self
             .limits
             .policies
             .feeding_topics(self.address(queue).name);
-        let topics = names
-            .into_iter()
-            .filter_map(|name| self.topics_by_name.get(name));
+        let names: Vec<String> = names.into_iter().map(str::to_owned).collect();
+        let topics = names.iter().filter_map(|name| self.topic_to_recover(name));
         for topic in topics.collect::<Vec<_>>() {
             for message in self.backfill_of(topic, queue, is_requested) {
                 let mut message = Arc::unwrap_or_clone(message);
@@ -70,7 +70,7 @@ impl Broker {
         // As in ActiveMQ, the policy alone does not make a durable subscription retroactive.
         let is_retroactive = policy.always_retroactive && matches!(target, Target::Queue(_))
             || is_requested && self.limits.compatibility == Compatibility::ActiveMq;
-        if !is_retroactive || !policy.has_recovery() {
+        if !is_retroactive {
             return Vec::new();
         }
         self.trim_recovery(key);
@@ -80,9 +80,10 @@ impl Broker {
         let uncommitted = topic.uncommitted.iter().map(|(_, publication)| publication);
         recent.extend(
             uncommitted
-                .filter(|it| !it.is_heard && !it.is_imported)
+                .filter(|it| topic.policy.has_recovery() && !it.is_heard && !it.is_imported)
                 .cloned(),
         );
+        recent.splice(..0, self.retained_publication(key));
         recent.retain(|it| !(1..=self.now_ms).contains(&it.message.expires_ms));
         let mut bytes = self.outbox.encoder.bytes();
         let last_unfit = recent.iter().rposition(|it| {

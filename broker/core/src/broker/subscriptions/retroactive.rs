@@ -59,6 +59,7 @@ impl Broker {
         is_requested: bool,
         effects: &mut Vec<Effect>,
     ) {
+        self.give_retained(key, effects);
         let source = self.clients.subscriptions[key].source;
         let topics: Vec<Key<Topic>> = match source {
             Source::Topic(topic) => vec![topic],

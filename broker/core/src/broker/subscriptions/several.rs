@@ -67,7 +67,7 @@ impl Broker {
         if is_temporary(text) {
             return Ok(None);
         }
-        let addresses = Address::parse_all(text, self.limits.name_bytes_max)?;
+        let addresses = Address::parse_all(text, self.name_limit(text))?;
         let is_several = text.contains(',') || addresses[0].is_wild();
         Ok(is_several.then_some(addresses))
     }

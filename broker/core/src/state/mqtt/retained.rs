@@ -2,12 +2,13 @@
 //! several hundred bytes however small it is.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Bound::{self, Unbounded};
+use std::ops::Bound::{self, Included, Unbounded};
 use std::sync::Arc;
 
 use prost::Message as _;
 use replicamq_proto::store::v1::Message;
 
+use crate::pattern::Pattern;
 use crate::state::body::external_bytes;
 
 /// The memory of an entry beyond its name and encoding: its share of a half-full tree, the name's reference
@@ -15,6 +16,68 @@ use crate::state::body::external_bytes;
 const ENTRY_BYTES: usize = 200;
 /// The same for an entry in the index of expiries.
 const EXPIRY_BYTES: usize = 64;
+
+/// A page ends after so many topics were examined, messages were found, or bytes.
+const PAGE_TOPICS_MAX: usize = 20_000;
+pub(crate) const PAGE_MESSAGES_MAX: usize = 1_000;
+pub(crate) const PAGE_BYTES_MAX: usize = 1 << 20;
+
+/// The retained messages that a subscription gets in one step.
+#[derive(Debug, Default)]
+pub(crate) struct Page {
+    /// With their topic names, and as [`Encoded::decode`] returns them.
+    pub(crate) messages: Vec<(String, Message)>,
+    /// The topic at which the next page starts, if there is one.
+    pub(crate) next: Option<String>,
+}
+
+/// The progress of a subscription to several patterns, which are read one after the other.
+#[derive(Debug, Clone)]
+pub(crate) struct Cursor {
+    patterns: Vec<Pattern>,
+    current: usize,
+    from: String,
+}
+
+impl Cursor {
+    /// `None` if no retained message can match.
+    pub(crate) fn new(
+        retained: &Retained,
+        patterns: impl Iterator<Item = Pattern>,
+    ) -> Option<Self> {
+        let patterns: Vec<_> = patterns
+            .filter(|it| retained.candidates(it, "").next().is_some())
+            .collect();
+        (!patterns.is_empty()).then(|| Self {
+            patterns,
+            current: 0,
+            from: String::new(),
+        })
+    }
+
+    pub(crate) fn is_done(&self) -> bool {
+        self.current == self.patterns.len()
+    }
+
+    /// Whether an earlier page has covered this topic.
+    pub(crate) fn has_passed(&self, name: &str) -> bool {
+        let end = self.current + usize::from(name < self.from.as_str());
+        self.patterns[..end].iter().any(|it| it.matches(name))
+    }
+
+    /// The messages of the next page. The cursor must not be done.
+    pub(crate) fn advance(
+        &mut self,
+        retained: &Retained,
+        is_wanted: impl Fn(&str) -> bool,
+    ) -> Vec<(String, Message)> {
+        let is_new = |name: &str| !self.has_passed(name) && is_wanted(name);
+        let page = retained.page(&self.patterns[self.current], &self.from, is_new);
+        self.current += usize::from(page.next.is_none());
+        self.from = page.next.unwrap_or_default();
+        page.messages
+    }
+}
 
 /// A message without its destination, which follows from the topic name.
 #[derive(Debug)]
@@ -51,6 +114,47 @@ impl Retained {
     ) -> impl Iterator<Item = (&'a str, &'a Encoded)> + use<'a> {
         let range = self.by_topic.range::<str, _>((first, Unbounded));
         range.map(|(topic, message)| (&**topic, message))
+    }
+
+    pub(crate) fn get(&self, topic: &str) -> Option<&Encoded> {
+        self.by_topic.get(topic)
+    }
+
+    /// The topics that start like the pattern, beginning with `from`.
+    fn candidates<'a>(
+        &'a self,
+        pattern: &Pattern,
+        from: &str,
+    ) -> impl Iterator<Item = (&'a str, &'a Encoded)> + use<'a> {
+        let prefix = pattern.prefix();
+        let is_exact = prefix == pattern.to_string();
+        let topics = self.starting_at(Included(from.max(&prefix)));
+        let topics = topics.take_while(move |(name, _)| name.starts_with(&prefix));
+        topics.take(if is_exact { 1 } else { usize::MAX })
+    }
+
+    /// The messages of the wanted topics that match a pattern, beginning with the topic `from`.
+    pub(crate) fn page(
+        &self,
+        pattern: &Pattern,
+        from: &str,
+        is_wanted: impl Fn(&str) -> bool,
+    ) -> Page {
+        let (mut page, mut bytes) = (Page::default(), 0);
+        for (examined, (name, encoded)) in self.candidates(pattern, from).enumerate() {
+            if examined >= PAGE_TOPICS_MAX
+                || page.messages.len() >= PAGE_MESSAGES_MAX
+                || bytes >= PAGE_BYTES_MAX
+            {
+                page.next = Some(name.to_owned());
+                break;
+            }
+            if pattern.matches(name) && is_wanted(name) {
+                bytes += name.len() + encoded.0.len();
+                page.messages.push((name.to_owned(), encoded.decode()));
+            }
+        }
+        page
     }
 
     /// The topic of the message that expired first, if any has.

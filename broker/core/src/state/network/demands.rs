@@ -110,6 +110,15 @@ impl Demands {
         keys.into_iter().map(|key| &self.all[key])
     }
 
+    /// The demands that name or match a destination that is not temporary.
+    pub(crate) fn keys_for(
+        &self,
+        destination: &Destination,
+    ) -> impl Iterator<Item = Key<RemoteDemand>> {
+        let named = self.by_name.get(destination).into_iter().flatten().copied();
+        named.chain(self.wildcards[destination.kind as usize].find(&destination.name))
+    }
+
     /// The shortest route to a consumer.
     pub(crate) fn best(&self, id: &DemandId) -> Option<&RemoteDemand> {
         Some(&self.all[*self.routes.get(id)?.first()?])

@@ -7,7 +7,7 @@ use replicamq_core::{BodyKind, MessageView, StoredFormat, header};
 use replicamq_proto::store::v1::Message;
 
 use super::block::{self, Property};
-use super::{QOS, RETAIN, printable};
+use super::{QOS, RETAIN, RETAINED, printable};
 use crate::amqp::message::id::Id;
 use crate::amqp::message::{SERIALIZED_OBJECT, content_type};
 use crate::mqtt::topic;
@@ -126,7 +126,7 @@ fn put_converted(message: &Message, out: &mut BytesMut) {
     }
     for (name, value) in view.properties() {
         match (&*name, plain::text(&value)) {
-            (header::CONTENT_TYPE | QOS | RETAIN, _) | (_, None) => {}
+            (header::CONTENT_TYPE | QOS | RETAIN | RETAINED, _) | (_, None) => {}
             (name, Some(value)) => put_user(name, &value, out),
         }
     }

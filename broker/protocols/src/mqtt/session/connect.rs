@@ -58,7 +58,7 @@ impl Session {
         let default_s = self.config.mqtt.default_keep_alive_ms.div_ceil(1_000);
         let assigned_keep_alive_s = (connect.keep_alive_s == 0 && default_s > 0)
             .then(|| u16::try_from(default_s).unwrap_or(u16::MAX));
-        let open = Open {
+        let mut open = Open {
             clean_start: connect.clean_start,
             expiry_s: match version {
                 Version::V5 => properties.session_expiry_s,
@@ -73,6 +73,11 @@ impl Session {
                 .map(will)
                 .transpose()?,
         };
+        if self.config.mqtt.virtual_topics
+            && let Some(will) = &mut open.will
+        {
+            message::make_virtual(&mut will.message);
+        }
         self.keep_alive_s = open.keep_alive_s;
         self.is_persistent = open.expiry_s > 0;
         commands.push(Command::Connect {

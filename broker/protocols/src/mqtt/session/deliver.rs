@@ -324,6 +324,7 @@ impl Session {
             is_duplicate: delivery.redelivered && stable_id.is_some(),
             packet_id: (qos > 0).then(|| stable_id.unwrap_or_else(|| deliveries.shared_id())),
             unix_ms: self.unix_ms,
+            virtual_topics: self.config.mqtt.virtual_topics,
         };
         let encoder = &mut deliveries.encoder;
         if let Err(oversized) = encoder.publish(header, &delivery.message, body, write) {

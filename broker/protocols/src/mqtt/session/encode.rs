@@ -19,6 +19,9 @@ use crate::session::{Body, Gap};
 /// The first topics of a connection get an alias, up to this number. Aliases are not reassigned.
 const ALIASES_MAX: u32 = 64;
 
+/// A longer address gets no alias, because each connection would keep a copy of it.
+const ALIASED_BYTES_MAX: usize = 2_048;
+
 /// A larger property buffer is freed after its use.
 const BLOCK_KEEP_BYTES: usize = 512;
 
@@ -30,6 +33,7 @@ pub(super) struct Header {
     pub(super) is_duplicate: bool,
     pub(super) packet_id: Option<u16>,
     pub(super) unix_ms: u64,
+    pub(super) virtual_topics: bool,
 }
 
 #[derive(Debug, Error)]
@@ -69,10 +73,12 @@ impl Encoder {
     ) -> Result<(), Oversized> {
         let is_v5 = header.writer.version == Version::V5;
         let known = self.aliases.get(message.destination.as_str()).copied();
+        let is_short = message.destination.len() <= ALIASED_BYTES_MAX;
         let new = u16::try_from(self.aliases.len() + 1).ok();
-        let new = new.filter(|alias| known.is_none() && *alias <= self.aliases_max);
+        let new = new.filter(|alias| is_short && known.is_none() && *alias <= self.aliases_max);
         let name = match known {
             Some(_) => "".into(),
+            None if header.virtual_topics => topic::name_of_virtual(&message.destination),
             None => topic::name(&message.destination),
         };
         let payload = message::payload(message, body);

@@ -106,7 +106,10 @@ impl Session {
             return self.drop_dollar_topic(position, &mut out.write);
         }
         let invalid = match message::store(publication, self.unix_ms) {
-            Ok(message) => {
+            Ok(mut message) => {
+                if self.config.mqtt.virtual_topics {
+                    message::make_virtual(&mut message);
+                }
                 out.commands.push(Command::Send(Box::new(Send {
                     message,
                     duplicate_key: None,

@@ -71,7 +71,10 @@ impl Session {
         let closes = self.writer.version != Version::V5 && self.config.compatibility.is_activemq();
         for (index, (text, options)) in packet.filters.into_iter().enumerate() {
             let (step, code) = match topic::filter(text) {
-                Ok(filter) => {
+                Ok(mut filter) => {
+                    if self.config.mqtt.virtual_topics {
+                        filter.pattern = topic::virtual_name(&filter.pattern);
+                    }
                     let (step, code) = self.subscriptions.step(filter, options);
                     (Ok(step), code)
                 }

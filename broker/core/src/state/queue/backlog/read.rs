@@ -10,6 +10,11 @@ use crate::state::entry::{Entry, Held, Memory};
 use crate::state::queue::redelivery::Failed;
 
 impl Backlog {
+    /// Whether this master or an earlier one may have delivered a message that is only in the store.
+    pub(crate) fn may_have_delivered(&self, sequence: u64) -> bool {
+        sequence < self.recovered_below || self.shadows.contains_key(&sequence)
+    }
+
     /// The read that should be made now, if any.
     pub(crate) fn page(&mut self, limits: &Limits, memory: &Memory) -> Option<Page> {
         if self.loading.is_some() {

@@ -229,6 +229,7 @@ fn structure(
             client_id,
             subscription_name,
             priority: demand.priority,
+            retroactive: demand.is_retroactive,
             network_subscription: broker_path.is_some(),
             network_consumer_path: (demand.origin.as_deref()).map(|id| vec![Some(id.into())]),
             broker_path,
@@ -259,6 +260,7 @@ pub(super) fn change(advisory: Message, client_ids: &mut ClientIds) -> Option<Br
                 destination: info.destination?.exact_address(),
                 selector: info.selector.filter(|text| !text.trim().is_empty()),
                 priority: info.priority,
+                is_retroactive: info.retroactive,
                 path: path_of(info.broker_path),
             })
         }
@@ -292,6 +294,7 @@ pub(super) fn change(advisory: Message, client_ids: &mut ClientIds) -> Option<Br
                 destination,
                 selector: None,
                 priority: 0,
+                is_retroactive: false,
                 path: path_of(info.broker_path),
             })
         }

@@ -184,6 +184,7 @@ fn every_kind_of_demand_survives_the_wire() {
             destination: destination.to_owned(),
             selector: is_consumer.then(|| "a = 1".to_owned()),
             priority: if is_consumer { -5 } else { 0 },
+            is_retroactive: is_consumer,
             path: vec!["x".to_owned(), "y".to_owned()],
         };
         for from in [0, 1] {
