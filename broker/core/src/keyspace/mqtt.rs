@@ -183,4 +183,16 @@ mod tests {
             }
         }
     }
+
+    #[test]
+    fn format_7_keys_a_long_topic_name_by_its_digest() {
+        let name = "t".repeat(2_000);
+        let stored = b"R\xff\xfc\x99\xc5\xd0\x5d\x21\xa9\xb1\x4d\x9f\xb8\x20\x50\xe8\x15\x42";
+        assert_eq!(retained_key(&name), stored);
+        assert_eq!(
+            parse_retained(stored, &format!("/topic/{name}")),
+            Ok(&*name)
+        );
+        assert_eq!(parse_retained(stored, "/topic/other"), Err(Damage::Key));
+    }
 }

@@ -92,9 +92,9 @@ fn a_calendar_that_was_put_back_puts_off_nothing() {
     harness.unsubscribe(B, 1);
     harness.run();
     harness.tick(5 * HOUR_MS);
-    harness.send_with(A, mortal("q", "2", HOUR_MS + 1_000), |_| {});
     harness.run();
     harness.tick(HOUR_MS);
+    harness.send_with(A, mortal("q", "2", HOUR_MS + 1_000), |_| {});
     harness.run();
     assert_eq!(harness.depth("q"), 1);
     for passed_ms in (1_000..2 * 600_000).step_by(1_000) {
