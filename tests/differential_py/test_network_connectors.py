@@ -50,7 +50,6 @@ def bridge_filter(attributes):
 
 
 @scenario("networkConnector", "networkConnector uri", outcomes={"static": 1, "masterslave": 0})
-@pytest.mark.long
 def test_second_address(install, value, expected):
     b, c = install("b").serve(), install("c").serve()
     a = install("a").serve(network(f'<networkConnector uri="{value}:({b.url},{c.url})"/>'))
@@ -199,7 +198,6 @@ def test_share_of_remote_consumers(install, value, expected):
 
 
 @scenario("networkConnector conduitNetworkQueueSubscriptions", outcomes={"true": 6, "false": 4})
-@pytest.mark.long
 def test_share_of_distant_consumers(install, value, expected):
     c = install("c").serve()
     b = install("b").serve(network(connector(c, 'networkTTL="2" conduitSubscriptions="false"')))
@@ -210,7 +208,6 @@ def test_share_of_distant_consumers(install, value, expected):
 
 
 @scenario("networkConnector suppressDuplicateQueueSubscriptions", outcomes={"true": 6, "false": 4})
-@pytest.mark.long
 def test_share_of_a_consumer_with_two_routes(install, value, expected):
     attributes = f'networkTTL="2" suppressDuplicateQueueSubscriptions="{value}"'
     b, c = install("b"), install("c").serve()
@@ -237,7 +234,6 @@ def test_messages_left_by_a_stalled_bridge(install, value, expected):
 
 
 @scenario("networkConnector dynamicOnly", outcomes={"true": 0, "false": 1})
-@pytest.mark.long
 def test_durable_subscription_that_is_not_announced_again(install, value, expected):
     a, b = pair(install, f'dynamicOnly="{value}"', static())
     b.stomp(headers={"client-id": "c"}).subscribe("/topic/t", **DURABLE)

@@ -114,7 +114,7 @@ pub(super) fn fixed_flags(element: &Element, flags: &[(&str, bool, &str)], out: 
     for &(name, fixed, behavior) in flags {
         match out.flag(element, name) {
             Some((value, attribute)) if value == fixed => {
-                out.no_effect(attribute, "it is the default")
+                out.no_effect(attribute, "it is the default");
             }
             Some((_, attribute)) => out.warning(attribute, behavior),
             None => {}

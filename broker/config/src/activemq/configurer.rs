@@ -70,7 +70,7 @@ fn inline_properties(bean: &Element, out: &mut Output) -> BTreeMap<String, Strin
         match parse_properties(&text.value) {
             // A reference to a bean, `#id`, reads as a comment.
             Ok(parsed) if parsed.is_empty() && text.text().starts_with('#') => {
-                out.unsupported(text, FROM_BEAN)
+                out.unsupported(text, FROM_BEAN);
             }
             Ok(parsed) => values = parsed,
             Err(line) => out.invalid(text, &format!("line {line} has an invalid \\u escape")),

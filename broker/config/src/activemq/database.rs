@@ -295,22 +295,26 @@ fn connect(document: &Document, bean: &Element, out: &mut Output) -> bool {
         }
     }
     for bean in &source.0 {
-        for name in SESSION_SETTINGS {
-            let text = "it is not applied to the broker's sessions; name the database and the schema in the URL";
-            if let Some(attribute) = bean.peek(name) {
-                out.unsupported(attribute, text);
-            }
-            if let Some(child) = bean.child(name) {
-                out.unsupported(child, text);
-            }
-        }
-        let reason = "the broker has its own driver and no connection pool";
-        for attribute in bean.attributes.iter().filter(|it| it.is_unread()) {
-            out.no_effect(attribute, reason);
-        }
-        for child in bean.children.iter().filter(|it| it.is_unread()) {
-            out.no_effect(child, reason);
-        }
+        report_pool_settings(bean, out);
     }
     true
+}
+
+fn report_pool_settings(bean: &Element, out: &mut Output) {
+    for name in SESSION_SETTINGS {
+        let text = "it is not applied to the broker's sessions; name the database and the schema in the URL";
+        if let Some(attribute) = bean.peek(name) {
+            out.unsupported(attribute, text);
+        }
+        if let Some(child) = bean.child(name) {
+            out.unsupported(child, text);
+        }
+    }
+    let reason = "the broker has its own driver and no connection pool";
+    for attribute in bean.attributes.iter().filter(|it| it.is_unread()) {
+        out.no_effect(attribute, reason);
+    }
+    for child in bean.children.iter().filter(|it| it.is_unread()) {
+        out.no_effect(child, reason);
+    }
 }

@@ -36,7 +36,7 @@ pub(super) fn translate(document: &Document, broker: &Element, out: &mut Output)
     let reason = "JMSXUserID is always the authenticated name";
     match broker.peek("useAuthenticatedPrincipalForJMSXUserID") {
         Some(attribute) if boolean(attribute.text()) == Some(false) => {
-            out.unsupported(attribute, reason)
+            out.unsupported(attribute, reason);
         }
         Some(attribute) => out.no_effect(attribute, reason),
         None => {}

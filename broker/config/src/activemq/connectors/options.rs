@@ -105,7 +105,7 @@ fn dismiss(name: &str, value: &str, uri: &Attribute, out: &mut Output) -> bool {
             );
         }
         "verifyHostName" if value.eq_ignore_ascii_case("false") => {
-            out.no_effect(source, "it is the default")
+            out.no_effect(source, "it is the default");
         }
         "connectionTimeout" => out.no_effect(source, "it applies only to outgoing connections"),
         "protocols" if !is_auto || value.is_empty() => {

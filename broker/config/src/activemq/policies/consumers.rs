@@ -90,7 +90,7 @@ impl Entry<'_> {
         {
             match factory.name.as_str() {
                 "cachedMessageGroupMapFactory" | "simpleMessageGroupMapFactory" => {
-                    out.no_effect(factory, TRACKED)
+                    out.no_effect(factory, TRACKED);
                 }
                 "messageGroupHashBucketFactory" => out.unsupported(factory, HASHED),
                 _ => out.unsupported(factory, TRACKED),

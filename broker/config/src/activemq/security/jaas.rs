@@ -75,7 +75,7 @@ impl Options {
     pub(super) fn fixed(&mut self, name: &str, value: &str, behavior: &str, out: &mut Output) {
         match self.take(name) {
             Some((given, source)) if given.eq_ignore_ascii_case(value) => {
-                out.no_effect(&source, behavior)
+                out.no_effect(&source, behavior);
             }
             Some((_, source)) => out.warning(&source, behavior),
             None => {}
