@@ -43,6 +43,7 @@ const FEATURES: &[&str] = &[
     "mqtt",
     "network",
     "producers",
+    "quotas",
     "redeliveries",
     "shared",
     "slow",

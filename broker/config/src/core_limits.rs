@@ -44,6 +44,7 @@ pub fn core_limits<E>(
         retained_bytes_max: config.limits.mqtt_retained_bytes_max,
         policies: config.policies.clone(),
         permissions: config.permissions.clone(),
+        quotas: config.quotas.clone(),
         populates_user_id: config.populate_jmsx_user_id,
         compatibility: config.compatibility,
         selector_bytes_max: config.limits.selector_bytes_max,

@@ -8,11 +8,13 @@ use toml::de::{DeTable, DeValue};
 
 use super::activemq::{self, Purpose, UNCONVERTED};
 use super::hints::{key_for, misplaced_character, same_name};
+use super::issuer::{self, ISSUER};
 use super::keys::{KEYS, Keys};
 use super::network::table::{self as network, NETWORK};
 use super::origin::{Line, Lines, Origin, Origins};
 use super::permission::{self, PERMISSION};
 use super::policy::{ACTIVEMQ_NAMES, POLICY, SETTINGS};
+use super::quota::{self, QUOTA};
 use super::refusal::Refusal;
 use super::text::{BOM, TextError, decode_text, read_bytes};
 use super::user_table::{self, USER};
@@ -101,10 +103,20 @@ pub(super) fn parse_located(
             check_tables(PERMISSION, permission::SETTINGS, value, place, note)?;
             continue;
         }
+        if name == QUOTA {
+            let note = |at| origins.note_quota(at);
+            check_tables(QUOTA, quota::SETTINGS, value, place, note)?;
+            continue;
+        }
         // Text in its place is more likely the misplaced setting of a [[network]].
         if name == USER && !value.get_ref().is_str() {
             let note = |at| origins.note_user(at);
             check_tables(USER, user_table::SETTINGS, value, place, note)?;
+            continue;
+        }
+        if name == ISSUER {
+            let note = |at| origins.note_issuer(at);
+            check_tables(ISSUER, issuer::SETTINGS, value, place, note)?;
             continue;
         }
         if name == NETWORK {
@@ -198,7 +210,7 @@ fn unknown(name: &str, value: &DeValue<'_>, place: &Origin) -> Refusal {
     let names = KEYS
         .iter()
         .map(|(name, _)| *name)
-        .chain([POLICY, PERMISSION, NETWORK]);
+        .chain([POLICY, PERMISSION, QUOTA, NETWORK, ISSUER]);
     let names: Vec<&str> = names.collect();
     // A dotted name, such as wireFormat.maxFrameSize, is a table with one key.
     let dotted = value.as_table().filter(|table| table.len() == 1);
@@ -218,7 +230,7 @@ fn unknown(name: &str, value: &DeValue<'_>, place: &Origin) -> Refusal {
             format!("set `{setting}` in a [[network]] table")
         }
         (None, DeValue::Table(_)) => {
-            "only [[policy]], [[permission]] and [[network]] sections are supported: put all other keys at the top level".to_owned()
+            "only [[policy]], [[permission]], [[quota]] and [[network]] sections are supported: put all other keys at the top level".to_owned()
         }
         (None, _) => "see `replicamq serve --help` for the keys".to_owned(),
     };
@@ -291,10 +303,9 @@ mod tests {
             "node.toml:2: unknown key `wieght`\n  2 | wieght = 5\n    | ^^^^^^\n  hint: did you mean `weight`?"
         );
         assert!(refused("zkAddress = \"a:1\"").contains("did you mean `zk_address`?"));
-        assert!(
-            refused("[broker]\nx = 1")
-                .contains("only [[policy]], [[permission]] and [[network]] sections are supported")
-        );
+        assert!(refused("[broker]\nx = 1").contains(
+            "only [[policy]], [[permission]], [[quota]] and [[network]] sections are supported"
+        ));
         assert!(refused("colour = 1").contains("see `replicamq serve --help`"));
     }
 

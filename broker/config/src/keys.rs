@@ -42,10 +42,18 @@ macro_rules! keys {
             #[arg(skip)]
             #[serde(default, skip_serializing)]
             pub permission: Vec<super::permission::Table>,
+            /// Quotas. Only a file has them.
+            #[arg(skip)]
+            #[serde(default, skip_serializing)]
+            pub quota: Vec<super::quota::Table>,
             /// Users. Only a file has them.
             #[arg(skip)]
             #[serde(default, skip_serializing)]
             pub user: Vec<super::user_table::Table>,
+            /// Issuers of tokens. Only a file has them.
+            #[arg(skip)]
+            #[serde(default, skip_serializing)]
+            pub issuer: Vec<super::issuer::Table>,
             /// Network connectors. Only a file has them.
             #[arg(skip)]
             #[serde(default, skip_serializing)]
@@ -62,7 +70,9 @@ macro_rules! keys {
                     $( $( $name: self.$name.or(other.$name), )+ )+
                     policy: [self.policy, other.policy].concat(),
                     permission: [self.permission, other.permission].concat(),
+                    quota: [self.quota, other.quota].concat(),
                     user: [self.user, other.user].concat(),
+                    issuer: [self.issuer, other.issuer].concat(),
                     network: [self.network, other.network].concat(),
                 }
             }

@@ -23,6 +23,7 @@ mod filter;
 pub mod fuzz;
 mod gateways;
 mod hints;
+mod issuer;
 mod jasypt;
 mod jetty_password;
 mod keys;
@@ -33,6 +34,7 @@ mod origin;
 mod paths;
 mod permission;
 mod policy;
+mod quota;
 mod quoted;
 mod refusal;
 mod reported;
@@ -57,6 +59,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::ArgMatches;
+use replicamq_core::quota::Quotas;
 use replicamq_core::{Compatibility, Permissions, Policies};
 
 pub use activemq::{Conversion, XmlOptions, configuration_path, convert};
@@ -76,6 +79,8 @@ pub use embedded::Embedded;
 pub use endpoint::{Endpoint, Transport};
 #[doc(hidden)]
 pub use gateways::PushTarget;
+#[doc(hidden)]
+pub use issuer::{ConsoleClient, Issuer, KeyLocation};
 pub use jasypt::Jasypt;
 pub use jetty_password::JettyPassword;
 pub use keys::KEYS;
@@ -164,6 +169,8 @@ pub struct Config {
     pub policies: Policies,
     /// Empty: every client may do everything.
     pub permissions: Permissions,
+    /// The limits of users and groups.
+    pub quotas: Quotas,
     /// The connectors that dial other brokers.
     pub network: Vec<NetworkConnector>,
     /// Messages get the verified name of their sender as `JMSXUserID`.

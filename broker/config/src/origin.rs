@@ -99,7 +99,7 @@ fn without_secret(line: &str) -> String {
     }
     let key = line.split('=').next().unwrap_or_default();
     let lower = key.to_ascii_lowercase();
-    let Some(at) = ["token", "passw", "pasw"]
+    let Some(at) = ["token", "passw", "pasw", "secret"]
         .iter()
         .filter_map(|word| lower.find(word))
         .min()
@@ -168,8 +168,12 @@ pub(crate) struct Origins {
     policies: Vec<Origin>,
     /// The same for `[[permission]]`.
     permissions: Vec<Origin>,
+    /// The same for `[[quota]]`.
+    quotas: Vec<Origin>,
     /// The same for `[[user]]`.
     users: Vec<Origin>,
+    /// The same for `[[issuer]]`.
+    issuers: Vec<Origin>,
     /// The same for `[[network]]`.
     networks: Vec<Origin>,
 }
@@ -213,12 +217,28 @@ impl Origins {
         self.permissions.push(origin);
     }
 
+    pub(super) fn note_quota(&mut self, origin: Origin) {
+        self.quotas.push(origin);
+    }
+
+    pub(crate) fn of_quota(&self, index: usize) -> &Origin {
+        self.quotas.get(index).unwrap_or(&Origin::Default)
+    }
+
     pub(super) fn note_user(&mut self, origin: Origin) {
         self.users.push(origin);
     }
 
     pub(crate) fn of_user(&self, index: usize) -> &Origin {
         self.users.get(index).unwrap_or(&Origin::Default)
+    }
+
+    pub(super) fn note_issuer(&mut self, origin: Origin) {
+        self.issuers.push(origin);
+    }
+
+    pub(crate) fn of_issuer(&self, index: usize) -> &Origin {
+        self.issuers.get(index).unwrap_or(&Origin::Default)
     }
 
     pub(super) fn note_network(&mut self, origin: Origin) {

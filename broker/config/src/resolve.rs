@@ -144,6 +144,7 @@ impl Resolver {
             limits,
             policies: self.policies()?,
             permissions: self.permissions()?,
+            quotas: crate::quota::resolve(&self.keys.quota, &self.origins)?,
             network: self.network(surroundings.variables)?,
             populate_jmsx_user_id: *self.keys.populate_jmsx_user_id.get_or_insert(false),
             broker_name: self.keys.broker_name.clone().map(|name| name.0),

@@ -24,6 +24,7 @@ const RELOADABLE: &[&str] = &[
     "certificate_users",
     "client_login",
     "groups_properties",
+    "issuer",
     "jasypt_algorithm",
     "jasypt_password_file",
     "log",
@@ -32,6 +33,7 @@ const RELOADABLE: &[&str] = &[
     "operator_groups",
     "permission",
     "policy",
+    "quota",
     "strict_properties",
     "user",
     "users_file",
@@ -47,7 +49,9 @@ impl Settings {
         let mut values = serde_json::to_value(keys).expect("keys are text and numbers");
         values["policy"] = tables(&keys.policy);
         values["permission"] = tables(&keys.permission);
+        values["quota"] = tables(&keys.quota);
         values["user"] = tables(&keys.user);
+        values["issuer"] = tables(&keys.issuer);
         values["network"] = tables(&keys.network);
         let set = names().filter(|name| !values[name].is_null());
         Self(set.map(|name| (name, values[name].to_string())).collect())
@@ -61,7 +65,7 @@ impl Settings {
 
 fn names() -> impl Iterator<Item = &'static str> {
     let keys = KEYS.iter().map(|(name, _)| *name);
-    keys.chain(["policy", "permission", "user", "network"])
+    keys.chain(["policy", "permission", "quota", "user", "issuer", "network"])
 }
 
 /// Leaves unset fields out, so that a release with more of them gives the same text.
@@ -111,6 +115,7 @@ impl Config {
             authentication: new.authentication,
             policies: new.policies,
             permissions: new.permissions,
+            quotas: new.quotas,
             log: new.log,
             ..self.clone()
         };
@@ -149,6 +154,7 @@ impl Config {
                 !new.settings.get(key).is_empty() && ldap_password(self) != ldap_password(new)
             }
             "ldap_truststore_password" => ldap_store(self) != ldap_store(new),
+            "issuer" => self.authentication.issuers != new.authentication.issuers,
             "user" => self.authentication.users != new.authentication.users,
             "tls_keystore_password" => stores(self).identity != stores(new).identity,
             "tls_truststore_password" => stores(self).trust != stores(new).trust,

@@ -4,11 +4,13 @@ use std::fmt::Write;
 
 use serde_json::Value;
 
+use super::issuer::{self, ISSUER};
 use super::keys::{KEYS, Keys};
 use super::network::table::{self as network, NETWORK};
 use super::origin::{Origin, Origins};
 use super::permission::{self, PERMISSION};
 use super::policy::{POLICY, SETTINGS};
+use super::quota::{self, QUOTA};
 use super::user_table::{self, USER};
 
 /// Where the remarks begin, if the value before is not longer.
@@ -37,10 +39,20 @@ pub(super) fn to_toml(keys: &Keys, origins: &Origins) -> String {
         let origin = origins.of_permission(index);
         table(&mut text, PERMISSION, permission::SETTINGS, &values, origin);
     }
+    for (index, limits) in keys.quota.iter().enumerate() {
+        let values = serde_json::to_value(limits).expect("settings are text and numbers");
+        let origin = origins.of_quota(index);
+        table(&mut text, QUOTA, quota::SETTINGS, &values, origin);
+    }
     for (index, user) in keys.user.iter().enumerate() {
         let values = serde_json::to_value(user).expect("settings are text and lists");
         let origin = origins.of_user(index);
         table(&mut text, USER, user_table::SETTINGS, &values, origin);
+    }
+    for (index, provider) in keys.issuer.iter().enumerate() {
+        let values = serde_json::to_value(provider).expect("settings are text and lists");
+        let origin = origins.of_issuer(index);
+        table(&mut text, ISSUER, issuer::SETTINGS, &values, origin);
     }
     for (index, connector) in keys.network.iter().enumerate() {
         let values = serde_json::to_value(connector).expect("settings are text and lists");

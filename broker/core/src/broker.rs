@@ -45,6 +45,7 @@ use outbound::redeliver::Redeliveries;
 use outbound::slow::SlowConsumers;
 use outbound::spill::Spills;
 use outbound::sweep::Sweeps;
+use quota::QuotaUsage;
 use subscriptions::durable::DurableSubscriptions;
 use subscriptions::several::Listeners;
 use subscriptions::share::SharedSubscriptions;
@@ -64,6 +65,7 @@ mod inbound;
 mod mqtt;
 mod network;
 mod outbound;
+mod quota;
 mod reconfigure;
 mod subscriptions;
 mod transactions;
@@ -121,6 +123,7 @@ pub struct Broker {
     mqtt: Mqtt,
     network: Network,
     producers: Producers,
+    quotas: QuotaUsage,
     redeliveries: Redeliveries,
     shared: SharedSubscriptions,
     slow: SlowConsumers,
@@ -285,7 +288,9 @@ impl Broker {
             }
         };
         let transaction = transaction_of(&command);
+        self.quotas.creator = Some(connection);
         let done = self.execute(connection, command, effects);
+        self.quotas.creator = None;
         if let (Err(refusal), Some(transaction)) = (&done, transaction) {
             self.spoil(connection, transaction, refusal);
         }
@@ -311,7 +316,7 @@ impl Broker {
             Command::Disconnect => self.disconnect(connection, effects),
             Command::Send(send) => self.send(connection, send, effects)?,
             Command::Subscribe(subscribe) => {
-                self.subscribe_as_owner(connection, &subscribe, effects)?
+                self.subscribe_within_quota(connection, &subscribe, effects)?
             }
             Command::Unsubscribe {
                 subscription, seen, ..
@@ -358,6 +363,7 @@ impl Broker {
             }
             Command::SetPrincipal(principal) => {
                 self.clients.connections[connection].peer.principal = principal;
+                self.assign_quotas(connection);
                 self.recheck(&[connection], effects);
                 Safe::Now
             }
@@ -386,6 +392,7 @@ impl Broker {
                 cure: "close other connections, or raise connections_max",
             });
         }
+        self.check_connection_quota(&peer, before)?;
         if let Some(name) = &name {
             self.check_name("the length of a connection's name", name)?;
         }
@@ -412,6 +419,7 @@ impl Broker {
         let key = self.clients.connect(id, (client_id, name, peer), origin);
         self.clients.connections[key].rights = rights;
         self.clients.connections[key].connected_ms = self.now_ms;
+        self.assign_quotas(key);
         self.traffic.connections += 1;
         self.tell_connection(key, Change::Made);
         // A failover could still replace the id, and another broker would keep messages for it.
@@ -420,6 +428,7 @@ impl Broker {
 
     /// Everything that the connection holds goes back, then others get it.
     fn disconnect(&mut self, key: Key<Connection>, effects: &mut Vec<Effect>) -> Safe {
+        self.quotas.remove_connection(key);
         for waiting in std::mem::take(&mut self.clients.connections[key].waiting) {
             self.end_blocking(&waiting);
             for delayed in &waiting.commands {

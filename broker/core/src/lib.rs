@@ -99,6 +99,8 @@ pub use policy::pending_max::SlowSubscriber;
 #[doc(hidden)]
 pub use policy::permission::{Permission, Permissions, Scope};
 #[doc(hidden)]
+pub use policy::quota;
+#[doc(hidden)]
 pub use policy::slow_consumer::SlowConsumer;
 pub use policy::{Policies, Policy, Rule, Settings};
 #[doc(hidden)]

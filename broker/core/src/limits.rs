@@ -6,6 +6,7 @@ use crate::compatibility::Compatibility;
 use crate::limits::identity::Identity;
 use crate::policy::Policies;
 use crate::policy::permission::Permissions;
+use crate::policy::quota::Quotas;
 use crate::util::time_zone::TimeZone;
 
 /// A message, encoded, without an external body. It must fit into the largest batch of the store.
@@ -166,6 +167,9 @@ pub struct Limits {
     /// The rights of users.
     #[doc(hidden)]
     pub permissions: Permissions,
+    /// The quotas of users and groups.
+    #[doc(hidden)]
+    pub quotas: Quotas,
     /// Whether a message gets the name of its sender's principal as `JMSXUserID`.
     #[doc(hidden)]
     pub populates_user_id: bool,
@@ -246,6 +250,7 @@ impl Default for Limits {
             schedule_retry_ms: 1_000,
             policies: Policies::default(),
             permissions: Permissions::default(),
+            quotas: Quotas::default(),
             populates_user_id: false,
             compatibility: Compatibility::default(),
             identity: None,

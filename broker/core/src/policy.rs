@@ -6,6 +6,7 @@ pub(crate) mod forward;
 pub(crate) mod letters;
 pub(crate) mod pending_max;
 pub(crate) mod permission;
+pub mod quota;
 pub(crate) mod slow_consumer;
 pub(crate) mod virtual_topic;
 

@@ -533,6 +533,7 @@ impl Node {
                 }
                 Deferred::Reconfigure => {
                     let limits = &self.config.limits;
+                    open.broker.set_quotas(&limits.quotas);
                     let (policies, rules) = (limits.policies.clone(), limits.permissions.clone());
                     open.broker.reconfigure(policies, rules, now.unix_ms, out);
                 }

@@ -52,6 +52,7 @@ pub use framing::Framing;
 pub use heartbeat::HeartBeat;
 #[doc(hidden)]
 pub use large::Gap;
+pub(crate) use login::LoginMethods;
 pub use login::{Denied, Login};
 #[doc(hidden)]
 pub use refusals::Refusals;
@@ -244,7 +245,15 @@ impl Session {
     #[doc(hidden)]
     pub fn trust_certificate(&mut self) {
         if let Speaking::Nothing(opening) = &mut self.0 {
-            opening.has_certificate = true;
+            opening.logins.certificate = true;
+        }
+    }
+
+    /// The broker accepts tokens. Call this before the first [`Session::receive`].
+    #[doc(hidden)]
+    pub fn accept_tokens(&mut self) {
+        if let Speaking::Nothing(opening) = &mut self.0 {
+            opening.logins.token = true;
         }
     }
 
@@ -360,6 +369,14 @@ impl Session {
     pub fn wait_for_room(&mut self) {
         if let Some(speaker) = self.speaker_mut() {
             speaker.wait_for_room();
+        }
+    }
+
+    /// While throttled, the session takes no frames and tolerates the client's silence. Call [`Session::receive`] next.
+    #[doc(hidden)]
+    pub fn set_throttled(&mut self, is_throttled: bool) {
+        if let Some(speaker) = self.speaker_mut() {
+            speaker.set_throttled(is_throttled);
         }
     }
 

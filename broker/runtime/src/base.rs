@@ -6,7 +6,9 @@ pub(crate) mod identity;
 pub(crate) mod inbox;
 pub(crate) mod io_threads;
 pub(crate) mod memory;
+pub(crate) mod mutex;
 pub(crate) mod places;
+pub(crate) mod rates;
 pub(crate) mod repeats;
 pub(crate) mod supervise;
 #[cfg(feature = "rocksdb")]

@@ -22,6 +22,7 @@ mod settings;
 mod slow;
 pub(crate) mod socket;
 mod start;
+mod throttle;
 mod whole;
 
 use std::fmt;
@@ -150,6 +151,7 @@ struct Conversation<'a> {
     identity: Option<&'a Identity>,
     room: Room,
     withheld: Option<Box<whole::Withheld>>,
+    backlog: Option<Box<throttle::Backlog>>,
     input: BytesMut,
     out: Outputs,
     /// The output while a frame with an external body is being written.
@@ -281,6 +283,15 @@ impl Conversation<'_> {
     }
 
     async fn run(&mut self) -> Result<(), End> {
+        let end = self.exchange().await;
+        if self.backlog.is_some() && matches!(end, Err(End::Closed | End::Socket(_))) {
+            // The first reason for the end is the one to report.
+            drop(Box::pin(self.drain_backlog()).await);
+        }
+        end
+    }
+
+    async fn exchange(&mut self) -> Result<(), End> {
         loop {
             // Each turn looks at the socket and at the clock, so that what is always ready
             // in the wait below keeps neither of them from being seen.
@@ -385,11 +396,15 @@ impl Conversation<'_> {
             }
             self.refusals.note_user(&self.out.commands);
             let whole = !self.out.commands.is_empty();
+            if self.throttle() {
+                flow = Flow::Full;
+            }
             self.hand_over(before.saturating_sub(self.input.len()))
                 .await?;
             if whole && !self.session.keeps_room() {
                 // The next large frame takes its turn behind those of others.
-                if std::mem::replace(&mut self.room, Room::Own).is_given() {
+                if let Room::Given(memory) = std::mem::replace(&mut self.room, Room::Own) {
+                    self.release_frame(memory);
                     // What is left would keep the large buffer alive.
                     self.input = BytesMut::from(&self.input[..]);
                 }
@@ -454,7 +469,12 @@ impl Conversation<'_> {
         let read = self.hears();
         let (deadline, is_waiting) = (self.session.deadline(), self.session.is_waiting());
         let stalled_ms = self.withheld.as_ref().map(|it| it.due_ms);
-        let deadline = deadline.into_iter().chain(stalled_ms).min();
+        let deadline = deadline
+            .into_iter()
+            .chain(stalled_ms)
+            .chain(self.backlog_due_ms())
+            .min();
+        let is_waiting = is_waiting || self.awaits_predecessor();
         // Every arm only waits: a channel, a place in a queue, readiness, a timer.
         // Cancelled, none loses anything.
         tokio::select! {

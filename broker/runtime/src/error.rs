@@ -36,6 +36,10 @@ pub enum Error {
     /// The permission rules forbid the request, and nothing of it has taken effect.
     #[error("{0}")]
     Denied(String),
+    /// A quota forbids the request. Only the connections of gateways and of the admin port have quotas.
+    #[doc(hidden)]
+    #[error("{0}")]
+    QuotaExceeded(String),
     /// The message was not sent, because its temporary destination has been deleted.
     #[error("temporary destination {0} does not exist: its connection has closed or deleted it")]
     DestinationGone(String),

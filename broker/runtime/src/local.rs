@@ -9,6 +9,7 @@ use replicamq_transport::clock;
 use tokio::sync::{mpsc, watch};
 
 use crate::base::inbox::{InboxSender, OUTBOX_GROUPS_MAX, Retired};
+use crate::base::rates::Meter;
 
 /// The broker's effects for one connection, in order, a group for each turn of the node loop. The channel closes when
 /// the node is no longer master.
@@ -25,6 +26,7 @@ pub(crate) struct LocalConnection {
     /// The end of the master's lease, by [`clock::monotonic_ms`].
     lease: watch::Receiver<u64>,
     is_closed: AtomicBool,
+    meter: Meter,
 }
 
 /// The core must also learn of a connection whose task has panicked or was cancelled.
@@ -58,6 +60,7 @@ impl LocalConnection {
         inbox.opened(id, sender).await?;
         let local = Self {
             id,
+            meter: inbox.new_meter(),
             inbox,
             lease,
             is_closed: AtomicBool::new(false),
@@ -67,6 +70,11 @@ impl LocalConnection {
 
     pub(crate) fn id(&self) -> ConnectionId {
         self.id
+    }
+
+    /// The owner submits only the sends that this admits.
+    pub(crate) fn meter(&self) -> &Meter {
+        &self.meter
     }
 
     /// Queues commands that take about `bytes` of memory. Waits while the node loop's queue is full.
@@ -121,5 +129,6 @@ impl LocalConnection {
         // A node that is no longer master has dropped the connection already.
         drop(self.inbox.closed(self.id).await);
         self.is_closed.store(true, Ordering::Relaxed);
+        self.meter.end_backlog();
     }
 }

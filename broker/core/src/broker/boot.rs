@@ -27,6 +27,7 @@ use crate::broker::outbound::redeliver::Redeliveries;
 use crate::broker::outbound::slow::SlowConsumers;
 use crate::broker::outbound::spill::Spills;
 use crate::broker::outbound::sweep::Sweeps;
+use crate::broker::quota::QuotaUsage;
 use crate::broker::subscriptions::durable::DurableSubscriptions;
 use crate::broker::subscriptions::several::Listeners;
 use crate::broker::subscriptions::share::SharedSubscriptions;
@@ -271,6 +272,7 @@ impl Broker {
             memory: Memory::default(),
             flow: Flow::default(),
             producers: Producers::default(),
+            quotas: QuotaUsage::default(),
             duplicates,
             discards: Discards::default(),
             agenda: Agenda::new(std::mem::take(&mut records.scheduled)),
@@ -401,6 +403,7 @@ impl Broker {
 
     pub(super) fn add_queue(&mut self, number: u32, record: queue::Record) -> Key<Feed> {
         self.flow.stored_bytes += record.bytes;
+        self.quotas.add_destination(&record.quota_accounts);
         let name: Arc<str> = record.name.as_str().into();
         let mut policy = self.policy(DestinationKind::Queue, &record.name);
         if record.is_mqtt {
@@ -429,6 +432,7 @@ impl Broker {
 
     pub(super) fn add_topic(&mut self, number: u32, record: topic::Record) -> Key<Topic> {
         self.flow.stored_bytes += record.bytes;
+        self.quotas.add_destination(&record.quota_accounts);
         let name = record.name.as_str().into();
         self.advisories.topic_made(&record.name);
         let policy = self.policy(DestinationKind::Topic, &record.name);

@@ -44,6 +44,9 @@ pub(crate) struct Record {
     /// It belongs to an MQTT session or shared subscription. Format 6.
     #[prost(bool, tag = "10")]
     pub(crate) is_mqtt: bool,
+    /// The accounts whose quotas it counts toward. Releases before 0.3.0 drop this field.
+    #[prost(string, repeated, tag = "11")]
+    pub(crate) quota_accounts: Vec<String>,
 }
 
 /// Where the persistent messages of one priority are, so that nobody has to look for them.
@@ -173,6 +176,7 @@ mod tests {
             let next_sequence = u64::from(head) + u64::from(live);
             let (head, depth) = (u64::from(head), u64::from(depth));
             let record = Record { is_mqtt: is_paused,
+                quota_accounts: vec![name.clone()],
                 name,
                 next_sequence,
                 head,

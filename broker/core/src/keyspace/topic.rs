@@ -26,6 +26,9 @@ pub(crate) struct Record {
     /// is exact. Release 0.1.0 drops this field.
     #[prost(uint64, optional, tag = "5")]
     pub(crate) messages: Option<u64>,
+    /// The accounts whose quotas it counts toward. Releases before 0.3.0 drop this field.
+    #[prost(string, repeated, tag = "6")]
+    pub(crate) quota_accounts: Vec<String>,
 }
 
 impl Record {
@@ -82,6 +85,7 @@ mod tests {
         #[test]
         fn round_trip(topic: u32, name in ".*", trimmed: u32, more: u32, bytes: u32) {
             let record = Record {
+                quota_accounts: vec![name.clone()],
                 name,
                 next_sequence: u64::from(trimmed) + u64::from(more),
                 trimmed: u64::from(trimmed),

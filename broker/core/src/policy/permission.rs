@@ -10,7 +10,7 @@ use crate::api::address::{ADVISORIES, Address, DestinationKind};
 use crate::pattern::Pattern;
 
 /// The group that every user is in.
-const EVERYONE: &str = "*";
+pub(super) const EVERYONE: &str = "*";
 
 /// The name and the only group of a client without a principal.
 pub(crate) const ANONYMOUS: &str = "anonymous";

@@ -63,6 +63,8 @@ pub(crate) struct Connection {
     pub(crate) mqtt: Option<Key<Session>>,
     pub(crate) connected_ms: u64,
     pub(crate) subscriptions: BTreeMap<SubscriptionId, Key<Subscription>>,
+    /// How many of them get only advisories.
+    pub(crate) advisory_subscriptions: usize,
     pub(crate) transactions: BTreeMap<TransactionId, Key<Transaction>>,
     /// Branches that it began and does no more in, until they are prepared or over.
     pub(crate) left: BTreeSet<Key<Transaction>>,
@@ -304,8 +306,7 @@ impl NewSubscription {
             lane: Lane::All,
             priority: subscribe.priority,
             is_exclusive: subscribe.exclusive,
-            hears_advisories: Address::parse_all(&subscribe.destination, usize::MAX)
-                .is_ok_and(|all| all.iter().all(|one| is_small_advisory(one.name))),
+            hears_advisories: hears_only_advisories(subscribe),
             leaves_out: None,
             pending_max: PendingLimits::NONE,
             selector: None,
@@ -382,6 +383,7 @@ impl Clients {
             mqtt: None,
             connected_ms: 0,
             subscriptions: BTreeMap::new(),
+            advisory_subscriptions: 0,
             transactions: BTreeMap::new(),
             left: BTreeSet::new(),
             temporaries: BTreeSet::new(),
@@ -431,6 +433,7 @@ impl Clients {
         memory.selectors += Selector::bytes(new.selector.as_ref());
         let connection = &mut self.connections[new.connection];
         let id = new.id;
+        connection.advisory_subscriptions += usize::from(new.hears_advisories);
         let subscription = Subscription::new(new, connection.id);
         let key = self.subscriptions.insert(subscription);
         connection.subscriptions.insert(id, key);
@@ -447,6 +450,7 @@ impl Clients {
         memory.selectors -= Selector::bytes(subscription.selector.as_ref());
         let connection = &mut self.connections[subscription.connection];
         connection.subscriptions.remove(&subscription.id);
+        connection.advisory_subscriptions -= usize::from(subscription.hears_advisories);
         if let Some(turn) = subscription.blocked {
             connection.blocked.remove(&turn);
         }
@@ -457,6 +461,11 @@ impl Clients {
         memory.outstanding -= bytes;
         Some(subscription)
     }
+}
+
+pub(crate) fn hears_only_advisories(subscribe: &Subscribe) -> bool {
+    Address::parse_all(&subscribe.destination, usize::MAX)
+        .is_ok_and(|all| all.iter().all(|one| is_small_advisory(one.name)))
 }
 
 /// Whether what such a topic has is small. Advisories about messages hold what these say.

@@ -176,7 +176,7 @@ impl<'a> Client<'a> {
     ) -> End {
         let connection = match self.context.connect(&binding.identity, None).await {
             Ok(connection) => connection,
-            Err(Error::Refused(text)) => {
+            Err(Error::Refused(text) | Error::QuotaExceeded(text)) => {
                 return StreamError::new("resource-constraint", text).into();
             }
             Err(_) => return End::closed_by_broker(),

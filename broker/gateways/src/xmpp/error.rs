@@ -80,7 +80,9 @@ impl StanzaError {
     pub(super) fn of_broker(error: Error) -> Result<Self, End> {
         match error {
             Error::Denied(text) => Ok(Self::new("auth", "forbidden", text)),
-            Error::Refused(text) => Ok(Self::new("wait", "resource-constraint", text)),
+            Error::Refused(text) | Error::QuotaExceeded(text) => {
+                Ok(Self::new("wait", "resource-constraint", text))
+            }
             _ => Err(End::closed_by_broker()),
         }
     }

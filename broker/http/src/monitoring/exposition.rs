@@ -52,6 +52,8 @@ const PROCESS: &[Column<NodeMetrics>] = &[
     ("ready", Gauge, "Whether the node is in sync, in a cluster that has a master.", |node| flag(node.health.is_ready)),
     ("master", Gauge, "Whether the node serves clients.", |node| flag(node.health.is_master)),
     ("elections", Counter, "Elections that the node has seen end.", |node| Count(node.elections)),
+    ("quota_throttled_messages", Counter, "Sends that waited for the rate of a quota.", |node| Count(node.quotas.throttled_messages)),
+    ("quota_throttled_seconds", Counter, "The time that connections waited for the rate of a quota.", |node| Milliseconds(node.quotas.throttled_ms)),
 ];
 
 #[rustfmt::skip]
@@ -191,6 +193,12 @@ impl Writer<'_> {
         ];
         let logins = logins.map(|(reason, count)| ([("reason", reason)], Count(count)));
         self.family(("login_failures", Counter, "Failed logins."), logins)?;
+        let quotas = node
+            .quotas
+            .refusals
+            .map(|(resource, count)| ([("resource", resource)], Count(count)));
+        let help = "Requests that were refused because of a quota.";
+        self.family(("quota_refusals", Counter, help), quotas)?;
         let denials = [
             ("client", node.client_denials),
             ("admin", node.admin_denials),

@@ -1,11 +1,24 @@
 //! Replaces the policies and permission rules of a running node.
 
+use replicamq_core::quota::Quotas;
 use replicamq_core::{Permissions, Policies};
 
 use super::{Deferred, Node, Service};
 use crate::event::{Effect, Now};
 
 impl Node {
+    /// The quotas of this and every later mastership.
+    #[doc(hidden)]
+    pub fn quotas(&self) -> &Quotas {
+        &self.config.limits.quotas
+    }
+
+    /// An open broker gets them with the next [`Self::reconfigure`].
+    #[doc(hidden)]
+    pub fn set_quotas(&mut self, quotas: Quotas) {
+        self.config.limits.quotas = quotas;
+    }
+
     /// Applies to the open broker, as soon as the lease is held, and to every later mastership.
     /// Subscriptions and producers that lose their right are closed.
     #[doc(hidden)]

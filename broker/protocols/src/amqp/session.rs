@@ -30,8 +30,8 @@ use super::performative::{self, Attach, Begin, Detach, Disposition, Open, Transf
 use super::types::DecodeError;
 use super::{descriptor, message};
 use crate::session::{
-    Body, Conversion, Denied, Flow, Framing, Gap, HeartBeat, Intake, Login, Outputs, Owed, Pulse,
-    Refusals, SessionConfig, Speaker, UNCONNECTED_BYTES_MAX,
+    Body, Conversion, Denied, Flow, Framing, Gap, HeartBeat, Intake, Login, LoginMethods, Outputs,
+    Owed, Pulse, Refusals, SessionConfig, Speaker, UNCONNECTED_BYTES_MAX,
 };
 use answer::{Answer, Confirmed};
 use attach::Attaching;
@@ -97,7 +97,7 @@ pub(crate) struct Session {
     unix_ms: u64,
     pulse: Pulse,
     intake: Intake,
-    offers_external: bool,
+    logins: LoginMethods,
     /// The login to check, until the owner of the socket takes it.
     login: Option<Login>,
     /// The user name that SASL accepted.
@@ -137,12 +137,11 @@ pub(crate) struct Session {
 }
 
 impl Session {
-    /// `offers_external`: the client's certificate can identify it.
     pub(crate) fn new(
         config: Arc<SessionConfig>,
         id: String,
         opened_ms: u64,
-        offers_external: bool,
+        logins: LoginMethods,
     ) -> Self {
         Self {
             config,
@@ -152,7 +151,7 @@ impl Session {
             unix_ms: 0,
             pulse: Pulse::new(HeartBeat::default(), opened_ms),
             intake: Intake::default(),
-            offers_external,
+            logins,
             login: None,
             user: None,
             client: Client::default(),
@@ -433,6 +432,10 @@ impl Speaker for Session {
 
     fn wait_for_room(&mut self) {
         self.intake.wait_for_room();
+    }
+
+    fn set_throttled(&mut self, is_throttled: bool) {
+        self.intake.set_throttled(is_throttled);
     }
 
     fn wanted(&self) -> usize {

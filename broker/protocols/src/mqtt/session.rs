@@ -478,6 +478,10 @@ impl Speaker for Session {
         self.intake.wait_for_room();
     }
 
+    fn set_throttled(&mut self, is_throttled: bool) {
+        self.intake.set_throttled(is_throttled);
+    }
+
     fn wanted(&self) -> usize {
         self.decoder.wanted
     }

@@ -281,7 +281,7 @@ impl Session {
             // One that waited for answers there writes its notes of them, too: ActiveMQ's does.
             (_, Structure::Response(_)) => Ok(()),
             (Phase::Connected, command) => self.serve(command, now_ms, out),
-            (_, _) => Err(Fault::NotConnected { command: name }.into()),
+            (_, command) => self.refuse_unconnected(&command, &mut out.write),
         }
     }
 
@@ -392,6 +392,10 @@ impl Session {
     /// [`Session::receive`].
     pub fn wait_for_room(&mut self) {
         self.intake.wait_for_room();
+    }
+
+    pub(crate) fn set_throttled(&mut self, is_throttled: bool) {
+        self.intake.set_throttled(is_throttled);
     }
 
     /// How many bytes the input must hold before the frame at hand can end,

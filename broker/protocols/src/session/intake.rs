@@ -29,6 +29,8 @@ pub(crate) struct Intake {
     large_since_ms: Option<u64>,
     /// The reader waits for room and leaves bytes in the socket meanwhile.
     roomless: bool,
+    /// A quota delays sends that have been read.
+    is_throttled: bool,
     line: Line,
 }
 
@@ -100,6 +102,10 @@ impl Intake {
 
     /// So much waits that the client is read no further.
     pub(crate) fn is_held(&self) -> bool {
-        self.line == Line::Held
+        self.line == Line::Held || self.is_throttled
+    }
+
+    pub(crate) fn set_throttled(&mut self, is_throttled: bool) {
+        self.is_throttled = is_throttled;
     }
 }

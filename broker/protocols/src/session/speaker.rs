@@ -30,6 +30,7 @@ pub(crate) trait Speaker: Debug + Send + Sync {
     fn take_gap(&mut self) -> Option<Gap>;
     fn room(&self) -> usize;
     fn wait_for_room(&mut self);
+    fn set_throttled(&mut self, is_throttled: bool);
     fn wanted(&self) -> usize;
 
     fn keep_alive_interval_ms(&self) -> Option<u64> {
@@ -128,6 +129,9 @@ macro_rules! forward_to_inherent {
         }
         fn room(&self) -> usize {
             self.room()
+        }
+        fn set_throttled(&mut self, is_throttled: bool) {
+            self.set_throttled(is_throttled);
         }
         fn wait_for_room(&mut self) {
             self.wait_for_room();

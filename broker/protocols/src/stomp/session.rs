@@ -545,6 +545,10 @@ impl Session {
         self.intake.wait_for_room();
     }
 
+    pub(crate) fn set_throttled(&mut self, is_throttled: bool) {
+        self.intake.set_throttled(is_throttled);
+    }
+
     /// How many bytes the input must hold before the frame at hand can end,
     /// where that is known: make so much room.
     pub fn wanted(&self) -> usize {

@@ -49,11 +49,18 @@ pub(super) fn digest(config: &Config, users: UsersSummary) -> AccessDigest {
     let is_set = |key: &&str| !config.settings.get(key).is_empty();
     let optional = OPTIONAL_LOGINS.into_iter().filter(is_set);
     let logins: Vec<&str> = LOGINS.into_iter().chain(optional).collect();
+    // Without quotas, the digest equals that of a release that has none.
+    let quotas = if config.quotas.is_empty() {
+        ""
+    } else {
+        config.settings.get("quota")
+    };
+    let issuers = crate::auth::issuer_summary(&config.authentication.issuers);
     AccessDigest {
-        users: of(&logins, &users.digest),
+        users: of(&logins, &[&users.digest[..], &issuers].concat()),
         user_count: users.count,
         rules: of(&RULES, &[]),
-        policies: of(&["policy"], &[]),
+        policies: of(&["policy"], quotas.as_bytes()),
         requires_login: Some(config.authentication.is_required()),
         has_rules: Some(!config.permissions.is_empty()),
     }

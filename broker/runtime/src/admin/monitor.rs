@@ -10,10 +10,11 @@ mod metrics;
 mod network_problems;
 mod peer_rates;
 mod problems;
+mod quotas;
 mod vitals;
 
 use std::sync::atomic::AtomicU64;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use replicamq_transport::clock;
 use tokio::sync::watch;
@@ -27,7 +28,9 @@ pub use self::metrics::{DiskSpace, NodeMetrics};
 pub(super) use self::network_problems::network_problems;
 use self::peer_rates::PeerRates;
 pub(super) use self::problems::LAG_MS_MAX;
+use self::quotas::QuotaCounters;
 pub(crate) use self::vitals::{Readiness, Vitals};
+use crate::base::mutex::lock;
 
 #[derive(Debug)]
 pub(crate) struct Monitor {
@@ -42,6 +45,7 @@ pub(crate) struct Monitor {
     pub(crate) client_denials: AtomicU64,
     /// Refusals on the admin port.
     pub(super) admin_denials: AtomicU64,
+    pub(crate) quotas: QuotaCounters,
     vitals: Mutex<Vitals>,
     elections: Mutex<Elections>,
     charts: Mutex<Charts>,
@@ -57,6 +61,7 @@ impl Monitor {
             store_rollback: watch::Sender::default(),
             client_denials: AtomicU64::new(0),
             admin_denials: AtomicU64::new(0),
+            quotas: QuotaCounters::default(),
             vitals: Mutex::new(Vitals::new(clock::monotonic_ms())),
             elections: Mutex::default(),
             charts: Mutex::default(),
@@ -87,8 +92,4 @@ impl Monitor {
             tokio::time::sleep(vitals::PULSE_INTERVAL).await;
         }
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

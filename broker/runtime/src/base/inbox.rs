@@ -10,6 +10,7 @@ use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
 use super::memory::Shares;
+use super::rates::{Meter, Rates};
 
 /// Inputs that wait for the node loop, over all connections.
 const INPUTS_MAX: usize = 4_096;
@@ -65,6 +66,7 @@ pub(crate) struct Signals {
     pub(crate) may_chunk: AtomicBool,
     /// When the loop last ended a turn, by the monotonic clock; 0 before the first one.
     pub(crate) turn_ms: AtomicU64,
+    pub(crate) rates: Arc<Rates>,
 }
 
 /// The node loop is no longer this one: the node stopped being master.
@@ -95,6 +97,10 @@ impl InboxSender {
         self.bytes = Arc::new(Semaphore::new(bytes_max));
         (self.bytes_max, self.reads, self.signals) = (bytes_max, reads, signals);
         receiver
+    }
+
+    pub(crate) fn new_meter(&self) -> Meter {
+        Meter::new(Arc::clone(&self.signals.rates))
     }
 
     pub(crate) fn may_chunk(&self) -> bool {

@@ -71,14 +71,13 @@ impl Connection {
         send.receipt = Some(receipt);
         self.session
             .post(Request::Send(Box::new(send), receipt, confirm));
-        let outcome = if let Ok(outcome) = tokio::time::timeout(timeout, &mut outcome).await {
-            outcome
-        } else {
+        loop {
+            if let Ok(outcome) = tokio::time::timeout(timeout, &mut outcome).await {
+                return outcome.unwrap_or(Err(Error::Closed));
+            }
             // A send that only waits for its commit is not withdrawn.
-            self.session.post(Request::Withdraw(receipt));
-            outcome.await
-        };
-        outcome.unwrap_or(Err(Error::Closed))
+            self.session.post(Request::WithdrawBlocked(receipt));
+        }
     }
 
     /// Starts a consumer.

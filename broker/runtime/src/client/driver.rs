@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use replicamq_core::quota::Resource;
 use replicamq_core::{
     BodyStep, CHUNK_BYTES, Command, DeliveryId, Effect, MessageView, Receipt, Refusal, Seen, Send,
     SubscriptionId,
@@ -35,6 +36,8 @@ pub(super) struct Driver {
     outgoing: BTreeMap<Receipt, Request>,
     /// The broker has asked for no further sends.
     is_held: bool,
+    /// When to offer the next send again, while a quota delays it.
+    retry_ms: Option<u64>,
     /// Cancelled sends, for the next submission.
     withdrawn: BTreeSet<Receipt>,
     waiters: BTreeMap<Receipt, Confirm>,
@@ -59,6 +62,7 @@ impl Driver {
             commands: Vec::new(),
             outgoing: BTreeMap::new(),
             is_held: false,
+            retry_ms: None,
             withdrawn: BTreeSet::new(),
             waiters: BTreeMap::new(),
             routes: BTreeMap::new(),
@@ -102,7 +106,8 @@ impl Driver {
                         self.on_request(request).await?;
                     }
                 }
-                () = tokio::task::yield_now(), if has_sends => {}
+                () = tokio::task::yield_now(), if has_sends && self.retry_ms.is_none() => {}
+                () = clock::until(self.retry_ms), if has_sends => {}
             }
             self.submit().await?;
         }
@@ -117,7 +122,9 @@ impl Driver {
             Request::Send(_, receipt, _) | Request::EndTransaction(_, receipt, _) => {
                 self.outgoing.insert(receipt, request);
             }
-            Request::Withdraw(receipt) => {
+            Request::WithdrawBlocked(receipt)
+                if !self.is_held && self.outgoing.contains_key(&receipt) => {}
+            Request::Withdraw(receipt) | Request::WithdrawBlocked(receipt) => {
                 if self.outgoing.remove(&receipt).is_none() && self.waiters.contains_key(&receipt) {
                     self.withdrawn.insert(receipt);
                 }
@@ -142,6 +149,11 @@ impl Driver {
     }
 
     fn push(&mut self, command: Command, waiter: Option<(Receipt, Confirm)>) {
+        match &command {
+            Command::Connect { peer, .. } => self.local.meter().identify(peer, None),
+            Command::SetPrincipal(principal) => self.local.meter().set_principal(principal.clone()),
+            _ => {}
+        }
         self.commands.push(command);
         self.waiters.extend(waiter);
     }
@@ -257,6 +269,7 @@ impl Driver {
         let mut bytes = 0;
         while !self.is_held
             && bytes < GROUP_BYTES
+            && self.admit_next()
             && let Some((_, request)) = self.outgoing.pop_first()
         {
             match request {
@@ -274,6 +287,15 @@ impl Driver {
             }
         }
         self.flush(bytes).await
+    }
+
+    /// Charges the next outgoing request to the quotas, and returns whether it may be submitted now.
+    fn admit_next(&mut self) -> bool {
+        self.retry_ms = match self.outgoing.first_key_value() {
+            Some((_, Request::Send(send, ..))) => self.local.meter().admit_message(&send.message),
+            _ => None,
+        };
+        self.retry_ms.is_none()
     }
 
     async fn flush(&mut self, bytes: usize) -> Result<(), Retired> {
@@ -305,6 +327,9 @@ impl Driver {
 
 /// Rewords the refusals whose remedy differs for this client.
 fn error_of(refusal: &Refusal) -> Error {
+    if Resource::exceeded_in(refusal).is_some() {
+        return Error::QuotaExceeded(refusal.to_string());
+    }
     Error::Refused(match refusal {
         Refusal::DestinationGone { address } => return Error::DestinationGone(address.clone()),
         Refusal::Denied(_) | Refusal::Revoked { .. } => return Error::Denied(refusal.to_string()),

@@ -27,6 +27,8 @@ pub(super) enum Request {
     EndTransaction(Box<Command>, Receipt, Confirm),
     /// Cancels a send, unless the broker has accepted it.
     Withdraw(Receipt),
+    /// The same, but a send that only waits for the rate of a quota keeps waiting.
+    WithdrawBlocked(Receipt),
     /// Fails with a timeout at this time, by the monotonic clock.
     StartTimer(u64, Receipt, Confirm),
     StopTimer(u64, Receipt),

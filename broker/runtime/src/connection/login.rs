@@ -10,7 +10,7 @@ use replicamq_protocols::session::{Denied, Login};
 use tokio::sync::watch;
 
 use super::{Conversation, End};
-use crate::auth::{Authenticator, Credentials, Grant, LoginError};
+use crate::auth::{Authenticator, Credentials, Grant, LoginError, without_token};
 use crate::local::LocalConnection;
 
 /// Most failures are answered from memory. The pause keeps a client that retries at once from flooding the log.
@@ -37,8 +37,12 @@ impl Identity {
         };
         tokio::time::sleep(FAILURE_PAUSE).await;
         let Credentials { user, password, .. } = credentials;
+        let user = without_token(&user).to_owned();
         Err(match error {
-            LoginError::Denied => Login { user, password }.into(),
+            LoginError::Denied => match self.authenticator.token_denial(&password) {
+                Some(reason) => Denied::Token(reason),
+                None => Login { user, password }.into(),
+            },
             LoginError::Throttled(wait) => Denied::Throttled(wait.as_secs() + 1),
             LoginError::Unavailable(reason) => Denied::Unavailable(reason),
         })
@@ -61,7 +65,7 @@ impl Identity {
                 let Some(grant) = grant else {
                     return pending().await;
                 };
-                self.authenticator.reloaded_since(grant.generation).await;
+                self.authenticator.outdated(&grant).await;
                 let now = Box::pin(self.authenticator.recheck(&grant)).await;
                 (grant.principal, now)
             };
@@ -82,6 +86,7 @@ impl Identity {
             let principal = Arc::clone(&grant.principal);
             self.grant.send_replace(Some(grant));
             if principal != before {
+                local.meter().set_principal(Some(Arc::clone(&principal)));
                 let commands = vec![Command::SetPrincipal(Some(principal))];
                 if Box::pin(local.submit(commands, 0)).await.is_err() {
                     return End::Retired;
@@ -103,6 +108,9 @@ impl Conversation<'_> {
             if is_known {
                 self.session.trust_certificate();
             }
+        }
+        if identity.is_some_and(|it| it.authenticator.has_issuers()) {
+            self.session.accept_tokens();
         }
         let mut revoked = identity.map(|identity| Box::pin(identity.watch(local, from)));
         let revoked = async {
@@ -142,7 +150,10 @@ impl Conversation<'_> {
         }
         // An AMQP client logs in before it connects.
         for command in &mut self.out.commands {
-            if let Command::Connect { peer, .. } = command {
+            if let Command::Connect {
+                peer, client_id, ..
+            } = command
+            {
                 let principal = self.identity.map(Identity::principal).transpose()?;
                 if let Some(principal) = &principal {
                     *peer = Peer::of(Some(&principal.name)).with_kind(peer.kind);
@@ -152,6 +163,7 @@ impl Conversation<'_> {
                 peer.transport = self.transport.scheme();
                 peer.principal.clone_from(&principal);
                 peer.rules = self.rules;
+                self.local.meter().identify(peer, client_id.as_deref());
                 self.login_budget = None;
             }
         }

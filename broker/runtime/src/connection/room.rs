@@ -29,6 +29,7 @@ pub(crate) struct Budget {
     chunks: Arc<Semaphore>,
     converted: Arc<Semaphore>,
     converted_max: usize,
+    throttled: Arc<Semaphore>,
 }
 
 impl Budget {
@@ -39,6 +40,7 @@ impl Budget {
             converted: Arc::new(Semaphore::new(shares.converted)),
             converted_max: shares.converted,
             free: Arc::new(Semaphore::new(bytes_max)),
+            throttled: Arc::new(Semaphore::new(bytes_max / 2)),
             bytes_max,
             turns: Arc::new(Semaphore::new(INFLATING_MAX)),
         }
@@ -52,6 +54,14 @@ impl Budget {
             converted_max: shares.converted,
             ..self
         }
+    }
+
+    /// Moves a throttled frame to a separate share if it fits, so that it does not delay other users' frames.
+    pub(super) fn for_throttled(&self, memory: OwnedSemaphorePermit) -> OwnedSemaphorePermit {
+        let moved = acquire(&self.throttled, memory.num_permits());
+        tokio::task::unconstrained(moved)
+            .now_or_never()
+            .unwrap_or(memory)
     }
 
     /// Memory for one chunk on its way to a socket.

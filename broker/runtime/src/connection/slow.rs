@@ -16,6 +16,8 @@ enum Stirred {
     Heard,
     /// The node did.
     Told(Vec<Effect>),
+    /// A throttled send may be due.
+    Backlog,
 }
 
 impl Conversation<'_> {
@@ -43,6 +45,7 @@ impl Conversation<'_> {
                 }
                 Some(Stirred::Told(group)) => self.look_ahead(group).await?,
                 Some(Stirred::Free) => {}
+                Some(Stirred::Backlog) => self.take_input().await?,
                 None => {
                     // Whoever agreed to no signs of life is gone when its machine answers no more: the system
                     // knows.
@@ -70,6 +73,7 @@ impl Conversation<'_> {
 
     /// Waits until more can be written, or there is something to do meanwhile.
     async fn stirs(&mut self, hears: bool) -> Result<Stirred, End> {
+        let backlog_due_ms = self.backlog_due_ms();
         let (stream, ahead) = (&mut self.stream, &self.ahead);
         let writable = async {
             if hears {
@@ -82,6 +86,7 @@ impl Conversation<'_> {
             biased;
             Some(group) = self.outbox.recv(), if !ahead.is_full() => Ok(Stirred::Told(group)),
             () = self.room.given() => Ok(Stirred::Free),
+            () = clock::until(backlog_due_ms) => Ok(Stirred::Backlog),
             writable = writable => Ok(if writable? { Stirred::Free } else { Stirred::Heard }),
         }
     }

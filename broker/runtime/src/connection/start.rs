@@ -49,6 +49,7 @@ impl<'a> Conversation<'a> {
             identity,
             room: Room::Own,
             withheld: None,
+            backlog: None,
             input: BytesMut::new(),
             out: Outputs::default(),
             wire: None,

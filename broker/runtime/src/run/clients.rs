@@ -11,6 +11,7 @@ use tokio::task::JoinError;
 
 use crate::base::inbox::{Input, Signals, inbox};
 use crate::base::places::Places;
+use crate::base::rates::Rates;
 use crate::listener::{InProcess, ListenError, Open, Reserved};
 use crate::network::Connectors;
 use crate::network::board::DialStatus;
@@ -186,6 +187,10 @@ impl Clients {
     /// The state of each address that the network connectors dial; empty unless this node is master.
     pub(crate) fn dial_status(&self) -> Vec<DialStatus> {
         self.connectors.dial_status()
+    }
+
+    pub(crate) fn rates(&self) -> &Rates {
+        &self.signals.rates
     }
 
     /// Publishes the node's state to the connections at the end of a turn.

@@ -426,6 +426,7 @@ impl Engine {
                     self.log_serving(epoch);
                     self.tend_group();
                     self.clients.identify(self.node.broker_id());
+                    self.clients.rates().set_quotas(self.node.quotas());
                     self.clients.open()?;
                 }
                 Effect::Retire => {

@@ -19,7 +19,7 @@ const BEHIND_MS_MAX: u64 = 5_000;
 
 #[derive(Debug)]
 pub(super) struct Probe {
-    monitor: Arc<Monitor>,
+    pub(super) monitor: Arc<Monitor>,
     /// On the master: its uncommitted entries, and when they were proposed.
     proposed: VecDeque<(Sequence, u64)>,
     catch_up: CatchUp,
@@ -136,6 +136,7 @@ impl Engine {
         monitor.vitals().report(readiness, now.monotonic_ms);
         let denials = std::mem::take(&mut self.client_audit.denials);
         monitor.client_denials.fetch_add(denials, Ordering::Relaxed);
+        monitor.quotas.take_from(self.clients.rates());
         if let Some(group) = self.board.group() {
             let outlook = Outlook {
                 own: self.board.node(),

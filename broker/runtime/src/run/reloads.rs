@@ -13,6 +13,8 @@ fn changed<T: Clone>(receiver: &mut watch::Receiver<T>) -> Option<T> {
 impl Engine {
     pub(crate) fn apply_reloads(&mut self) {
         if let Some(config) = changed(&mut self.reloads.config) {
+            self.clients.rates().set_quotas(&config.quotas);
+            self.node.set_quotas(config.quotas.clone());
             let (policies, rules) = (config.policies.clone(), config.permissions.clone());
             self.node
                 .reconfigure(policies, rules, now(), &mut self.effects);

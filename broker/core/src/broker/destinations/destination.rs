@@ -40,20 +40,26 @@ impl Broker {
         self.check_destinations()?;
         let kind = DestinationKind::Queue;
         self.check_permitted(Address { kind, name })?;
+        let accounts = self.quotas.check_creation(Address { kind, name })?;
         self.check_matching_destinations(Address { kind, name })?;
         self.check_welcome(Address { kind, name })?;
         self.admit_name(name)?;
-        let key = self.make_queue(name);
+        let key = self.make_queue_for(name, accounts);
         self.spare(Target::Queue(key))?;
         Ok(key)
     }
 
     /// Nothing is stored until the queue gets a message to store, unless it is there to stay.
     pub(in crate::broker) fn make_queue(&mut self, name: &str) -> Key<Feed> {
+        self.make_queue_for(name, Vec::new())
+    }
+
+    fn make_queue_for(&mut self, name: &str, quota_accounts: Vec<String>) -> Key<Feed> {
         let number = self.numbers.queue;
         self.numbers.queue += 1;
         let record = queue::Record {
             name: name.to_owned(),
+            quota_accounts,
             sized_from: Some(0),
             ..queue::Record::default()
         };
@@ -90,21 +96,27 @@ impl Broker {
         self.check_destinations()?;
         let kind = DestinationKind::Topic;
         self.check_permitted(Address { kind, name })?;
+        let accounts = self.quotas.check_creation(Address { kind, name })?;
         self.check_matching_destinations(Address { kind, name })?;
         self.check_welcome(Address { kind, name })?;
         self.admit_name(name)?;
-        let key = self.make_topic(name);
+        let key = self.make_topic_for(name, accounts);
         self.spare(Target::Topic(key))?;
         Ok(key)
     }
 
     pub(in crate::broker) fn make_topic(&mut self, name: &str) -> Key<Topic> {
+        self.make_topic_for(name, Vec::new())
+    }
+
+    fn make_topic_for(&mut self, name: &str, quota_accounts: Vec<String>) -> Key<Topic> {
         let number = self.numbers.free_topics.pop().unwrap_or_else(|| {
             self.numbers.topic += 1;
             self.numbers.topic - 1
         });
         let record = topic::Record {
             name: name.to_owned(),
+            quota_accounts,
             messages: Some(0),
             ..topic::Record::default()
         };

@@ -160,6 +160,7 @@ impl Broker {
         };
         self.dispatcher.drains.extend(feed.drains);
         self.mqtt.queues -= usize::from(owner.record.is_mqtt);
+        self.quotas.remove_destination(&owner.record.quota_accounts);
         let name = owner.record.name.as_str();
         self.queues_by_name.remove(name);
         self.unindex_consumer_queue(key, name);
@@ -187,6 +188,7 @@ impl Broker {
         }
         self.wake_spill_producers(key);
         let topic = self.topics.remove(key).expect("a named topic exists");
+        self.quotas.remove_destination(&topic.record.quota_accounts);
         self.topics_by_name.remove(topic.record.name.as_str());
         self.durables.recounts.remove_topic(key);
         self.advisories.topic_gone(&topic.record.name);

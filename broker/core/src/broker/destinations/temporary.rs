@@ -23,6 +23,7 @@ use crate::broker::advisory::Change;
 use crate::broker::inbound::route::Route;
 use crate::keyspace::message::Log;
 use crate::keyspace::{queue, topic};
+use crate::policy::quota::Resource;
 use crate::state::connection::{Connection, Source};
 use crate::state::discard::DiscardReason;
 use crate::state::network::destination::Destination;
@@ -282,6 +283,7 @@ impl Broker {
         self.clients.connections[connection]
             .temporaries
             .remove(&address);
+        self.update_quota_usage(connection);
         self.forget_temporaries([address]);
         self.unblock(connection, effects);
         Ok(())
@@ -298,6 +300,7 @@ impl Broker {
             let (name, is_own) = (name.as_str(), true);
             authorize_temporary(rights, ClientAction::Create, Written { kind, name, is_own })?;
         }
+        self.quotas.check(connection, Resource::Destinations, 1)?;
         let others = others_address(kind, &name);
         let owned = &mut self.clients.connections[connection].temporaries;
         let limit = self.limits.connection_temporaries_max;
@@ -309,6 +312,7 @@ impl Broker {
             });
         }
         owned.insert(others.clone());
+        self.update_quota_usage(connection);
         let awaited = self.temporaries.by_address.remove(&others);
         let target = match &awaited {
             Some(awaited) => awaited.target,

@@ -64,7 +64,11 @@ impl Broker {
     /// Finds a topic, and creates it again if only its retained message is left.
     pub(in crate::broker) fn topic_to_recover(&mut self, name: &str) -> Option<Key<Topic>> {
         if self.limits.compatibility.is_activemq() && self.mqtt.retained.get(name).is_some() {
-            return self.topic(name).ok();
+            // The consumer is not its creator.
+            let creator = self.quotas.creator.take();
+            let topic = self.topic(name).ok();
+            self.quotas.creator = creator;
+            return topic;
         }
         self.topics_by_name.get(name)
     }

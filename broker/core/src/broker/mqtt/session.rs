@@ -12,6 +12,7 @@ use crate::broker::Broker;
 use crate::broker::access::denied;
 use crate::keyspace::format;
 use crate::keyspace::mqtt::{Part, SessionRecord, User, WillRecord, session_key};
+use crate::policy::quota::Resource;
 use crate::state::connection::Connection;
 use crate::state::discard::DiscardReason;
 use crate::state::mqtt::Session;
@@ -75,6 +76,7 @@ impl Broker {
             self.add_session(self.mqtt.next_session, record)
         });
         self.clients.connections[connection].mqtt = Some(key);
+        self.update_quota_usage(connection);
         let session = &mut self.mqtt.sessions[key];
         session.connection = Some(connection);
         session.grace_until_ms = None;
@@ -114,6 +116,11 @@ impl Broker {
         open: &Open,
         effects: &mut Vec<Effect>,
     ) -> Result<(), Refusal> {
+        if let Some(key) = known.filter(|_| !open.clean_start) {
+            let resumed = self.mqtt.sessions[key].subscriptions.len();
+            self.quotas
+                .check(connection, Resource::Consumers, resumed)?;
+        }
         let known = known.map(|key| &self.mqtt.sessions[key].record);
         let limit = self.limits.durables_max;
         let is_counted = known.is_some_and(|record| record.is_persistent);

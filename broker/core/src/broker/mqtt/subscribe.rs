@@ -14,6 +14,7 @@ use crate::broker::Broker;
 use crate::broker::access::{denied, may_subscribe, url};
 use crate::keyspace::mqtt::{Part, SubscriptionRecord};
 use crate::pattern::Pattern;
+use crate::policy::quota::Resource;
 use crate::state::mqtt::{Group, Member, Mqtt, Session, Subscription};
 use crate::state::outbox::Safe;
 use crate::state::transaction::Target;
@@ -127,6 +128,7 @@ impl Broker {
         }
         if is_new && let Some(connection) = session.connection {
             self.check_connector_consumers(connection, session.subscriptions.len(), &url(address))?;
+            self.quotas.check(connection, Resource::Consumers, 1)?;
         }
         let (what, limit) = if !is_new {
             return Ok(pattern);
@@ -190,6 +192,9 @@ impl Broker {
             group,
         });
         session.subscriptions.insert(member.1, subscription);
+        if let Some(connection) = session.connection {
+            self.update_quota_usage(connection);
+        }
         self.announce_mqtt(member);
     }
 
@@ -235,7 +240,11 @@ impl Broker {
     ) -> Result<Safe, Refusal> {
         let number = self.mqtt.sessions[key].numbers.get(filter).copied();
         let number = number.ok_or(Refusal::SubscriptionUnknown)?;
-        Ok(self.remove_subscription((key, number), effects))
+        let safe = self.remove_subscription((key, number), effects);
+        if let Some(connection) = self.mqtt.sessions[key].connection {
+            self.update_quota_usage(connection);
+        }
+        Ok(safe)
     }
 
     pub(super) fn remove_subscription(

@@ -356,6 +356,7 @@ impl Broker {
         let Some(mut subscription) = self.clients.unsubscribe(key, &mut self.memory) else {
             return BTreeSet::new();
         };
+        self.update_quota_usage(subscription.connection);
         self.count_copies_of(&subscription);
         self.close_spill(Subscriber::Plain(key));
         self.slow.forget(key);

@@ -7,6 +7,7 @@ use replicamq_proto::admin::v1 as wire;
 use tokio::time::timeout;
 
 use super::HistogramSnapshot;
+use super::quotas::QuotaMetrics;
 use crate::admin::{AdminError, AdminHandle};
 use crate::auth::LoginFailures;
 
@@ -32,6 +33,8 @@ pub struct NodeMetrics {
     pub client_denials: u64,
     /// Requests on the admin port that the caller had no right to make.
     pub admin_denials: u64,
+    /// Requests that quotas refused or delayed.
+    pub quotas: QuotaMetrics,
     /// The times from proposing a log entry to its commit.
     pub commits: HistogramSnapshot,
     /// The durations of syncs of the log.
@@ -75,6 +78,7 @@ impl AdminHandle {
             login_failures: self.login_failures(),
             client_denials: monitor.client_denials.load(Ordering::Relaxed),
             admin_denials: monitor.admin_denials.load(Ordering::Relaxed),
+            quotas: monitor.quotas.snapshot(),
             commits: monitor.commits.snapshot(),
             syncs: monitor.syncs.snapshot(),
         })

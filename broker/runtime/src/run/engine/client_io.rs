@@ -105,6 +105,9 @@ impl Engine {
                 );
             }
         }
+        if let ClientEffect::Refused { refusal, .. } = &effect {
+            self.probe.monitor.quotas.count_refusal(refusal);
+        }
         if connection == ConnectionId::OPERATOR {
             self.decisions.hear(&self.node, &effect);
             return;
