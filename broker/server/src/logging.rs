@@ -24,6 +24,7 @@ impl Filter {
 }
 
 /// Audit lines and the generated console password are logged at every level except `off`, unless the filter names them.
+/// The HTTP client and the WebSocket library are silent, because their traces contain tokens.
 fn parse(filter: &str) -> Result<EnvFilter, ParseError> {
     if filter
         .split(',')
@@ -31,7 +32,9 @@ fn parse(filter: &str) -> Result<EnvFilter, ParseError> {
     {
         return EnvFilter::try_new(filter);
     }
-    EnvFilter::try_new(format!("audit=info,console_password=warn,{filter}"))
+    EnvFilter::try_new(format!(
+        "audit=info,console_password=warn,ureq=off,tungstenite=off,{filter}"
+    ))
 }
 
 /// Starts logging; once in a process. The filter was checked with the configuration.
