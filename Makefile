@@ -50,7 +50,7 @@ help: ## list the targets
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{ printf "  %-20s %s\n", $$1, $$2 }'
 
 .PHONY: deps
-deps: ## install missing packages (DEPS=build, demo, shared, postgres, mariadb, mysql, lint, tests, figures, python or all)
+deps: ## install missing packages (DEPS=build, demo, shared, postgres, mariadb, mysql, kubernetes, lint, tests, figures, python or all)
 	@echo "Checking dependencies"
 	deploy/deps $(DEPS)
 
@@ -71,7 +71,7 @@ build-demo: ## build an unoptimized binary, which compiles fastest
 	echo "Built $(DEMO_BIN)"
 
 demo demo-network cluster-up drill: BIN := $(or $(wildcard $(DEV_BIN)),$(DEMO_BIN))
-test test-compiled test-stomp test-jms-cluster test-jms-sql test-memory test-admin test-network test-network-long test-stores-py test-stores-long test-protocols test-protocols-long test-jca test-jca-long test-migration test-migration-long test-xml test-xml-long test-jms test-scripts test-manual test-soak-long test-upgrade: BIN = $(DEV_BIN)
+test test-compiled test-stomp test-jms-cluster test-jms-sql test-memory test-admin test-tokens-long test-network test-network-long test-stores-py test-stores-long test-protocols test-protocols-long test-jca test-jca-long test-migration test-migration-long test-xml test-xml-long test-jms test-scripts test-manual test-soak-long test-upgrade: BIN = $(DEV_BIN)
 # The default depends on the core count, so the suites choose, and together cover both forms on any machine.
 test-stomp test-stores-py test-jms-sql: export REPLICAMQ_IO_THREADS ?= 0
 test-admin test-network test-protocols test-memory: export REPLICAMQ_IO_THREADS ?= 2
@@ -146,7 +146,7 @@ test-doc: ## the examples in the crates' documentation
 	$(CARGO) test --locked --workspace --doc
 
 .PHONY: test-long
-test-long: deps test-drills test-upgrade test-memory test-network-long test-stores-long test-protocols-long test-jca-long test-migration-long test-xml-long test-soak-long test-install ## slow tests: mixed-version clusters, networks, stores, protocols and migration under many faults, and installation
+test-long: deps test-drills test-upgrade test-memory test-network-long test-stores-long test-protocols-long test-jca-long test-migration-long test-xml-long test-tokens-long test-soak-long test-install ## slow tests: mixed-version clusters, networks, stores, protocols and migration under many faults, and installation
 
 .PHONY: test-drills
 test-drills: build-dev ## the simulator's failover drills, with five times as many seeds as in `make test`
@@ -236,6 +236,11 @@ test-memory: build-dev ## the same clients against one standalone broker with th
 .PHONY: test-admin
 test-admin: build-dev ## the console in a browser, the HTTP APIs, monitoring and access control
 	$(PYTEST) tests/admin_py
+
+.PHONY: test-tokens-long
+test-tokens-long: build-dev ## logins with the service account tokens of a real Kubernetes API server
+	deploy/deps kubernetes
+	$(PYTEST) tests/admin_py/test_tokens_kubernetes.py --long
 
 .PHONY: test-network
 test-network: build-dev ## networks of brokers, also with ActiveMQ at the other end

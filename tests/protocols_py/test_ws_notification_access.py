@@ -1,6 +1,7 @@
 """Logins, ownership and permission rules for WS-Notification."""
 
 import json
+import time
 
 import pytest
 import zeep
@@ -8,6 +9,7 @@ import zeep
 from support.brokers.nodes import replicamq, until
 from support.clients.soap import Client, Receiver, SoapBroker, durables, envelope, fault, listed, path_of, post
 from support.clients.stomp import Client as Stomp
+from support.services.issuers import Issuer
 
 RULES = """
 certificate_login = true
@@ -103,6 +105,23 @@ def test_the_holder_of_a_certificate_keeps_its_subscription(broker, certificates
     (root,) = clients(broker.start(), "root")
     root.notify("open.a", "one")
     assert receiver.texts(1) == ["one"]
+
+
+def test_the_holder_of_a_token_keeps_its_subscription_until_close_at_expiry(broker, receiver):
+    with Issuer() as issuer:
+        broker.configuration.write_text(broker.configuration.read_text() + issuer.table(close_at_expiry=False))
+        broker.reload()
+        expiry = time.time() + 5
+        Client(broker.soap, auth=("", issuer.token(groups="readers", exp=expiry))).subscribe("news.a", receiver.url)
+    broker.kill()
+    (root,) = clients(broker.start(), "root")
+    root.notify("news.a", "one")
+    assert receiver.texts(1) == ["one"]
+    broker.edit("close_at_expiry = false", "close_at_expiry = true")
+    broker.reload()
+    until("the token expires", lambda: time.time() > expiry)
+    root.notify("news.a", "two")
+    until("the subscription is suspended", lambda: "the token has expired" in broker.log())
 
 
 @pytest.mark.parametrize("change", ["rule", "group", "user"])

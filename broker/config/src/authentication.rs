@@ -9,7 +9,7 @@ use serde::de::{self, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::value::reads_like_a_flag;
-use crate::{Jasypt, ListedUser, Secret, StoreAccess};
+use crate::{Issuer, Jasypt, ListedUser, Secret, StoreAccess};
 
 /// The default name and group of clients without credentials.
 pub(crate) const ANONYMOUS: &str = "anonymous";
@@ -41,6 +41,9 @@ pub struct Authentication {
     /// A client whose certificate identifies no user may log in by other means.
     pub certificate_fallback: bool,
     pub ldap: Option<Ldap>,
+    /// The `[[issuer]]` tables, with distinct names and URLs.
+    #[doc(hidden)]
+    pub issuers: Vec<Issuer>,
     /// Admits clients that send neither a name nor a password.
     pub anonymous: bool,
     #[doc(hidden)]
@@ -158,6 +161,7 @@ impl Authentication {
             || self.users_properties.is_some()
             || self.certificates.is_some()
             || self.ldap.is_some()
+            || !self.issuers.is_empty()
     }
 }
 
@@ -175,6 +179,7 @@ impl Default for Authentication {
             certificate_groups: None,
             certificate_fallback: true,
             ldap: None,
+            issuers: Vec::new(),
             anonymous: false,
             anonymous_fallback: AnonymousFallback::Never,
             anonymous_user: ANONYMOUS.to_owned(),

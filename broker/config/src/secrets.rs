@@ -5,7 +5,8 @@ use std::path::Path;
 use super::text::{read_text, trim_text};
 use super::value::Secret;
 
-const SECRET_BYTES_MAX: u64 = 4096;
+/// A password may be a JWT.
+const SECRET_BYTES_MAX: u64 = 16 << 10;
 const HINT: &str = "the file must contain the secret on one line and be readable by this user";
 
 /// A problem and its remedy.

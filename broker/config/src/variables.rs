@@ -7,7 +7,9 @@ use super::value::closest;
 const PREFIX: &str = "REPLICAMQ_";
 
 /// What the other commands and the scripts around them listen to.
-pub const OTHERS: [&str; 10] = [
+pub const OTHERS: [&str; 12] = [
+    "REPLICAMQ_ACCESS_TOKEN",
+    "REPLICAMQ_ACCESS_TOKEN_FILE",
     "REPLICAMQ_ADMIN_PASSWORD",
     "REPLICAMQ_ADMIN_PASSWORD_FILE",
     "REPLICAMQ_ADMIN_USER",

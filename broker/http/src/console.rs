@@ -23,6 +23,7 @@ mod page;
 mod pending;
 mod prompt;
 mod send;
+mod sso;
 mod table;
 mod text;
 mod topology;
@@ -58,6 +59,8 @@ pub(crate) fn routes() -> Router<App> {
         .route("/", home.clone())
         .route("/admin", home)
         .route("/admin/login", get(login::show).post(login::submit))
+        .route("/admin/sso/{issuer}", get(sso::begin))
+        .route("/admin/sso/{issuer}/callback", get(sso::callback))
         .route("/admin/logout", post(login::logout))
         .route("/admin/", any(serve))
         .route("/admin/{*page}", any(serve))

@@ -32,6 +32,14 @@ impl HttpError {
         }
     }
 
+    /// `denial` replaces the message about a wrong password.
+    pub(crate) fn of_login(error: LoginError, denial: Option<&str>) -> Self {
+        match (error, denial) {
+            (LoginError::Denied, Some(denial)) => Self::new(StatusCode::UNAUTHORIZED, denial),
+            (error, _) => error.into(),
+        }
+    }
+
     pub(crate) fn bad_request(message: impl Into<String>) -> Self {
         Self::new(StatusCode::BAD_REQUEST, message)
     }

@@ -13,7 +13,7 @@ use axum::response::{IntoResponse, Response};
 use replicamq::host::budget;
 
 pub(crate) use self::auth::{Auth, Messaging};
-pub(crate) use self::session::{Sessions, cookie_mac, cookie_value};
+pub(crate) use self::session::{Sessions, cookie_mac, cookie_value, header_value};
 use self::visit::Site;
 pub(crate) use self::visit::Visit;
 use crate::App;

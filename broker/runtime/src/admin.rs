@@ -29,6 +29,7 @@ mod reload;
 mod server;
 mod source;
 mod tls;
+mod tokens;
 mod transactions;
 
 use replicamq_core::{Decision, Operation, Progress, Xid};

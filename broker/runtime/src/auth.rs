@@ -1,7 +1,7 @@
 //! Verifies credentials for the client ports and the admin port. It never logs or keeps a password that a client sent.
 //!
 //! The sources are tried in this order: the client certificate, `[[user]]` tables, the users file, `users.properties`, LDAP. The first
-//! source that has the name decides.
+//! source that has the name decides. A password that is a token goes to its issuer instead.
 
 mod certificates;
 mod console;
@@ -14,9 +14,12 @@ mod sources;
 #[cfg(test)]
 mod tests;
 mod throttle;
+mod token;
 
 #[cfg(fuzzing)]
 pub use ldap::fuzz_ldap_replies;
+#[cfg(fuzzing)]
+pub use token::fuzz_tokens;
 
 use std::fmt;
 use std::net::IpAddr;
@@ -40,6 +43,8 @@ pub use resume::Login;
 pub(crate) use sources::{Sources, check};
 pub use throttle::LoginFailures;
 use throttle::{Attempt, Throttle};
+pub use token::{AuthorizationCode, TokenLogin};
+pub(crate) use token::{issuer_summary, without_token};
 
 /// The most verified passwords that are remembered.
 const VERIFIED_MAX: usize = 100_000;
@@ -89,6 +94,7 @@ enum Evidence {
     File(Fingerprint),
     /// With the name as the client wrote it, which finds the same entry again.
     Directory(String, Fingerprint),
+    Token(Arc<TokenLogin>),
 }
 
 impl fmt::Debug for Grant {
@@ -114,6 +120,8 @@ pub(crate) struct Authenticator {
     salt: [u8; 32],
     /// Hashing is slow by design, so it may use only half of the cores.
     hashing: Semaphore,
+    keys: token::KeyCache,
+    code_flow: token::CodeFlow,
 }
 
 impl fmt::Debug for Authenticator {
@@ -135,6 +143,8 @@ impl Authenticator {
             verified: Expiring::new(VERIFIED_MAX),
             salt: rand::random(),
             hashing: Semaphore::new(cores.div_ceil(2)),
+            keys: token::KeyCache::new(),
+            code_flow: token::CodeFlow::new(),
         }
     }
 
@@ -200,6 +210,10 @@ impl Authenticator {
         let (sources, generation) = self.sources();
         let certificate = credentials.certificate.as_deref();
         let subject = certificate.and_then(certificates::subject);
+        if sources.is_access_token(&credentials.password) && !self.decides_alone(certificate).await
+        {
+            return Box::pin(self.grant_token(credentials, generation)).await;
+        }
         let verified = contain(
             Scope::Login,
             self.verify(&sources, credentials, subject.as_ref(), fallback),
@@ -218,7 +232,7 @@ impl Authenticator {
 
     fn audit(&self, error: &LoginError, credentials: &Credentials, subject: Option<&Dn>) {
         self.throttle.count(error);
-        let user = &credentials.user;
+        let user = without_token(&credentials.user);
         tracing::warn!(
             target: "audit",
             user = &user[..user.floor_char_boundary(LOGGED_NAME_BYTES_MAX)],
@@ -293,7 +307,9 @@ impl Authenticator {
         let account = files.account(user);
         let attempt = self.attempt(credentials, account)?;
         let identity = match &sources.directory {
-            Some(directory) if account.is_none() => {
+            Some(directory)
+                if account.is_none() && !token::is_jwt(password) && !token::is_jwt(user) =>
+            {
                 self.ask_directory(directory, files, &attempt, password)
                     .await?
             }
@@ -375,6 +391,11 @@ impl Authenticator {
                 let holder = sources.files.get().await.certificate_holder(subject);
                 let holder = holder.filter(|holder| holder.name == grant.principal.name);
                 holder.ok_or("the certificate does not identify this user")?
+            }
+            Evidence::Token(login) => {
+                sources
+                    .same_token_holder(login, &grant.principal.name)
+                    .await?
             }
             Evidence::File(fingerprint) => {
                 let now = sources.files.get().await.identity(&grant.principal.name);

@@ -9,9 +9,9 @@ pub use crate::admin::{
     AdminError, AdminHandle, Caller, Host, HttpRoutes, PeerInfo, Role, Source, parse_authorization,
 };
 pub use crate::admin::{DiskSpace, HistogramSnapshot, NodeMetrics, budget, increase};
+pub use crate::auth::{AuthorizationCode, LoginError, LoginFailures, TokenLogin};
 #[cfg(fuzzing)]
-pub use crate::auth::fuzz_ldap_replies;
-pub use crate::auth::{LoginError, LoginFailures};
+pub use crate::auth::{fuzz_ldap_replies, fuzz_tokens};
 #[cfg(feature = "rocksdb")]
 pub use crate::base::zookeeper::{keeper_access, keeper_security};
 pub use crate::client::Pulled;

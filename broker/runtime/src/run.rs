@@ -118,6 +118,7 @@ pub(crate) async fn serve(
     if config.cluster.is_some() || config.has_standbys() {
         tasks.spawn(controls.admin.clone().watch_digest());
     }
+    tasks.spawn(Arc::clone(controls.admin.authenticator()).refresh_keys());
     let incarnation = controls.admin.incarnation().to_owned();
     let (addresses, told) = watch::channel(Addresses::default());
     let addresses = config.update_cluster_clients.then_some(addresses);

@@ -48,6 +48,7 @@ impl Resolver {
             certificate_groups: self.keys.certificate_groups.clone(),
             certificate_fallback: self.keys.certificate_fallback != Some(false),
             ldap: self.ldap()?,
+            issuers: crate::issuer::resolve(&self.keys.issuer, &self.origins, variables)?,
             anonymous: false,
             anonymous_fallback: self.keys.anonymous_fallback.unwrap_or_default(),
             anonymous_user: name(&self.keys.anonymous_user),

@@ -7,7 +7,7 @@ use axum::http::{HeaderMap, StatusCode, Uri, header};
 use axum::response::{Html, IntoResponse, Response};
 
 use super::link::{Link, Params};
-use super::{assets, text};
+use super::{assets, sso, text};
 use crate::App;
 use crate::error::HttpError;
 use crate::guard::Visit;
@@ -18,6 +18,7 @@ struct Login<'a> {
     node: &'a str,
     hint: &'a str,
     target: Link,
+    providers: Vec<sso::Provider>,
     user: &'a str,
     error: String,
 }
@@ -57,11 +58,12 @@ pub(super) async fn logout(State(app): State<App>, visit: Visit, headers: Header
     (cookie, Link::to("login").redirect()).into_response()
 }
 
-fn render(app: &App, next: &str, user: &str, error: Option<&HttpError>) -> Response {
+pub(super) fn render(app: &App, next: &str, user: &str, error: Option<&HttpError>) -> Response {
     let page = Login {
         node: &app.system.config().node,
         hint: app.system.login_hint(),
         target: Link::to("login").with("next", Link::local(next)),
+        providers: sso::providers(app, next),
         user,
         error: error.map_or_else(String::new, |error| text::sentence(&error.message)),
     };

@@ -47,7 +47,8 @@ async fn authenticate(parts: &mut Parts, app: &App) -> Result<AdminHandle, HttpE
     let authorization = parts.headers.get(header::AUTHORIZATION);
     let credentials = authorization.and_then(|value| parse_authorization(value.as_bytes()));
     let mut caller = if let Some((user, password)) = &credentials {
-        app.system.login(user, password, visit.source).await?
+        let caller = app.system.login(user, password, visit.source).await;
+        caller.map_err(|error| HttpError::of_login(error, app.system.token_denial(password)))?
     } else {
         let resumed = app.sessions.resume(&parts.headers, &visit).await;
         let message = "a login is required: send a user name and password, or the security token as the password of admin";

@@ -9,7 +9,7 @@ use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD as BASE64;
 use cookie::{Cookie, SameSite};
 use hmac::{Hmac, KeyInit, Mac};
-use replicamq::host::{AdminHandle, Caller, LoginError};
+use replicamq::host::{AdminHandle, Caller, LoginError, TokenLogin};
 use replicamq_core::Principal;
 use replicamq_transport::clock;
 use serde::{Deserialize, Serialize};
@@ -22,6 +22,9 @@ const LIFETIME: Duration = Duration::from_hours(12);
 
 /// Sessions that are remembered as ended. Beyond that, the one that expires first is dropped.
 const ENDED_MAX: usize = 100_000;
+
+/// Browsers drop a cookie of more than 4,096 bytes.
+const GROUPS_BYTES_MAX: usize = 1_500;
 
 #[derive(Debug)]
 pub(crate) struct Sessions {
@@ -37,6 +40,8 @@ struct Claims {
     /// Seconds since the Unix epoch.
     expires: u64,
     id: u64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    token: Option<TokenLogin>,
 }
 
 impl Sessions {
@@ -54,15 +59,73 @@ impl Sessions {
         user: &str,
         password: &str,
     ) -> Result<HeaderValue, HttpError> {
+        let token = self
+            .system
+            .verify_access_token(password, visit.source)
+            .await;
+        if let Some(login) =
+            token.map_err(|error| HttpError::of_login(error, self.system.token_denial(password)))?
+        {
+            // Otherwise a short-lived access token could be exchanged for a credential that outlives it.
+            let expires_max = login.expires_ms / 1_000;
+            return self.login_with_token(visit, login, expires_max).await;
+        }
         let caller = self.system.login(user, password, visit.source).await?;
-        let claims = Claims {
-            user: caller.principal.name.clone(),
-            is_system: caller.principal.is_system,
-            expires: now() + LIFETIME.as_secs(),
-            id: rand::random(),
-        };
+        self.open(visit, Claims::of(&caller), caller).await
+    }
+
+    /// Like [`Self::login`], for a verified token. `expires_max` is in seconds since the Unix epoch.
+    pub(crate) async fn login_with_token(
+        &self,
+        visit: &Visit,
+        mut login: TokenLogin,
+        expires_max: u64,
+    ) -> Result<HeaderValue, HttpError> {
+        self.limit_groups(&mut login.groups);
+        let caller = self.system.resume_token(&login, visit.source).await;
+        let caller = caller.ok_or(LoginError::Denied)?;
+        let mut claims = Claims::of(&caller);
+        claims.expires = claims.expires.min(expires_max);
+        claims.token = Some(login);
+        self.open(visit, claims, caller).await
+    }
+
+    /// Keeps the groups that fit into a cookie, beginning with those that may have a role once they are prefixed.
+    fn limit_groups(&self, groups: &mut Vec<String>) {
+        let config = self.system.current_config();
+        let roles = &config.admin_access.roles;
+        let with_role = roles
+            .admin
+            .iter()
+            .chain(&roles.operator)
+            .chain(&roles.monitor);
+        groups.sort_by_cached_key(|group| !with_role.clone().any(|it| it.ends_with(group)));
+        let mut bytes = 0;
+        groups.retain(|group| {
+            bytes += serde_json::json!(group).to_string().len() + 1;
+            bytes <= GROUPS_BYTES_MAX
+        });
+    }
+
+    /// The present rights of a session's user, and the fingerprint of the password. A token's user has no password.
+    async fn look_up(&self, claims: &Claims, visit: &Visit) -> Option<(Caller, [u8; 32])> {
+        match &claims.token {
+            Some(login) => Some((
+                self.system.resume_token(login, visit.source).await?,
+                [0; 32],
+            )),
+            None => self.system.resume(claims.principal(), visit.source).await,
+        }
+    }
+
+    async fn open(
+        &self,
+        visit: &Visit,
+        claims: Claims,
+        caller: Caller,
+    ) -> Result<HeaderValue, HttpError> {
         self.system.acting_for(caller).require_role()?;
-        let resumed = self.system.resume(claims.principal(), visit.source).await;
+        let resumed = self.look_up(&claims, visit).await;
         let (_, fingerprint) = resumed.ok_or(LoginError::Denied)?;
         let payload = BASE64.encode(serde_json::to_vec(&claims).expect("claims are plain values"));
         let signature = self.mac(&payload).chain_update(fingerprint).finalize();
@@ -91,8 +154,7 @@ impl Sessions {
 
     pub(super) async fn resume(&self, headers: &HeaderMap, visit: &Visit) -> Option<Caller> {
         let (claims, mac, signature) = self.read(headers)?;
-        let resumed = self.system.resume(claims.principal(), visit.source);
-        let (caller, fingerprint) = resumed.await?;
+        let (caller, fingerprint) = self.look_up(&claims, visit).await?;
         mac.chain_update(fingerprint)
             .verify_slice(&signature)
             .ok()?;
@@ -134,6 +196,16 @@ impl Sessions {
 }
 
 impl Claims {
+    fn of(caller: &Caller) -> Self {
+        Self {
+            user: caller.principal.name.clone(),
+            is_system: caller.principal.is_system,
+            expires: now() + LIFETIME.as_secs(),
+            id: rand::random(),
+            token: None,
+        }
+    }
+
     fn principal(&self) -> Principal {
         Principal {
             is_system: self.is_system,
@@ -155,7 +227,7 @@ pub(crate) fn cookie_value(headers: &HeaderMap, name: &str) -> Option<String> {
     Some(cookie.value().to_owned())
 }
 
-fn header_value(cookie: &Cookie<'_>) -> HeaderValue {
+pub(crate) fn header_value(cookie: &Cookie<'_>) -> HeaderValue {
     HeaderValue::try_from(cookie.to_string()).expect("the cookie is ASCII")
 }
 

@@ -32,6 +32,13 @@ impl fmt::Debug for Login {
     }
 }
 
+/// The ways besides a password in which a client can identify itself.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct LoginMethods {
+    pub(crate) certificate: bool,
+    pub(crate) token: bool,
+}
+
 /// Nobody whom the broker knows. Whether there is such a user it tells nobody.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum Denied {
@@ -44,6 +51,10 @@ pub enum Denied {
         /// The name that was given.
         user: String,
     },
+    /// The password is a token that was not accepted.
+    #[doc(hidden)]
+    #[error("{0}")]
+    Token(&'static str),
     /// The rate limit applies. Holds the seconds until the next attempt.
     #[doc(hidden)]
     #[error("too many failed logins: try again in {0} s")]

@@ -45,7 +45,7 @@ pub(super) struct Opening {
     config: Arc<SessionConfig>,
     id: String,
     opened_ms: u64,
-    pub(super) has_certificate: bool,
+    pub(super) logins: super::LoginMethods,
     fault: Option<Fault>,
 }
 
@@ -55,7 +55,7 @@ impl Opening {
             config,
             id,
             opened_ms,
-            has_certificate: false,
+            logins: super::LoginMethods::default(),
             fault: None,
         }
     }
@@ -100,7 +100,7 @@ impl Opening {
             }
             Protocol::Amqp => {
                 let (config, id) = (Arc::clone(&self.config), std::mem::take(&mut self.id));
-                let session = amqp::Session::new(config, id, self.opened_ms, self.has_certificate);
+                let session = amqp::Session::new(config, id, self.opened_ms, self.logins);
                 return Ok(Box::new(session));
             }
             Protocol::Mqtt => {

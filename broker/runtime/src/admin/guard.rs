@@ -140,7 +140,7 @@ impl Guard {
         password: &str,
         source: Source,
     ) -> Result<Caller, LoginError> {
-        if user == ADMIN {
+        if user == ADMIN && !self.authenticator.is_access_token(password) {
             self.check_throttle(source)?;
             if self.is_built_in_password(password, source) {
                 self.authenticator
@@ -220,7 +220,7 @@ impl Guard {
     }
 
     /// `None` for a console user without a role, who could otherwise send and receive through REST.
-    fn caller(&self, operator: Operator, source: Source) -> Option<Caller> {
+    pub(super) fn caller(&self, operator: Operator, source: Source) -> Option<Caller> {
         let roles = &self.settings().roles;
         let (principal, role) = match operator {
             Operator::Console(user) => {

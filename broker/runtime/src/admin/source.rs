@@ -74,7 +74,8 @@ impl Host {
     }
 }
 
-/// The user and the password in an `Authorization` header. A bearer token is a password of the built-in user.
+/// The user and the password in an `Authorization` header. A bearer token is a password of the built-in user,
+/// unless it is a JWT, for which the user is ignored.
 pub fn parse_authorization(value: &[u8]) -> Option<(String, String)> {
     let (scheme, value) = str::from_utf8(value).ok()?.split_once(' ')?;
     if scheme.eq_ignore_ascii_case("bearer") {

@@ -18,7 +18,7 @@ pub(crate) enum Operator {
 }
 
 impl Operator {
-    fn messaging(principal: Arc<Principal>, files: &Files) -> Self {
+    pub(super) fn messaging(principal: Arc<Principal>, files: &Files) -> Self {
         match files.console {
             Some(_) => Self::Client(principal),
             None => Self::Shared(principal),
@@ -43,6 +43,10 @@ impl Authenticator {
             from,
             ..
         } = credentials;
+        if self.is_access_token(password) {
+            let (_, login) = Box::pin(self.log_in_with_token(password, *from)).await?;
+            return self.token_operator(&login).await.ok_or(LoginError::Denied);
+        }
         let files = self.sources().0.files.get().await;
         let Some(console) = files
             .console

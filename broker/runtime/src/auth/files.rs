@@ -308,7 +308,7 @@ impl Files {
         false
     }
 
-    fn principal(&self, name: &str) -> Principal {
+    pub(super) fn principal(&self, name: &str) -> Principal {
         Principal::user(name, self.groups.get(name).into_iter().flatten())
     }
 

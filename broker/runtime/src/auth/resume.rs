@@ -11,7 +11,8 @@ pub enum Login {
     Anonymous,
     /// With the name that finds the account.
     Password(String),
-    /// With the certificate's subject.
+    /// With the certificate's subject, or with a token's verified claims as a JSON object, which no subject resembles.
+    /// Release 0.2.0 can read a stored login of the second form, and finds no user for it.
     Certificate(String),
 }
 
@@ -20,6 +21,7 @@ impl Grant {
         match &self.evidence {
             Evidence::Anonymous => Login::Anonymous,
             Evidence::Certificate(subject) => Login::Certificate(subject.to_string()),
+            Evidence::Token(login) => Login::Certificate(serde_json::json!(**login).to_string()),
             Evidence::File(_) => Login::Password(self.principal.name.clone()),
             Evidence::Directory(name, _) => Login::Password(name.clone()),
         }
@@ -39,6 +41,9 @@ impl Authenticator {
                 let identity = sources.identity(name).await;
                 let identity = identity.map_err(|error| error.to_string())?;
                 (identity.map(|it| it.principal), "the user was removed")
+            }
+            Login::Certificate(claims) if let Ok(login) = serde_json::from_str(claims) => {
+                return Ok(sources.same_token_holder(&login, user).await?);
             }
             Login::Certificate(subject) => {
                 let files = sources.files.get().await;

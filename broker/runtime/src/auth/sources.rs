@@ -99,5 +99,6 @@ pub(crate) fn check(loaded: &Loaded) -> Result<Vec<String>, Refusal> {
     if let Some(ldap) = &config.ldap {
         Directory::new(ldap).map_err(refuse)?;
     }
+    super::token::check(&config.issuers).map_err(refuse)?;
     Ok(warnings)
 }

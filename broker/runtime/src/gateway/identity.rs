@@ -73,7 +73,7 @@ impl Identity {
             return pending().await;
         };
         loop {
-            authenticator.reloaded_since(grant.generation).await;
+            authenticator.outdated(grant).await;
             match Box::pin(authenticator.recheck(grant)).await {
                 Ok(now) => {
                     if now.principal != grant.principal {

@@ -31,11 +31,33 @@ pub(super) struct LoginArgs {
         conflicts_with = "password"
     )]
     password_file: Option<PathBuf>,
+
+    /// Log in with this JWT from an identity provider
+    #[arg(
+        long,
+        env = "REPLICAMQ_ACCESS_TOKEN",
+        hide_env_values = true,
+        value_name = "JWT",
+        conflicts_with = "user"
+    )]
+    access_token: Option<Secret>,
+
+    /// A file that holds the JWT of --access-token
+    #[arg(long, env = "REPLICAMQ_ACCESS_TOKEN_FILE", value_name = "FILE", conflicts_with_all = ["user", "access_token"])]
+    access_token_file: Option<PathBuf>,
 }
 
 impl LoginArgs {
-    /// The value of the `authorization` header, if a user is given.
+    /// The value of the `authorization` header, if a user or an access token is given.
     pub(super) fn authorization(&self) -> anyhow::Result<Option<Secret>> {
+        let token = self
+            .access_token_file
+            .as_deref()
+            .map(config::read_secret_file);
+        if let Some(token) = token.transpose()?.or_else(|| self.access_token.clone()) {
+            let value = format!("Bearer {}", token.reveal());
+            return Ok(Some(value.parse().map_err(anyhow::Error::msg)?));
+        }
         let from_file = self.password_file.as_deref().map(config::read_secret_file);
         let password = from_file.transpose()?.or_else(|| self.password.clone());
         let (user, password) = match (&self.user, password) {

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use anyhow::anyhow;
 use replicamq_config::StoreAccess;
 use tokio_rustls::rustls::crypto::aws_lc_rs;
+use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::rustls::{CertificateError, ClientConfig, Error};
 
 use super::files::{Pem, Role};
@@ -37,6 +38,15 @@ pub fn ldap_config(
         .with_custom_certificate_verifier(Arc::new(verifier))
         .with_no_client_auth();
     Ok(Arc::new(config))
+}
+
+/// The certificates in the PEM file `ca`, or else the system's CAs.
+#[doc(hidden)]
+pub fn authorities(ca: Option<&Path>) -> anyhow::Result<Vec<CertificateDer<'static>>> {
+    match ca {
+        Some(path) => Ok(Pem::read(Role::Authorities, path)?.certificates()?),
+        None => Ok(rustls_native_certs::load_native_certs().certs),
+    }
 }
 
 /// Describes a failed handshake, and what the server's certificate needs. `ca_key` is the key for the trusted certificates.

@@ -31,13 +31,15 @@ impl Session {
         } else if header == SASL_HEADER && is_first {
             write.extend_from_slice(&SASL_HEADER);
             // Clients prefer EXTERNAL whenever it is offered, even without a certificate.
-            let mechanisms: &[&str] = if self.offers_external {
-                &["EXTERNAL", "PLAIN", "ANONYMOUS"]
-            } else {
-                &["PLAIN", "ANONYMOUS"]
-            };
+            let mechanisms = [
+                self.logins.certificate.then_some("EXTERNAL"),
+                Some("PLAIN"),
+                self.logins.token.then_some("XOAUTH2"),
+                Some("ANONYMOUS"),
+            ];
+            let mechanisms: Vec<_> = mechanisms.into_iter().flatten().collect();
             frame::put(write, 0, descriptor::SASL_MECHANISMS, |fields| {
-                fields.symbols(mechanisms);
+                fields.symbols(&mechanisms);
             });
             self.phase = Phase::SaslInit;
         } else {
@@ -86,8 +88,11 @@ impl Session {
             "PLAIN" => {
                 plain(response).ok_or("the SASL PLAIN response is malformed or names two users")
             }
+            "XOAUTH2" if self.logins.token => {
+                xoauth2(response).ok_or("the SASL XOAUTH2 response has no bearer token")
+            }
             "ANONYMOUS" => Ok(Login::new(None, None)),
-            "EXTERNAL" if self.offers_external => Ok(Login::new(None, None)),
+            "EXTERNAL" if self.logins.certificate => Ok(Login::new(None, None)),
             "EXTERNAL" => Err("SASL EXTERNAL needs a client certificate that identifies a user"),
             _ => Err("unsupported SASL mechanism: use PLAIN, ANONYMOUS or EXTERNAL"),
         };
@@ -125,6 +130,16 @@ fn put_outcome(code: u8, write: &mut BytesMut) {
     frame::put(write, 0, descriptor::SASL_OUTCOME, |fields| {
         fields.ubyte(code);
     });
+}
+
+/// `user=NAME^Aauth=Bearer TOKEN^A^A`. The token decides the user.
+fn xoauth2(response: &[u8]) -> Option<Login> {
+    let mut fields = str::from_utf8(response).ok()?.split('\x01');
+    let (scheme, token) = fields
+        .find_map(|it| it.strip_prefix("auth="))?
+        .split_once(' ')?;
+    (scheme.eq_ignore_ascii_case("bearer") && !token.is_empty())
+        .then(|| Login::new(None, Some(token)))
 }
 
 /// RFC 4616. A user cannot act as another one.

@@ -9,8 +9,8 @@ use super::{Answer, Failure, Fault, Phase, Session, wanted};
 use crate::openwire::sent::PLACES_MAX;
 use crate::openwire::shortened::FRAME_BYTES_MAX;
 use crate::openwire::{
-    BrokerId, BrokerInfo, ConnectionControl, ConnectionId, ConnectionInfo, Name, Terms, VERSION,
-    WireFormatInfo,
+    BrokerId, BrokerInfo, ConnectionControl, ConnectionId, ConnectionInfo, Name, Structure, Terms,
+    VERSION, WireFormatInfo,
 };
 use crate::session::{Denied, HeartBeat, Login, Outputs, Pulse, UNCONNECTED_BYTES_MAX};
 
@@ -168,7 +168,36 @@ impl Session {
             self.client = None;
             self.phase = Phase::Opening;
             self.refuse(command, &denied.into(), &mut out.write);
+            // A `failover:` client discards the response to a repeated login, but passes this to its exception listener.
+            if let Denied::Token(reason) = *denied
+                && self.replay.is_restoring()
+            {
+                self.replay.token_denial = Some(reason);
+                self.refuse(None, &denied.into(), &mut out.write);
+            }
         }
+    }
+
+    /// After a refused token, calls fail and the socket stays open. Otherwise a `failover:` client would reconnect
+    /// with the same token for ever, while the application's call blocks.
+    pub(super) fn refuse_unconnected(
+        &mut self,
+        command: &Structure,
+        write: &mut BytesMut,
+    ) -> Result<(), Failure> {
+        let Some(reason) = self.replay.token_denial else {
+            return Err(Fault::NotConnected {
+                command: command.name(),
+            }
+            .into());
+        };
+        let request = command.base().and_then(wanted);
+        if matches!(command, Structure::RemoveInfo(_)) {
+            self.respond(request, write);
+        } else if request.is_some() || matches!(command, Structure::Message(_)) {
+            self.refuse(request, &(&Denied::Token(reason)).into(), write);
+        }
+        Ok(())
     }
 
     /// The core has accepted the connection.

@@ -43,6 +43,8 @@ pub(super) struct Replay {
     transactions: BTreeMap<TransactionId, Repeated>,
     /// With this the core tells whether the branch that was begun last is stored. The rest waits for that.
     asked: Option<Receipt>,
+    /// Why the token that the client repeated was refused.
+    pub(super) token_denial: Option<&'static str>,
 }
 
 impl Replay {

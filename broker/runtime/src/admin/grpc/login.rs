@@ -79,7 +79,7 @@ async fn caller(admin: &AdminHandle, parts: &Parts, peer: &PeerInfo) -> Result<C
         return guard
             .login(&user, &password, source)
             .await
-            .map_err(|error| refusal(&error));
+            .map_err(|error| password_refusal(admin, &password, &error));
     }
     if let Some(token) = token {
         match guard.login_with_token(token.as_bytes(), source) {
@@ -126,6 +126,13 @@ async fn caller(admin: &AdminHandle, parts: &Parts, peer: &PeerInfo) -> Result<C
         "a login is required. {}",
         guard.login_hint()
     )))
+}
+
+fn password_refusal(admin: &AdminHandle, password: &str, error: &LoginError) -> Status {
+    let denial = admin
+        .token_denial(password)
+        .filter(|_| *error == LoginError::Denied);
+    denial.map_or_else(|| refusal(error), Status::unauthenticated)
 }
 
 fn refusal(error: &LoginError) -> Status {

@@ -1,0 +1,290 @@
+//! Logins with a JSON Web Token from a configured issuer.
+//!
+//! The login limit does not apply: a signature cannot be guessed, and after a failover many clients at one address
+//! repeat tokens that have expired. No error or log line quotes a token.
+
+mod code_flow;
+#[cfg(any(test, fuzzing))]
+mod fuzz;
+mod jwt;
+mod keys;
+mod provider;
+
+use std::collections::BTreeSet;
+use std::future::pending;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use replicamq_config::Issuer;
+use replicamq_core::Principal;
+use replicamq_panics::{Scope, contain};
+use replicamq_transport::clock::unix_ms;
+use serde::{Deserialize, Serialize};
+use tokio::time::sleep;
+
+pub use self::code_flow::AuthorizationCode;
+pub(super) use self::code_flow::CodeFlow;
+#[cfg(fuzzing)]
+pub use self::fuzz::fuzz_tokens;
+pub(super) use self::jwt::is_jwt;
+use self::jwt::{Claims, Rejection, Unverified};
+pub(super) use self::keys::KeyCache;
+pub(super) use self::provider::check;
+use super::{Authenticator, Credentials, Evidence, Grant, LoginError, Operator, Sources};
+
+/// The wall clock may be set while a connection waits for its token's expiry.
+const EXPIRY_CHECK_MS: u64 = 60_000;
+
+/// The claims of a verified token. They contain no secret. The serialized form is stored in cookies and records.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct TokenLogin {
+    /// The issuer's URL.
+    pub issuer: String,
+    /// The user name, without the issuer's prefix.
+    pub subject: String,
+    /// Without the issuer's prefix.
+    pub groups: Vec<String>,
+    /// Since the Unix epoch.
+    pub expires_ms: u64,
+}
+
+impl Sources {
+    fn issuer(&self, url: &str) -> Option<&Issuer> {
+        self.config.issuers.iter().find(|issuer| issuer.url == url)
+    }
+
+    pub(super) fn is_access_token(&self, password: &str) -> bool {
+        !self.config.issuers.is_empty() && is_jwt(password)
+    }
+
+    /// The user and groups under the present configuration, or the reason why the login has ended.
+    pub(super) async fn token_holder(&self, login: &TokenLogin) -> Result<Principal, &'static str> {
+        let issuer = self
+            .issuer(&login.issuer)
+            .ok_or("the token's issuer was removed")?;
+        if issuer.close_at_expiry && login.expires_ms <= unix_ms() {
+            return Err(jwt::EXPIRED);
+        }
+        let (name, files) = (
+            jwt::user_name(issuer, &login.subject),
+            self.files.get().await,
+        );
+        if issuer.user_prefix.is_none() && files.account(&name).is_some() {
+            return Err("a local user has the name of the token's user");
+        }
+        let mut principal = files.principal(&name);
+        let claimed = login
+            .groups
+            .iter()
+            .map(|group| format!("{}{group}", issuer.group_prefix));
+        principal
+            .groups
+            .extend(claimed.chain(issuer.groups.iter().cloned()));
+        Ok(principal)
+    }
+
+    /// Like [`Self::token_holder`], for a login that already has a user name.
+    pub(super) async fn same_token_holder(
+        &self,
+        login: &TokenLogin,
+        user: &str,
+    ) -> Result<Principal, &'static str> {
+        let holder = Some(self.token_holder(login).await?).filter(|it| it.name == user);
+        holder.ok_or("the user_prefix of the token's issuer was changed")
+    }
+}
+
+impl Authenticator {
+    pub(crate) fn has_issuers(&self) -> bool {
+        !self.sources().0.config.issuers.is_empty()
+    }
+
+    /// Whether a password is verified as a token, and by no other source.
+    pub(crate) fn is_access_token(&self, password: &str) -> bool {
+        self.sources().0.is_access_token(password)
+    }
+
+    /// The message for a client whose password was denied, if it is a token. It reveals nothing about the configuration.
+    pub(crate) fn token_denial(&self, password: &str) -> Option<&'static str> {
+        self.is_access_token(password)
+            .then(|| match Unverified::parse(password) {
+                Ok(token) if token.has_expired(unix_ms()) => {
+                    "the token has expired: log in with a new one"
+                }
+                _ => "the token is not valid: the broker's audit log has the reason",
+            })
+    }
+
+    /// Keeps the keys of all issuers current, so that a replica has them when it becomes master. Never returns.
+    pub(crate) async fn refresh_keys(self: Arc<Self>) {
+        loop {
+            let (sources, generation) = self.sources();
+            let issuers = &sources.config.issuers;
+            tokio::select! {
+                _ = join_all(issuers.iter().map(|it| self.keys.keep_current(it))), if !issuers.is_empty() => {}
+                () = self.reloaded_since(generation) => {}
+            }
+        }
+    }
+
+    /// Returns when a grant needs [`Self::recheck`]: after a reload, or when its token ends it.
+    pub(crate) async fn outdated(&self, grant: &Grant) {
+        let closes = |url| {
+            self.sources()
+                .0
+                .issuer(url)
+                .is_some_and(|it| it.close_at_expiry)
+        };
+        let expiry = async {
+            match &grant.evidence {
+                Evidence::Token(login) if closes(&login.issuer) => {
+                    Box::pin(wait_until(login.expires_ms)).await
+                }
+                _ => pending().await,
+            }
+        };
+        tokio::select! {
+            () = self.reloaded_since(grant.generation) => {}
+            () = expiry => {}
+        }
+    }
+
+    /// Whether a client certificate settles a login, whatever the password.
+    pub(super) async fn decides_alone(&self, certificate: Option<&[u8]>) -> bool {
+        let Some(certificate) = certificate else {
+            return false;
+        };
+        self.knows(certificate).await || !self.sources().0.config.certificate_fallback
+    }
+
+    /// The user name is ignored, and a refused token never falls back to anonymous access.
+    pub(super) async fn grant_token(
+        &self,
+        credentials: &Credentials,
+        generation: u64,
+    ) -> Result<Grant, LoginError> {
+        let verified = contain(
+            Scope::Login,
+            self.log_in_with_token(&credentials.password, credentials.from),
+        )
+        .await;
+        let (principal, login) =
+            verified.map_err(|panicked| LoginError::Unavailable(panicked.to_string()))??;
+        Ok(Grant {
+            principal: Arc::new(principal),
+            generation,
+            evidence: Evidence::Token(Arc::new(login)),
+        })
+    }
+
+    /// Verifies an access token. A failure is counted, and written to the audit log.
+    pub(crate) async fn log_in_with_token(
+        &self,
+        token: &str,
+        from: Option<IpAddr>,
+    ) -> Result<(Principal, TokenLogin), LoginError> {
+        let (sources, _) = self.sources();
+        let token = Unverified::parse(token).map_err(|it| self.reject(&it, None, from))?;
+        let Some(issuer) = sources.issuer(token.issuer()) else {
+            return Err(self.reject(
+                &"the token's iss claim is not the url of an [[issuer]]".into(),
+                None,
+                from,
+            ));
+        };
+        let verify = async {
+            let claims = self.verify_token(&token, issuer, &issuer.audience).await?;
+            let login = claims.login(issuer)?;
+            Ok((sources.token_holder(&login).await?, login))
+        };
+        verify
+            .await
+            .map_err(|it| self.reject(&it, Some(issuer), from))
+    }
+
+    async fn verify_token(
+        &self,
+        token: &Unverified<'_>,
+        issuer: &Issuer,
+        audience: &BTreeSet<String>,
+    ) -> Result<Claims, Rejection> {
+        let cached = self.keys.cached(issuer);
+        match token.verify(issuer, audience, &cached, unix_ms()) {
+            Err(Rejection::Signature | Rejection::NoKeys) => {
+                let fetched = self.keys.after_miss(issuer).await;
+                token.verify(issuer, audience, &fetched, unix_ms())
+            }
+            verified => verified,
+        }
+    }
+
+    fn reject(
+        &self,
+        rejection: &Rejection,
+        issuer: Option<&Issuer>,
+        from: Option<IpAddr>,
+    ) -> LoginError {
+        let error = match rejection {
+            Rejection::NoKeys | Rejection::Provider(_) => LoginError::Unavailable(
+                "the broker cannot use the identity provider: try again later, or see the broker's log".to_owned(),
+            ),
+            Rejection::Signature | Rejection::Invalid(_) => LoginError::Denied,
+        };
+        self.throttle.count(&error);
+        tracing::warn!(
+            target: "audit",
+            issuer = issuer.map(|it| it.name.as_str()),
+            from = from.map(tracing::field::display),
+            action = "login",
+            "denied a login: {rejection}"
+        );
+        error
+    }
+
+    /// Where the console has its own users, only an issuer that is registered for the console confers roles.
+    pub(crate) async fn token_operator(&self, login: &TokenLogin) -> Option<Operator> {
+        let (sources, _) = self.sources();
+        let principal = Arc::new(sources.token_holder(login).await.ok()?);
+        Some(match sources.issuer(&login.issuer)?.console {
+            Some(_) => Operator::Shared(principal),
+            None => Operator::messaging(principal, &*sources.files.get().await),
+        })
+    }
+}
+
+async fn wait_until(time_ms: u64) {
+    while let left_ms @ 1.. = time_ms.saturating_sub(unix_ms()) {
+        sleep(Duration::from_millis(left_ms.min(EXPIRY_CHECK_MS))).await;
+    }
+}
+
+/// Hides a token that a client has sent in place of its user name.
+pub(crate) fn without_token(user: &str) -> &str {
+    if is_jwt(user) { "(a token)" } else { user }
+}
+
+/// The settings that decide whose tokens are accepted, for comparing nodes. Empty without issuers.
+pub(crate) fn issuer_summary(issuers: &[Issuer]) -> Vec<u8> {
+    let summaries = issuers.iter().map(|it| {
+        let user = (&it.user_claim, jwt::user_name(it, ""));
+        let groups = (&it.group_claims, &it.group_prefix, &it.groups);
+        serde_json::json!([
+            it.url,
+            it.audience,
+            it.algorithms,
+            it.close_at_expiry,
+            user,
+            groups
+        ])
+        .to_string()
+    });
+    summaries
+        .collect::<BTreeSet<_>>()
+        .into_iter()
+        .flat_map(String::into_bytes)
+        .collect()
+}

@@ -1,0 +1,179 @@
+//! The broker's requests in the console's authorization code flow, and the checks of the ID token.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use anyhow::Context;
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
+use replicamq_config::{ConsoleClient, Issuer};
+use replicamq_panics::inherit;
+use replicamq_transport::clock::monotonic_ms;
+use serde_json::Value;
+use tokio::sync::Semaphore;
+use tokio::task::spawn_blocking;
+
+use super::TokenLogin;
+use super::jwt::{Rejection, Unverified};
+use super::provider::{self, Metadata};
+use crate::auth::expiring::Expiring;
+use crate::auth::{Authenticator, LoginError};
+
+/// Anybody can start a login, and each request to a provider occupies a thread.
+const REQUESTS_MAX: usize = 4;
+const METADATA_KEPT_MS: u64 = 300_000;
+
+/// A code from a provider, with the values of the request that it answers.
+#[doc(hidden)]
+#[expect(missing_debug_implementations, reason = "it holds secrets")]
+pub struct AuthorizationCode {
+    pub code: String,
+    pub redirect_uri: String,
+    /// The PKCE code verifier.
+    pub verifier: String,
+    pub nonce: String,
+}
+
+pub(in crate::auth) struct CodeFlow {
+    /// By the issuer's URL.
+    metadata: Expiring<String, Arc<Metadata>>,
+    requests: Arc<Semaphore>,
+}
+
+impl CodeFlow {
+    pub(in crate::auth) fn new() -> Self {
+        Self {
+            metadata: Expiring::new(Issuer::COUNT_MAX),
+            requests: Arc::new(Semaphore::new(REQUESTS_MAX)),
+        }
+    }
+
+    async fn request<T: Send + 'static>(
+        &self,
+        issuer: &Issuer,
+        request: impl FnOnce(&Issuer) -> anyhow::Result<T> + Send + 'static,
+    ) -> anyhow::Result<T> {
+        let (permit, issuer) = (
+            Arc::clone(&self.requests).acquire_owned().await?,
+            issuer.clone(),
+        );
+        let request = move || {
+            let _permit = permit;
+            request(&issuer)
+        };
+        spawn_blocking(inherit(request)).await?
+    }
+
+    async fn metadata(&self, issuer: &Issuer) -> anyhow::Result<Arc<Metadata>> {
+        if let Some(cached) = self.metadata.get(&issuer.url, monotonic_ms()) {
+            return Ok(cached);
+        }
+        let fetched = Arc::new(self.request(issuer, Metadata::fetch).await?);
+        self.metadata.insert(
+            issuer.url.clone(),
+            Arc::clone(&fetched),
+            monotonic_ms() + METADATA_KEPT_MS,
+        );
+        Ok(fetched)
+    }
+
+    async fn id_token(
+        &self,
+        issuer: &Issuer,
+        client: ConsoleClient,
+        code: AuthorizationCode,
+    ) -> anyhow::Result<String> {
+        let metadata = self.metadata(issuer).await?;
+        self.request(issuer, move |issuer| {
+            exchange(issuer, &client, &metadata, &code)
+        })
+        .await
+    }
+}
+
+fn exchange(
+    issuer: &Issuer,
+    client: &ConsoleClient,
+    metadata: &Metadata,
+    code: &AuthorizationCode,
+) -> anyhow::Result<String> {
+    let mut form: Vec<(&str, &str)> = vec![
+        ("grant_type", "authorization_code"),
+        ("code", &code.code),
+        ("redirect_uri", &code.redirect_uri),
+        ("code_verifier", &code.verifier),
+    ];
+    let mut authorization = None;
+    match &client.secret {
+        Some(secret) if metadata.accepts_basic_authentication() => {
+            // RFC 6749, section 2.3.1.
+            let encode =
+                |text: &str| form_urlencoded::byte_serialize(text.as_bytes()).collect::<String>();
+            let pair = format!("{}:{}", encode(&client.id), encode(secret.reveal()));
+            authorization = Some(format!("Basic {}", BASE64_STANDARD.encode(pair)));
+        }
+        secret => {
+            form.push(("client_id", &client.id));
+            form.extend(secret.as_ref().map(|it| ("client_secret", it.reveal())));
+        }
+    }
+    let response = provider::post(
+        issuer,
+        metadata.endpoint(issuer, "token_endpoint")?,
+        authorization,
+        form,
+    )?;
+    let response: Value = serde_json::from_str(&response).unwrap_or_default();
+    let token = response["id_token"].as_str().map(str::to_owned);
+    token.context("the provider's response has no ID token")
+}
+
+impl Authenticator {
+    pub(crate) async fn authorization_endpoint(
+        &self,
+        issuer: &Issuer,
+        from: IpAddr,
+    ) -> Result<String, LoginError> {
+        let metadata = self.code_flow.metadata(issuer).await;
+        let url = metadata.and_then(|it| {
+            it.endpoint(issuer, "authorization_endpoint")
+                .map(str::to_owned)
+        });
+        url.map_err(|error| self.reject(&Rejection::Provider(error), Some(issuer), Some(from)))
+    }
+
+    /// Exchanges a code for an ID token, and verifies it. A failure is counted, and written to the audit log.
+    pub(crate) async fn log_in_with_code(
+        &self,
+        issuer: &Issuer,
+        code: AuthorizationCode,
+        from: IpAddr,
+    ) -> Result<TokenLogin, LoginError> {
+        let verify = async {
+            let client = issuer
+                .console
+                .as_ref()
+                .ok_or("the issuer has no client_id")?;
+            let nonce = code.nonce.clone();
+            let token = self.code_flow.id_token(issuer, client.clone(), code).await;
+            let token = token.map_err(Rejection::Provider)?;
+            let token = Unverified::parse(&token)?;
+            let claims = self
+                .verify_token(&token, issuer, &[client.id.clone()].into())
+                .await?;
+            if claims.text("nonce") != Some(&nonce)
+                || claims.text("azp").is_some_and(|it| it != client.id)
+            {
+                return Err(Rejection::Invalid(
+                    "the ID token belongs to another login or client",
+                ));
+            }
+            let login = claims.login(issuer)?;
+            self.sources().0.token_holder(&login).await?;
+            Ok(login)
+        };
+        verify
+            .await
+            .map_err(|it| self.reject(&it, Some(issuer), Some(from)))
+    }
+}

@@ -1,0 +1,270 @@
+//! Verifies one token against a set of keys, and maps its claims. It does no I/O.
+//!
+//! The header fields that name or carry a key (`jku`, `jwk`, `x5u` and `x5c`) are ignored.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use anyhow::{Context, ensure};
+use base64::Engine;
+use base64::prelude::BASE64_URL_SAFE_NO_PAD;
+use jsonwebtoken::errors::ErrorKind;
+use jsonwebtoken::{Algorithm, AlgorithmFamily, DecodingKey, Validation};
+use replicamq_config::Issuer;
+use serde_json::Value;
+
+use super::TokenLogin;
+
+/// The same on every protocol, so it has to fit into a STOMP header.
+const TOKEN_BYTES_MAX: usize = 10_000;
+/// The core shortens longer names.
+const USER_BYTES_MAX: usize = 256;
+const KEYS_MAX: usize = 100;
+/// Limits the signature checks for a token without a key id.
+const CANDIDATES_MAX: usize = 8;
+
+pub(super) const EXPIRED: &str = "the token has expired";
+const MALFORMED: &str = "the token is malformed, encrypted or unsigned";
+
+/// Why a token was not accepted.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Rejection {
+    #[error("this node has no keys of the token's issuer")]
+    NoKeys,
+    #[error("no key of the issuer matches the token's signature")]
+    Signature,
+    #[error("{0}")]
+    Invalid(&'static str),
+    #[error("{0:#}")]
+    Provider(anyhow::Error),
+}
+
+impl From<&'static str> for Rejection {
+    fn from(reason: &'static str) -> Self {
+        Self::Invalid(reason)
+    }
+}
+
+/// Whether text has the form of a token, valid or not: three or more parts, of which the first is a JOSE header.
+pub(crate) fn is_jwt(text: &str) -> bool {
+    let Some((header, rest)) = bare(text).split_once('.') else {
+        return false;
+    };
+    let names_algorithm = |json: Vec<u8>| json.windows(5).any(|it| it == b"\"alg\"");
+    rest.contains('.')
+        && BASE64_URL_SAFE_NO_PAD
+            .decode(header.trim_end_matches('='))
+            .is_ok_and(names_algorithm)
+}
+
+/// Applications often pass the content of a file, or the value of an HTTP header.
+fn bare(text: &str) -> &str {
+    text.strip_prefix("Bearer ").unwrap_or(text).trim()
+}
+
+/// A public key for signatures.
+pub(super) struct Key {
+    pub(super) id: Option<String>,
+    algorithm: Option<Algorithm>,
+    public: DecodingKey,
+}
+
+impl Key {
+    /// Reads a JSON Web Key Set. Skips shared secrets, keys for encryption and keys of unknown types.
+    pub(super) fn parse_set(json: &str) -> anyhow::Result<Vec<Self>> {
+        let set: Value = serde_json::from_str(json).context("not a JSON Web Key Set")?;
+        let keys = set["keys"]
+            .as_array()
+            .context("not a JSON Web Key Set: `keys` is missing")?;
+        ensure!(
+            keys.len() <= KEYS_MAX,
+            "the key set has more than {KEYS_MAX} keys"
+        );
+        Ok(keys.iter().filter_map(Self::parse).collect())
+    }
+
+    fn parse(jwk: &Value) -> Option<Self> {
+        let public = DecodingKey::from_jwk(&serde_json::from_value(jwk.clone()).ok()?).ok()?;
+        let verifies = jwk.get("use").is_none_or(|it| it == "sig")
+            && jwk["key_ops"]
+                .as_array()
+                .is_none_or(|all| all.iter().any(|it| it == "verify"));
+        (verifies && public.family() != AlgorithmFamily::Hmac).then_some(Self {
+            id: jwk["kid"].as_str().map(str::to_owned),
+            algorithm: jwk["alg"].as_str().map(str::parse).transpose().ok()?,
+            public,
+        })
+    }
+
+    fn suits(&self, token: &Unverified<'_>) -> bool {
+        self.public.family() == token.algorithm.family()
+            && self.algorithm.is_none_or(|it| it == token.algorithm)
+            && (self.id.is_none() || token.key_id.is_none() || self.id == token.key_id)
+    }
+}
+
+/// A token whose signature has not been checked.
+pub(super) struct Unverified<'a> {
+    text: &'a str,
+    algorithm: Algorithm,
+    key_id: Option<String>,
+    claims: Claims,
+}
+
+impl<'a> Unverified<'a> {
+    pub(super) fn parse(text: &'a str) -> Result<Self, Rejection> {
+        let text = bare(text);
+        if text.len() > TOKEN_BYTES_MAX {
+            return Err("the token is larger than 10,000 bytes".into());
+        }
+        let token = jsonwebtoken::dangerous::insecure_decode(text).map_err(|_| MALFORMED)?;
+        Ok(Self {
+            text,
+            algorithm: token.header.alg,
+            key_id: token.header.kid,
+            claims: Claims(token.claims),
+        })
+    }
+
+    pub(super) fn issuer(&self) -> &str {
+        self.claims.text("iss").unwrap_or_default()
+    }
+
+    pub(super) fn has_expired(&self, now_ms: u64) -> bool {
+        self.claims.expires_ms().is_ok_and(|ms| ms <= now_ms)
+    }
+
+    /// Checks the algorithm, the signature, the issuer, the audience and the times.
+    pub(super) fn verify(
+        &self,
+        issuer: &Issuer,
+        audience: &BTreeSet<String>,
+        keys: &[Key],
+        now_ms: u64,
+    ) -> Result<Claims, Rejection> {
+        if !issuer
+            .algorithms
+            .iter()
+            .any(|name| name.parse().ok() == Some(self.algorithm))
+        {
+            return Err("the token's algorithm is not among the issuer's algorithms".into());
+        }
+        // First, so that an old token, whose key may be retired, causes no request for keys.
+        self.claims.check_times(issuer.clock_skew, now_ms)?;
+        let mut validation = Validation::new(self.algorithm);
+        // The library accepts a token during the second after its expiry.
+        validation.validate_exp = false;
+        validation.set_required_spec_claims(&["iss", "aud"]);
+        validation.set_issuer(&[&issuer.url]);
+        validation.set_audience(&Vec::from_iter(audience));
+        for key in keys
+            .iter()
+            .filter(|key| key.suits(self))
+            .take(CANDIDATES_MAX)
+        {
+            let error = match jsonwebtoken::decode(self.text, &key.public, &validation) {
+                Ok(token) => return Ok(Claims(token.claims)),
+                Err(error) => error,
+            };
+            return Err(Rejection::Invalid(match error.kind() {
+                ErrorKind::InvalidAudience => "the token is for another audience",
+                ErrorKind::InvalidIssuer => "the token is from another issuer",
+                ErrorKind::MissingRequiredClaim(_) => "the token names no audience or no issuer",
+                ErrorKind::InvalidToken | ErrorKind::Json(_) | ErrorKind::Base64(_) => MALFORMED,
+                _ => continue,
+            }));
+        }
+        Err(if keys.is_empty() {
+            Rejection::NoKeys
+        } else {
+            Rejection::Signature
+        })
+    }
+}
+
+/// The payload of a token.
+pub(super) struct Claims(Value);
+
+impl Claims {
+    /// A name that starts with a slash is a JSON Pointer.
+    fn get(&self, name: &str) -> Option<&Value> {
+        if name.starts_with('/') {
+            self.0.pointer(name)
+        } else {
+            self.0.get(name)
+        }
+    }
+
+    pub(super) fn text(&self, name: &str) -> Option<&str> {
+        self.get(name)?.as_str()
+    }
+
+    fn time_ms(&self, name: &str) -> Result<Option<u64>, &'static str> {
+        let parse = |value: &Value| {
+            let time = Duration::try_from_secs_f64(value.as_f64()?).ok()?;
+            u64::try_from(time.as_millis()).ok()
+        };
+        self.get(name)
+            .map(|it| parse(it).ok_or("the token has a malformed time"))
+            .transpose()
+    }
+
+    fn expires_ms(&self) -> Result<u64, &'static str> {
+        self.time_ms("exp")?.ok_or("the token has no expiry")
+    }
+
+    fn check_times(&self, skew: Duration, now_ms: u64) -> Result<(), &'static str> {
+        if self.expires_ms()? <= now_ms {
+            return Err(EXPIRED);
+        }
+        let starts_ms = self.time_ms("nbf")?.max(self.time_ms("iat")?).unwrap_or(0);
+        if Duration::from_millis(starts_ms.saturating_sub(now_ms)) > skew {
+            return Err(
+                "the token is not valid yet: compare the clocks of the broker and the issuer",
+            );
+        }
+        Ok(())
+    }
+
+    pub(super) fn login(&self, issuer: &Issuer) -> Result<TokenLogin, &'static str> {
+        let is_name = |name: &&str| !name.is_empty() && !name.contains(char::is_control);
+        let subject = self.text(&issuer.user_claim).filter(is_name);
+        let subject = subject.filter(|it| user_name(issuer, it).len() <= USER_BYTES_MAX);
+        let subject =
+            subject.ok_or("the token has no valid user name in the issuer's user_claim")?;
+        let is_unverified = self
+            .get("email_verified")
+            .is_some_and(|it| it != true && it != "true");
+        if issuer.user_claim == "email" && is_unverified {
+            return Err("the token's email address is not verified");
+        }
+        let mut groups = BTreeSet::new();
+        for claim in &issuer.group_claims {
+            match self.get(claim) {
+                Some(Value::Array(items)) => groups.extend(items.iter().filter_map(Value::as_str)),
+                Some(Value::String(text)) if claim == "scope" || claim == "scp" => {
+                    groups.extend(text.split(' '))
+                }
+                other => groups.extend(other.and_then(Value::as_str)),
+            }
+        }
+        Ok(TokenLogin {
+            issuer: issuer.url.clone(),
+            subject: subject.to_owned(),
+            groups: groups
+                .into_iter()
+                .filter(is_name)
+                .map(str::to_owned)
+                .collect(),
+            expires_ms: self.expires_ms()?,
+        })
+    }
+}
+
+/// The default prefix keeps the users of an issuer apart from local users and from those of other issuers.
+pub(super) fn user_name(issuer: &Issuer, subject: &str) -> String {
+    match &issuer.user_prefix {
+        Some(prefix) => format!("{prefix}{subject}"),
+        None => format!("{}:{subject}", issuer.name),
+    }
+}

@@ -1,0 +1,119 @@
+"""The console's single sign-on in Chromium, against oidc-provider-mock."""
+
+import threading
+from types import SimpleNamespace
+from urllib.parse import urlencode
+
+import pytest
+from playwright.sync_api import expect
+
+import flask
+import oidc_provider_mock
+from authlib.oauth2.rfc7636 import create_s256_code_challenge
+from cluster_handle import free_ports
+from support.brokers.nodes import Standalone
+from support.clients import chromium
+from support.lacking import not_tested
+from support.services.issuers import Issuer, issuer_table
+from werkzeug.serving import make_server
+
+MANY_GROUPS = [f"department-{number}" for number in range(300)]
+
+
+@pytest.fixture(scope="module")
+def provider():
+    """The provider ignores PKCE, so `requests` has the last parameters for each path."""
+    users = [oidc_provider_mock.User(sub="ann", claims={"groups": [*MANY_GROUPS, "operators"]})]
+    app = oidc_provider_mock.app(require_client_registration=True, require_nonce=True, user_claims=users)
+    requests = {}
+
+    @app.after_request
+    def record(response):
+        requests[flask.request.path] = flask.request.values.to_dict()
+        # Its pages would load a style sheet from the internet.
+        response.headers["Content-Security-Policy"] = "default-src 'none'"
+        return response
+
+    server = make_server("127.0.0.1", free_ports(1)[0], app, threaded=True)
+    threading.Thread(target=server.serve_forever, daemon=True).start()
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("AUTHLIB_INSECURE_TRANSPORT", "1")
+        # For the browser, localhost is another site than the console's 127.0.0.1.
+        yield SimpleNamespace(url=f"http://localhost:{server.server_port}", api=app.test_client(), requests=requests)
+    server.shutdown()
+
+
+@pytest.fixture(scope="module")
+def node(tmp_path_factory, provider):
+    node = Standalone(tmp_path_factory.mktemp("sso"), 'operator_groups = "operators"\nlog = "trace"')
+    client = provider.api.post("/oauth2/clients", json={"redirect_uris": [f"{node.url}/admin/sso/corp/callback"]}).json
+    secret = node.folder / "secret"
+    secret.write_text(client["client_secret"])
+    table = issuer_table(name="corp", url=provider.url, client_id=client["client_id"], client_secret_file=secret)
+    node.configuration.write_text(node.configuration.read_text() + table)
+    with node:
+        yield node
+    assert "eyJ" not in node.log()
+
+
+@pytest.fixture(scope="module")
+def browser():
+    if not chromium.PROGRAM:
+        not_tested("no Chromium: run `make deps DEPS=tests`")
+    with chromium.launch() as launched:
+        yield launched
+
+
+@pytest.fixture
+def page(browser, node, provider):
+    """A tab that asked for the list of topics, and is at the provider's login page."""
+    console = chromium.Console(browser, node)
+    console.open("topics")
+    console.page.get_by_role("link", name="Log in with corp").click()
+    console.page.wait_for_url(f"{provider.url}/**")
+    yield console.page
+    console.context.close()
+
+
+def authorize(page, user):
+    page.get_by_placeholder("sub").fill(user)
+    page.get_by_role("button", name="Authorize").click()
+
+
+def test_a_user_logs_in_and_out(page, node, provider):
+    authorize(page, "ann")
+    expect(page).to_have_url(f"{node.url}/admin/topics")
+    expect(page.locator("body")).to_contain_text("corp:ann")
+    asked, redeemed = provider.requests["/oauth2/authorize"], provider.requests["/oauth2/token"]
+    assert asked["code_challenge_method"] == "S256"
+    assert asked["code_challenge"] == create_s256_code_challenge(redeemed["code_verifier"])
+    page.get_by_role("button", name="Log out").click()
+    page.wait_for_url("**/admin/login")
+    page.goto(f"{asked['redirect_uri']}?{urlencode({'code': redeemed['code'], 'state': asked['state']})}")
+    expect(page.get_by_role("alert")).to_contain_text("has expired")
+
+
+@pytest.mark.parametrize(
+    ("changed", "user", "error"),
+    [("state", "ann", "another tab"), ("nonce", "ann", "not valid"), ("nothing", "bo", "role")],
+)
+def test_a_foreign_response_or_a_user_without_a_role_gets_no_session(page, node, changed, user, error):
+    page.goto(page.url.replace(f"&{changed}=", f"&{changed}=x"))
+    authorize(page, user)
+    expect(page.get_by_role("alert")).to_contain_text(error)
+    page.goto(f"{node.url}/admin/topics")
+    assert "/admin/login" in page.url
+
+
+def test_a_pasted_token_opens_a_session_that_ends_with_its_issuer(start_broker):
+    with Issuer() as issuer:
+        issuer.metadata["authorization_endpoint"] = "not a URL"
+        node = start_broker('client_login = true\nmonitor_groups = "m"' + issuer.table(client_id="console"))
+        assert node.get("/admin/sso/corp", login=False).status == 503
+        assert node.get("/admin/sso/other", login=False).status == 404
+        response = node.request("POST", "/admin/login", f"user=x&password={issuer.token(groups='m')}", login=False)
+    session = {"login": False, "headers": {"Cookie": response.headers["Set-Cookie"].split(";")[0]}}
+    assert "corp:ann" in node.get("/admin/queues", **session).text
+    node.configuration.write_text(node.configuration.read_text().split("[[issuer]]")[0])
+    node.reload()
+    assert node.get("/admin/queues", **session).status == 401
