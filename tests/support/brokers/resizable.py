@@ -110,6 +110,9 @@ class Resizable:
         if self.nodes[name].process:
             assert self.nodes[name].ended() == 1
             assert "is not a member or was removed" in self.nodes[name].log()
+            ending = self.nodes[name].log().rpartition("connected to ZooKeeper")[2]
+            assert "this node was removed from the cluster" in ending
+            assert "ZooKeeper is unreachable" not in ending
 
     def master(self, size: int) -> Member:
         """The master, once it counts `size` voters and every running node is in sync."""

@@ -195,10 +195,13 @@ impl Runner {
             };
             let ended = contain(Scope::ZooKeeper, self.session(session, &servers)).await;
             self.member = None;
-            self.lost().await;
             if let Ok(Some(refused)) = ended {
+                if self.joined.is_some() && matches!(refused, RefusedMembership::Stranger { .. }) {
+                    tracing::warn!("this node was removed from the cluster and is stopping");
+                }
                 return self.tell(MembershipEvent::Refused(refused)).await;
             }
+            self.lost().await;
             self.client = None;
             if ended.is_err() {
                 tokio::time::sleep(BACKOFF.0).await;
