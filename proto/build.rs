@@ -23,6 +23,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         .boxed(".replicamq.store.v1.Message.external_body")
         .boxed(".replicamq.store.v1.Message.mqtt")
         .boxed(".replicamq.archive.v1.Record.kind.entry")
+        .boxed(".replicamq.archive.v1.Target.mqtt_session")
         .build_client(false)
         .build_server(false)
         .compile_fds(protox::compile(messages, ["."])?)?;
@@ -56,6 +57,7 @@ fn with_json(builder: Builder) -> Builder {
             format!("{ADMIN}.BackupResponse.data"),
             "#[serde(skip)]",
         )
+        .field_attribute(format!("{ADMIN}.BodyPart.data"), "#[serde(skip)]")
         .field_attribute(
             format!("{ADMIN}.Body.data"),
             r#"#[serde(with = "crate::base64_text")] #[schema(value_type = String, format = Byte, default = "")]"#,

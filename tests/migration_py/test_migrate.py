@@ -198,6 +198,33 @@ def test_a_dry_run_changes_nothing(old, new, jms, queue):
     assert take(jms, old, queue, 20) == numbers(20)
 
 
+def test_a_dry_run_explains_a_count_that_is_too_low(old, jms, queue):
+    jms(old, ("send-numbers", queue, 0, 450))
+
+    dry_run = replicamq("migrate", "--from", url(old), "--destination", queue, "--dry-run")
+
+    assert "0+\n" in dry_run.stdout
+    assert "+ means at least this many" in dry_run.stderr
+
+
+@pytest.mark.long
+def test_a_migration_continues_with_the_next_master(old, network, jms, queue):
+    group = network.group("cluster")
+    network.start()
+    jms(old, ("send-numbers", queue, 0, 1200))
+    master = group.master()
+    with closing(Gate(old, is_acknowledgement)) as gate:
+        migration = Migration(gate, SimpleNamespace(nodes=[master]), "--destination", queue)
+        gate.wait()
+        group.cluster.kill(master.key("node"))
+        gate.restore()
+        assert migration.finish().column("total")[queue] == 1200
+
+    assert "continuing with the master" in migration.errors
+    assert group.depth(queue) == 1200
+    assert is_empty(old, queue)
+
+
 @pytest.mark.parametrize("point", ["before the acknowledgement", "before the release"])
 def test_a_killed_migration_neither_loses_nor_duplicates(old, new, jms, queue, point):
     jms(old, ("send-numbers", queue, 0, 1200, "JMSXGroupID=one"))

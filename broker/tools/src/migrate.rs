@@ -28,6 +28,7 @@ use replicamq_transport::tls::Trust;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
+use crate::archive::RetryingClient;
 use crate::client::{BrokerUri, Opening};
 use crate::status::NodeArgs;
 use clients::Clients;
@@ -205,7 +206,7 @@ pub async fn migrate(args: Box<MigrateArgs>) -> anyhow::Result<()> {
     let inventory = Inventory::take(&source, &selection, clients.has_advisories).await?;
     note_gaps(&inventory, &selection, &mut report);
     let connected = clients.client_ids();
-    let Some(access) = access else {
+    let Some(admin) = access.map(RetryingClient::new) else {
         if let Err(objection) = clients.check(args.allow_clients) {
             report.warnings.push(objection.to_string());
         }
@@ -215,13 +216,13 @@ pub async fn migrate(args: Box<MigrateArgs>) -> anyhow::Result<()> {
         return report.print(args.json);
     };
     if args.prepare {
-        let work = prepare::prepare(&access, &inventory, &connected, &mut report);
+        let work = prepare::prepare(&admin, &inventory, &connected, &mut report);
         let outcome = clients.beside(work).await;
         clients.connection.close().await;
         return finish(outcome, &report, args.json);
     }
     let (stop, progress) = (CancellationToken::new(), Progress::new());
-    let sink = Sink::new(&access, &report.source, &progress);
+    let sink = Sink::new(&admin, &report.source, &progress);
     let migration = Migration::new(&source, &selection, &stop, sink).run(inventory, &mut report);
     let objection = clients.objection(args.allow_clients);
     let outcome = supervise(Box::pin(migration), objection, &stop, &progress).await;

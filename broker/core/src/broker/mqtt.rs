@@ -4,6 +4,7 @@
 //! batch that publishes it. A copy's packet id follows from its position in that queue. Every master
 //! therefore delivers it under the same id, without a commit for each delivery.
 
+mod archive;
 mod handshake;
 mod inspect;
 mod publish;
@@ -26,6 +27,7 @@ use crate::util::slab::Key;
 
 pub(in crate::broker) use publish::clear_packet_id;
 pub(in crate::broker) use restore::StoredMqtt;
+pub(in crate::broker) use retained::retained_format;
 pub(in crate::broker) use route::{SessionCopy, is_retained};
 
 impl Broker {

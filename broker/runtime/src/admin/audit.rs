@@ -36,6 +36,19 @@ impl Change {
         }
     }
 
+    /// A side effect of this change, which gets a line of its own.
+    pub(super) fn with_action(&self, action: &'static str) -> Self {
+        Self {
+            action,
+            ..self.clone()
+        }
+    }
+
+    fn operation(&self) -> Operation {
+        let user = self.caller.principal.name.clone();
+        (user, self.action, self.target.clone())
+    }
+
     fn log(&self, count: Option<u64>, reason: Option<&str>, outcome: &str) {
         let (user, from) = (self.caller.principal.name.as_str(), self.caller.origin());
         let (via, action, object) = (self.caller.via.as_deref(), self.action, &*self.target);
@@ -62,11 +75,15 @@ struct Tally {
 }
 
 impl Steps {
+    pub(super) fn has_begun(&self, change: &Change) -> bool {
+        let unfinished = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        unfinished.contains_key(&change.operation())
+    }
+
     /// `step` is the number of messages and whether the operation is complete.
     pub(super) fn record(&self, change: Change, step: Result<(u64, bool), &AdminError>) {
         let mut unfinished = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let user = change.caller.principal.name.clone();
-        let key = (user, change.action, change.target.clone());
+        let key = change.operation();
         let before = unfinished.remove(&key).map_or(0, |tally| tally.count);
         match step {
             Ok((count, false)) if unfinished.len() < UNFINISHED_MAX => {

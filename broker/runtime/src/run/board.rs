@@ -295,6 +295,7 @@ impl Board {
             spare_bytes: info.disk.spare_bytes,
             is_short_of_space: info.disk.is_short,
             replication_tls: info.replication_tls.as_deref().unwrap_or("off").to_owned(),
+            admin_address: info.admin_address.clone(),
             admin_tls: info.admin_address.starts_with("https://"),
             ..Default::default()
         }

@@ -11,13 +11,14 @@ use replicamq_proto::archive::v1::{Entry, FileHeader, ListTargetsResponse, Targe
 use replicamq_transport::clock;
 
 use super::exporter::Exporter;
-use super::file::{Item, Reader, Writer};
+use super::file::{Item, Reader, VERSION, VERSION_WITHOUT_MQTT, Writer};
+use super::retry::RetryingClient;
 use super::selection::{Selection, SelectionArgs};
 use super::summary::Summary;
 use crate::status::{Access, NodeArgs};
 use crate::terminal;
 
-/// Copy queues, durable subscriptions and scheduled messages into a file.
+/// Copy queues, durable subscriptions, MQTT sessions, and retained and scheduled messages into a file.
 ///
 /// Nothing is consumed. The file keeps ids, headers, property types, bodies and order, and `replicamq import` loads it
 /// into a broker with any store. It is not a snapshot: stop the clients first if it must be exact. Needs the admin role.
@@ -59,7 +60,7 @@ pub async fn export(args: ExportArgs) -> anyhow::Result<()> {
 /// Exports from the broker at `access`, whichever node `args` names.
 pub async fn export_from(access: &Access, args: &ExportArgs) -> anyhow::Result<()> {
     let export = Export {
-        exporter: Exporter::new(access.clone()),
+        exporter: Exporter::new(RetryingClient::new(access.clone())),
         selection: args.selection.parse()?,
         summary: Summary::new("exported"),
         listing_hint: match args.from_backup {
@@ -138,17 +139,20 @@ impl Export {
             version: env!("CARGO_PKG_VERSION").to_owned(),
         };
         let jobs = self.spool_jobs(header.clone(), scratch).await?;
+        let broker = self.exporter.targets(None).await?;
+        self.summary.warnings = warnings(&broker);
+        self.selection.with_mqtt &=
+            broker.exports_mqtt && broker.mqtt_sessions + broker.retained_messages > 0;
         self.check_patterns().await?;
-        let mut writer = Writer::new(BufWriter::new(output), header).context(WRITE)?;
-        let mut page = self.exporter.targets(None).await?;
-        self.summary.warnings = warnings(&page);
-        while let Some(last) = page.targets.last().cloned() {
-            for target in page.targets {
-                if self.selection.has_target(&target) {
-                    self.copy(target, &mut writer).await?;
-                }
-            }
-            page = self.exporter.targets(Some(last)).await?;
+        let version = if self.selection.with_mqtt {
+            VERSION
+        } else {
+            VERSION_WITHOUT_MQTT
+        };
+        let mut writer = Writer::new(BufWriter::new(output), header, version).context(WRITE)?;
+        self.copy_backlogs(&mut writer).await?;
+        if self.selection.with_mqtt {
+            self.copy_retained(&mut writer).await?;
         }
         let mut jobs = Reader::new(BufReader::new(jobs))?;
         while let Some(item) = jobs.read().context("read the temporary file")? {
@@ -162,16 +166,83 @@ impl Export {
         Ok(self.summary)
     }
 
+    /// The next page of queues, durable subscriptions and then MQTT sessions; empty at the end.
+    async fn targets(&mut self, mut after: Option<Target>) -> anyhow::Result<Vec<Target>> {
+        let is_session = |target: &Target| target.kind() == TargetKind::MqttSession;
+        if !after.as_ref().is_some_and(is_session) {
+            let targets = self.exporter.targets(after).await?.targets;
+            if !targets.is_empty() || !self.selection.with_mqtt {
+                return Ok(targets);
+            }
+            after = Some(of_kind(TargetKind::MqttSession));
+        }
+        let page = self.exporter.targets(after).await?;
+        if !page.exports_mqtt {
+            bail!("the new master runs a release that cannot export MQTT sessions: upgrade it");
+        }
+        Ok(page.targets)
+    }
+
     async fn check_patterns(&mut self) -> anyhow::Result<()> {
         let mut after = None;
-        while let Err(unmatched) = self.selection.check_matched(self.listing_hint) {
-            let mut targets = self.exporter.targets(after).await?.targets;
+        loop {
+            if self.selection.check_matched(self.listing_hint).is_ok() {
+                return Ok(());
+            }
+            let mut targets = self.targets(after).await?;
             for target in &targets {
                 self.selection.has_target(target);
             }
-            after = Some(targets.pop().ok_or(unmatched)?);
+            after = targets.pop();
+            if after.is_none() {
+                break;
+            }
+        }
+        if self.selection.with_mqtt {
+            let retained = of_kind(TargetKind::Retained);
+            let scan = self.exporter.scan(&retained, |message| {
+                self.selection.has_address(&message.destination);
+            });
+            scan.await?;
+        }
+        self.selection.check_matched(self.listing_hint)
+    }
+
+    /// Shared MQTT subscriptions follow the sessions, which create them at an import.
+    async fn copy_backlogs(&mut self, writer: &mut Writer<impl Write>) -> anyhow::Result<()> {
+        let mut shares = BTreeMap::new();
+        let mut page = self.targets(None).await?;
+        while let Some(last) = page.last().cloned() {
+            for target in page {
+                if self.selection.has_target(&target) {
+                    shares.extend(shares_of(&target).map(|share| (share.name.clone(), share)));
+                    self.copy(target, writer).await?;
+                }
+            }
+            page = self.targets(Some(last)).await?;
+        }
+        for share in shares.into_values() {
+            if self.selection.has_target(&share) {
+                self.copy(share, writer).await?;
+            }
         }
         Ok(())
+    }
+
+    async fn copy_retained(&mut self, writer: &mut Writer<impl Write>) -> anyhow::Result<()> {
+        let target = of_kind(TargetKind::Retained);
+        let mut heading = Some(target.clone());
+        let is_wanted = |_, entry: &Entry| self.selection.has_entry(entry);
+        let write = |entry| {
+            if let Some(target) = heading.take() {
+                self.summary.begin(&target);
+                writer.write(Item::Target(target)).context(WRITE)?;
+            }
+            self.summary.count(1, 0);
+            writer.write(Item::Entry(Box::new(entry))).context(WRITE)
+        };
+        let copied = self.exporter.read(&target, is_wanted, write).await;
+        copied.context("export retained messages")
     }
 
     async fn copy(
@@ -193,15 +264,13 @@ impl Export {
     async fn spool_jobs(&mut self, header: FileHeader, scratch: &Path) -> anyhow::Result<File> {
         let context = || format!("write a temporary file in {}", scratch.display());
         let mut file = tempfile::tempfile_in(scratch).with_context(context)?;
-        let mut writer = Writer::new(BufWriter::new(&file), header)?;
-        let target = Target {
-            kind: TargetKind::Scheduled.into(),
-            ..Target::default()
-        };
+        let mut writer = Writer::new(BufWriter::new(&file), header, VERSION)?;
+        let target = of_kind(TargetKind::Scheduled);
         if self.selection.has_target(&target) {
             // A repeating job that fires moves behind the cursor, and is listed again.
             let mut seen = NumberSet::default();
-            let is_wanted = |job, entry: &Entry| self.selection.has_job(entry) && seen.insert(job);
+            let is_wanted =
+                |job, entry: &Entry| self.selection.has_entry(entry) && seen.insert(job);
             let mut heading = Some(Item::Target(target.clone()));
             let write = |entry| {
                 let mut items = heading
@@ -218,6 +287,25 @@ impl Export {
     }
 }
 
+fn of_kind(kind: TargetKind) -> Target {
+    Target {
+        kind: kind.into(),
+        ..Target::default()
+    }
+}
+
+/// The shared subscriptions of which an MQTT session is a member.
+fn shares_of(session: &Target) -> impl Iterator<Item = Target> {
+    let subscriptions = session.mqtt_session.iter().flat_map(|it| &it.subscriptions);
+    subscriptions.filter_map(|one| {
+        Some(Target {
+            name: format!("{}/{}", one.share.as_ref()?, one.pattern),
+            topics: format!("/topic/{}", one.pattern),
+            ..of_kind(TargetKind::MqttShare)
+        })
+    })
+}
+
 /// A bitmap for numbers that lie close together.
 #[derive(Default)]
 struct NumberSet(BTreeMap<u64, u128>);
@@ -231,16 +319,17 @@ impl NumberSet {
 }
 
 fn warnings(broker: &ListTargetsResponse) -> Vec<String> {
+    let unless_exported = |count| if broker.exports_mqtt { 0 } else { count };
     let left_out = [
         (
-            broker.mqtt_sessions,
+            unless_exported(broker.mqtt_sessions),
             "persistent MQTT sessions and their messages",
-            "use `replicamq backup` to keep them",
+            "upgrade it, or use `replicamq backup`",
         ),
         (
-            broker.retained_messages,
+            unless_exported(broker.retained_messages),
             "retained messages",
-            "use `replicamq backup` to keep them",
+            "upgrade it, or use `replicamq backup`",
         ),
         (
             broker.prepared_transactions,

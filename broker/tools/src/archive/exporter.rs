@@ -5,21 +5,38 @@ use bytes::BytesMut;
 use replicamq_core::body_fingerprint;
 use replicamq_proto::archive::v1::{
     Entry, ExportBodyRequest, ExportRequest, ExportResponse, ListTargetsRequest,
-    ListTargetsResponse, Target,
+    ListTargetsResponse, Target, TargetKind,
 };
 use replicamq_proto::store::v1::Message;
 
 use super::retry::RetryingClient;
-use crate::status::{Access, AskError};
+use crate::status::AskError;
 
 #[derive(Debug)]
 pub(crate) struct Exporter {
     client: RetryingClient,
 }
 
+/// The request for the next page. Retained messages continue after the last topic.
+fn following(target: &Target, page: &ExportResponse) -> ExportRequest {
+    let mut target = target.clone();
+    if target.kind() == TargetKind::Retained
+        && let Some(last) = page
+            .entries
+            .last()
+            .and_then(|it| it.entry.as_ref()?.message.as_ref())
+        && let Some(topic) = last.destination.strip_prefix("/topic/")
+    {
+        topic.clone_into(&mut target.name);
+    }
+    ExportRequest {
+        target: Some(target),
+        from: page.next,
+    }
+}
+
 impl Exporter {
-    pub(crate) fn new(access: Access) -> Self {
-        let client = RetryingClient::new(access);
+    pub(crate) fn new(client: RetryingClient) -> Self {
         Self { client }
     }
 
@@ -47,6 +64,7 @@ impl Exporter {
         };
         loop {
             let page = self.page(&request).await?;
+            let next = following(target, &page);
             for exported in page.entries {
                 let mut entry = exported.entry.unwrap_or_default();
                 if !is_wanted(exported.number, &entry) {
@@ -59,7 +77,7 @@ impl Exporter {
                     self.check_consumed(&request, message).await?;
                 }
             }
-            request.from = page.next;
+            request = next;
             if request.from.is_none() {
                 return Ok(());
             }

@@ -14,7 +14,10 @@ use replicamq_proto::store::v1::ExternalBody;
 use thiserror::Error;
 
 const MAGIC: [u8; 8] = *b"RMQEXP\r\n";
-const VERSION: u32 = 1;
+/// Adds MQTT sessions and retained messages.
+pub(super) const VERSION: u32 = 2;
+/// Release 0.2.0 reads only this version.
+pub(super) const VERSION_WITHOUT_MQTT: u32 = 1;
 
 /// A larger body follows its entry in records of this size.
 const BODY_RECORD_BYTES: usize = 512 << 10;
@@ -29,7 +32,7 @@ pub(super) enum FileError {
     )]
     NotAnExport,
     #[error(
-        "it has format version {0}, and this release reads version {VERSION}: import it with the release that wrote it, or a later one"
+        "it has format version {0}, and this release reads versions up to {VERSION}: import it with the release that wrote it, or a later one"
     )]
     Version(u32),
     #[error("it is incomplete after byte {0}: copy it again, or repeat the export")]
@@ -64,11 +67,11 @@ pub(super) struct Writer<W> {
 }
 
 impl<W: Write> Writer<W> {
-    pub(super) fn new(mut output: W, header: FileHeader) -> io::Result<Self> {
-        output.write_all(&preamble(VERSION))?;
+    pub(super) fn new(mut output: W, header: FileHeader, version: u32) -> io::Result<Self> {
+        output.write_all(&preamble(version))?;
         let mut writer = Self {
             output,
-            checksum: crc32c::crc32c(&preamble(VERSION)),
+            checksum: crc32c::crc32c(&preamble(version)),
             entries: 0,
         };
         writer.record(Kind::Header(header))?;
@@ -131,7 +134,7 @@ impl<R: Read> Reader<R> {
         let mut reader = Self {
             input,
             header: FileHeader::default(),
-            checksum: crc32c::crc32c(&preamble(VERSION)),
+            checksum: 0,
             record_offset: 0,
             offset: 0,
             entries: 0,
@@ -143,7 +146,9 @@ impl<R: Read> Reader<R> {
             Err(error) => return Err(error),
         }
         match u32::from_be_bytes(reader.array()?) {
-            VERSION => {}
+            version @ VERSION_WITHOUT_MQTT..=VERSION => {
+                reader.checksum = crc32c::crc32c(&preamble(version))
+            }
             other => return Err(FileError::Version(other)),
         }
         match reader.record()? {

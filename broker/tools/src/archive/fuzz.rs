@@ -2,7 +2,7 @@
 
 use replicamq_proto::archive::v1::FileHeader;
 
-use super::file::{FileError, Item, Reader, Writer};
+use super::file::{FileError, Item, Reader, VERSION, Writer};
 
 pub(super) fn decode(data: &[u8]) -> Result<(FileHeader, Vec<Item>), FileError> {
     let mut reader = Reader::new(data)?;
@@ -12,7 +12,7 @@ pub(super) fn decode(data: &[u8]) -> Result<(FileHeader, Vec<Item>), FileError> 
 }
 
 pub(super) fn encode(header: FileHeader, items: &[Item]) -> Vec<u8> {
-    let mut writer = Writer::new(Vec::new(), header).expect("memory accepts every write");
+    let mut writer = Writer::new(Vec::new(), header, VERSION).expect("memory accepts every write");
     for item in items {
         writer.write(item.clone()).expect("as above");
     }

@@ -20,7 +20,7 @@ use crate::status::NodeArgs;
 
 /// Load the messages of an export file into a broker.
 ///
-/// Missing queues and durable subscriptions are created, and messages are appended to existing ones. The broker records
+/// Missing queues, subscriptions and MQTT sessions are created, and messages are appended to existing ones. The broker records
 /// the progress, so repeating an import continues it and duplicates nothing. Needs the admin role.
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -163,9 +163,13 @@ impl<'a, R: Read> Input<'a, R> {
 
     /// The name under which the broker records the progress. Two queues may be imported into the same one.
     fn source(&self) -> String {
-        let renamed = self.renamed.as_deref().unwrap_or_default();
+        let part = match self.current {
+            // The positions of retained messages depend on the selection. Importing one twice changes nothing.
+            Some(TargetKind::Retained) => self.selection.fingerprint(),
+            _ => self.renamed.clone().unwrap_or_default(),
+        };
         format!(
-            "export {}\n{renamed}\n{}",
+            "export {}\n{part}\n{}",
             self.reader.header.id, self.args.label
         )
     }
@@ -174,8 +178,13 @@ impl<'a, R: Read> Input<'a, R> {
         while let Some(mut item) = self.reader.read().with_context(|| cannot_read(self.args))? {
             let is_selected = match &mut item {
                 Item::Target(target) => self.select(target)?,
-                Item::Entry(entry) if self.current == Some(TargetKind::Scheduled) => {
-                    self.selection.has_job(entry)
+                Item::Entry(entry)
+                    if matches!(
+                        self.current,
+                        Some(TargetKind::Scheduled | TargetKind::Retained)
+                    ) =>
+                {
+                    self.selection.has_entry(entry)
                 }
                 Item::Entry(_) => self.current.is_some(),
             };

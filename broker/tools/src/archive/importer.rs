@@ -43,8 +43,12 @@ pub struct Importer {
 impl Importer {
     /// `source` must be the same in each run that imports from the same origin.
     pub fn new(access: Access, source: String) -> Self {
+        Self::with_client(RetryingClient::new(access), source)
+    }
+
+    pub(crate) fn with_client(client: RetryingClient, source: String) -> Self {
         Self {
-            client: RetryingClient::new(access),
+            client,
             source,
             full_timeout: Duration::from_secs(10),
         }

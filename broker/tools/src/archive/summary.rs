@@ -14,7 +14,7 @@ const LINE_INTERVAL: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Default, Serialize)]
 pub(super) struct Row {
-    /// `queue`, `durable` or `scheduled`.
+    /// `queue`, `durable`, `mqtt_session`, `mqtt_share`, `retained` or `scheduled`.
     kind: &'static str,
     name: String,
     client_id: String,
@@ -38,6 +38,9 @@ impl Row {
         match self.kind {
             "queue" => format!("/queue/{}", self.name),
             "durable" => format!("{} ({}:{})", self.topics, self.client_id, self.name),
+            "mqtt_session" => format!("MQTT session {}", self.client_id),
+            "mqtt_share" => format!("shared MQTT subscription {}", self.name),
+            "retained" => "retained messages".to_owned(),
             _ => "scheduled messages".to_owned(),
         }
     }
@@ -80,6 +83,9 @@ impl Summary {
             kind: match target.kind() {
                 TargetKind::Queue => "queue",
                 TargetKind::Durable => "durable",
+                TargetKind::MqttSession => "mqtt_session",
+                TargetKind::MqttShare => "mqtt_share",
+                TargetKind::Retained => "retained",
                 TargetKind::Scheduled | TargetKind::Unspecified => "scheduled",
             },
             name: target.name.clone(),

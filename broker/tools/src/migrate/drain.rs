@@ -23,8 +23,7 @@ use super::repeats::Repeats;
 use super::report::Counts;
 use super::target::{self, BATCH_BYTES, BATCH_MESSAGES};
 use super::tracking::{Received, Tracking};
-use crate::archive::{Exporter, Importer};
-use crate::status::Access;
+use crate::archive::{Exporter, Importer, RetryingClient};
 
 /// Above the Java client's default of 1,000: ActiveMQ replaces exactly that value with its policy's, and
 /// reorders a longer list of redeliveries than the prefetch if this consumer dies.
@@ -56,13 +55,13 @@ pub(super) struct Sink<'a> {
 }
 
 impl<'a> Sink<'a> {
-    pub(super) fn new(access: &Access, broker_name: &str, progress: &'a Progress) -> Self {
+    pub(super) fn new(admin: &RetryingClient, broker_name: &str, progress: &'a Progress) -> Self {
         Self {
-            importer: target::importer(access, broker_name),
+            importer: target::importer(admin, broker_name),
             firings: Firings::default(),
             progress,
-            exporter: Exporter::new(access.clone()),
-            tracking: Tracking::new(access, broker_name),
+            exporter: Exporter::new(admin.clone()),
+            tracking: Tracking::new(admin, broker_name),
             uncertainties: BTreeSet::new(),
         }
     }

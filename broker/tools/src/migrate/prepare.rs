@@ -17,7 +17,6 @@ use super::report::{Report, Row};
 use super::target;
 use super::tracking::Tracking;
 use crate::archive::{Exporter, RetryingClient};
-use crate::status::Access;
 
 /// How long the bridge may take to forward the messages that it has collected.
 const FORWARD_TIMEOUT_MS: u64 = 10_000;
@@ -25,13 +24,13 @@ const FORWARD_POLL: Duration = Duration::from_millis(100);
 
 /// `connected` holds the client ids that are in use on the source.
 pub(super) async fn prepare(
-    access: &Access,
+    admin: &RetryingClient,
     inventory: &Inventory,
     connected: &BTreeSet<String>,
     report: &mut Report,
 ) -> anyhow::Result<()> {
-    let mut importer = target::importer(access, &report.source);
-    let mut tracking = Tracking::new(access, &report.source);
+    let mut importer = target::importer(admin, &report.source);
+    let mut tracking = Tracking::new(admin, &report.source);
     let listed = tracking.refresh().await;
     listed.context("cannot list ReplicaMQ's durable subscriptions")?;
     for backlog in &inventory.backlogs {
@@ -54,16 +53,16 @@ pub(super) async fn prepare(
         report.destinations.push(row);
     }
     tracking.refresh().await?;
-    check_bridge(access, &tracking, report).await
+    check_bridge(admin, &tracking, report).await
 }
 
 /// Checks that the source has the topic messages that the target accepted before it had the subscriptions.
 async fn check_bridge(
-    access: &Access,
+    admin: &RetryingClient,
     tracking: &Tracking,
     report: &mut Report,
 ) -> anyhow::Result<()> {
-    let (mut admin, request) = (RetryingClient::new(access.clone()), NetworkRequest {});
+    let (mut admin, request) = (admin.clone(), NetworkRequest {});
     let network = admin.call(&request, async |client, it| client.network(it).await);
     let peers = network.await?.peers;
     let peer = peers.iter().find(|it| it.name == report.source);
@@ -83,7 +82,7 @@ async fn check_bridge(
     let others: BTreeSet<String> = others.map(|it| format!("NC_{}", it.id)).collect();
     let collectors = (tracking.subscriptions())
         .filter(|it| it.name.starts_with(BRIDGE_SUBSCRIPTION) && !others.contains(&it.client_id));
-    let mut exporter = Exporter::new(access.clone());
+    let mut exporter = Exporter::new(admin.clone());
     let deadline_ms = clock::monotonic_ms() + FORWARD_TIMEOUT_MS;
     for collector in collectors {
         if !is_forwarded(&mut exporter, &collector, deadline_ms).await? {

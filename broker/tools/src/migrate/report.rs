@@ -5,6 +5,11 @@ use serde::Serialize;
 use super::inventory::Backlog;
 use crate::terminal;
 
+const LOWER_BOUND_LEGEND: [&str; 2] = [
+    "+ means at least this many, and possibly far more: ActiveMQ shows only the start of a backlog, often 400 messages of a queue.",
+    "The migration is not limited to these. For exact queue depths, see ActiveMQ's console or add <statisticsBrokerPlugin/> to its plugins.",
+];
+
 #[derive(Debug, Default, Serialize)]
 pub(super) struct Counts {
     /// Messages that this run wrote to the target.
@@ -164,6 +169,11 @@ impl Report {
             &["DESTINATION", "MOVED", "ALL RUNS", "STATE"]
         };
         let rows = self.destinations.iter().map(|row| row.cells(self));
-        terminal::print(&terminal::table(headings, &rows.collect::<Vec<_>>()))
+        terminal::print(&terminal::table(headings, &rows.collect::<Vec<_>>()))?;
+        let mut depths = self.destinations.iter().filter_map(|row| row.depth);
+        if depths.any(|depth| depth.is_lower_bound) {
+            LOWER_BOUND_LEGEND.into_iter().for_each(terminal::remark);
+        }
+        Ok(())
     }
 }

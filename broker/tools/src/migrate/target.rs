@@ -8,8 +8,8 @@ use replicamq_protocols::openwire::{Destination, Message};
 use sha2::{Digest, Sha256};
 
 use super::inventory::Backlog;
-use crate::archive::Importer;
-use crate::status::{Access, AskError};
+use crate::archive::{Importer, RetryingClient};
+use crate::status::AskError;
 
 /// The target rewrites all unreleased keys with each batch, so they are short digests.
 const KEY_BYTES: usize = 16;
@@ -31,8 +31,8 @@ pub(super) fn key(identity: impl AsRef<[u8]>) -> String {
 
 /// ActiveMQ has no identity that survives a restart or a failover, so brokers with one name share their records on the
 /// target. A run must therefore release only the keys of messages and jobs that it has seen on its own source.
-pub(super) fn importer(access: &Access, broker_name: &str) -> Importer {
-    Importer::new(access.clone(), format!("activemq:{broker_name}"))
+pub(super) fn importer(admin: &RetryingClient, broker_name: &str) -> Importer {
+    Importer::with_client(admin.clone(), format!("activemq:{broker_name}"))
 }
 
 /// Identifies a stored message across restarts of the source. Its id alone would not: a dead-letter

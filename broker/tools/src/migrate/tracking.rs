@@ -13,7 +13,6 @@ use replicamq_protocols::openwire::{Destination, Message, MessageId};
 
 use super::target::{self, Fingerprint};
 use crate::archive::{Exporter, Importer, RetryingClient};
-use crate::status::Access;
 
 /// The messages that the target's copy of a subscription has received.
 #[derive(Debug, Default)]
@@ -56,10 +55,10 @@ fn durable(client_id: &str, name: &str) -> Target {
 }
 
 impl Tracking {
-    pub(super) fn new(access: &Access, broker_name: &str) -> Self {
+    pub(super) fn new(admin: &RetryingClient, broker_name: &str) -> Self {
         Self {
-            admin: RetryingClient::new(access.clone()),
-            exporter: Exporter::new(access.clone()),
+            admin: admin.clone(),
+            exporter: Exporter::new(admin.clone()),
             client_id: format!("replicamq-migrate-{broker_name}"),
             known: BTreeSet::new(),
         }

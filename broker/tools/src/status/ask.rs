@@ -112,6 +112,17 @@ pub async fn ask(access: &Access, local: bool) -> Result<StatusResponse, AskErro
     answer(access, client.status(request).await)
 }
 
+/// Asks a node for its own view of the members and the master.
+pub(crate) async fn membership(access: &Access) -> Result<StatusResponse, AskError> {
+    let request = StatusRequest {
+        local: true,
+        without_destinations: true,
+        ..StatusRequest::default()
+    };
+    let (mut client, request) = connect(access, request).await?;
+    answer(access, client.status(request).await)
+}
+
 /// Asks a node for its health. With `local`, it does not find out whether it can be stopped.
 pub(crate) async fn health(access: &Access, local: bool) -> Result<HealthResponse, AskError> {
     let (mut client, request) = connect(access, HealthRequest { local }).await?;

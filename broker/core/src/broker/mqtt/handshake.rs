@@ -32,11 +32,16 @@ impl Broker {
         let key = key.ok_or(Refusal::NotConnected)?;
         let acknowledge = Acknowledge::plain(SESSION_QUEUE, delivery, Disposition::Accepted);
         let safe = self.acknowledge(connection, &acknowledge, effects)?;
+        Ok(safe.max(self.await_completion(key, id)))
+    }
+
+    /// Records that a QoS 2 delivery awaits its PUBCOMP.
+    pub(super) fn await_completion(&mut self, key: Key<Session>, id: u16) -> Safe {
         let session = &mut self.mqtt.sessions[key];
         session.last_released += 1;
         session.released.insert(id, session.last_released);
         let position = session.last_released.to_be_bytes();
-        Ok(safe.max(self.put_part(key, Part::Released(id), Some(&position))))
+        self.put_part(key, Part::Released(id), Some(&position))
     }
 
     pub(super) fn complete_packet(&mut self, key: Key<Session>, id: u16) -> Safe {

@@ -78,6 +78,25 @@ impl Broker {
         (key, name)
     }
 
+    pub(super) fn ensure_session_queue(
+        &mut self,
+        key: Key<Session>,
+        effects: &mut Vec<Effect>,
+    ) -> Key<Feed> {
+        if let Some(queue) = self.mqtt.sessions[key].queue {
+            return queue;
+        }
+        let client_id = self.mqtt.sessions[key].record.client_id.clone();
+        let (queue, name) = self.new_mqtt_queue("Session", &client_id);
+        let session = &mut self.mqtt.sessions[key];
+        (session.queue, session.record.queue) = (Some(queue), name);
+        if session.record.is_persistent {
+            self.put_session(key);
+        }
+        self.attach_session_queue(key, effects);
+        queue
+    }
+
     /// Finds or creates a queue by its stored name. One that never had a stored message has no record.
     pub(in crate::broker) fn mqtt_queue(&mut self, name: &str) -> Key<Feed> {
         if let Some(key) = self.queues_by_name.get(name) {

@@ -39,6 +39,15 @@ fn is_deletion(message: &Message) -> bool {
     message.body.is_empty() && message.external_body.is_none()
 }
 
+/// The keyspace format that the retained message of a topic needs.
+pub(in crate::broker) fn retained_format(name: &str) -> u32 {
+    if long_bytes(name) > 0 {
+        format::RELEASE_0_3
+    } else {
+        format::RELEASE_0_2
+    }
+}
+
 impl Broker {
     /// Refuses a message that would grow the retained messages beyond their limit.
     pub(in crate::broker) fn check_retained(&self, message: &Message) -> Result<(), Refusal> {
@@ -54,6 +63,14 @@ impl Broker {
             && (address.kind == DestinationKind::Queue
                 || !retained.grows_with(address.name, message))
         {
+            return Ok(());
+        }
+        self.check_retained_space()
+    }
+
+    pub(in crate::broker) fn check_retained_space(&self) -> Result<(), Refusal> {
+        let limit = self.limits.retained_bytes_max;
+        if self.mqtt.retained.bytes() < limit {
             return Ok(());
         }
         Err(Refusal::LimitReached {
@@ -103,12 +120,7 @@ impl Broker {
     }
 
     fn store_retained(&mut self, key: Key<Topic>, message: &Message) -> Safe {
-        let is_long = long_bytes(&self.topics[key].record.name) > 0;
-        let format = if is_long {
-            format::RELEASE_0_3
-        } else {
-            format::RELEASE_0_2
-        };
+        let format = retained_format(&self.topics[key].record.name);
         if self.is_temporary(Target::Topic(key))
             || self.topics[key].record.name.starts_with(ADVISORIES)
             || !self.may_write(format)
@@ -119,23 +131,28 @@ impl Broker {
             self.eviction.note_retaining(key);
         }
         let name = self.topics[key].record.name.clone();
-        // The deletion releases the body of the earlier message.
-        self.delete_retained(&name);
-        if !is_deletion(message) {
-            self.note_format(format);
-            let mut message = message.clone();
-            if is_long {
-                message.destination = topic(&name).to_string();
-            }
-            let (key, encoder) = (retained_key(&name), &mut self.outbox.encoder);
-            encoder.put_encoded(&key, &message, message.encoded_len());
-            encoder.refer(&key, &message);
-            self.mqtt.retained.insert(&name, message);
-        }
+        self.put_retained(&name, message);
         if message.persistent {
             self.outbox.everything()
         } else {
             Safe::Now
+        }
+    }
+
+    /// Replaces the retained message of a topic. The caller has checked [`retained_format`].
+    pub(in crate::broker) fn put_retained(&mut self, name: &str, message: &Message) {
+        // The deletion releases the body of the earlier message.
+        self.delete_retained(name);
+        if !is_deletion(message) {
+            self.note_format(retained_format(name));
+            let mut message = message.clone();
+            if long_bytes(name) > 0 {
+                message.destination = topic(name).to_string();
+            }
+            let (key, encoder) = (retained_key(name), &mut self.outbox.encoder);
+            encoder.put_encoded(&key, &message, message.encoded_len());
+            encoder.refer(&key, &message);
+            self.mqtt.retained.insert(name, message);
         }
     }
 

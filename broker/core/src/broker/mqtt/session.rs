@@ -40,6 +40,12 @@ impl Session {
         self.connection.is_none().then(|| self.after(ms))
     }
 
+    pub(super) fn released_in_order(&self) -> Vec<u16> {
+        let mut released: Vec<u16> = self.released.keys().copied().collect();
+        released.sort_by_key(|id| self.released[id]);
+        released
+    }
+
     fn will_ms(&self) -> Option<u64> {
         let will = self.will.as_ref().filter(|_| self.connection.is_none())?;
         Some(self.after(u64::from(will.delay_s) * 1_000))
@@ -87,8 +93,7 @@ impl Broker {
             self.mqtt.will_bytes += bytes;
         }
         session.will = will;
-        let mut released: Vec<u16> = session.released.keys().copied().collect();
-        released.sort_by_key(|id| session.released[id]);
+        let released = session.released_in_order();
         let queued = session.queue.map_or(0, |queue| self.feeds[queue].depth());
         self.adopt_user(key);
         self.put_session(key);
@@ -115,14 +120,8 @@ impl Broker {
         effects: &mut Vec<Effect>,
     ) -> Result<(), Refusal> {
         let known = known.map(|key| &self.mqtt.sessions[key].record);
-        let limit = self.limits.durables_max;
-        let is_counted = known.is_some_and(|record| record.is_persistent);
-        if open.expiry_s > 0 && !is_counted && self.mqtt.persistent_sessions >= limit {
-            return Err(Refusal::LimitReached {
-                what: "the number of persistent MQTT sessions",
-                limit: limit as u64,
-                cure: "delete unused ones, or raise durables_max",
-            });
+        if open.expiry_s > 0 && !known.is_some_and(|record| record.is_persistent) {
+            self.check_persistent_sessions()?;
         }
         let will_topic = open.will.as_ref().map(|will| &*will.message.destination);
         if let Some(topic) = will_topic {
@@ -154,6 +153,19 @@ impl Broker {
             }
             outcome => outcome,
         }
+    }
+
+    /// Refuses a further persistent session at the limit.
+    pub(super) fn check_persistent_sessions(&self) -> Result<(), Refusal> {
+        let limit = self.limits.durables_max;
+        if self.mqtt.persistent_sessions < limit {
+            return Ok(());
+        }
+        Err(Refusal::LimitReached {
+            what: "the number of persistent MQTT sessions",
+            limit: limit as u64,
+            cure: "delete unused ones, or raise durables_max",
+        })
     }
 
     fn will_record(&self, connection: Key<Connection>, will: Will) -> Box<WillRecord> {
@@ -294,7 +306,7 @@ impl Broker {
         self.forget_collection_after(&patterns.chain(any).map(topic).collect::<Vec<_>>())
     }
 
-    fn set_timer(&mut self, key: Key<Session>) {
+    pub(super) fn set_timer(&mut self, key: Key<Session>) {
         let forget_after_ms = self.forget_session_after(&self.mqtt.sessions[key]);
         let session = &mut self.mqtt.sessions[key];
         session.forget_after_ms = forget_after_ms;
@@ -305,7 +317,7 @@ impl Broker {
         self.mqtt.timers.extend(due_ms.map(|due_ms| (due_ms, key)));
     }
 
-    fn arm_restored(&mut self) {
+    pub(super) fn arm_restored(&mut self) {
         for key in std::mem::take(&mut self.mqtt.restored) {
             let Some(session) = self.mqtt.sessions.get_mut(key) else {
                 continue;

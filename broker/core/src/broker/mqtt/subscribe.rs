@@ -52,16 +52,7 @@ impl Broker {
         if known.is_none() {
             self.admit_name(&filter.pattern)?;
         }
-        if self.mqtt.sessions[key].queue.is_none() {
-            let client_id = self.mqtt.sessions[key].record.client_id.clone();
-            let (queue, name) = self.new_mqtt_queue("Session", &client_id);
-            let session = &mut self.mqtt.sessions[key];
-            (session.queue, session.record.queue) = (Some(queue), name);
-            if session.record.is_persistent {
-                self.put_session(key);
-            }
-            self.attach_session_queue(key, effects);
-        }
+        self.ensure_session_queue(key, effects);
         let replays = filter.share.is_none()
             && match options.retain_handling {
                 RetainHandling::Always => true,
@@ -95,7 +86,7 @@ impl Broker {
         Ok(self.put_subscription(member))
     }
 
-    fn check_filter(
+    pub(super) fn check_filter(
         &self,
         key: Key<Session>,
         filter: &Filter,

@@ -45,6 +45,11 @@ fn described(target: Option<&wire::Target>) -> String {
     match target.map(|target| (target.kind(), target)) {
         Some((wire::TargetKind::Queue, queue)) => format!("/queue/{}", queue.name),
         Some((wire::TargetKind::Durable, one)) => format!("{}:{}", one.client_id, one.name),
+        Some((wire::TargetKind::MqttSession, one)) => format!("MQTT session {}", one.client_id),
+        Some((wire::TargetKind::MqttShare, one)) => {
+            format!("shared MQTT subscription {}", one.name)
+        }
+        Some((wire::TargetKind::Retained, _)) => "retained messages".to_owned(),
         _ => "scheduled messages".to_owned(),
     }
 }
@@ -56,7 +61,7 @@ impl AdminHandle {
     ) -> Result<wire::ImportResponse, AdminError> {
         let change = self.authorize(Role::Admin, "import", described(request.target.as_ref()))?;
         // The tools end each target with a request without entries.
-        let is_last = request.entries.is_empty() && request.release.is_empty();
+        let is_last = request.entries.is_empty();
         let answer = on_master!(self.import(request), async {
             match self.request(Request::Import(Box::new(request))).await? {
                 Response::Imported(response) => Ok(response),
@@ -64,7 +69,13 @@ impl AdminHandle {
             }
         });
         let step = answer.as_ref().map(|one| (one.accepted.into(), is_last));
-        self.shared.steps.record(change, step);
+        if answer.as_ref().is_ok_and(|one| one.has_created) {
+            change.with_action("create for import").record(Ok(1));
+        }
+        // A request that only reads the progress changes nothing.
+        if !matches!(step, Ok((0, _))) || self.shared.steps.has_begun(&change) {
+            self.shared.steps.record(change, step);
+        }
         answer
     }
 

@@ -73,7 +73,7 @@ fn missing_records_and_concatenated_files_are_detected() {
 #[test]
 fn a_later_version_is_refused() {
     let error = decode(&preamble(VERSION + 1)).unwrap_err();
-    assert!(error.to_string().contains("format version 2"), "{error}");
+    assert!(error.to_string().contains("format version 3"), "{error}");
 }
 
 #[test]

@@ -36,7 +36,7 @@ pub(super) fn unknown_kind() -> Failure {
 }
 
 impl Broker {
-    /// The queues and durable subscriptions that follow `after`.
+    /// The queues and durable subscriptions, or the MQTT sessions, that follow `after`.
     #[doc(hidden)]
     pub fn export_targets(&self, after: Option<&wire::Target>) -> ListTargetsResponse {
         let last_durable = after.filter(|last| last.kind() == TargetKind::Durable);
@@ -59,7 +59,11 @@ impl Broker {
         let durables = self.durables.by_name.range((start, Unbounded));
         let durables = durables.filter_map(|(name, key)| self.durable_target(name, *key));
         ListTargetsResponse {
-            targets: queues.chain(durables).take(TARGETS_MAX).collect(),
+            targets: match after.filter(|last| last.kind() == TargetKind::MqttSession) {
+                Some(last) => self.exported_sessions(&last.client_id),
+                None => queues.chain(durables).take(TARGETS_MAX).collect(),
+            },
+            exports_mqtt: true,
             mqtt_sessions: self.mqtt.persistent_sessions as u64,
             retained_messages: self.mqtt_totals().retained_messages,
             prepared_transactions: self.branches.stored as u64,
@@ -97,6 +101,7 @@ impl Broker {
             shared: terms.is_shared,
             owner: owner.clone(),
             is_provisioned,
+            mqtt_session: None,
         })
     }
 
@@ -117,6 +122,13 @@ impl Broker {
                     kind_range(schedule::KIND).1,
                 );
                 return Ok(self.load(range, self.limits.schedule_page_messages, Read::ExportJobs));
+            }
+            TargetKind::MqttSession | TargetKind::MqttShare => {
+                self.mqtt_backlog(&target).into_iter().collect()
+            }
+            TargetKind::Retained => {
+                let page = self.exported_retained(&target.name);
+                return Ok(Step::Answer(Response::Exported(page)));
             }
             TargetKind::Unspecified => return Err(unknown_kind()),
         };

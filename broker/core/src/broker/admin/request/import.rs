@@ -5,6 +5,7 @@
 
 mod durable;
 mod job;
+mod mqtt;
 mod upload;
 
 use std::collections::BTreeSet;
@@ -17,6 +18,7 @@ use replicamq_proto::store::v1::Message;
 
 use crate::api::address::{Address, DestinationKind, shortened};
 use crate::api::admin::{Destination, Failure};
+use crate::api::effect::Effect;
 use crate::api::refusal::Refusal;
 use crate::broker::Broker;
 use crate::keyspace::format;
@@ -60,7 +62,11 @@ fn unfit_message(message: &Message, problem: &str) -> Refusal {
 }
 
 impl Broker {
-    pub(super) fn import(&mut self, mut request: ImportRequest) -> Result<ImportResponse, Failure> {
+    pub(super) fn import(
+        &mut self,
+        mut request: ImportRequest,
+        effects: &mut Vec<Effect>,
+    ) -> Result<ImportResponse, Failure> {
         self.require_format(format::RELEASE_0_2, "an import")?;
         let target = request.target.take().unwrap_or_default();
         self.check_import(&request, &target)?;
@@ -91,7 +97,9 @@ impl Broker {
                 upload: request.upload,
             }
         });
-        let (written, blocked) = self.write_arrivals(&target, arrivals.collect())?;
+        let objects = self.imported_objects(&target);
+        let (written, blocked) = self.write_arrivals(&target, arrivals.collect(), effects)?;
+        response.has_created = self.imported_objects(&target) > objects;
         let accepted = new.get(written).copied().unwrap_or(request.entries.len());
         let mut record = before.clone();
         record.total += written as u64;
@@ -115,6 +123,14 @@ impl Broker {
         Ok(response)
     }
 
+    /// A count that grows when an import into this target creates a queue, a session or a subscription.
+    fn imported_objects(&self, target: &wire::Target) -> usize {
+        usize::from(self.queues_by_name.get(&target.name).is_some())
+            + self.durables.by_name.len()
+            + self.mqtt.persistent_sessions
+            + self.mqtt.subscriptions
+    }
+
     fn check_import(&self, request: &ImportRequest, target: &wire::Target) -> Result<(), Refusal> {
         if !(1..=SOURCE_BYTES_MAX).contains(&request.source.len()) {
             return Err(unfit(format!(
@@ -122,7 +138,7 @@ impl Broker {
             )));
         }
         self.check_name("the length of a client id", &target.client_id)?;
-        if target.kind() != TargetKind::Scheduled {
+        if !matches!(target.kind(), TargetKind::Scheduled | TargetKind::MqttShare) {
             self.check_name("the length of a target's name", &target.name)?;
         }
         if request.entries.len() > ENTRIES_MAX {
@@ -164,11 +180,16 @@ impl Broker {
         &mut self,
         target: &wire::Target,
         arrivals: Vec<Arrival>,
+        effects: &mut Vec<Effect>,
     ) -> Result<Written, Failure> {
         let written = match target.kind() {
             TargetKind::Queue => self.import_to_queue(&target.name, arrivals)?,
             TargetKind::Durable => self.import_to_durable(target, arrivals)?,
             TargetKind::Scheduled => self.import_jobs(arrivals)?,
+            TargetKind::MqttSession | TargetKind::MqttShare => {
+                self.import_to_mqtt(target, arrivals, effects)?
+            }
+            TargetKind::Retained => self.import_retained(arrivals)?,
             TargetKind::Unspecified => return Err(super::export::unknown_kind()),
         };
         self.note_format(format::RELEASE_0_2);
@@ -182,16 +203,20 @@ impl Broker {
         let Target::Queue(key) = self.existing(&queue)? else {
             unreachable!("the destination is a queue")
         };
+        Ok(self.append_arrivals(key, arrivals))
+    }
+
+    fn append_arrivals(&mut self, key: Key<Feed>, arrivals: Vec<Arrival>) -> Written {
         let count = arrivals.len();
         for (index, arrival) in arrivals.into_iter().enumerate() {
             if let Some(limit) = self.import_limit(Target::Queue(key), &arrival.message) {
-                return Ok((index, Some(limit)));
+                return (index, Some(limit));
             }
             let message = self.stored_form(arrival, key, self.feeds[key].next);
             let encoded_bytes = message.encoded_len();
             self.enqueue(key, message, encoded_bytes);
         }
-        Ok((count, None))
+        (count, None)
     }
 
     /// The limit that keeps a message out of the store. An import stores non-persistent messages too.
@@ -218,7 +243,10 @@ impl Broker {
     /// Completes a message that is about to be stored for a feed, and records its delivery counts.
     fn stored_form(&mut self, arrival: Arrival, key: Key<Feed>, sequence: u64) -> Message {
         let mut message = self.with_body(arrival.message, arrival.upload);
-        if let Some(target) = self.target_of(Source::Feed(key)) {
+        // A message in an MQTT queue names its topic.
+        if !self.feeds[key].is_mqtt()
+            && let Some(target) = self.target_of(Source::Feed(key))
+        {
             let address = self.address(target);
             if Address::parse(&message.destination, usize::MAX) != Ok(address) {
                 message.destination = address.to_string();
