@@ -7,13 +7,14 @@ use super::value::closest;
 const PREFIX: &str = "REPLICAMQ_";
 
 /// What the other commands and the scripts around them listen to.
-pub const OTHERS: [&str; 10] = [
+pub const OTHERS: [&str; 11] = [
     "REPLICAMQ_ADMIN_PASSWORD",
     "REPLICAMQ_ADMIN_PASSWORD_FILE",
     "REPLICAMQ_ADMIN_USER",
     "REPLICAMQ_BIN",
     "REPLICAMQ_BROKER",
     "REPLICAMQ_CONFIG",
+    "REPLICAMQ_CONTEXT",
     "REPLICAMQ_FROM_PASSWORD",
     "REPLICAMQ_NODE_ADMIN",
     "REPLICAMQ_PASSCODE",

@@ -22,6 +22,7 @@ use replicamq_tools::{
     transactions,
 };
 
+use crate::context::{ContextArgs, context, with_context};
 use crate::daemon::{self, Readiness};
 use crate::source::{Arguments, Source};
 use crate::systemd::Systemd;
@@ -54,6 +55,7 @@ enum Command {
     Stop(daemon::StopArgs),
     Restart(Box<daemon::RestartArgs>),
     Config(config_command::ConfigArgs),
+    Context(ContextArgs),
     Send(client::SendArgs),
     Receive(client::ReceiveArgs),
     Browse(client::BrowseArgs),
@@ -130,8 +132,7 @@ pub(crate) struct ServeArgs {
 
 /// Reads the command line and does what it says.
 pub(crate) fn dispatch() -> anyhow::Result<ExitCode> {
-    let matches = with_free_text(Cli::command()).try_get_matches();
-    let matches = matches.unwrap_or_else(|error| without_secrets(error).exit());
+    let matches = parse()?;
     let cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     let (_, matches) = matches.subcommand().expect("clap requires one");
     match cli.command {
@@ -163,6 +164,7 @@ pub(crate) fn dispatch() -> anyhow::Result<ExitCode> {
         Command::Backup(args) => on_one_thread(backup::backup(args)),
         Command::Restore(args) => backup::restore(&args).map(|()| ExitCode::SUCCESS),
         Command::Config(args) => config_command::config(args).map(|()| ExitCode::SUCCESS),
+        Command::Context(args) => context(args, matches).map(|()| ExitCode::SUCCESS),
         Command::Sql(args) => sql::sql(args).map(|()| ExitCode::SUCCESS),
         Command::User(args) => user::user(args).map(|()| ExitCode::SUCCESS),
         Command::Completions(args) => {
@@ -173,6 +175,17 @@ pub(crate) fn dispatch() -> anyhow::Result<ExitCode> {
             hash_password::hash_password(&args).map(|()| ExitCode::SUCCESS)
         }
     }
+}
+
+/// The first pass finds the saved context, and the second has its options as defaults.
+fn parse() -> anyhow::Result<ArgMatches> {
+    let parse = |command: clap::Command| {
+        let matches = command.try_get_matches();
+        matches.unwrap_or_else(|error| without_secrets(error).exit())
+    };
+    let command = with_free_text(Cli::command());
+    let given = parse(command.clone());
+    Ok(parse(with_context(command, &given)?))
 }
 
 /// Lets a secret, a selector or a search text start with `-`, in the options of all subcommands.

@@ -7,6 +7,7 @@ mod backup;
 mod cli;
 mod cluster;
 mod config_command;
+mod context;
 mod daemon;
 mod hash_password;
 mod logging;

@@ -165,7 +165,8 @@ impl BenchArgs {
     }
 }
 
-pub async fn bench(args: BenchArgs) -> anyhow::Result<()> {
+pub async fn bench(mut args: BenchArgs) -> anyhow::Result<()> {
+    args.client.resolve().await?;
     if (args.size as usize) < STAMP_BYTES {
         bail!(
             "--size {} is too small: each body needs {STAMP_BYTES} bytes to identify the message",

@@ -8,6 +8,7 @@ mod browse_notes;
 mod connection;
 mod content;
 mod lines;
+mod locate;
 mod options;
 #[cfg(test)]
 pub(crate) mod peer;

@@ -8,6 +8,7 @@ pub mod backup;
 pub mod bench;
 pub mod check;
 pub mod client;
+mod confirm;
 pub mod drill;
 pub mod durable;
 pub mod inspect;

@@ -6,6 +6,7 @@ mod work;
 use clap::{Args, Subcommand};
 use replicamq_core::DestinationKind::Queue;
 
+use crate::confirm::Confirm;
 use crate::inspect::browse::{BrowseArgs, browse};
 use crate::inspect::dead_letters::{DeadLettersArgs, dead_letters};
 use crate::inspect::destination::Target;
@@ -81,6 +82,9 @@ struct PurgeArgs {
 
     #[command(flatten)]
     chosen: Chosen,
+
+    #[command(flatten)]
+    confirm: Confirm,
 
     #[command(flatten)]
     node: NodeArgs,
@@ -198,6 +202,9 @@ struct DeleteArgs {
     /// Show what would be deleted without deleting it
     #[arg(long)]
     dry_run: bool,
+
+    #[command(flatten)]
+    confirm: Confirm,
 }
 
 pub async fn queue(args: QueueArgs) -> anyhow::Result<()> {
@@ -208,13 +215,19 @@ pub async fn queue(args: QueueArgs) -> anyhow::Result<()> {
         Command::Browse(args) => return browse(args).await,
         Command::Send(outgoing) => return outgoing.send(Queue).await,
         Command::DeadLetters(args) => return dead_letters(args).await,
-        Command::Purge(args) => (Work::purge(args.queue, &args.chosen), args.node),
+        Command::Purge(args) => (
+            Work::purge(args.queue, &args.chosen).after(args.confirm),
+            args.node,
+        ),
         Command::Move(args) => (Work::moving(args.queue, args.to, &args.chosen), args.node),
         Command::Copy(args) => (Work::copying(args.queue, args.to, &args.chosen), args.node),
         Command::Retry(args) => (Work::retry(args.queue, &args.chosen), args.node),
         Command::Pause(args) => (Work::pause(args.queue), args.node),
         Command::Resume(args) => (Work::resume(args.queue), args.node),
-        Command::Delete(args) => (Work::delete(args.queue, args.dry_run), args.node),
+        Command::Delete(args) => (
+            Work::delete(args.queue, args.dry_run).after(args.confirm),
+            args.node,
+        ),
     };
     work.run(&node.access()?).await
 }

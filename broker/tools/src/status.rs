@@ -15,9 +15,9 @@ use replicamq_transport::tls::Trust;
 use tokio::time::sleep;
 
 pub(crate) use ask::call::call;
-pub(crate) use ask::health;
 pub(crate) use ask::reload;
 pub use ask::{Access, AskError, ask, durables, operate, transactions, transfer};
+pub(crate) use ask::{health, membership};
 pub use events::{Election, Problem};
 pub use peers::NetworkPeer;
 pub use report::{Destination, Report, role_label};
@@ -64,6 +64,19 @@ pub struct StatusArgs {
     watch: Option<Interval>,
 }
 
+/// Marks a command that accepts a saved context. The binary turns the context into defaults of the other options.
+#[derive(Debug, Clone, Args)]
+pub(crate) struct ContextArg {
+    /// Use the connection options saved under this name; see `replicamq context`
+    #[arg(
+        id = "context",
+        long = "context",
+        env = "REPLICAMQ_CONTEXT",
+        value_name = "NAME"
+    )]
+    _name: Option<String>,
+}
+
 /// Which node to ask.
 #[derive(Debug, Clone, Args)]
 pub struct NodeArgs {
@@ -83,6 +96,9 @@ pub struct NodeArgs {
     /// Take the node's address and its token from its configuration file, not from --node
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
+
+    #[command(flatten)]
+    _context: ContextArg,
 
     #[command(flatten)]
     token: TokenArgs,

@@ -27,12 +27,12 @@ const SHARED_OPTIONS: &[SharedOptions] = &[
     SharedOptions {
         heading: "Admin connection options",
         command: "status",
-        flags: "node config security-token security-token-file user password password-file tls-ca",
+        flags: "node config context security-token security-token-file user password password-file tls-ca",
     },
     SharedOptions {
         heading: "Client connection options",
         command: "send",
-        flags: "broker login passcode client-id heart-beat connect-timeout tls-ca tls-certificate tls-key",
+        flags: "broker config context login passcode passcode-file client-id heart-beat connect-timeout tls-ca tls-certificate tls-key",
     },
     SharedOptions {
         heading: "ZooKeeper options",

@@ -6,8 +6,9 @@ use std::time::Duration;
 
 use clap::Args;
 
-use super::{BrokerUri, Opening};
-use replicamq_config::Interval;
+use super::{BrokerUri, Opening, locate};
+use crate::status::ContextArg;
+use replicamq_config::{self as config, Interval};
 use replicamq_transport::tls::Trust;
 
 /// Which broker, and as whom.
@@ -24,6 +25,13 @@ pub struct ClientOptions {
     )]
     pub broker: BrokerUri,
 
+    /// Find the broker or its cluster through a node's configuration file, not through --broker
+    #[arg(long, value_name = "FILE", help_heading = "Connection")]
+    config: Option<PathBuf>,
+
+    #[command(flatten)]
+    _context: ContextArg,
+
     /// User name
     #[arg(long, value_name = "NAME", help_heading = "Connection")]
     pub login: Option<String>,
@@ -37,6 +45,15 @@ pub struct ClientOptions {
         help_heading = "Connection"
     )]
     pub passcode: Option<String>,
+
+    /// A file that holds the password
+    #[arg(
+        long,
+        value_name = "FILE",
+        conflicts_with = "passcode",
+        help_heading = "Connection"
+    )]
+    passcode_file: Option<PathBuf>,
 
     /// PEM file with the CA certificates used to verify ssl:// brokers [default: the system trust store]
     #[arg(long, value_name = "FILE", help_heading = "Connection")]
@@ -84,6 +101,22 @@ pub struct ClientOptions {
 }
 
 impl ClientOptions {
+    /// Fills in the options that `--config` and `--passcode-file` stand for. A command calls this first.
+    pub(crate) async fn resolve(&mut self) -> anyhow::Result<()> {
+        if let Some(path) = &self.passcode_file {
+            self.passcode = Some(config::read_secret_file(path)?.reveal().to_owned());
+        }
+        if let Some(path) = &self.config {
+            let node = Box::new(config::load_file(path)?);
+            self.broker = Box::pin(locate::brokers(&node, path)).await?;
+            // The client ports have the certificate of the admin port.
+            if self.tls_ca.is_none() && node.admin_tls {
+                self.tls_ca = node.admin_tls_ca;
+            }
+        }
+        Ok(())
+    }
+
     /// Fails where the files for TLS cannot be used; they are read only if a broker wants it.
     pub fn opening(&self) -> anyhow::Result<Opening> {
         let trust = Trust {

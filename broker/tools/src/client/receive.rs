@@ -181,6 +181,7 @@ impl ReceiveArgs {
 }
 
 pub async fn receive(mut args: ReceiveArgs) -> anyhow::Result<()> {
+    args.client.resolve().await?;
     args.resolve_ack()?;
     let topic = args.is_plain_topic();
     let limit = args.timeout.map(|Interval(limit)| limit);
@@ -405,7 +406,8 @@ fn show_with_remark(message: &Frame, how: Show) -> anyhow::Result<()> {
     show(message, how)
 }
 
-pub async fn browse(args: BrowseArgs) -> anyhow::Result<()> {
+pub async fn browse(mut args: BrowseArgs) -> anyhow::Result<()> {
+    args.client.resolve().await?;
     if !args.destination.starts_with("/queue/") {
         bail!("only a queue can be browsed: use /queue/NAME");
     }

@@ -207,7 +207,8 @@ struct Sender<'a> {
     waiting: BTreeMap<u64, u64>,
 }
 
-pub async fn send(args: SendArgs) -> anyhow::Result<()> {
+pub async fn send(mut args: SendArgs) -> anyhow::Result<()> {
+    args.client.resolve().await?;
     let mut bodies = Bodies::from(&args).await?;
     let session = Session::open(args.client.broker.clone(), args.client.opening()?).await?;
     let mut sender = Sender {

@@ -7,6 +7,7 @@ use replicamq_proto::admin::v1::{
 };
 
 use super::{Client, Common, browse, counted, excerpt, listing, or_dash, time};
+use crate::confirm::Confirm;
 use crate::status::call;
 
 /// Entries in one call, which keeps its answer within gRPC's size limit and its time limit.
@@ -46,6 +47,9 @@ Examples:
     DeleteSession {
         /// The client id of the session
         client_id: String,
+
+        #[command(flatten)]
+        confirm: Confirm,
 
         #[command(flatten)]
         common: Common,
@@ -107,12 +111,17 @@ pub async fn mqtt(args: MqttArgs) -> anyhow::Result<()> {
             });
             common.print(&messages.await?, |all| retained_table(all))
         }
-        MqttCommand::DeleteSession { client_id, common } => {
+        MqttCommand::DeleteSession {
+            client_id,
+            confirm,
+            common,
+        } => {
+            let access = common.node.access()?;
+            confirm.deletion(&format!("session {client_id} and its messages"), &access)?;
             let request = DeleteMqttSessionRequest {
                 client_id: client_id.clone(),
             };
-            let deleted =
-                call(&common.node.access()?, request, Client::delete_mqtt_session).await?;
+            let deleted = call(&access, request, Client::delete_mqtt_session).await?;
             let count = counted(deleted.count, "message");
             common.print(&deleted, |_| {
                 vec![format!("Deleted the session {client_id} with {count}.")]

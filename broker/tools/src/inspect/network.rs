@@ -7,6 +7,7 @@ use clap::{Args, Subcommand};
 use replicamq_proto::admin::v1 as wire;
 
 use super::{Client, Common, counted, excerpt, or_dash, time};
+use crate::confirm::prompt;
 use crate::status::{Access, NetworkPeer, Problem, call};
 use crate::terminal::{self, table};
 
@@ -125,11 +126,7 @@ fn confirm(network: &wire::NetworkStatus, broker: &str) -> anyhow::Result<String
         io::stdin().is_terminal(),
         "nothing was released: add --yes to confirm"
     );
-    terminal::remark("Release it? [y/N]");
-    let mut answer = String::new();
-    io::stdin().read_line(&mut answer)?;
-    let is_confirmed = matches!(&*answer.trim().to_lowercase(), "y" | "yes");
-    ensure!(is_confirmed, "nothing was released");
+    ensure!(prompt("Release it?")?, "nothing was released");
     Ok(peer.id.clone())
 }
 

@@ -6,6 +6,7 @@ use clap::Args;
 use replicamq_proto::admin::v1::{OperateRequest, QueueAction};
 use tokio::time::sleep;
 
+use crate::confirm::Confirm;
 use crate::status::{Access, AskError, operate};
 use crate::terminal;
 use replicamq_transport::clock;
@@ -63,12 +64,14 @@ pub(super) struct Work {
     words: [&'static str; 2],
     /// As in "from /queue/a to /queue/b".
     place: String,
+    confirm: Option<Confirm>,
 }
 
 impl Work {
     fn new(action: QueueAction, words: [&'static str; 2], queue: String) -> Self {
         Self {
             words,
+            confirm: None,
             place: format!("from {queue}"),
             request: OperateRequest {
                 queue,
@@ -134,8 +137,29 @@ impl Work {
         work
     }
 
+    /// Makes a deletion ask first, unless it is a dry run.
+    pub(super) fn after(mut self, confirm: Confirm) -> Self {
+        self.confirm = (!self.request.dry_run).then_some(confirm);
+        self
+    }
+
+    /// What a deletion removes.
+    fn scope(&self) -> String {
+        let request = &self.request;
+        if request.action() == QueueAction::Delete {
+            format!("queue {} and its messages", request.queue)
+        } else if request.selector.is_empty() && request.messages_max == u64::MAX {
+            format!("all messages {}", self.place)
+        } else {
+            format!("the selected messages {}", self.place)
+        }
+    }
+
     /// Step by step to its end.
     pub(super) async fn run(mut self, access: &Access) -> anyhow::Result<()> {
+        if let Some(confirm) = self.confirm {
+            confirm.deletion(&self.scope(), access)?;
+        }
         let mut tally = Tally::default();
         let mut told = clock::now();
         loop {

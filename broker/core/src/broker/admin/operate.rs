@@ -154,7 +154,12 @@ impl Broker {
         let address = self.parse_existing(text)?;
         let known = match address.kind {
             DestinationKind::Queue => self.queues_by_name.get(address.name),
-            DestinationKind::Topic => None,
+            DestinationKind::Topic => {
+                return Err(Refusal::WrongKind {
+                    address: address.to_string(),
+                    reason: "topics cannot be browsed or managed like queues; for the messages that a topic stores, see `replicamq durable list`",
+                });
+            }
         };
         known.ok_or_else(|| Refusal::QueueUnknown {
             address: address.to_string(),

@@ -1,0 +1,231 @@
+//! The options that a context can hold, and their precedence among flags and variables.
+
+use std::collections::BTreeMap;
+use std::path::{Path, absolute};
+
+use anyhow::{Context, anyhow, bail, ensure};
+use clap::parser::ValueSource;
+use clap::{Arg, ArgMatches, Command};
+use replicamq_config::{self as config, AdminUrl};
+use replicamq_tools::client::BrokerUri;
+
+use super::store::Store;
+
+/// Values by the long name of their flag.
+pub(super) type Options = BTreeMap<String, String>;
+
+struct Saved {
+    flag: &'static str,
+    value_name: &'static str,
+    help: &'static str,
+    /// The saved value does not apply if one of these other options is given.
+    replaced_by: &'static [&'static str],
+}
+
+const SAVED: &[Saved] = &[
+    Saved {
+        flag: "config",
+        value_name: "FILE",
+        help: "A node's configuration file, in place of --node and --broker",
+        replaced_by: &["node", "broker"],
+    },
+    Saved {
+        flag: "node",
+        value_name: "HOST:PORT",
+        help: "The admin address, with https:// in front if it uses TLS",
+        replaced_by: &["config"],
+    },
+    Saved {
+        flag: "security-token-file",
+        value_name: "FILE",
+        help: "A file that holds the security token",
+        replaced_by: &["security-token"],
+    },
+    Saved {
+        flag: "user",
+        value_name: "NAME",
+        help: "The user of admin commands",
+        replaced_by: &["security-token", "security-token-file"],
+    },
+    Saved {
+        flag: "password-file",
+        value_name: "FILE",
+        help: "A file that holds the password of --user",
+        replaced_by: &["user", "password", "security-token", "security-token-file"],
+    },
+    Saved {
+        flag: "access-token-file",
+        value_name: "FILE",
+        help: "A file that holds a JWT for admin commands, in place of --user",
+        replaced_by: &[
+            "access-token",
+            "user",
+            "security-token",
+            "security-token-file",
+        ],
+    },
+    Saved {
+        flag: "broker",
+        value_name: "URI",
+        help: "The broker URI of client commands",
+        replaced_by: &["config"],
+    },
+    Saved {
+        flag: "login",
+        value_name: "NAME",
+        help: "The user of client commands",
+        replaced_by: &[],
+    },
+    Saved {
+        flag: "passcode-file",
+        value_name: "FILE",
+        help: "A file that holds the password of --login",
+        replaced_by: &["login", "passcode"],
+    },
+    Saved {
+        flag: "tls-ca",
+        value_name: "FILE",
+        help: "PEM file with the CA certificates",
+        replaced_by: &[],
+    },
+    Saved {
+        flag: "tls-certificate",
+        value_name: "FILE",
+        help: "PEM file with the certificate of client commands",
+        replaced_by: &[],
+    },
+    Saved {
+        flag: "tls-key",
+        value_name: "FILE",
+        help: "PEM file with the private key for --tls-certificate",
+        replaced_by: &[],
+    },
+];
+
+const ADDRESSES: [&str; 3] = ["config", "node", "broker"];
+
+/// The first option of each pair needs the second.
+const REQUIREMENTS: [(&str, &str); 3] = [
+    ("password-file", "user"),
+    ("tls-certificate", "tls-key"),
+    ("tls-key", "tls-certificate"),
+];
+
+/// The options of `context save`.
+pub(super) fn arguments() -> impl Iterator<Item = Arg> {
+    SAVED.iter().map(|one| {
+        Arg::new(one.flag)
+            .long(one.flag)
+            .value_name(one.value_name)
+            .help(one.help)
+    })
+}
+
+/// The options that `context save` was given, with absolute paths.
+pub(super) fn given(matches: &ArgMatches) -> anyhow::Result<Options> {
+    let mut options = Options::new();
+    for Saved {
+        flag, value_name, ..
+    } in SAVED
+    {
+        let Some(mut value) = matches.get_one::<String>(flag).cloned() else {
+            continue;
+        };
+        if *value_name == "FILE" {
+            let path = absolute(config::expanded(Path::new(&value))?)?;
+            ensure!(path.is_file(), "--{flag}: {value} is not a file");
+            path.to_str()
+                .context("the path is not valid UTF-8")?
+                .clone_into(&mut value);
+        }
+        options.insert((*flag).to_owned(), value);
+    }
+    check(&options)?;
+    Ok(options)
+}
+
+pub(super) fn check(options: &Options) -> anyhow::Result<()> {
+    for (flag, value) in options {
+        let parsed = match flag.as_str() {
+            "node" => value.parse::<AdminUrl>().map(drop),
+            "broker" => value.parse::<BrokerUri>().map(drop),
+            _ if SAVED.iter().any(|one| one.flag == flag) => Ok(()),
+            _ => bail!("a context cannot hold the option {flag}"),
+        };
+        parsed.map_err(|problem| anyhow!("--{flag}: {problem}"))?;
+    }
+    let has = |flag: &str| options.contains_key(flag);
+    ensure!(
+        has("config") != (has("node") || has("broker")),
+        "a context needs either --config, or one or both of --node and --broker"
+    );
+    for (flag, needed) in REQUIREMENTS {
+        ensure!(!has(flag) || has(needed), "--{flag} needs --{needed}");
+    }
+    Ok(())
+}
+
+/// Gives the subcommand that `matches` selects the options of its context as defaults.
+pub(crate) fn with_context(mut command: Command, matches: &ArgMatches) -> anyhow::Result<Command> {
+    if let Some((name, inner)) = matches.subcommand() {
+        let subcommand = command.find_subcommand_mut(name).expect("it was parsed");
+        *subcommand = with_context(std::mem::take(subcommand), inner)?;
+        return Ok(command);
+    }
+    // The command's flags, each with the source of its value.
+    let sources: BTreeMap<String, Option<ValueSource>> = command
+        .get_arguments()
+        .filter_map(|one| {
+            Some((
+                one.get_long()?.to_owned(),
+                matches.value_source(one.get_id().as_str()),
+            ))
+        })
+        .collect();
+    let Some(source) = sources.get("context") else {
+        return Ok(command);
+    };
+    // `--context prod` must not reach another broker because of a forgotten variable.
+    let is_explicit = *source == Some(ValueSource::CommandLine);
+    let ignores_variable = |flag: &str| is_explicit && ADDRESSES.contains(&flag);
+    let is_given = |flag: &&str| match sources.get(*flag) {
+        Some(Some(ValueSource::CommandLine)) => true,
+        Some(Some(ValueSource::EnvVariable)) => !ignores_variable(flag),
+        _ => false,
+    };
+    let has_address = ADDRESSES.iter().any(is_given);
+    let name = match matches
+        .get_one::<String>("context")
+        .filter(|name| is_explicit || !name.is_empty())
+    {
+        // The saved credentials are not meant for that address.
+        _ if has_address && !is_explicit => None,
+        Some(name) => Some(name.clone()),
+        None => Store::of_user().map_or(Ok(None), |store| store.default_name())?,
+    };
+    let Some(name) = name else {
+        return Ok(command);
+    };
+    let mut options = Store::of_user()?.load(&name)?;
+    options.retain(|flag, _| sources.contains_key(flag));
+    ensure!(
+        has_address || ADDRESSES.iter().any(|flag| options.contains_key(*flag)),
+        "the context {name} has no address for this command: save it with both --node and --broker, or with --config"
+    );
+    for one in SAVED
+        .iter()
+        .filter(|one| one.replaced_by.iter().any(is_given))
+    {
+        options.remove(one.flag);
+    }
+    Ok(command.mut_args(|mut argument| {
+        if argument.get_long().is_some_and(ignores_variable) {
+            argument = argument.env(None);
+        }
+        match argument.get_long().and_then(|flag| options.remove(flag)) {
+            // clap takes only static defaults.
+            Some(value) => argument.default_value(&*value.leak()),
+            None => argument,
+        }
+    }))
+}

@@ -1,0 +1,42 @@
+//! Asks before a command deletes messages.
+
+use std::io::{self, IsTerminal};
+
+use anyhow::{Context, ensure};
+use clap::Args;
+
+use crate::status::Access;
+use crate::terminal;
+
+#[derive(Debug, Clone, Copy, Args)]
+pub(crate) struct Confirm {
+    /// Do not ask for confirmation; the command only asks on a terminal
+    #[arg(long, short)]
+    yes: bool,
+}
+
+impl Confirm {
+    /// Fails unless the user agrees. It asks only if stdin and stderr are terminals.
+    pub(crate) fn ask(self, question: &str) -> anyhow::Result<()> {
+        let is_interactive = io::stdin().is_terminal() && terminal::watched();
+        ensure!(
+            self.yes || !is_interactive || prompt(question)?,
+            "cancelled: nothing was changed"
+        );
+        Ok(())
+    }
+
+    /// Asks whether to delete `what`, and names the node, which may come from a saved context.
+    pub(crate) fn deletion(self, what: &str, access: &Access) -> anyhow::Result<()> {
+        let address = access.address.authority();
+        self.ask(&format!("Delete {what} on {address}?"))
+    }
+}
+
+/// Prints the question on stderr, and returns whether the next line of stdin says yes.
+pub(crate) fn prompt(question: &str) -> anyhow::Result<bool> {
+    terminal::remark(&format!("{question} [y/N]"));
+    let mut answer = String::new();
+    io::stdin().read_line(&mut answer).context("read stdin")?;
+    Ok(matches!(&*answer.trim().to_lowercase(), "y" | "yes"))
+}
