@@ -194,3 +194,52 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.instance }} syncs slowly."
           description: "Check the disk's health and its other users."
+
+      - alert: ReplicaMQCertificateExpiring
+        expr: replicamq_certificate_expiry_timestamp_seconds - time() < 14 * 86400 >= 2 * 86400
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} expires within 14 days."
+          description: "Renew it. docs/security.md explains how to replace the files."
+
+      - alert: ReplicaMQCertificateExpiryImminent
+        expr: replicamq_certificate_expiry_timestamp_seconds - time() < 2 * 86400
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} has expired, or will within 2 days."
+          description: "Renew it, or new TLS connections will fail."
+
+      - alert: ReplicaMQDurableBacklog
+        expr: max by (job, client_id, subscription) (replicamq_durable_subscription_messages) > 10000
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Over 10,000 messages wait for the subscription {{ $labels.subscription }}."
+          description: "Start its consumer, or run `replicamq durable purge` or `replicamq durable delete`."
+
+      # Only the process that served a backup knows its time, so the range covers restarts.
+      - alert: ReplicaMQBackupOverdue
+        expr: time() - (max by (job) (max_over_time(replicamq_last_backup_timestamp_seconds[15d])) > 0) > 26 * 3600
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The last backup of {{ $labels.job }} is over 26 hours old."
+          description: "Check the job that runs `replicamq backup`."
+
+      - alert: ReplicaMQCriticalProblem
+        expr: max by (job) (replicamq_problems{level="critical"}) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.job }} reports a critical problem."
+          description: "`replicamq status` and the console show it with its remedy."
+
+      - alert: ReplicaMQLastingProblem
+        expr: max by (job) (replicamq_problems{level="warning"}) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} has reported warnings for 30 minutes."
+          description: "`replicamq status` and the console show them with their remedies."

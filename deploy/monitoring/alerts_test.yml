@@ -333,3 +333,85 @@ tests:
             exp_annotations:
               summary: "replicamq cannot forward messages to another broker."
               description: "That broker is disconnected or refuses them. `replicamq network list` shows which."
+
+  # The certificate has 30 days left, then 10, then none, and is then renewed.
+  - interval: 1m
+    input_series:
+      - {series: 'replicamq_certificate_expiry_timestamp_seconds{job="replicamq", instance="a", certificate="server"}', values: 2592000x9 864000x9 0x9 2592000x9}
+    alert_rule_test:
+      - {alertname: ReplicaMQCertificateExpiring, eval_time: 9m}
+      - {alertname: ReplicaMQCertificateExpiring, eval_time: 27m}
+      - alertname: ReplicaMQCertificateExpiring
+        eval_time: 17m
+        exp_alerts:
+          - exp_labels: {job: replicamq, instance: a, certificate: server, severity: warning}
+            exp_annotations:
+              summary: "The server certificate of a expires within 14 days."
+              description: "Renew it. docs/security.md explains how to replace the files."
+      - {alertname: ReplicaMQCertificateExpiryImminent, eval_time: 17m}
+      - {alertname: ReplicaMQCertificateExpiryImminent, eval_time: 32m}
+      - alertname: ReplicaMQCertificateExpiryImminent
+        eval_time: 27m
+        exp_alerts:
+          - exp_labels: {job: replicamq, instance: a, certificate: server, severity: critical}
+            exp_annotations:
+              summary: "The server certificate of a has expired, or will within 2 days."
+              description: "Renew it, or new TLS connections will fail."
+
+  # A backlog outlasts a failover.
+  - interval: 1m
+    input_series:
+      - {series: 'replicamq_durable_subscription_messages{job="replicamq", instance="a", client_id="billing", subscription="invoices"}', values: 20000x9 stale}
+      - {series: 'replicamq_durable_subscription_messages{job="replicamq", instance="b", client_id="billing", subscription="invoices"}', values: _x10 20000x9 5x5}
+    alert_rule_test:
+      - {alertname: ReplicaMQDurableBacklog, eval_time: 14m}
+      - {alertname: ReplicaMQDurableBacklog, eval_time: 22m}
+      - alertname: ReplicaMQDurableBacklog
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {job: replicamq, client_id: billing, subscription: invoices, severity: warning}
+            exp_annotations:
+              summary: "Over 10,000 messages wait for the subscription invoices."
+              description: "Start its consumer, or run `replicamq durable purge` or `replicamq durable delete`."
+
+  # Node a serves a backup and restarts. Node b serves the next one after 27 hours. Another cluster takes none.
+  - interval: 1m
+    input_series:
+      - {series: 'replicamq_last_backup_timestamp_seconds{job="replicamq", instance="a"}', values: 60x9 0x1630}
+      - {series: 'replicamq_last_backup_timestamp_seconds{job="replicamq", instance="b"}', values: 0x1619 97200x20}
+      - {series: 'replicamq_last_backup_timestamp_seconds{job="other", instance="a"}', values: 0x1640}
+    alert_rule_test:
+      - {alertname: ReplicaMQBackupOverdue, eval_time: 25h}
+      - {alertname: ReplicaMQBackupOverdue, eval_time: 27h5m}
+      - alertname: ReplicaMQBackupOverdue
+        eval_time: 26h30m
+        exp_alerts:
+          - exp_labels: {job: replicamq, severity: warning}
+            exp_annotations:
+              summary: "The last backup of replicamq is over 26 hours old."
+              description: "Check the job that runs `replicamq backup`."
+
+  # Problems count once for a cluster.
+  - interval: 1m
+    input_series:
+      - {series: 'replicamq_problems{job="replicamq", instance="a", level="critical"}', values: 0x9 1x9 0x20}
+      - {series: 'replicamq_problems{job="replicamq", instance="b", level="critical"}', values: 0x9 1x9 0x20}
+      - {series: 'replicamq_problems{job="replicamq", instance="a", level="warning"}', values: 2x40}
+    alert_rule_test:
+      - {alertname: ReplicaMQCriticalProblem, eval_time: 14m}
+      - {alertname: ReplicaMQCriticalProblem, eval_time: 22m}
+      - alertname: ReplicaMQCriticalProblem
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {job: replicamq, severity: critical}
+            exp_annotations:
+              summary: "replicamq reports a critical problem."
+              description: "`replicamq status` and the console show it with its remedy."
+      - {alertname: ReplicaMQLastingProblem, eval_time: 29m}
+      - alertname: ReplicaMQLastingProblem
+        eval_time: 31m
+        exp_alerts:
+          - exp_labels: {job: replicamq, severity: warning}
+            exp_annotations:
+              summary: "replicamq has reported warnings for 30 minutes."
+              description: "`replicamq status` and the console show them with their remedies."

@@ -171,6 +171,10 @@ def test_the_bodies_of_the_java_client_are_decoded(node, name):
     assert [one["kind"] for one in left_out] == ["text", "text", "bytes", "map", "stream", "object", "empty"] * 2
     assert not any(one["text"] or one["data"] or one["entries"] for one in left_out)
     assert left_out[8]["length"] == large["length"]
+    for message in ask(node, "queue", "browse", name, "--body-bytes", 2 << 20):
+        if message["body"]["kind"] == "text":
+            download = node.get(f"/api/v1/message-body?kind=queue&name={name}&position={message['position']}")
+            assert download.text == message["body"]["text"]
 
 
 @pytest.mark.parametrize("persistent", ["true", "false"])

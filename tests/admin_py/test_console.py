@@ -550,12 +550,58 @@ def test_live_updates_leave_the_user_alone(console, client, name):
     expect(page.locator("td.number").first).to_have_text("4")
 
 
+def test_a_backlog_is_browsed_and_purged(console, tab, node, client, name):
+    console.open("subscriptions")
+    console.act("Create subscription", client_id=MARKUP, name=name, topic=name)
+    for number in range(4):
+        client.send(f"/topic/{name}", f"body-{number}.", parity=number % 2)
+    console.follow(name)
+    assert previews(console) == [f"body-{number}." for number in range(4)]
+    monitor = tab("monitor")
+    monitor.page.goto(console.page.url)
+    assert "body-0" not in monitor.page.content() and monitor.control("Purge").count() == 0
+    login = ("monitor", PASSWORD)
+    assert node.request("POST", "/api/v1/durables/purge", {"name": name}, login=login).status == 403
+    assert node.get(f"/api/v1/message-body?kind=durable&name={name}", login=login).status == 403
+    console.page.locator("td.name a").first.click()
+    expect(console.page.locator("#body")).to_contain_text("body-0.")
+    assert console.act("Delete") == "Deleted 1 message."
+    console.page.get_by_label("Selector").fill("parity = '1'")
+    console.follow("Browse")
+    assert console.act("Delete all matching") == "Deleted 2 messages."
+    assert previews(console) == ["body-2."]
+    assert console.act("Purge") == "Deleted 1 message."
+
+
+def test_backticks_in_a_message_become_code_and_markup_stays_text(console):
+    console.open("subscription", name="<i>`<b>`")
+    expect(console.page.locator("#reason > *")).to_have_text(["<b>"])
+    expect(console.page.locator("#reason")).to_contain_text('"<i><b>"')
+
+
+def test_a_scheduled_message_is_found_and_shown(console, node, client, name):
+    schedule(client, name)
+    console.open("scheduled", search=name, selector="JMSPriority = 9")
+    expect(console.page.locator(".empty")).to_contain_text("No matches")
+    console.page.get_by_label("Selector").fill("")
+    console.follow("Filter")
+    assert console.control("Delete all").count() == 0
+    link = console.row(name).locator("td.name a")
+    hidden = node.get(f"/api/v1/scheduled/{link.inner_text()}", login=("monitor", PASSWORD)).json()["body"]
+    assert (hidden["length"], hidden["text"], hidden["data"]) == (5, "", "")
+    link.click()
+    expect(console.page.locator("#body")).to_contain_text("later")
+    assert console.act("Delete") == "Deleted 1 scheduled message."
+
+
 def test_a_page_on_a_replica_survives_a_failover(tab, cluster, name):
     replica, master = cluster.replica_node(), cluster.master()["master"]
     [third] = cluster.nodes.keys() - {master, replica.key("node")}
     overview, queue, lost = (tab(*replica.login, on=on) for on in (replica, replica, cluster.nodes[third]))
     queue.open("queues")
     queue.act("Create queue", name=name)
+    mover = tab(*replica.login, on=replica)
+    mover.open("action", do="move", name=name, all=1, to="elsewhere")
     overview.open("")
     expect(overview.page.locator(".node.master")).to_contain_text(master)
     expect(overview.page.locator("#cluster")).to_contain_text("ZooKeeper connected")
@@ -567,6 +613,12 @@ def test_a_page_on_a_replica_survives_a_failover(tab, cluster, name):
         expect(queue.page.locator("#banner")).to_contain_text("Waiting for a master")
         expect(queue.page.locator("h1")).to_have_text(name)
         expect(lost.page.locator("#banner")).to_contain_text("does not answer")
+        link = lost.page.locator("#banner").get_by_role("link", name=replica.key("node"))
+        expect(link).to_have_attribute("href", f"{replica.url}/admin/")
+        assert mover.confirm() == (
+            "Moved 0 messages to elsewhere. The master changed or stopped answering, so the last batch may be "
+            "missing from this count. Repeat the move for the remaining messages."
+        )
         cluster.restart(third)
         successor = cluster.master(besides=master)["master"]
         expect(overview.page.locator(".node.master")).to_contain_text(successor)

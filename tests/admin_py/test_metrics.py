@@ -2,9 +2,12 @@
 
 import json
 import re
+import time
 
 import pytest
 
+from authority import Authority
+from cluster_handle import free_ports
 from support.brokers.nodes import replicamq, until
 from support.clients.stomp import Client
 from support.services.prometheus import MONITORING, promtool, scraping
@@ -76,6 +79,46 @@ def test_destinations_beyond_the_limit_are_summed_and_temporary_ones_have_no_ser
     client.close()
 
 
+def test_the_largest_backlogs_and_the_last_backup_have_series(start_broker, tmp_path):
+    node = start_broker("metrics_destinations_max = 2")
+    for name, depth in (("a", 0), ("b", 2), ("c", 1)):
+        node.request("POST", "/api/v1/durables", {"client_id": "app", "name": name, "topic": name})
+        for _ in range(depth):
+            node.request("POST", f"/api/v1/topics/{name}/messages", {})
+    assert series(node, "durable_subscription_messages") == {
+        'client_id="app",subscription="b"': 2,
+        'client_id="app",subscription="c"': 1,
+    }
+    assert series(node, "last_backup_timestamp_seconds") == {"": 0}
+    started = time.time()
+    assert node.command("backup", tmp_path / "backup").returncode == 0
+    assert (
+        started
+        <= until("the backup is noted", lambda: series(node, "last_backup_timestamp_seconds")[""])
+        <= time.time()
+    )
+
+
+def test_the_expiry_of_a_certificate_follows_its_renewal(start_broker, tmp_path):
+    authority = Authority(tmp_path / "tls")
+    certificate, key = authority.request("broker", "-days", "3")
+    keys = {
+        "openwire": f"ssl://127.0.0.1:{free_ports(1)[0]}",
+        "tls_certificate": certificate,
+        "tls_key": key,
+        "tls_client_ca": authority.ca,
+    }
+    node = start_broker("\n".join(f'{name} = "{value}"' for name, value in keys.items()))
+
+    def days_left():
+        found = series(node, "certificate_expiry_timestamp_seconds")
+        return {labels.split('"')[1]: round((end - time.time()) / 86400) for labels, end in found.items()}
+
+    assert days_left() == {"server": 3, "client_ca": 30}
+    authority.request("broker", "-days", "90")
+    until("the renewal is noticed", lambda: days_left()["server"] == 90)
+
+
 def test_a_monitor_sees_failed_logins_and_denials(start_broker, tmp_path):
     users = tmp_path / "users"
     users.write_text(replicamq("hash-password", "watcher", "--groups", "monitors", stdin="secret").stdout)
@@ -128,10 +171,11 @@ def test_the_alerts_use_real_metrics_and_notice_real_faults(prometheus, cluster,
 
     client.send(f"/queue/{name}", "x")
     client.send("/queue/ActiveMQ.DLQ", "x")
-    only_with_sql = {"replicamq_store_rolled_back"}
-    for metric in set(re.findall(r"replicamq_\w+", " ".join(rules.values()))) - only_with_sql:
+    cluster.master_node().request("POST", "/api/v1/durables", {"client_id": "app", "name": name, "topic": name})
+    only_with_sql_or_tls = {"replicamq_store_rolled_back", "replicamq_certificate_expiry_timestamp_seconds"}
+    for metric in set(re.findall(r"replicamq_\w+", " ".join(rules.values()))) - only_with_sql_or_tls:
         until(metric, lambda metric=metric: prometheus.query(metric))
-    until("the queues' alerts", lambda: {"QueueWithoutConsumer", "DeadLetters"} <= active())
+    until("the queues' alerts", lambda: {"QueueWithoutConsumer", "DeadLetters", "LastingProblem"} <= active())
     until(
         "no outage", lambda: not {"NoMaster", "NodeDown", "NoSpareNode", "ZooKeeperUnreachable", "DiskFull"} & active()
     )
@@ -142,7 +186,7 @@ def test_the_alerts_use_real_metrics_and_notice_real_faults(prometheus, cluster,
         cluster.run("kill-node", first, quiet=True)
         until("one node is missed", lambda: {"NodeDown", "NoSpareNode"} <= active())
         cluster.run("kill-node", second, quiet=True)
-        until("the outage is noticed", lambda: "NoMaster" in active())
+        until("the outage is noticed", lambda: {"NoMaster", "CriticalProblem"} <= active())
     finally:
         cluster.run("start", quiet=True)
         cluster.complete()

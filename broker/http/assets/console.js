@@ -89,10 +89,17 @@ function morph(current, fresh) {
 }
 
 function showBanner(text, isStale) {
+  byId("peers").hidden = true;
   const label = byId("banner").querySelector("span");
   if (label.textContent !== text) label.textContent = text;
   byId("banner").hidden = !text;
   byId("content").classList.toggle("stale", isStale);
+}
+
+function showNodeLost() {
+  const isLive = byId("content").hasAttribute("data-live");
+  showBanner(`This node does not answer.${isLive ? " The page will update when it is back." : ""}`, true);
+  byId("peers").hidden = false;
 }
 
 let timer;
@@ -111,11 +118,12 @@ async function refresh() {
   if (response && new URL(response.url).pathname === LOGIN) {
     location.assign(response.url);
   } else if (!content) {
-    showBanner("This node does not answer. The page will update when it is back. The other nodes serve the same console.", true);
+    showNodeLost();
   } else if (response.status === 503 && !byId("reason")) {
     showBanner("Waiting for a master. The values below are out of date, and will update when a master is elected.", true);
   } else {
     morph(byId("content"), content);
+    morph(byId("peers"), page.getElementById("peers"));
     document.title = page.title;
     showBanner(page.querySelector("#banner span").textContent, false);
   }
@@ -189,7 +197,10 @@ on("submit", "#prompt", async (form, event) => {
   }
   if (!prompt) {
     const alert = form.querySelector("[role=alert]");
-    const unknown = "The node did not answer, so the action may or may not have happened. Check before you repeat it.";
+    const unknown = form.hasAttribute("data-continue")
+      ? "The node stopped answering, and may have handled more messages than are counted here. Check on another node, and repeat the action there for the rest."
+      : "The node did not answer, so the action may or may not have happened. Check before you repeat it.";
+    if (!response) showNodeLost();
     alert.textContent = page?.getElementById("reason")?.textContent ?? unknown;
     alert.hidden = false;
     button.disabled = false;

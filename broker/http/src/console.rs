@@ -4,6 +4,7 @@
 
 mod action;
 mod assets;
+mod backlog;
 mod body;
 mod bulk;
 mod chart;
@@ -116,6 +117,7 @@ async fn serve(
     let stored = Outcome::read(&cx.admin, &parts.headers).filter(|_| !is_background);
     let removal = stored.is_some().then(Outcome::removal);
     page.outcome = page.outcome.or(stored);
+    page.peers = cx.admin.peer_urls().await;
     (removal, page.render(&cx)).into_response()
 }
 
@@ -136,6 +138,7 @@ async fn show(cx: &Context) -> Result<Reply, HttpError> {
         "connections" => clients::connections(cx).await,
         "consumers" => clients::consumers(cx).await,
         "subscriptions" => clients::durables(cx).await,
+        "subscription" => backlog::list(cx).await,
         "mqtt" => mqtt::sessions(cx).await,
         "retained" => mqtt::retained(cx).await,
         "scheduled" => pending::scheduled(cx).await,

@@ -6,10 +6,12 @@
 mod api;
 mod body;
 mod console;
+mod download;
 mod error;
 mod guard;
 mod legacy;
 mod monitoring;
+mod purge;
 mod store;
 
 use std::sync::Arc;

@@ -3,6 +3,7 @@
 mod destinations;
 mod exposition;
 
+use std::cmp::Reverse;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use axum::Router;
@@ -54,6 +55,8 @@ async fn metrics(
     let limit = admin.config().admin_access.metrics_destinations_max;
     let destinations = match (&mut node.status, &node.totals) {
         (Some(status), Some(totals)) => {
+            status.durables.sort_by_key(|one| Reverse(one.depth));
+            status.durables.truncate(limit);
             let all = std::mem::take(&mut status.destinations);
             let mut labels = labels.lock().unwrap_or_else(PoisonError::into_inner);
             labels.bound(totals.epoch, all, limit)

@@ -8,12 +8,13 @@ use replicamq_proto::admin::v1::{
 };
 use serde_json::json;
 
-use crate::inspect::{Client, Common, named};
+use crate::confirm::Confirm;
+use crate::inspect::{Client, Common, backlog, named};
 use crate::status::{NodeArgs, call, durables, operate};
 use crate::terminal;
 use replicamq_transport::clock;
 
-/// List, create and delete durable topic subscriptions.
+/// List, browse, purge, create and delete durable topic subscriptions.
 ///
 /// A topic keeps each message until every durable subscription has consumed it. An abandoned subscription fills the store
 /// and eventually blocks producers. The policy setting `forget_durable_after` deletes such subscriptions automatically.
@@ -31,6 +32,8 @@ pub struct DurableArgs {
 #[derive(Debug, Subcommand)]
 enum Command {
     List(ListArgs),
+    Browse(backlog::BrowseArgs),
+    Purge(backlog::PurgeArgs),
     Create(CreateArgs),
     Delete(DeleteArgs),
 }
@@ -101,11 +104,16 @@ struct DeleteArgs {
     /// Show what would be deleted without deleting it
     #[arg(long)]
     dry_run: bool,
+
+    #[command(flatten)]
+    confirm: Confirm,
 }
 
 pub async fn durable(args: DurableArgs) -> anyhow::Result<()> {
     let lines = match args.command {
         Command::List(args) => list(&args).await?,
+        Command::Browse(args) => return backlog::browse(args).await,
+        Command::Purge(args) => return backlog::purge(args).await,
         Command::Create(args) => return create(args).await,
         Command::Delete(args) => vec![delete(args).await?],
     };
@@ -155,7 +163,12 @@ async fn delete(args: DeleteArgs) -> anyhow::Result<String> {
         client_id,
         node,
         dry_run,
+        confirm,
     } = args;
+    let access = node.access()?;
+    if !dry_run {
+        confirm.deletion(&format!("subscription {name} and its messages"), &access)?;
+    }
     let request = OperateRequest {
         queue: name.clone(),
         client_id,
@@ -163,7 +176,7 @@ async fn delete(args: DeleteArgs) -> anyhow::Result<String> {
         dry_run,
         ..OperateRequest::default()
     };
-    let waited = operate(&node.access()?, request).await?.done;
+    let waited = operate(&access, request).await?.done;
     let done = if dry_run { "Would delete" } else { "Deleted" };
     Ok(format!("{done} {name} with {waited} pending messages."))
 }

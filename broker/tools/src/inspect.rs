@@ -1,5 +1,6 @@
 //! The commands that offer what the web console does, through the admin port.
 
+pub(crate) mod backlog;
 pub(crate) mod browse;
 pub mod clients;
 pub(crate) mod dead_letters;

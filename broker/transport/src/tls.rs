@@ -7,6 +7,7 @@
 pub mod authority;
 mod connector;
 pub mod database;
+mod expiry;
 mod files;
 mod handshake_signature;
 pub(crate) mod keystore;
@@ -24,6 +25,8 @@ use std::io;
 use tokio_rustls::rustls::{AlertDescription, CertificateError, Error};
 
 pub use connector::{Trust, TrustPem, server_name};
+#[doc(hidden)]
+pub use expiry::Expiries;
 pub use listener::{Acceptor, check, subject};
 pub use network::check_network;
 pub use nodes::{NodeTls, check_links};

@@ -112,10 +112,11 @@ pub enum Request {
         queue: ManagedName,
         group: Option<String>,
     },
-    /// The answer is a count if the page has the message, or else [`Response::Exported`] with the next cursor.
-    RemoveDurableMessage {
+    /// Removes the messages with these ascending numbers from the part of a durable subscription at which `page` starts.
+    /// The answer is their count, which omits those that are in flight or gone.
+    RemoveDurableMessages {
         page: Box<archive::ExportRequest>,
-        id: String,
+        numbers: Vec<u64>,
     },
     CreateDurable {
         client_id: String,
@@ -205,7 +206,7 @@ pub fn arrival_ms(message: &Message) -> u64 {
     }
 }
 
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq)]
 pub struct JobPage {
     pub jobs: Vec<ScheduledJob>,
     /// `None` on the last page.
@@ -213,8 +214,10 @@ pub struct JobPage {
     pub total: u64,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq)]
 pub struct ScheduledJob {
+    pub number: u64,
+    pub message: Arc<Message>,
     pub id: String,
     pub destination: String,
     pub due_ms: u64,

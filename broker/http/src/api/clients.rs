@@ -3,9 +3,10 @@
 use axum::Json;
 use axum::http::StatusCode;
 use replicamq_proto::admin::v1::{
-    Affected, CloseConnectionRequest, CreateDurableRequest, ListConnectionsRequest,
-    ListConnectionsResponse, ListConsumersRequest, ListConsumersResponse, ListDurablesRequest,
-    ListDurablesResponse, OperateRequest, QueueAction,
+    Affected, BrowseDurableRequest, BrowseDurableResponse, CloseConnectionRequest,
+    CreateDurableRequest, ListConnectionsRequest, ListConnectionsResponse, ListConsumersRequest,
+    ListConsumersResponse, ListDurablesRequest, ListDurablesResponse, OperateRequest,
+    PurgeDurableRequest, PurgeDurableResponse, QueueAction,
 };
 use serde::Deserialize;
 use utoipa::IntoParams;
@@ -14,9 +15,10 @@ use utoipa_axum::routes;
 
 use super::Answer;
 use super::extract::{Page, Params, Payload, Segments, page_size};
-use crate::App;
+use super::messages::PREVIEW_BYTES;
 use crate::error::HttpError;
 use crate::guard::Auth;
+use crate::{App, purge};
 
 pub(super) fn routes() -> OpenApiRouter<App> {
     OpenApiRouter::new()
@@ -24,6 +26,8 @@ pub(super) fn routes() -> OpenApiRouter<App> {
         .routes(routes!(close_connection))
         .routes(routes!(list_consumers))
         .routes(routes!(list_durables, create_durable, delete_durable))
+        .routes(routes!(browse_durable))
+        .routes(routes!(purge_durable))
 }
 
 /// List the client connections.
@@ -165,4 +169,57 @@ async fn delete_durable(
     };
     admin.operate_to_end(request).await?;
     Ok(StatusCode::NO_CONTENT)
+}
+
+#[derive(Debug, Default, Deserialize, IntoParams)]
+#[serde(default, deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+struct Backlog {
+    /// Left out for a shared subscription without a client id.
+    client_id: String,
+    name: String,
+    /// A JMS selector.
+    selector: String,
+    /// `next` of the previous page.
+    from: String,
+    /// The page size, at most 1000. The default is 100.
+    limit: u32,
+    /// Bodies are cut to this size. The default is 4096.
+    body_bytes_max: Option<u32>,
+}
+
+/// Read the pending messages of a durable subscription.
+///
+/// The role monitor gets no bodies. Continue from `next` until it is empty, also after an empty page.
+#[utoipa::path(
+    get, path = "/durables/messages", tag = "clients", params(Backlog),
+    responses((status = OK, description = "One page", body = BrowseDurableResponse)),
+)]
+async fn browse_durable(
+    Auth(admin): Auth,
+    Params(page): Params<Backlog>,
+) -> Answer<BrowseDurableResponse> {
+    let request = BrowseDurableRequest {
+        client_id: page.client_id,
+        name: page.name,
+        selector: page.selector,
+        from: page.from,
+        limit: page.limit,
+        body_bytes_max: page.body_bytes_max.unwrap_or(PREVIEW_BYTES),
+    };
+    Ok(Json(admin.browse_durable(request).await?))
+}
+
+/// Delete pending messages of one durable subscription (role operator).
+///
+/// A purge that is not complete after 45 s returns `next`: pass it as `from` to continue.
+#[utoipa::path(
+    post, path = "/durables/purge", tag = "clients", request_body = PurgeDurableRequest,
+    responses((status = OK, description = "The counts", body = PurgeDurableResponse)),
+)]
+async fn purge_durable(
+    Auth(admin): Auth,
+    Payload(request): Payload<PurgeDurableRequest>,
+) -> Answer<PurgeDurableResponse> {
+    Ok(Json(purge::durable(&admin, request).await?))
 }

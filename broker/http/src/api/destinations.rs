@@ -26,7 +26,7 @@ const SEND_BYTES_MAX: usize = 24 << 20;
 struct Listing {
     /// Only names that contain this text, ignoring case.
     search: String,
-    /// name (the default), depth, consumers, producers, enqueued, dequeued, in_flight, bytes or oldest_age_ms.
+    /// name (the default), depth, consumers, producers, enqueued, dequeued, enqueue_rate, dequeue_rate, in_flight, bytes or oldest_age_ms.
     sort: String,
     descending: bool,
     /// The number of entries to skip.

@@ -2,9 +2,10 @@
 
 use axum::Json;
 use axum::http::StatusCode;
+use axum::response::Response;
 use replicamq_proto::admin::v1::{
     BrowseRequest, BrowseResponse, DeadLettersRequest, DeadLettersResponse, MessageDetail,
-    OperateRequest, QueueAction,
+    MessageLocator, OperateRequest, QueueAction,
 };
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
@@ -13,20 +14,21 @@ use utoipa_axum::routes;
 
 use super::Answer;
 use super::extract::{Nothing, Params, Payload, Segments};
-use crate::App;
 use crate::error::HttpError;
 use crate::guard::Auth;
+use crate::{App, download};
 
 /// The part of each body in a page, unless the request sets it.
-const PREVIEW_BYTES: u32 = 4 << 10;
+pub(super) const PREVIEW_BYTES: u32 = 4 << 10;
 
 /// The part of the body of a single message.
-const BODY_BYTES_MAX: u32 = 16 << 20;
+pub(super) const BODY_BYTES_MAX: u32 = 16 << 20;
 
 pub(super) fn routes() -> OpenApiRouter<App> {
     OpenApiRouter::new()
         .routes(routes!(browse))
         .routes(routes!(get_message))
+        .routes(routes!(download_body))
         .routes(routes!(list_dead_letters))
         .routes(routes!(purge))
         .routes(routes!(move_messages))
@@ -102,6 +104,44 @@ async fn get_message(
 struct Cursor {
     /// `next` of the previous response.
     from: u64,
+}
+
+#[derive(Debug, Default, Deserialize, IntoParams)]
+#[serde(default, deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+struct Located {
+    /// queue, durable or scheduled.
+    kind: String,
+    /// The name of the queue or subscription, or the id of the scheduled message.
+    name: String,
+    /// For a durable subscription.
+    client_id: String,
+    /// As the message was listed; optional for a scheduled message.
+    position: String,
+    /// If given, the message must have this id.
+    id: String,
+}
+
+/// Download the whole body of a message (role operator).
+#[utoipa::path(
+    get, path = "/message-body", tag = "queue", params(Located),
+    responses((status = OK, description = "The body", content_type = "application/octet-stream")),
+)]
+async fn download_body(
+    Auth(admin): Auth,
+    Params(at): Params<Located>,
+) -> Result<Response, HttpError> {
+    let message = MessageLocator {
+        kind: at.kind,
+        name: at.name,
+        client_id: at.client_id,
+        position: at.position,
+        id: at.id,
+    };
+    Ok(download::attachment(
+        "message.bin",
+        download::stream(&admin, message).await?,
+    ))
 }
 
 /// Group dead letters by origin and cause.

@@ -3,8 +3,8 @@
 use axum::Json;
 use replicamq_core::Xid;
 use replicamq_proto::admin::v1::{
-    Affected, DeleteScheduledRequest, ListScheduledRequest, ListScheduledResponse,
-    TransactionStatus, TransactionsRequest,
+    Affected, DeleteScheduledRequest, GetMessageRequest, ListScheduledRequest,
+    ListScheduledResponse, MessageDetail, MessageLocator, TransactionStatus, TransactionsRequest,
 };
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
@@ -13,6 +13,7 @@ use utoipa_axum::routes;
 
 use super::Answer;
 use super::extract::{Nothing, Page, Params, Payload, Segments, page_size};
+use super::messages::BODY_BYTES_MAX;
 use crate::App;
 use crate::error::HttpError;
 use crate::guard::Auth;
@@ -20,7 +21,7 @@ use crate::guard::Auth;
 pub(super) fn routes() -> OpenApiRouter<App> {
     OpenApiRouter::new()
         .routes(routes!(list_scheduled))
-        .routes(routes!(delete_scheduled))
+        .routes(routes!(get_scheduled, delete_scheduled))
         .routes(routes!(purge_scheduled))
         .routes(routes!(list_transactions))
         .routes(routes!(complete_transaction))
@@ -34,6 +35,10 @@ struct Schedule {
     from: String,
     /// The page size, at most 1000. The default is 100.
     limit: u32,
+    /// Only messages whose id or destination contains this text, ignoring case.
+    search: String,
+    /// A JMS selector.
+    selector: String,
 }
 
 /// List the scheduled messages in the order in which they are due.
@@ -43,13 +48,36 @@ struct Schedule {
 )]
 async fn list_scheduled(
     Auth(admin): Auth,
-    Params(Schedule { from, limit }): Params<Schedule>,
+    Params(page): Params<Schedule>,
 ) -> Answer<ListScheduledResponse> {
-    Ok(Json(
-        admin
-            .list_scheduled(ListScheduledRequest { from, limit })
-            .await?,
-    ))
+    let request = ListScheduledRequest {
+        from: page.from,
+        limit: page.limit,
+        search: page.search,
+        selector: page.selector,
+    };
+    Ok(Json(admin.list_scheduled(request).await?))
+}
+
+/// Read a scheduled message, with up to 16 MiB of its body.
+#[utoipa::path(
+    get, path = "/scheduled/{id}", tag = "scheduled", params(("id" = String, Path)),
+    responses((status = OK, description = "The message", body = MessageDetail)),
+)]
+async fn get_scheduled(
+    Auth(admin): Auth,
+    Segments(name): Segments<String>,
+) -> Answer<MessageDetail> {
+    let message = MessageLocator {
+        kind: "scheduled".to_owned(),
+        name,
+        ..Default::default()
+    };
+    let request = GetMessageRequest {
+        message: Some(message),
+        body_bytes_max: BODY_BYTES_MAX,
+    };
+    Ok(Json(admin.get_message(request).await?))
 }
 
 /// Delete a scheduled message (role operator).

@@ -1,5 +1,6 @@
 //! Performs a confirmed action. The query names its subject, and the form has the values that the user entered.
 
+use axum::http::StatusCode;
 use replicamq::host::AdminError;
 use replicamq_proto::admin::v1 as wire;
 
@@ -8,7 +9,7 @@ use super::link::{Link, Params};
 use super::outcome::Outcome;
 use super::page::Reply;
 use super::prompt::{self, Action, Prompt};
-use super::{Context, format, messages, mqtt, text};
+use super::{Context, backlog, format, messages, mqtt, text};
 use crate::error::HttpError;
 
 pub(super) async fn submit(cx: &Context, form: &Params) -> Result<Reply, HttpError> {
@@ -29,6 +30,9 @@ pub(super) async fn submit(cx: &Context, form: &Params) -> Result<Reply, HttpErr
                     prompt.progress = Some(progress);
                     return Ok(Reply::Page(prompt.page()));
                 }
+                Err(error) if error.status == StatusCode::SERVICE_UNAVAILABLE => {
+                    Ok((progress.interrupted(cx, form), back))
+                }
                 Err(error) if progress.sums.done == 0 => Err(error),
                 Err(error) => {
                     let reason = format!("The operation then failed: {}.", error.message);
@@ -36,6 +40,7 @@ pub(super) async fn submit(cx: &Context, form: &Params) -> Result<Reply, HttpErr
                 }
             }
         }
+        "purge-durable" => backlog::purge(cx).await.map(|outcome| (outcome, back)),
         "reload" => reload(cx).await.map(|outcome| (outcome, back)),
         name => {
             let next = match name {

@@ -100,6 +100,19 @@ impl Progress {
         }
     }
 
+    /// The outcome when the master was lost. Its last step may have been committed without an answer.
+    pub(super) fn interrupted(&self, cx: &Context, form: &Params) -> Outcome {
+        let advice = match cx.here.get("do") {
+            "copy" => {
+                "Check the target first: repeating the copy starts again with the first message."
+            }
+            "move" => "Repeat the move for the remaining messages.",
+            _ => "Repeat the action for the remaining messages.",
+        };
+        let reason = "The master changed or stopped answering, so the last batch may be missing from this count.";
+        self.outcome(cx, form).cut_short(reason).cut_short(advice)
+    }
+
     pub(super) fn outcome(&self, cx: &Context, form: &Params) -> Outcome {
         let (done, to) = (format::counted(self.sums.done, "message"), form.get("to"));
         let mut lines = vec![match cx.here.get("do") {

@@ -33,6 +33,11 @@ struct Detail<'a> {
     consumers: wire::ListConsumersResponse,
 }
 
+/// The incoming and outgoing messages per second.
+fn rates(one: &wire::DestinationStatus) -> [String; 2] {
+    [one.enqueue_rate, one.dequeue_rate].map(format::compact)
+}
+
 fn kind_of(section: Section) -> (&'static str, &'static str) {
     match section {
         Section::Topics => ("topic", "Topics"),

@@ -3,9 +3,7 @@
 use std::time::Duration;
 
 use askama::Template;
-use axum::http::{StatusCode, header};
-use axum::response::{IntoResponse, Response};
-use bytes::Bytes;
+use axum::response::Response;
 use replicamq::host::{AdminError, Role};
 use replicamq_proto::admin::v1 as wire;
 use replicamq_transport::clock;
@@ -16,9 +14,10 @@ use super::link::Link;
 use super::page::{Page, Section};
 use super::table::{self, Pager};
 use super::{Context, destinations, format, text};
+use crate::download::{attachment, stream};
 use crate::error::HttpError;
 
-const PREVIEW_BYTES: u32 = 256;
+pub(super) const PREVIEW_BYTES: u32 = 256;
 const SHOWN_BYTES_MAX: u32 = 256 << 10;
 
 /// The most that `browse` returns.
@@ -92,13 +91,7 @@ pub(super) fn scan_deadline(cx: &Context) -> std::time::Instant {
 
 pub(super) async fn list(cx: &Context) -> Result<Page, HttpError> {
     let (destination, _) = destinations::find(cx, "queue", cx.here.get("name")).await?;
-    let (found, error) = match scan(cx).await {
-        Ok(found) => (found, String::new()),
-        Err(AdminError::Invalid(reason) | AdminError::Refused(reason)) => {
-            (wire::BrowseResponse::default(), text::sentence(&reason))
-        }
-        Err(error) => return Err(error.into()),
-    };
+    let (found, error) = or_refusal(scan(cx).await)?;
     let shown = found.messages.len() as u64;
     let has_more = !found.is_done && error.is_empty();
     let summary = match (shown, cx.here.get("selector")) {
@@ -119,6 +112,18 @@ pub(super) async fn list(cx: &Context) -> Result<Page, HttpError> {
     };
     let title = format!("Messages of {}", destination.name);
     Ok(Page::new(Some(Section::Queues), &title, &content))
+}
+
+/// Turns a refused selector into an empty result and a sentence to show beside the form.
+pub(super) fn or_refusal<T: Default>(
+    found: Result<T, AdminError>,
+) -> Result<(T, String), AdminError> {
+    match found {
+        Err(AdminError::Invalid(reason) | AdminError::Refused(reason)) => {
+            Ok((T::default(), text::sentence(&reason)))
+        }
+        found => Ok((found?, String::new())),
+    }
 }
 
 async fn scan(cx: &Context) -> Result<wire::BrowseResponse, AdminError> {
@@ -146,7 +151,44 @@ async fn scan(cx: &Context) -> Result<wire::BrowseResponse, AdminError> {
     }
 }
 
+/// The requested message. Without the parameter `kind`, it is in a queue.
+fn locator(cx: &Context) -> wire::MessageLocator {
+    let get = |key| cx.here.get(key).to_owned();
+    wire::MessageLocator {
+        kind: get("kind"),
+        name: get("name"),
+        client_id: get("client_id"),
+        position: get("at"),
+        id: get("id"),
+    }
+}
+
+/// The page that lists the requested message.
+pub(super) fn list_link(cx: &Context) -> Link {
+    let name = cx.here.get("name");
+    match cx.here.get("kind") {
+        "scheduled" => Link::to("scheduled"),
+        "durable" => Link::named("subscription", name).with("client_id", cx.here.get("client_id")),
+        _ => Link::named("messages", name),
+    }
+}
+
+fn section(cx: &Context) -> Section {
+    match cx.here.get("kind") {
+        "scheduled" => Section::Scheduled,
+        "durable" => Section::Subscriptions,
+        _ => Section::Queues,
+    }
+}
+
 async fn requested(cx: &Context, body_bytes_max: u32) -> Result<wire::MessageDetail, HttpError> {
+    if section(cx) != Section::Queues {
+        let request = wire::GetMessageRequest {
+            message: Some(locator(cx)),
+            body_bytes_max,
+        };
+        return Ok(cx.admin.get_message(request).await?);
+    }
     let message = find(cx, cx.here.get("at"), body_bytes_max).await?;
     let reason =
         "the message is not in the queue: it was consumed, moved or deleted, or it expired";
@@ -163,37 +205,53 @@ pub(super) async fn detail(cx: &Context) -> Result<Page, HttpError> {
         content: &body,
         views: Views::of(&body),
     };
-    Ok(Page::new(Some(Section::Queues), &message.id, &content))
+    Ok(Page::new(Some(section(cx)), &message.id, &content))
 }
 
-/// Always an attachment of an inert type, so that a browser never renders a body.
 pub(super) async fn download(cx: &Context) -> Result<Response, HttpError> {
     let action = "read a message body";
     cx.admin.require(Role::Operator, action, &address(cx))?;
     let message = requested(cx, DOWNLOAD_BYTES_MAX).await?;
     let body = message.body.unwrap_or_default();
-    if body.is_truncated {
-        let reason = "the body is larger than 16 MiB: read it with a messaging client";
-        return Err(HttpError::new(StatusCode::CONFLICT, reason));
+    let mut whole = wire::MessageLocator {
+        id: message.id,
+        ..locator(cx)
+    };
+    if section(cx) == Section::Queues {
+        (whole.kind, whole.name) = ("queue".to_owned(), address(cx));
+        whole.position = message.position.to_string();
     }
     let (extension, content) = match body.kind.as_str() {
-        "text" | "blob" => ("txt", Bytes::from(body.text)),
+        "text" if body.is_truncated => ("txt", stream(&cx.admin, whole).await?),
+        _ if body.is_truncated => ("bin", stream(&cx.admin, whole).await?),
+        "text" | "blob" => ("txt", body.text.into()),
         "map" | "stream" => {
             let json = serde_json::to_vec_pretty(&body.entries).expect("plain values");
-            ("json", Bytes::from(json))
+            ("json", json.into())
         }
-        _ => ("bin", body.data),
+        _ => ("bin", body.data.into()),
     };
-    let position = message.position;
-    let attachment = format!("attachment; filename=\"message-{position}.{extension}\"");
-    let headers = [
-        (header::CONTENT_TYPE, "application/octet-stream".to_owned()),
-        (header::CONTENT_DISPOSITION, attachment),
-    ];
-    Ok((headers, content).into_response())
+    Ok(attachment(
+        &format!("message-{}.{extension}", message.position),
+        content,
+    ))
 }
 
 impl Detail<'_> {
+    /// The deletion of a scheduled message, or of one in a durable subscription.
+    fn deletion(&self) -> Link {
+        let back = list_link(self.cx);
+        let action = if section(self.cx) == Section::Scheduled {
+            Link::action("delete-job").with("id", self.name)
+        } else {
+            let selector = super::old_links::by_id(&self.message.id);
+            back.on("action")
+                .with("do", "purge-durable")
+                .with("selector", selector)
+        };
+        action.with("back", back)
+    }
+
     fn action(&self, name: &str) -> Link {
         let link = Link::action(name).with("name", self.name);
         let back = Link::named("messages", self.name);

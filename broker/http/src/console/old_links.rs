@@ -73,6 +73,6 @@ async fn message(cx: &Context, queue: &str, id: &str) -> Link {
     }
 }
 
-fn by_id(id: &str) -> String {
+pub(super) fn by_id(id: &str) -> String {
     format!("JMSMessageID = '{}'", id.replace('\'', "''"))
 }

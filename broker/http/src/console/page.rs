@@ -57,6 +57,8 @@ pub(super) struct Page {
     pub(super) outcome: Option<Outcome>,
     /// Shown in the banner while the broker has no master.
     pub(super) alert: String,
+    /// The names and URLs of the other nodes, which the banner offers when this one stops.
+    pub(super) peers: Vec<(String, String)>,
     section: Option<Section>,
     title: String,
     /// The script reloads the content periodically.
@@ -94,6 +96,7 @@ impl Page {
             status: StatusCode::OK,
             outcome: None,
             alert: String::new(),
+            peers: Vec::new(),
             section,
             title: title.to_owned(),
             is_live: false,
@@ -119,7 +122,8 @@ impl Page {
         let back = match cx.here.page() {
             "queue" | "messages" => Link::to("queues"),
             "topic" => Link::to("topics"),
-            "message" | "body" => Link::named("messages", cx.here.get("name")),
+            "message" | "body" => super::messages::list_link(cx),
+            "subscription" => Link::to("subscriptions"),
             _ => Link::local(cx.here.get("back")),
         };
         let content = ErrorPage {

@@ -3,6 +3,8 @@
 use askama::Template;
 use replicamq_proto::admin::v1 as wire;
 
+use super::link::Link;
+use super::messages::or_refusal;
 use super::page::{Page, Section};
 use super::table::{self, Pager};
 use super::{Context, format};
@@ -14,6 +16,9 @@ struct Scheduled<'a> {
     cx: &'a Context,
     pager: Pager,
     rows: Vec<wire::ScheduledJob>,
+    /// Why the selector was refused.
+    error: String,
+    is_filtered: bool,
 }
 
 #[derive(Template)]
@@ -28,10 +33,18 @@ pub(super) async fn scheduled(cx: &Context) -> Result<Page, HttpError> {
     let request = wire::ListScheduledRequest {
         from: cx.here.get("from").to_owned(),
         limit: table::ROWS,
+        search: cx.here.get("search").to_owned(),
+        selector: cx.here.get("selector").to_owned(),
     };
-    let found = cx.admin.list_scheduled(request).await?;
+    let is_filtered = !request.search.is_empty() || !request.selector.is_empty();
+    let (found, error) = or_refusal(cx.admin.list_scheduled(request).await)?;
     let summary = match found.total {
         0 => String::new(),
+        total if is_filtered => format!(
+            "{} of {}",
+            found.jobs.len(),
+            format::counted(total, "scheduled message")
+        ),
         total => format::counted(total, "scheduled message"),
     };
     let next = Some(found.next).filter(|next| !next.is_empty());
@@ -39,8 +52,14 @@ pub(super) async fn scheduled(cx: &Context) -> Result<Page, HttpError> {
         cx,
         pager: Pager::by_cursor(&cx.here, summary, next),
         rows: found.jobs,
+        error,
+        is_filtered,
     };
     let title = "Scheduled messages";
+    // A search reads too much of the store to be repeated every few seconds.
+    if is_filtered {
+        return Ok(Page::new(Some(Section::Scheduled), title, &content));
+    }
     Ok(Page::live(Section::Scheduled, title, &content))
 }
 

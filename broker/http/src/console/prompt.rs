@@ -7,7 +7,7 @@ use replicamq_proto::admin::v1 as wire;
 use super::bulk::{self, Progress};
 use super::link::{Link, Params};
 use super::page::Page;
-use super::{Context, destinations, format, network};
+use super::{Context, backlog, destinations, format, network, text};
 use crate::error::HttpError;
 
 #[derive(Debug)]
@@ -66,7 +66,7 @@ impl Action {
 }
 
 #[rustfmt::skip]
-static ACTIONS: [Action; 22] = [
+static ACTIONS: &[Action] = &[
     plain("create", "Create", "Clients also create a destination when they first use it.")
         .asking(&[("name", "Name", true)]),
     plain("pause", "Pause queue", "Consumers receive nothing until the queue is resumed. Producers can still send."),
@@ -84,6 +84,8 @@ static ACTIONS: [Action; 22] = [
         .destructive(),
     plain("create-durable", "Create subscription", "The topic's messages are stored for it from now on.")
         .asking(&[("client_id", "Client ID", true), ("name", "Subscription name", true), ("topic", "Topic", true), ("selector", "Selector", false)]),
+    plain("purge-durable", "Delete pending messages", "Other subscriptions keep their copies, and messages that consumers hold are left in place. This cannot be undone.")
+        .destructive(),
     plain("delete-durable", "Delete subscription", "The messages that wait for it are discarded. This cannot be undone.")
         .destructive().for_admins(),
     plain("delete-session", "Delete session", "Its subscriptions and the messages that wait for it are discarded. This cannot be undone.")
@@ -142,6 +144,11 @@ impl<'a> Prompt<'a> {
             "create" | "create-durable" | "delete-jobs" | "reload" | "transfer" => &[],
             "close" => &[("Connection", "id")],
             "delete-durable" => &[("Client ID", "client_id"), ("Subscription", "name")],
+            "purge-durable" => &[
+                ("Client ID", "client_id"),
+                ("Subscription", "name"),
+                ("Selector", "selector"),
+            ],
             "delete-session" => &[("Client ID", "client_id")],
             "delete-retained" => &[("Topic", "name")],
             "release" => &[("Broker ID", "name")],
@@ -184,6 +191,7 @@ impl<'a> Prompt<'a> {
             "delete" | "move" | "copy" | "retry" => {
                 self.facts.push(("Messages", bulk::estimate(cx).await?));
             }
+            "purge-durable" => self.facts.push(("Messages", backlog::estimate(cx).await?)),
             "delete-jobs" => {
                 let totals = cx.admin.totals(wire::TotalsRequest {}).await?;
                 let scheduled = format::count(totals.scheduled);

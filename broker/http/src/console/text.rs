@@ -18,6 +18,35 @@ impl Escaper for Visible {
     }
 }
 
+/// HTML in which the parts between backticks are code.
+pub(super) fn with_code(text: &str) -> String {
+    let (mut html, mut rest) = (String::new(), text);
+    while let Some((before, after)) = rest.split_once('`')
+        && let Some((code, after)) = after.split_once('`')
+    {
+        html.extend([&*escaped(before), "<code>", &*escaped(code), "</code>"]);
+        rest = after;
+    }
+    html + &escaped(rest)
+}
+
+/// HTML that lets a name wrap after its separators. Browsers split a word only if it fills a line alone.
+pub(super) fn breakable(name: &str) -> String {
+    let words: Vec<_> = name
+        .split_inclusive(['.', '/', '_', ':', ','])
+        .map(escaped)
+        .collect();
+    words.join("<wbr>")
+}
+
+fn escaped(text: &str) -> String {
+    let mut html = String::new();
+    Visible
+        .write_escaped_str(&mut html, text)
+        .expect("a string grows");
+    html
+}
+
 /// Prepares a message body, whose line ends and tabs are kept.
 pub(super) fn multiline(text: &str) -> String {
     reveal(&text.replace("\r\n", "\n"), &['\n', '\t'])

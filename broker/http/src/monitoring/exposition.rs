@@ -17,7 +17,7 @@ use replicamq::host::{HistogramSnapshot, NodeMetrics};
 use replicamq_config::{MemberRole, ReportedStore, ZooKeeperState};
 use replicamq_panics::Scope;
 use replicamq_proto::admin::v1::{
-    BrokerTotals, DestinationStatus, MemberStatus, NetworkStatus, StatusResponse,
+    BrokerTotals, DestinationStatus, DurableStatus, MemberStatus, NetworkStatus, StatusResponse,
 };
 
 use crate::store;
@@ -51,6 +51,7 @@ const PROCESS: &[Column<NodeMetrics>] = &[
     ("live", Gauge, "Whether the node's thread is running.", |node| flag(node.health.is_live)),
     ("ready", Gauge, "Whether the node is in sync, in a cluster that has a master.", |node| flag(node.health.is_ready)),
     ("master", Gauge, "Whether the node serves clients.", |node| flag(node.health.is_master)),
+    ("last_backup_timestamp_seconds", Gauge, "When this process last served a complete backup, since the Unix epoch; 0 means never.", |node| Milliseconds(node.last_backup_ms)),
     ("elections", Counter, "Elections that the node has seen end.", |node| Count(node.elections)),
 ];
 
@@ -58,7 +59,7 @@ const PROCESS: &[Column<NodeMetrics>] = &[
 const NODE: &[Column<StatusResponse>] = &[
     ("start_time_seconds", Gauge, "When the process started, since the Unix epoch.", |node| Milliseconds(node.started_ms)),
     ("epoch", Gauge, "The highest epoch that the node knows.", |node| Count(node.epoch)),
-    ("cluster_nodes", Gauge, "The configured number of nodes.", |node| Count(node.replicas.into())),
+    ("cluster_nodes", Gauge, "The number of nodes that the cluster consists of.", |node| Count(node.replicas.into())),
     ("volume_full", Gauge, "Whether the store is closed because its volume is full.", |node| flag(node.problems.iter().any(|one| one.code == "volume_full"))),
 ];
 
@@ -128,6 +129,17 @@ const DESTINATION: &[Column<DestinationStatus>] = &[
     ("destination_dropped", Counter, "Messages that slow subscribers lost.", |one| Count(one.dropped)),
 ];
 
+#[rustfmt::skip]
+const DURABLE: &[Column<DurableStatus>] = &[
+    ("durable_subscription_messages", Gauge, "Pending messages, including those in flight.", |one| Count(one.depth)),
+    ("durable_subscription_consumers", Gauge, "Connected consumers.", |one| Count(one.consumers.into())),
+];
+
+#[rustfmt::skip]
+const CERTIFICATE: &[Column<u64>] = &[
+    ("certificate_expiry_timestamp_seconds", Gauge, "When the certificate expires, since the Unix epoch.", |ms| Milliseconds(*ms)),
+];
+
 pub(super) fn render(node: NodeMetrics, destinations: Vec<DestinationStatus>) -> String {
     let mut registry = Registry::with_prefix("replicamq");
     registry.register_collector(Box::new(Scrape { node, destinations }));
@@ -154,6 +166,11 @@ impl Collector for Scrape {
             &node.syncs,
         )?;
         out.refusals(node)?;
+        let certificates = node
+            .certificates
+            .iter()
+            .map(|(purpose, ms)| ([("certificate", *purpose)], ms));
+        out.table(CERTIFICATE, &certificates.collect::<Vec<_>>())?;
         let panics = Scope::ALL
             .iter()
             .map(|scope| ([("scope", scope.name())], Count(scope.count())));
@@ -271,6 +288,14 @@ impl Writer<'_> {
             let replicas = replicas.map(|one| ([("replica", &*one.node)], one));
             self.table(REPLICA, &replicas.collect::<Vec<_>>())?;
         }
+        let durables = status.durables.iter();
+        let durables = durables.map(|one| {
+            (
+                [("client_id", &*one.client_id), ("subscription", &*one.name)],
+                one,
+            )
+        });
+        self.table(DURABLE, &durables.collect::<Vec<_>>())?;
         self.table(BROKER, &[([], totals)])?;
         self.network(status.network.as_ref().unwrap_or(&NetworkStatus::default()))?;
         let discarded = status.discarded.iter();

@@ -4,10 +4,11 @@ use std::borrow::Cow;
 
 use miniz_oxide::inflate::stream::{InflateState, inflate};
 use miniz_oxide::{DataFormat, MZFlush, MZStatus};
-use replicamq_core::{BodyKind, Content, MessageView, Text, header};
+use replicamq_core::{BodyKind, Content, MessageView, Text, Transcoder, header};
 use replicamq_proto::store::v1::Message;
 
 use crate::amqp;
+use crate::session::for_bytes;
 
 /// The length that precedes an OpenWire text, and deflated bytes.
 const LENGTH_BYTES: usize = 4;
@@ -32,6 +33,12 @@ pub struct Preview {
 }
 
 impl Preview {
+    /// Converts the chunks of a stored body to its content. `None` if the body can only be decoded as a whole.
+    #[doc(hidden)]
+    pub fn transcoder(message: &Message) -> Option<Transcoder> {
+        for_bytes(message).map(|(conversion, _)| Transcoder::new(conversion))
+    }
+
     /// How many stored bytes [`Self::of`] needs for `bytes_max` of content.
     pub fn stored_bytes_needed(message: &Message, bytes_max: usize) -> usize {
         let view = MessageView::new(message);

@@ -1,7 +1,12 @@
 //! The broker's name and addresses, which need no role.
 
+use std::time::Duration;
+
 use super::{AdminError, AdminHandle};
 use crate::base::identity;
+
+/// A page appears without links to other nodes if the node loop takes longer.
+const PEERS_TIMEOUT: Duration = Duration::from_millis(500);
 
 impl AdminHandle {
     /// ActiveMQ's `brokerName`, which is the same on all nodes.
@@ -12,6 +17,24 @@ impl AdminHandle {
     /// This node's advertised client URLs, by ActiveMQ's names for connectors.
     pub fn connectors(&self) -> Vec<(&'static str, String)> {
         identity::identity(self.config()).connectors
+    }
+
+    /// The name of each other node that is present, with the URL of its admin port.
+    pub async fn peer_urls(&self) -> Vec<(String, String)> {
+        let peers = self.on_node(|engine| Ok(engine.peers()));
+        let Ok(Ok(Some(peers))) = tokio::time::timeout(PEERS_TIMEOUT, peers).await else {
+            return Vec::new();
+        };
+        let urls = peers.into_iter().filter_map(|(node, address)| {
+            let address = address.filter(|address| !address.is_empty())?;
+            let scheme = if address.starts_with("https://") {
+                ""
+            } else {
+                "http://"
+            };
+            Some((node, format!("{scheme}{address}")))
+        });
+        urls.collect()
     }
 
     /// The admin address of the master, if another node has that role.

@@ -21,6 +21,8 @@ macro_rules! master_calls {
             list_consumers, own_list_consumers, ListConsumersRequest, ListConsumersResponse;
             list_durables, own_list_durables, ListDurablesRequest, ListDurablesResponse;
             browse, own_browse, BrowseRequest, BrowseResponse;
+            browse_durable, own_browse_durable, BrowseDurableRequest, BrowseDurableResponse;
+            get_message, own_get_message, GetMessageRequest, MessageDetail;
             dead_letters, own_dead_letters, DeadLettersRequest, DeadLettersResponse;
             list_scheduled, own_list_scheduled, ListScheduledRequest, ListScheduledResponse;
             network, own_network, NetworkRequest, NetworkStatus;
@@ -47,6 +49,8 @@ macro_rules! master_calls {
                 Operator "close connection" |one| one.id.to_string(), |done| done.count;
             create_durable, own_create_durable, CreateDurableRequest, Affected,
                 Operator "create durable subscription" |one| format!("{}:{}", one.client_id, one.name), |done| done.count;
+            purge_durable, own_purge_durable, PurgeDurableRequest, PurgeDurableResponse,
+                Operator "purge durable subscription" |one| super::inspect::purge_target(one), |done| done.count;
             delete_scheduled, own_delete_scheduled, DeleteScheduledRequest, Affected,
                 Operator "delete scheduled" |one| if one.all { "all".to_owned() } else { one.id.clone() }, |done| done.count;
             delete_mqtt_session, own_delete_mqtt_session, DeleteMqttSessionRequest, Affected,

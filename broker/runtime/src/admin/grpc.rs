@@ -61,6 +61,13 @@ macro_rules! service {
                 Ok(Response::new(admin.$name(request).await?))
             })+
 
+            type ReadBodyStream = super::inspect::BodyStream;
+
+            async fn read_body(&self, request: Request<wire::MessageLocator>) -> Answer<Self::ReadBodyStream> {
+                let (admin, request) = open(request);
+                Ok(Response::new(admin.stream_body(request).await?))
+            }
+
             type BackupStream = super::backup::BackupStream;
 
             async fn backup(&self, request: Request<wire::BackupRequest>) -> Answer<Self::BackupStream> {

@@ -84,6 +84,11 @@ impl From<Status> for AdminError {
             Code::Unimplemented => Self::Forwarding(Box::new(Status::unimplemented(
                 "the master runs an older release without this call: finish the upgrade",
             ))),
+            // Only a failure of the connection has a source. Its own text is just "transport error".
+            code if std::error::Error::source(&status).is_some() => {
+                let reason = "the node to which the request was forwarded stopped answering, so the master may have changed";
+                Self::Forwarding(Box::new(Status::new(code, reason)))
+            }
             _ => Self::Forwarding(Box::new(status)),
         }
     }
@@ -111,6 +116,8 @@ pub(super) struct Shared {
     pub(super) reloader: Reloader,
     /// A permit for each backup that may be in progress.
     pub(super) backups: Arc<Semaphore>,
+    /// One permit, for the download of a body that is decoded in memory.
+    pub(super) decoding: Arc<Semaphore>,
     trust: PeerTrust,
     monitor: Arc<Monitor>,
     #[cfg(feature = "rocksdb")]
@@ -135,6 +142,7 @@ impl AdminHandle {
             steps: Steps::default(),
             reloader: Reloader::new(config, source),
             backups: Arc::new(Semaphore::new(super::backup::BACKUPS_MAX)),
+            decoding: Arc::new(Semaphore::new(1)),
             trust: PeerTrust::new(config.admin_tls_ca.clone()),
             monitor: Arc::new(Monitor::new()),
             #[cfg(feature = "rocksdb")]

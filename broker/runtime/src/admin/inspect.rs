@@ -9,7 +9,9 @@ mod causes;
 mod clients;
 mod dead_letters;
 mod destinations;
+mod durable;
 mod management;
+mod message;
 mod mqtt;
 mod network;
 mod property;
@@ -25,6 +27,8 @@ use replicamq_proto::admin::v1 as wire;
 use tokio::sync::oneshot;
 
 pub(super) use self::browse::browsed_bytes_max;
+pub(super) use self::durable::purge_target;
+pub(super) use self::message::BodyStream;
 use super::query::PAGE_MAX as TURN_ENTRIES_MAX;
 use super::{AdminError, AdminHandle};
 
@@ -120,6 +124,22 @@ fn required(field: &str, value: &str) -> Result<String, AdminError> {
         return Err(AdminError::Invalid(format!("{field} is required")));
     }
     Ok(value.to_owned())
+}
+
+/// Reads a cursor of up to `N` numbers that are joined by hyphens. Missing numbers are 0.
+fn parse_cursor<const N: usize>(text: &str) -> Result<[u64; N], AdminError> {
+    let mut numbers = [0; N];
+    for (number, digits) in numbers
+        .iter_mut()
+        .zip(text.splitn(N, '-'))
+        .filter(|_| !text.is_empty())
+    {
+        *number = digits.parse().map_err(|_| {
+            let reason = "invalid position: pass one from a list, or `next` of the previous page";
+            AdminError::Invalid(reason.to_owned())
+        })?;
+    }
+    Ok(numbers)
 }
 
 fn page_size(limit: u32, most: usize) -> usize {

@@ -15,8 +15,10 @@ mod vitals;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use replicamq_proto::admin::v1 as wire;
 use replicamq_transport::clock;
-use tokio::sync::watch;
+use replicamq_transport::tls::Expiries;
+use tokio::sync::{OnceCell, watch};
 
 use self::charts::Charts;
 pub use self::charts::increase;
@@ -42,6 +44,10 @@ pub(crate) struct Monitor {
     pub(crate) client_denials: AtomicU64,
     /// Refusals on the admin port.
     pub(super) admin_denials: AtomicU64,
+    /// When the last backup that this process sent completely was taken; 0 if there was none.
+    pub(super) last_backup_ms: AtomicU64,
+    /// Read at the first scrape.
+    certificates: OnceCell<Expiries>,
     vitals: Mutex<Vitals>,
     elections: Mutex<Elections>,
     charts: Mutex<Charts>,
@@ -57,6 +63,8 @@ impl Monitor {
             store_rollback: watch::Sender::default(),
             client_denials: AtomicU64::new(0),
             admin_denials: AtomicU64::new(0),
+            last_backup_ms: AtomicU64::new(0),
+            certificates: OnceCell::new(),
             vitals: Mutex::new(Vitals::new(clock::monotonic_ms())),
             elections: Mutex::default(),
             charts: Mutex::default(),
@@ -74,6 +82,18 @@ impl Monitor {
 
     fn charts(&self) -> MutexGuard<'_, Charts> {
         lock(&self.charts)
+    }
+
+    pub(super) fn add_rates<'a>(
+        &self,
+        destinations: impl IntoIterator<Item = &'a mut wire::DestinationStatus>,
+    ) {
+        let charts = self.charts();
+        for one in destinations {
+            if let Some(sample) = charts.latest.get(&(one.kind.clone(), one.name.clone())) {
+                (one.enqueue_rate, one.dequeue_rate) = (sample.enqueue_rate, sample.dequeue_rate);
+            }
+        }
     }
 
     pub(super) fn peer_rates(&self) -> MutexGuard<'_, PeerRates> {

@@ -11,8 +11,8 @@ use crate::queue::id_selector;
 use crate::status::call;
 use crate::terminal::{self, bytes};
 
-const LISTED_BODY_BYTES: u32 = 4 << 10;
-const SINGLE_BODY_BYTES: u32 = 16 << 20;
+pub(super) const LISTED_BODY_BYTES: u32 = 4 << 10;
+pub(super) const SINGLE_BODY_BYTES: u32 = 16 << 20;
 
 /// Show messages without consuming them, through the admin port.
 ///
@@ -101,7 +101,7 @@ pub(crate) async fn browse(args: BrowseArgs) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn table(messages: &[MessageDetail]) -> Vec<String> {
+pub(super) fn table(messages: &[MessageDetail]) -> Vec<String> {
     let headings = [
         "POSITION", "ID", "RECEIVED", "STATE", "KIND", "SIZE", "BODY",
     ];
@@ -128,7 +128,7 @@ fn state(message: &MessageDetail) -> String {
     .to_owned()
 }
 
-fn detail(message: &MessageDetail) -> Vec<String> {
+pub(super) fn detail(message: &MessageDetail) -> Vec<String> {
     let body = message.body.clone().unwrap_or_default();
     let sequence = (message.group_sequence != 0).then(|| message.group_sequence.to_string());
     let mut lines = fields(&[

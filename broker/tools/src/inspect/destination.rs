@@ -48,6 +48,8 @@ pub(crate) enum Column {
     Producers,
     Enqueued,
     Dequeued,
+    EnqueueRate,
+    DequeueRate,
     Oldest,
 }
 
@@ -63,6 +65,8 @@ impl Column {
             Self::Producers => ("PRODUCERS", "producers"),
             Self::Enqueued => ("ENQUEUED", "enqueued"),
             Self::Dequeued => ("DEQUEUED", "dequeued"),
+            Self::EnqueueRate => ("IN/S", "enqueue_rate"),
+            Self::DequeueRate => ("OUT/S", "dequeue_rate"),
             Self::Oldest => ("OLDEST", "oldest_age_ms"),
         }
     }
@@ -77,6 +81,8 @@ impl Column {
             Self::Producers => one.producers.to_string(),
             Self::Enqueued => one.enqueued.to_string(),
             Self::Dequeued => one.dequeued.to_string(),
+            Self::EnqueueRate => format!("{:.1}", one.enqueue_rate),
+            Self::DequeueRate => format!("{:.1}", one.dequeue_rate),
             Self::Oldest if one.oldest_age_ms == 0 => "-".to_owned(),
             Self::Oldest => duration(one.oldest_age_ms),
         }

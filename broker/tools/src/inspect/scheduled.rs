@@ -1,13 +1,17 @@
 //! `replicamq scheduled`.
 
 use clap::{Args, Subcommand};
-use replicamq_proto::admin::v1::{DeleteScheduledRequest, ListScheduledRequest, ScheduledJob};
+use replicamq_proto::admin::v1::{
+    DeleteScheduledRequest, GetMessageRequest, ListScheduledRequest, MessageLocator, ScheduledJob,
+};
 
+use super::browse::{SINGLE_BODY_BYTES, detail};
 use super::{Client, Common, counted, duration, excerpt, listing, time};
+use crate::confirm::Confirm;
 use crate::status::call;
 use crate::terminal::{self, bytes};
 
-/// List and delete scheduled messages.
+/// List, show and delete scheduled messages.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -26,9 +30,29 @@ Examples:
   replicamq scheduled list
   replicamq scheduled list --max 10 --json")]
     List {
+        /// Only messages whose destination or id contains this text, ignoring case
+        #[arg(long, value_name = "TEXT")]
+        search: Option<String>,
+
+        /// Only messages that match this JMS selector
+        #[arg(long, value_name = "CONDITION")]
+        selector: Option<String>,
+
         /// Show at most COUNT messages
         #[arg(long, value_name = "COUNT", default_value_t = 1_000, value_parser = clap::value_parser!(u32).range(1..))]
         max: u32,
+
+        #[command(flatten)]
+        common: Common,
+    },
+
+    /// Show the headers, properties and body of a scheduled message
+    #[command(after_help = "\
+Examples:
+  replicamq scheduled show ID:replicamq-job-7")]
+    Show {
+        /// The id that `scheduled list` shows
+        id: String,
 
         #[command(flatten)]
         common: Common,
@@ -49,36 +73,75 @@ Examples:
         all: bool,
 
         #[command(flatten)]
+        confirm: Confirm,
+
+        #[command(flatten)]
         common: Common,
     },
 }
 
 pub async fn scheduled(args: ScheduledArgs) -> anyhow::Result<()> {
     match args.command {
-        Command::List { max, common } => list(max, &common).await,
-        Command::Delete { id, all, common } => {
+        Command::List {
+            search,
+            selector,
+            max,
+            common,
+        } => {
+            let request = ListScheduledRequest {
+                from: String::new(),
+                limit: max,
+                search: search.unwrap_or_default(),
+                selector: selector.unwrap_or_default(),
+            };
+            list(request, &common).await
+        }
+        Command::Show { id, common } => show(id, &common).await,
+        Command::Delete {
+            id,
+            all,
+            confirm,
+            common,
+        } => {
+            let access = common.node.access()?;
+            if all {
+                confirm.deletion("all scheduled messages", &access)?;
+            }
             let id = id.unwrap_or_default();
             let request = DeleteScheduledRequest { id, all };
-            let deleted = call(&common.node.access()?, request, Client::delete_scheduled).await?;
+            let deleted = call(&access, request, Client::delete_scheduled).await?;
             let done = format!("Deleted {}.", counted(deleted.count, "scheduled message"));
             common.print(&deleted, |_| vec![done])
         }
     }
 }
 
-async fn list(mut limit: u32, common: &Common) -> anyhow::Result<()> {
+async fn show(name: String, common: &Common) -> anyhow::Result<()> {
+    let message = MessageLocator {
+        kind: "scheduled".to_owned(),
+        name,
+        ..Default::default()
+    };
+    let request = GetMessageRequest {
+        message: Some(message),
+        body_bytes_max: SINGLE_BODY_BYTES,
+    };
+    let message = call(&common.node.access()?, request, Client::get_message).await?;
+    common.print(&message, detail)
+}
+
+async fn list(mut request: ListScheduledRequest, common: &Common) -> anyhow::Result<()> {
     let access = common.node.access()?;
-    let (mut jobs, mut from) = (Vec::new(), String::new());
+    let mut jobs = Vec::new();
     loop {
-        let request = ListScheduledRequest { from, limit };
-        let page = call(&access, request, Client::list_scheduled).await?;
-        limit = limit.saturating_sub(page.jobs.len().try_into().unwrap_or(u32::MAX));
+        let page = call(&access, request.clone(), Client::list_scheduled).await?;
+        let count = page.jobs.len().try_into().unwrap_or(u32::MAX);
+        (request.from, request.limit) = (page.next, request.limit.saturating_sub(count));
         jobs.extend(page.jobs);
-        from = page.next;
-        if from.is_empty() {
+        if request.from.is_empty() {
             break;
         }
-        if limit == 0 {
+        if request.limit == 0 {
             let (shown, total) = (jobs.len(), page.total);
             terminal::remark(&format!("showing {shown} of {total}: raise --max for more"));
             break;

@@ -216,6 +216,11 @@ impl Acceptor {
     }
 }
 
+/// When the certificate expires. Fails for files that a listener would not load.
+pub(super) fn expiry_ms(files: &Tls) -> Result<u64, Unusable> {
+    Ok(read(files, Offer::default())?.certificate.ends_ms)
+}
+
 fn read(files: &Tls, offer: Offer) -> Result<Acceptors, Unusable> {
     let store = files.stores.identity.as_ref();
     let (certificates, key) = keystore::identity(&files.certificate, &files.key, store)?;

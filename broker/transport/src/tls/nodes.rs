@@ -45,7 +45,7 @@ impl NodeTls {
     }
 }
 
-fn mutual(ca: &Path, certificate: &Path, key: &Path) -> Tls {
+pub(super) fn mutual(ca: &Path, certificate: &Path, key: &Path) -> Tls {
     Tls {
         certificate: certificate.to_owned(),
         key: key.to_owned(),

@@ -94,11 +94,15 @@ impl Broker {
             }
             Request::Export(request) => return self.export(*request),
             Request::Import(request) => {
-                return Ok(Step::Answer(Response::Imported(self.import(*request)?)));
+                return Ok(Step::Answer(Response::Imported(
+                    self.import(*request, effects)?,
+                )));
             }
             Request::ImportBody(part) => self.import_body(&part)?.into(),
             Request::BrowseTopic { topic, from } => return self.read_topic(&topic, from),
-            Request::RemoveDurableMessage { page, id } => return self.read_for_removal(*page, id),
+            Request::RemoveDurableMessages { page, numbers } => {
+                return self.read_for_removal(*page, numbers);
+            }
             Request::MarkUsed(name) => self.mark_used(&name)?,
             Request::ResetStatistics(of) => self.reset_statistics(of)?,
             Request::RemoveGroups { queue, group } => {
@@ -186,7 +190,9 @@ impl Broker {
             };
             let response = self.finish_read(load, read, page);
             if let (Some(key), Response::Count(count)) = (changed, &response) {
-                self.serve_all(key, effects);
+                if self.feeds.get(key).is_some() {
+                    self.serve_all(key, effects);
+                }
                 self.answer_committed(token, *count, effects);
             } else {
                 effects.push(answered(token, Ok(response)));

@@ -204,7 +204,11 @@ impl Facts {
 async fn jobs(admin: &AdminHandle, count: usize) -> Result<Vec<wire::ScheduledJob>, AdminError> {
     let (mut jobs, mut from) = (Vec::new(), String::new());
     loop {
-        let request = wire::ListScheduledRequest { from, limit: 1_000 };
+        let request = wire::ListScheduledRequest {
+            from,
+            limit: 1_000,
+            ..Default::default()
+        };
         let page = admin.list_scheduled(request).await?;
         jobs.extend(page.jobs);
         if page.next.is_empty() || jobs.len() >= count {

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::BytesMut;
@@ -72,8 +73,14 @@ impl AdminHandle {
         };
         // A task notices a stalled client, whereas the stream is not even polled then.
         let mut task = JoinSet::new();
+        let (monitor, taken_ms) = (Arc::clone(self.monitor()), header.taken_ms);
         task.spawn(async move {
             let outcome = contain(Scope::Admin, transfer.run(checkpoints, header)).await;
+            if matches!(outcome, Ok(Ok(()))) {
+                monitor
+                    .last_backup_ms
+                    .fetch_max(taken_ms, Ordering::Relaxed);
+            }
             outcome.map_err(|panicked| tonic::Status::internal(panicked.to_string()))?
         });
         let stream =

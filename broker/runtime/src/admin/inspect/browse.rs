@@ -8,15 +8,15 @@ use replicamq_core::{
     StringNumbers, body_id, dead_letter_keys,
 };
 use replicamq_proto::admin::v1 as wire;
-use replicamq_proto::archive::v1::{ExportRequest, ExportedEntry};
 use replicamq_proto::store::v1::Message;
 use replicamq_protocols::local::Preview;
 
 use super::causes::CAUSE;
+use super::durable::Backlog;
 use super::{STORED_PAGE_MAX, mismatched, page_size, property, required};
 use crate::admin::{AdminError, AdminHandle, budget};
 
-const BODY_BYTES_MAX: usize = 16 << 20;
+pub(super) const BODY_BYTES_MAX: usize = 16 << 20;
 
 /// A page ends with the message that brings it to this size.
 const RESPONSE_BYTES_MAX: usize = 16 << 20;
@@ -25,15 +25,14 @@ const RESPONSE_BYTES_MAX: usize = 16 << 20;
 const ENTRIES_MAX: usize = 10_000;
 
 /// The most that one call reads of a queue.
-const SCAN_MESSAGES_MAX: usize = 10_000;
-const SCAN_BYTES_MAX: usize = 32 << 20;
+pub(super) const SCAN_MESSAGES_MAX: usize = 10_000;
+pub(super) const SCAN_BYTES_MAX: usize = 32 << 20;
 
 /// The kind of object that a [`Scan`] reads.
 pub(super) enum Scanned {
     Queue,
     Topic,
-    /// Holds the request for the next page.
-    Durable(Box<ExportRequest>),
+    Durable(Backlog),
 }
 
 /// A bounded walk through a queue.
@@ -70,26 +69,25 @@ impl<'a> Scan<'a> {
             return Ok(None);
         }
         let (queue, from) = (self.queue.clone(), self.next);
-        let request = match &self.source {
-            Scanned::Queue => Request::Browse {
-                queue,
-                from,
-                messages_max: most,
-            },
-            Scanned::Topic => Request::BrowseTopic { topic: queue, from },
-            Scanned::Durable(page) => Request::Export(page.clone()),
-        };
-        let page = match (self.admin.request(request).await?, &mut self.source) {
-            (Response::Messages(page), _) => page,
-            (Response::Exported(read), Scanned::Durable(page)) => {
-                page.from = read.next;
-                MessagePage {
-                    messages: read.entries.into_iter().filter_map(queued).collect(),
-                    next: 0,
-                    is_done: read.next.is_none(),
-                }
+        let response = match &mut self.source {
+            Scanned::Queue => {
+                self.admin
+                    .request(Request::Browse {
+                        queue,
+                        from,
+                        messages_max: most,
+                    })
+                    .await?
             }
-            _ => return Err(mismatched()),
+            Scanned::Topic => {
+                self.admin
+                    .request(Request::BrowseTopic { topic: queue, from })
+                    .await?
+            }
+            Scanned::Durable(backlog) => Response::Messages(backlog.page(self.admin).await?),
+        };
+        let Response::Messages(page) = response else {
+            return Err(mismatched());
         };
         let MessagePage {
             messages,
@@ -109,18 +107,6 @@ impl<'a> Scan<'a> {
     }
 }
 
-fn queued(exported: ExportedEntry) -> Option<QueuedMessage> {
-    let entry = exported.entry?;
-    let message = entry.message?;
-    Some(QueuedMessage {
-        position: exported.number,
-        bytes: message.encoded_len(),
-        message: message.into(),
-        redeliveries: entry.redeliveries,
-        is_in_flight: false,
-    })
-}
-
 /// An upper bound for the size of the bodies in the response.
 pub(in crate::admin) fn browsed_bytes_max(request: &wire::BrowseRequest) -> usize {
     let each = BODY_BYTES_MAX.min(request.body_bytes_max as usize);
@@ -133,18 +119,24 @@ impl AdminHandle {
         request: &wire::BrowseRequest,
     ) -> Result<wire::BrowseResponse, AdminError> {
         let request = self.permitted_page(request.clone()).await;
-        self.browse_scan(&request, Scan::new(self, &request.queue, request.from)?)
-            .await
+        self.browse_scan(
+            &request,
+            &mut Scan::new(self, &request.queue, request.from)?,
+        )
+        .await
+    }
+
+    pub(super) fn parse_selector(&self, text: &str) -> Result<Option<Selector>, AdminError> {
+        let selector = Selector::parse_in(text, StringNumbers::Keep, self.config().compatibility);
+        selector.map_err(|error| AdminError::Invalid(error.to_string()))
     }
 
     pub(super) async fn browse_scan(
         &self,
         request: &wire::BrowseRequest,
-        mut scan: Scan<'_>,
+        scan: &mut Scan<'_>,
     ) -> Result<wire::BrowseResponse, AdminError> {
-        let dialect = self.config().compatibility;
-        let selector = Selector::parse_in(&request.selector, StringNumbers::Keep, dialect);
-        let selector = selector.map_err(|error| AdminError::Invalid(error.to_string()))?;
+        let selector = self.parse_selector(&request.selector)?;
         let limit = page_size(request.limit, STORED_PAGE_MAX);
         let body_bytes_max = BODY_BYTES_MAX.min(request.body_bytes_max as usize);
         let (mut messages, mut bytes) = (Vec::new(), 0);
@@ -177,6 +169,9 @@ impl AdminHandle {
                     .map_or(0, |_| stored.len());
                 bytes += detail.encoded_len().max(chunk_bytes / 4);
                 messages.push(detail);
+                if let Scanned::Durable(backlog) = &mut scan.source {
+                    backlog.listed.push(backlog.position(queued.position));
+                }
             }
         }
         Ok(wire::BrowseResponse {
@@ -187,7 +182,11 @@ impl AdminHandle {
     }
 
     /// The stored body, or as many of its chunks as the preview needs.
-    async fn stored_body(&self, message: &Message, bytes_max: usize) -> Result<Bytes, AdminError> {
+    pub(super) async fn stored_body(
+        &self,
+        message: &Message,
+        bytes_max: usize,
+    ) -> Result<Bytes, AdminError> {
         let Some(external) = &message.external_body else {
             return Ok(message.body.clone());
         };
@@ -207,7 +206,7 @@ impl AdminHandle {
     }
 }
 
-fn is_selected(selector: Option<&Selector>, queued: &QueuedMessage) -> bool {
+pub(super) fn is_selected(selector: Option<&Selector>, queued: &QueuedMessage) -> bool {
     let redelivery = Redelivery {
         redelivered: queued.redeliveries > 0,
         redeliveries: queued.redeliveries,
@@ -220,7 +219,7 @@ pub(super) fn canonical(address: &str) -> String {
     Address::parse(address, usize::MAX).map_or_else(|_| address.to_owned(), |one| one.to_string())
 }
 
-fn detail(queued: &QueuedMessage, body: wire::Body) -> wire::MessageDetail {
+pub(super) fn detail(queued: &QueuedMessage, body: wire::Body) -> wire::MessageDetail {
     let message = &*queued.message;
     let view = MessageView::new(message);
     let text = |field: Option<&str>| field.unwrap_or_default().to_owned();

@@ -92,9 +92,12 @@ impl AdminHandle {
             Ok(detailed.collect::<Vec<_>>())
         });
         let found = found.await?.into_iter();
-        Ok(found
+        let mut page: Vec<_> = found
             .map(|(details, status)| listed(status, &details))
-            .collect())
+            .collect();
+        self.monitor()
+            .add_rates(page.iter_mut().map(|(one, _)| one));
+        Ok(page)
     }
 
     /// Fills in the ages that only the store knows. A destination whose read fails keeps the age 0.
@@ -137,7 +140,8 @@ impl AdminHandle {
         let (details, status, found) = found.await?;
         let mut one = [listed(status, &details)];
         self.read_ages(&mut one, AGES_TIMEOUT).await;
-        let [(status, _)] = one;
+        let [(mut status, _)] = one;
+        self.monitor().add_rates([&mut status]);
         Ok(wire::DestinationDetail {
             stalls: stalls::problems(&status, &found),
             status: Some(status),
@@ -234,12 +238,15 @@ fn sort_key(name: &str) -> Result<Option<SortKey>, AdminError> {
         "producers" => |one| one.producers.into(),
         "enqueued" => |one| one.enqueued,
         "dequeued" => |one| one.dequeued,
+        // The bits of non-negative floats sort as their values do.
+        "enqueue_rate" => |one| one.enqueue_rate.to_bits(),
+        "dequeue_rate" => |one| one.dequeue_rate.to_bits(),
         "in_flight" => |one| one.in_flight,
         "bytes" => |one| one.bytes,
         "oldest_age_ms" => |one| one.oldest_age_ms,
         other => {
             return Err(AdminError::Invalid(format!(
-                "cannot sort by {other:?}: use name, depth, consumers, producers, enqueued, dequeued, in_flight, bytes or oldest_age_ms"
+                "cannot sort by {other:?}: use name, depth, consumers, producers, enqueued, dequeued, enqueue_rate, dequeue_rate, in_flight, bytes or oldest_age_ms"
             )));
         }
     }))

@@ -1,15 +1,13 @@
 //! The calls that exist for the management beans.
 
-use replicamq_core::admin::{
-    Destination, ManagedName, ProducerStatus, Request, Response, StatisticsOf,
-};
+use replicamq_core::admin::{Destination, ManagedName, ProducerStatus, Request, StatisticsOf};
 use replicamq_core::{ConnectionId, ManagedDestination};
 use replicamq_proto::admin::v1 as wire;
-use replicamq_proto::archive::v1::{ExportRequest, Target, TargetKind};
 
 use super::browse::{Scan, Scanned};
 use super::destinations::listed;
-use super::{TURN_ENTRIES_MAX, affected, kind, page, searcher};
+use super::durable::Backlog;
+use super::{TURN_ENTRIES_MAX, kind, page, searcher};
 use crate::admin::query::all_pages;
 use crate::admin::{AdminError, AdminHandle};
 
@@ -110,10 +108,10 @@ impl AdminHandle {
             .await;
         let mut scan = Scan::new(self, &page.queue, page.from)?;
         scan.source = match &request.client_id {
-            Some(client_id) => Scanned::Durable(first_page(client_id, &page.queue)),
+            Some(client_id) => Scanned::Durable(Backlog::new(client_id, &page.queue, "")?),
             None => Scanned::Topic,
         };
-        let mut response = self.browse_scan(&page, scan).await?;
+        let mut response = self.browse_scan(&page, &mut scan).await?;
         response.is_done |= request.client_id.is_some();
         Ok(response)
     }
@@ -122,16 +120,17 @@ impl AdminHandle {
         &self,
         request: &wire::RemoveDurableMessageRequest,
     ) -> Result<wire::Affected, AdminError> {
-        let mut page = first_page(&request.client_id, &request.name);
+        let mut backlog = Backlog::new(&request.client_id, &request.name, "")?;
         loop {
-            let step = Request::RemoveDurableMessage {
-                page: page.clone(),
-                id: request.id.clone(),
-            };
-            match self.request(step).await? {
-                Response::Exported(read) if read.next.is_some() => page.from = read.next,
-                Response::Exported(_) => return Ok(wire::Affected { count: 0 }),
-                response => return affected(&response),
+            let page = backlog.page(self).await?;
+            let found = page
+                .messages
+                .iter()
+                .find(|one| one.message.id == request.id);
+            if found.is_some() || page.is_done {
+                let numbers = found.map(|one| one.position).into_iter().collect();
+                let count = backlog.remove(self, numbers).await?;
+                return Ok(wire::Affected { count });
             }
         }
     }
@@ -144,19 +143,6 @@ pub(super) fn managed_name(kind_name: &str, name: &str) -> Result<ManagedName, A
     Ok(ManagedName {
         destination: Destination { kind, name },
         is_temporary: temporary.is_some(),
-    })
-}
-
-fn first_page(client_id: &str, name: &str) -> Box<ExportRequest> {
-    let target = Target {
-        kind: TargetKind::Durable.into(),
-        client_id: client_id.to_owned(),
-        name: name.to_owned(),
-        ..Target::default()
-    };
-    Box::new(ExportRequest {
-        target: Some(target),
-        from: None,
     })
 }
 

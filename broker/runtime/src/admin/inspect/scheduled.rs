@@ -1,10 +1,13 @@
 //! Lists and deletes scheduled messages.
 
-use replicamq_core::admin::{Request, Response, ScheduledJob};
+use std::sync::Arc;
+
+use prost::Message as _;
+use replicamq_core::admin::{JobPage, QueuedMessage, Request, Response, ScheduledJob};
 use replicamq_proto::admin::v1 as wire;
 
-use super::browse::canonical;
-use super::{STORED_PAGE_MAX, mismatched, page_size};
+use super::browse::{SCAN_BYTES_MAX, SCAN_MESSAGES_MAX, canonical, is_selected};
+use super::{STORED_PAGE_MAX, mismatched, page_size, parse_cursor, searcher};
 use crate::admin::{AdminError, AdminHandle};
 
 impl AdminHandle {
@@ -12,21 +15,67 @@ impl AdminHandle {
         &self,
         request: &wire::ListScheduledRequest,
     ) -> Result<wire::ListScheduledResponse, AdminError> {
-        let from = cursor(&request.from).ok_or_else(|| {
-            let reason = "from is not a position in the schedule: pass `next` of the previous page, or leave it empty";
-            AdminError::Invalid(reason.to_owned())
-        })?;
-        let jobs_max = page_size(request.limit, STORED_PAGE_MAX);
-        let Response::Scheduled(page) = self.request(Request::Scheduled { from, jobs_max }).await?
-        else {
-            return Err(mismatched());
-        };
-        let next = page.next.map(|(due_ms, job)| format!("{due_ms}-{job}"));
-        Ok(wire::ListScheduledResponse {
-            jobs: page.jobs.into_iter().map(job).collect(),
-            next: next.unwrap_or_default(),
-            total: page.total,
-        })
+        let mut from = parse_cursor::<2>(&request.from)?.into();
+        let selector = self.parse_selector(&request.selector)?;
+        let is_found = searcher(&request.search);
+        let limit = page_size(request.limit, STORED_PAGE_MAX);
+        let is_filtered = selector.is_some() || !request.search.is_empty();
+        let jobs_max = if is_filtered { STORED_PAGE_MAX } else { limit };
+        let mut response = wire::ListScheduledResponse::default();
+        let (mut scanned, mut bytes) = (0, 0);
+        loop {
+            let page = self.jobs(from, jobs_max).await?;
+            response.total = page.total;
+            scanned += page.jobs.len();
+            for stored in page.jobs {
+                let (message, job) = (queued(&stored), job(stored));
+                bytes += message.bytes;
+                if !is_found(&[&job.id, &job.destination])
+                    || !is_selected(selector.as_ref(), &message)
+                {
+                    continue;
+                }
+                if response.jobs.len() == limit {
+                    response.next = job.position;
+                    return Ok(response);
+                }
+                response.jobs.push(job);
+            }
+            let is_over = response.jobs.len() == limit
+                || scanned >= SCAN_MESSAGES_MAX
+                || bytes >= SCAN_BYTES_MAX;
+            match page.next {
+                Some(next) if !is_over => from = next,
+                next => {
+                    response.next = next.map(position).unwrap_or_default();
+                    return Ok(response);
+                }
+            }
+        }
+    }
+
+    /// Searches the schedule from a position on. A repeated job only moves toward the end.
+    pub(super) async fn scheduled_message(
+        &self,
+        id: &str,
+        from: &str,
+    ) -> Result<Option<QueuedMessage>, AdminError> {
+        let mut next = Some(parse_cursor::<2>(from)?.into());
+        while let Some(from) = next {
+            let page = self.jobs(from, STORED_PAGE_MAX).await?;
+            if let Some(job) = page.jobs.iter().find(|job| job.id == id) {
+                return Ok(Some(queued(job)));
+            }
+            next = page.next;
+        }
+        Ok(None)
+    }
+
+    async fn jobs(&self, from: (u64, u64), jobs_max: usize) -> Result<JobPage, AdminError> {
+        match self.request(Request::Scheduled { from, jobs_max }).await? {
+            Response::Scheduled(page) => Ok(page),
+            _ => Err(mismatched()),
+        }
     }
 
     pub(in crate::admin) async fn own_delete_scheduled(
@@ -48,17 +97,24 @@ impl AdminHandle {
     }
 }
 
-fn cursor(text: &str) -> Option<(u64, u64)> {
-    if text.is_empty() {
-        return Some((0, 0));
+fn position((due_ms, number): (u64, u64)) -> String {
+    format!("{due_ms}-{number}")
+}
+
+fn queued(job: &ScheduledJob) -> QueuedMessage {
+    QueuedMessage {
+        position: job.number,
+        message: Arc::clone(&job.message),
+        bytes: job.message.encoded_len(),
+        redeliveries: 0,
+        is_in_flight: false,
     }
-    let (due_ms, job) = text.split_once('-')?;
-    Some((due_ms.parse().ok()?, job.parse().ok()?))
 }
 
 fn job(job: ScheduledJob) -> wire::ScheduledJob {
     wire::ScheduledJob {
         id: job.id,
+        position: position((job.due_ms, job.number)),
         destination: canonical(&job.destination),
         due_ms: job.due_ms,
         period_ms: job.period_ms,

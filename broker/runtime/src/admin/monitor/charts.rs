@@ -94,6 +94,8 @@ struct Chart {
 pub(super) struct Charts {
     totals: Samples,
     destinations: BTreeMap<Key, Chart>,
+    /// On the master: the last sample of each destination that had traffic in it.
+    pub(super) latest: BTreeMap<Key, wire::Sample>,
 }
 
 impl Charts {
@@ -142,6 +144,14 @@ impl Charts {
             after.totals.dequeued.saturating_sub(before.totals.dequeued),
         );
         self.totals.push(sample(after.totals.depth, traffic));
+        self.latest.clear();
+        for one in after.destinations.iter().filter(|_| traffic != (0, 0)) {
+            let own = before.traffic(one);
+            if own != (0, 0) {
+                self.latest
+                    .insert((one.kind.clone(), one.name.clone()), sample(one.depth, own));
+            }
+        }
         let busiest = top(after, |one| {
             if traffic == (0, 0) {
                 return 0;

@@ -75,6 +75,7 @@ impl AdminHandle {
             match self.sample(previous).await {
                 Ok(reading) => sampler.previous = Some(reading),
                 Err(AdminError::NotMaster(master)) => {
+                    self.monitor().charts().latest.clear();
                     let link = link.filter(|(address, _)| *address == master);
                     let link = self.copy(&master, link.map(|(_, link)| link)).await;
                     sampler.link = link.map(|link| (master, link));

@@ -3,7 +3,9 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use replicamq_panics::inherit;
 use replicamq_proto::admin::v1 as wire;
+use replicamq_transport::tls::Expiries;
 use tokio::time::timeout;
 
 use super::HistogramSnapshot;
@@ -13,17 +15,24 @@ use crate::auth::LoginFailures;
 /// A node loop that takes longer is left out, so that the scrape can still report its health.
 const NODE_TIMEOUT: Duration = Duration::from_secs(4);
 
+/// The same for the disk that holds the certificates.
+const CERTIFICATES_TIMEOUT: Duration = Duration::from_secs(2);
+
 /// One scrape of a node. No other node is queried for it.
 #[derive(Debug)]
 pub struct NodeMetrics {
     /// Without the fields about stopping.
     pub health: wire::HealthResponse,
-    /// The node's own view, with destinations on the master. `None` if the node loop does not answer.
+    /// The node's own view, with destinations and durable subscriptions on the master. `None` if the node loop does not answer.
     pub status: Option<wire::StatusResponse>,
     /// Only on the master.
     pub totals: Option<wire::BrokerTotals>,
     /// `None` for the memory store, or if the disk does not answer.
     pub disk: Option<DiskSpace>,
+    /// The purpose of each certificate, and when it expires.
+    pub certificates: Vec<(&'static str, u64)>,
+    /// When the last complete backup of this process was taken, or 0.
+    pub last_backup_ms: u64,
     /// The elections that ended since the process started.
     pub elections: u64,
     /// On the client ports and the admin port.
@@ -48,11 +57,25 @@ pub struct DiskSpace {
 }
 
 impl AdminHandle {
+    async fn certificate_expiries(&self) -> Option<Vec<(&'static str, u64)>> {
+        let admin = self.clone();
+        let read = move || Expiries::new(admin.config());
+        let load = || async { anyhow::Ok(tokio::task::spawn_blocking(inherit(read)).await??) };
+        let expiries = self
+            .monitor()
+            .certificates
+            .get_or_try_init(load)
+            .await
+            .ok()?;
+        Some(expiries.current().await)
+    }
+
     /// This node's metrics.
     pub async fn metrics(&self) -> Result<NodeMetrics, AdminError> {
         self.require_role()?;
         let request = wire::StatusRequest {
             local: true,
+            with_durables: true,
             ..Default::default()
         };
         let answer = timeout(NODE_TIMEOUT, self.status_with_totals(request)).await;
@@ -64,6 +87,7 @@ impl AdminHandle {
         };
         #[cfg(not(feature = "rocksdb"))]
         let disk = None;
+        let certificates = timeout(CERTIFICATES_TIMEOUT, self.certificate_expiries()).await;
         let monitor = self.monitor();
         let elections = monitor.elections().completed();
         Ok(NodeMetrics {
@@ -72,6 +96,8 @@ impl AdminHandle {
             totals: totals.flatten(),
             disk,
             elections,
+            certificates: certificates.ok().flatten().unwrap_or_default(),
+            last_backup_ms: monitor.last_backup_ms.load(Ordering::Relaxed),
             login_failures: self.login_failures(),
             client_denials: monitor.client_denials.load(Ordering::Relaxed),
             admin_denials: monitor.admin_denials.load(Ordering::Relaxed),

@@ -81,30 +81,57 @@ impl Broker {
         })
     }
 
+    /// Those of `numbers` that consumers hold, in one part of the durable subscription with this client id and name.
+    #[doc(hidden)]
+    pub fn durable_in_flight(
+        &self,
+        name: &(String, String),
+        part: u64,
+        mut numbers: Vec<u64>,
+    ) -> Result<Vec<u64>, Failure> {
+        let key = self.durables.by_name.get(name).ok_or_else(|| {
+            let (client_id, name) = name;
+            Failure::NotFound(format!(
+                "the durable subscription {name:?} with the client id {client_id:?}"
+            ))
+        })?;
+        let mut feeds = self
+            .durable_feeds(*key)
+            .into_iter()
+            .map(|key| &self.feeds[key]);
+        let feed = feeds.find(|feed| u64::from(feed.number) == part);
+        numbers.retain(|number| feed.is_some_and(|feed| is_in_flight(feed, *number)));
+        Ok(numbers)
+    }
+
     pub(super) fn read_for_removal(
         &mut self,
         page: ExportRequest,
-        id: String,
+        mut numbers: Vec<u64>,
     ) -> Result<Step, Failure> {
-        let step = self.export(page)?;
-        if let Step::Load(load, Read::Export(key, from)) = step {
-            return Ok(Step::Load(load, Read::Removal(key, from, id)));
+        let part = page.from.map(|from| from.part);
+        let Step::Load(load, Read::Export(key, from)) = self.export(page)? else {
+            return Ok(Step::Answer(Response::Count(0)));
+        };
+        // The requested part has been consumed, and in the next one the numbers mean other messages.
+        if part != Some(from.part) {
+            numbers.clear();
         }
-        Ok(step)
+        Ok(Step::Load(load, Read::Removal(key, from, numbers)))
     }
 
-    /// Removes the message with this id from a durable subscription, if the page has it and no consumer does.
+    /// Removes the messages with these numbers from a durable subscription, if the page has them and no consumer does.
     pub(super) fn remove_from_page(
         &mut self,
         key: Key<Feed>,
         mut page: ExportResponse,
-        id: &str,
+        numbers: &[u64],
     ) -> Response {
-        let entries = std::mem::take(&mut page.entries).into_iter();
-        let mut messages = entries.filter_map(|one| Some((one.number, one.entry?.message?)));
-        let Some((sequence, message)) = messages.find(|(_, message)| message.id == id) else {
-            return Response::Exported(page);
-        };
+        page.entries
+            .retain(|one| numbers.binary_search(&one.number).is_ok());
+        if page.entries.is_empty() {
+            return Response::Count(0);
+        }
         self.recall_held(key);
         let feed = &mut self.feeds[key];
         if let Owner::Durable(durable) = &feed.owner {
@@ -113,16 +140,26 @@ impl Broker {
                 feed.catch_up(topic.seen, &mut self.memory);
             }
         }
-        let is_in_flight = feed.backlog.is_open(sequence) && !feed.failed.is_waiting(sequence);
-        if is_in_flight || sequence >= feed.next {
-            return Response::Count(0);
+        let mut count = 0;
+        let entries = page.entries.into_iter();
+        for (sequence, message) in entries.filter_map(|one| Some((one.number, one.entry?.message?)))
+        {
+            let feed = &self.feeds[key];
+            if is_in_flight(feed, sequence) || sequence >= feed.next {
+                continue;
+            }
+            let bytes = message.encoded_len();
+            let volatile = feed.backlog.volatile_page(sequence..sequence + 1, 1).pop();
+            let entry = volatile
+                .unwrap_or_else(|| Entry::new(sequence, Arc::new(message), bytes, Held::Stored));
+            self.count_discard(DiscardReason::Purged, &entry.message);
+            self.take_out(key, &entry);
+            count += 1;
         }
-        let bytes = message.encoded_len();
-        let volatile = feed.backlog.volatile_page(sequence..sequence + 1, 1).pop();
-        let entry = volatile
-            .unwrap_or_else(|| Entry::new(sequence, Arc::new(message), bytes, Held::Stored));
-        self.count_discard(DiscardReason::Purged, &entry.message);
-        self.take_out(key, &entry);
-        Response::Count(1)
+        Response::Count(count)
     }
+}
+
+fn is_in_flight(feed: &Feed, sequence: u64) -> bool {
+    feed.backlog.is_open(sequence) && !feed.failed.is_waiting(sequence)
 }

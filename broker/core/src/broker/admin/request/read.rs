@@ -36,8 +36,8 @@ pub(super) enum Read {
     Export(Key<Feed>, Cursor),
     ExportJobs,
     Topic(Log),
-    /// Searches a page of a durable subscription for the message with this id.
-    Removal(Key<Feed>, Cursor, String),
+    /// Removes the messages with these numbers from a page of a durable subscription.
+    Removal(Key<Feed>, Cursor, Vec<u64>),
 }
 
 /// The part of a queue that a page covers at most.
@@ -160,9 +160,9 @@ impl Broker {
                 Response::Exported(self.exported_messages(load, (key, from), page))
             }
             Read::Topic(log) => self.topic_page(log, page),
-            Read::Removal(key, from, id) => {
+            Read::Removal(key, from, numbers) => {
                 let page = self.exported_messages(load, (key, from), page);
-                self.remove_from_page(key, page, &id)
+                self.remove_from_page(key, page, &numbers)
             }
             Read::ExportJobs => Response::Exported(exported_jobs(page)),
             Read::Jobs => Response::Scheduled(job_page(page, self.agenda.totals.messages)),

@@ -324,7 +324,9 @@ pub(in crate::broker) fn job_page(
             repeat: (record.left != FOREVER).then_some(record.left),
             cron: record.cron,
             body_bytes: (message.body.len() + external_bytes(&message)) as u64,
-            destination: message.destination,
+            destination: message.destination.clone(),
+            number: place.job,
+            message: message.into(),
         }
     });
     let jobs = jobs.collect();

@@ -1,0 +1,182 @@
+//! `replicamq durable browse` and `replicamq durable purge`.
+
+use anyhow::Context;
+use clap::Args;
+use replicamq_proto::admin::v1::{BrowseDurableRequest, PurgeDurableRequest};
+use serde_json::json;
+
+use super::browse::{LISTED_BODY_BYTES, SINGLE_BODY_BYTES, detail, table};
+use super::{Client, Common, counted};
+use crate::confirm::Confirm;
+use crate::queue::id_selector;
+use crate::status::call;
+use crate::terminal;
+
+#[derive(Debug, Args)]
+struct Selection {
+    /// The name of the subscription
+    name: String,
+
+    /// The client id that owns the subscription
+    #[arg(long, value_name = "ID", default_value = "", hide_default_value = true)]
+    client_id: String,
+
+    /// Only messages that match this JMS selector
+    #[arg(long, value_name = "CONDITION")]
+    selector: Option<String>,
+
+    /// Only the message with this id
+    #[arg(long, value_name = "MESSAGE-ID", conflicts_with = "selector")]
+    id: Option<String>,
+}
+
+impl Selection {
+    fn selector(&self) -> String {
+        let by_id = self.id.as_deref().map(id_selector);
+        by_id.or_else(|| self.selector.clone()).unwrap_or_default()
+    }
+}
+
+/// Show the pending messages of a durable subscription without consuming them.
+///
+/// With --id, the command shows one message in full. The role monitor sees no bodies.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  replicamq durable browse invoices --client-id billing
+  replicamq durable browse invoices --client-id billing --id ID:client-17-1")]
+pub(crate) struct BrowseArgs {
+    #[command(flatten)]
+    selection: Selection,
+
+    /// Continue where an earlier call stopped
+    #[arg(long, value_name = "CURSOR")]
+    from: Option<String>,
+
+    /// Show at most COUNT messages
+    #[arg(long, value_name = "COUNT", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..))]
+    max: u32,
+
+    #[command(flatten)]
+    common: Common,
+}
+
+/// Delete pending messages of a durable subscription, and keep the subscription.
+///
+/// Other subscriptions keep their copies. Messages that a consumer holds are left in place.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  replicamq durable purge invoices --client-id billing --dry-run
+  replicamq durable purge invoices --client-id billing --selector \"region = 'north'\"")]
+pub(crate) struct PurgeArgs {
+    #[command(flatten)]
+    selection: Selection,
+
+    /// Count the messages without deleting them
+    #[arg(long)]
+    dry_run: bool,
+
+    #[command(flatten)]
+    confirm: Confirm,
+
+    #[command(flatten)]
+    common: Common,
+}
+
+pub(crate) async fn browse(args: BrowseArgs) -> anyhow::Result<()> {
+    let access = args.common.node.access()?;
+    let is_single = args.selection.id.is_some();
+    let (limit, body_bytes_max) = if is_single {
+        (1, SINGLE_BODY_BYTES)
+    } else {
+        (args.max, LISTED_BODY_BYTES)
+    };
+    let mut request = BrowseDurableRequest {
+        selector: args.selection.selector(),
+        client_id: args.selection.client_id,
+        name: args.selection.name,
+        from: args.from.unwrap_or_default(),
+        limit,
+        body_bytes_max,
+    };
+    let mut messages = Vec::new();
+    loop {
+        let page = call(&access, request.clone(), Client::browse_durable).await?;
+        let count = page.messages.len().try_into().unwrap_or(u32::MAX);
+        (request.from, request.limit) = (page.next, request.limit.saturating_sub(count));
+        messages.extend(page.messages.into_iter().filter_map(|one| one.message));
+        if request.from.is_empty() || request.limit == 0 {
+            break;
+        }
+    }
+    if is_single {
+        let missing = "the subscription has no such message: it may have been consumed";
+        return args
+            .common
+            .print(messages.first().context(missing)?, detail);
+    }
+    args.common.print(&messages, |messages| table(messages))?;
+    if !request.from.is_empty() {
+        terminal::remark(&format!(
+            "more messages may follow: add --from {}",
+            request.from
+        ));
+    }
+    Ok(())
+}
+
+pub(crate) async fn purge(args: PurgeArgs) -> anyhow::Result<()> {
+    let access = args.common.node.access()?;
+    let mut request = PurgeDurableRequest {
+        selector: args.selection.selector(),
+        client_id: args.selection.client_id,
+        name: args.selection.name,
+        dry_run: args.dry_run,
+        from: String::new(),
+    };
+    if !args.dry_run {
+        let which = if request.selector.is_empty() {
+            "all"
+        } else {
+            "the matching"
+        };
+        args.confirm.deletion(
+            &format!("{which} pending messages of {}", request.name),
+            &access,
+        )?;
+    }
+    let (mut count, mut in_flight) = (0, 0);
+    loop {
+        let step = call(&access, request.clone(), Client::purge_durable).await;
+        if step.is_err() && count > 0 && !args.dry_run {
+            terminal::remark(&format!(
+                "deleted at least {}: repeat the command for the rest",
+                counted(count, "message")
+            ));
+        }
+        let step = step?;
+        count += step.count;
+        in_flight += step.in_flight;
+        if step.next.is_empty() {
+            break;
+        }
+        request.from = step.next;
+    }
+    let verb = if args.dry_run {
+        "Would delete"
+    } else {
+        "Deleted"
+    };
+    let mut lines = vec![format!("{verb} {}.", counted(count, "message"))];
+    if in_flight > 0 {
+        lines.push(format!(
+            "Skipped {} held by consumers.",
+            counted(in_flight, "message")
+        ));
+    }
+    args.common
+        .print(&json!({ "count": count, "in_flight": in_flight }), |_| {
+            lines
+        })
+}
