@@ -7,7 +7,7 @@ use super::value::closest;
 const PREFIX: &str = "REPLICAMQ_";
 
 /// What the other commands and the scripts around them listen to.
-pub const OTHERS: [&str; 12] = [
+pub const OTHERS: [&str; 13] = [
     "REPLICAMQ_ACCESS_TOKEN",
     "REPLICAMQ_ACCESS_TOKEN_FILE",
     "REPLICAMQ_ADMIN_PASSWORD",
@@ -16,6 +16,7 @@ pub const OTHERS: [&str; 12] = [
     "REPLICAMQ_BIN",
     "REPLICAMQ_BROKER",
     "REPLICAMQ_CONFIG",
+    "REPLICAMQ_CONTEXT",
     "REPLICAMQ_FROM_PASSWORD",
     "REPLICAMQ_NODE_ADMIN",
     "REPLICAMQ_PASSCODE",

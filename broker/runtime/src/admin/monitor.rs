@@ -16,8 +16,10 @@ mod vitals;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, MutexGuard};
 
+use replicamq_proto::admin::v1 as wire;
 use replicamq_transport::clock;
-use tokio::sync::watch;
+use replicamq_transport::tls::Expiries;
+use tokio::sync::{OnceCell, watch};
 
 use self::charts::Charts;
 pub use self::charts::increase;
@@ -46,6 +48,10 @@ pub(crate) struct Monitor {
     /// Refusals on the admin port.
     pub(super) admin_denials: AtomicU64,
     pub(crate) quotas: QuotaCounters,
+    /// When the last backup that this process sent completely was taken; 0 if there was none.
+    pub(super) last_backup_ms: AtomicU64,
+    /// Read at the first scrape.
+    certificates: OnceCell<Expiries>,
     vitals: Mutex<Vitals>,
     elections: Mutex<Elections>,
     charts: Mutex<Charts>,
@@ -62,6 +68,8 @@ impl Monitor {
             client_denials: AtomicU64::new(0),
             admin_denials: AtomicU64::new(0),
             quotas: QuotaCounters::default(),
+            last_backup_ms: AtomicU64::new(0),
+            certificates: OnceCell::new(),
             vitals: Mutex::new(Vitals::new(clock::monotonic_ms())),
             elections: Mutex::default(),
             charts: Mutex::default(),
@@ -79,6 +87,18 @@ impl Monitor {
 
     fn charts(&self) -> MutexGuard<'_, Charts> {
         lock(&self.charts)
+    }
+
+    pub(super) fn add_rates<'a>(
+        &self,
+        destinations: impl IntoIterator<Item = &'a mut wire::DestinationStatus>,
+    ) {
+        let charts = self.charts();
+        for one in destinations {
+            if let Some(sample) = charts.latest.get(&(one.kind.clone(), one.name.clone())) {
+                (one.enqueue_rate, one.dequeue_rate) = (sample.enqueue_rate, sample.dequeue_rate);
+            }
+        }
     }
 
     pub(super) fn peer_rates(&self) -> MutexGuard<'_, PeerRates> {
