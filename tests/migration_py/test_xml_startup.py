@@ -145,9 +145,8 @@ def test_a_slow_consumer_gets_both_times(write, strategy, expected):
     ],
     ids=["anonymous", "whitespace"],
 )
-def test_ldap_finds_the_user_and_checks_the_password(namespace, write, tmp_path, monkeypatch, options):
-    monkeypatch.setattr(slapd, "CONFIGURATION", slapd.CONFIGURATION.replace("anonymous auth", "anonymous read"))
-    with closing(slapd.Slapd(tmp_path)) as server:
+def test_ldap_finds_the_user_and_checks_the_password(namespace, write, tmp_path, options):
+    with closing(slapd.Slapd(tmp_path, access="by anonymous read")) as server:
         server.change(
             f"dn: {slapd.BASE}\nobjectClass: domain\ndc: example\n",
             f"dn: ou=people,{slapd.BASE}\nobjectClass: organizationalUnit\n",
