@@ -39,13 +39,13 @@ def cli(tmp_path):
     return run
 
 
-def on_terminal(node, arguments, typed):
+def on_terminal(node, arguments, typed, process_group=0):
     keyboard, terminal = pty.openpty()
     with open(keyboard, "wb", buffering=0) as keys, open(terminal, "wb") as screen:
         keys.write(typed)
         command = [binary(), *arguments, "--config", node.configuration]
         streams = dict.fromkeys(("stdin", "stdout", "stderr"), screen)
-        done = subprocess.run(command, env=clean_environment(), timeout=WAIT_SECONDS, **streams)
+        done = subprocess.run(command, env=clean_environment(), timeout=WAIT_SECONDS, process_group=process_group, **streams)
         os.write(terminal, b"\0")
         shown = b""
         while not shown.endswith(b"\0"):
@@ -80,6 +80,11 @@ def test_a_deletion_asks_only_on_a_terminal(plain, setup, deletion, result):
     assert result in on_terminal(plain, [*deletion.split(), "--yes"], b"n\n")[1]
     create()
     assert result in plain.command(*deletion.split()).stdout
+
+
+def test_a_script_on_a_terminal_is_not_asked(plain):
+    plain.command("queue", "send", "scripted", "body")
+    assert "Deleted 1 message" in on_terminal(plain, ["queue", "purge", "scripted"], b"n\n", process_group=None)[1]
 
 
 def test_a_dry_run_does_not_ask(plain):

@@ -4,21 +4,22 @@ use std::io::{self, IsTerminal};
 
 use anyhow::{Context, ensure};
 use clap::Args;
+use rustix::process::{getpgrp, getpid, getsid};
 
 use crate::status::Access;
 use crate::terminal;
 
 #[derive(Debug, Clone, Copy, Args)]
 pub(crate) struct Confirm {
-    /// Do not ask for confirmation; the command only asks on a terminal
+    /// Do not ask for confirmation; the command asks only when it is typed in a terminal
     #[arg(long, short)]
     yes: bool,
 }
 
 impl Confirm {
-    /// Fails unless the user agrees. It asks only if stdin and stderr are terminals.
+    /// Fails unless the user agrees. It never asks in a script.
     pub(crate) fn ask(self, question: &str) -> anyhow::Result<()> {
-        let is_interactive = io::stdin().is_terminal() && terminal::watched();
+        let is_interactive = io::stdin().is_terminal() && terminal::watched() && is_shell_job();
         ensure!(
             self.yes || !is_interactive || prompt(question)?,
             "cancelled: nothing was changed"
@@ -31,6 +32,12 @@ impl Confirm {
         let address = access.address.authority();
         self.ask(&format!("Delete {what} on {address}?"))
     }
+}
+
+/// An interactive shell gives each command its own process group. A script's commands share the script's group, and
+/// those of `ssh -t` or `docker exec -t` lead a session.
+fn is_shell_job() -> bool {
+    getpgrp() == getpid() && getsid(None).is_ok_and(|leader| leader != getpid())
 }
 
 /// Prints the question on stderr, and returns whether the next line of stdin says yes.
