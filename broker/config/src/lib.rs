@@ -110,7 +110,7 @@ pub use tls_version::TlsVersion;
 pub use user_table::{ListedPassword, ListedUser};
 pub use value::Bytes;
 pub use value::{Durability, Interval, LogFormat, Secret, Share, SyncMode, closest};
-pub use variables::OTHERS as OTHER_VARIABLES;
+pub use variables::{MORE_VARIABLES, OTHERS as OTHER_VARIABLES};
 pub use zookeeper::ZooKeeperKeys;
 
 use origin::Origins;

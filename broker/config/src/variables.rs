@@ -7,20 +7,25 @@ use super::value::closest;
 const PREFIX: &str = "REPLICAMQ_";
 
 /// What the other commands and the scripts around them listen to.
-pub const OTHERS: [&str; 13] = [
-    "REPLICAMQ_ACCESS_TOKEN",
-    "REPLICAMQ_ACCESS_TOKEN_FILE",
+pub const OTHERS: [&str; 10] = [
     "REPLICAMQ_ADMIN_PASSWORD",
     "REPLICAMQ_ADMIN_PASSWORD_FILE",
     "REPLICAMQ_ADMIN_USER",
     "REPLICAMQ_BIN",
     "REPLICAMQ_BROKER",
     "REPLICAMQ_CONFIG",
-    "REPLICAMQ_CONTEXT",
     "REPLICAMQ_FROM_PASSWORD",
     "REPLICAMQ_NODE_ADMIN",
     "REPLICAMQ_PASSCODE",
     "REPLICAMQ_WAIVE",
+];
+
+/// Continues `OTHERS`, whose length is part of its public type.
+#[doc(hidden)]
+pub const MORE_VARIABLES: &[&str] = &[
+    "REPLICAMQ_ACCESS_TOKEN",
+    "REPLICAMQ_ACCESS_TOKEN_FILE",
+    "REPLICAMQ_CONTEXT",
 ];
 
 /// Whether Kubernetes sets `name` in every pod for a Service, such as `REPLICAMQ_ZK_PORT` for `REPLICAMQ_ZK`.
@@ -36,6 +41,7 @@ fn is_service_link(name: &str, service: &str) -> bool {
 /// Refuses what is most likely a key that was misspelt, ignores the variables of Kubernetes Services, and warns of the rest.
 pub(super) fn check(names: impl Iterator<Item = String>) -> Result<Vec<String>, Refusal> {
     let keys = || KEYS.iter().map(|(_, variable)| *variable);
+    let others = || OTHERS.iter().chain(MORE_VARIABLES).copied();
     let mut warnings = Vec::new();
     let names: Vec<String> = names.filter(|name| name.starts_with(PREFIX)).collect();
     let services = || {
@@ -44,14 +50,14 @@ pub(super) fn check(names: impl Iterator<Item = String>) -> Result<Vec<String>, 
             .filter_map(|it| it.strip_suffix("_SERVICE_HOST"))
     };
     for name in &names {
-        if keys().chain(OTHERS).any(|known| known == name)
+        if keys().chain(others()).any(|known| known == name)
             || services().any(|service| is_service_link(name, service))
         {
             continue;
         }
         // The prefix is always right, and would make everything look near.
         let known: Vec<&str> = keys()
-            .chain(OTHERS)
+            .chain(others())
             .map(|name| &name[PREFIX.len()..])
             .collect();
         if let Some(near) = closest(&name[PREFIX.len()..], &known) {

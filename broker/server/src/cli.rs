@@ -342,7 +342,12 @@ mod tests {
                     continue;
                 };
                 let known = config::KEYS.iter().any(|(_, variable)| *variable == name);
-                assert!(known || config::OTHER_VARIABLES.contains(&name), "{name}");
+                assert!(
+                    known
+                        || config::OTHER_VARIABLES.contains(&name)
+                        || config::MORE_VARIABLES.contains(&name),
+                    "{name}"
+                );
             }
             commands.extend(command.get_subcommands().cloned());
         }
