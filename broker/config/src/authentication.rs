@@ -1,5 +1,6 @@
 //! The sources of identity: user files, client certificates and LDAP.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::path::PathBuf;
 use std::str::FromStr;
@@ -25,6 +26,12 @@ pub struct Authentication {
     pub is_forced: bool,
     /// The `[[user]]` tables, with distinct names.
     pub users: Vec<ListedUser>,
+    /// From the definitions: the groups of users without a password, by user name.
+    #[doc(hidden)]
+    pub memberships: BTreeMap<String, BTreeSet<String>>,
+    /// From the definitions: unless it is empty, it acts like `certificate_groups`.
+    #[doc(hidden)]
+    pub certificate_memberships: BTreeMap<String, BTreeSet<String>>,
     /// `NAME:HASH:GROUPS` lines.
     pub users_file: Option<PathBuf>,
     /// ActiveMQ's `user=password` lines.
@@ -96,11 +103,17 @@ pub struct ConsoleUsers {
     pub realm: Option<PathBuf>,
     pub users_properties: Option<PathBuf>,
     pub groups_properties: Option<PathBuf>,
+    /// The `[[console_user]]` tables of the definitions. A hash may have Jetty's `MD5:` form.
+    #[doc(hidden)]
+    pub users: Vec<ListedUser>,
+    /// Messaging users get roles too.
+    #[doc(hidden)]
+    pub shares_roles: bool,
 }
 
 impl ConsoleUsers {
     pub fn is_empty(&self) -> bool {
-        self.realm.is_none() && self.users_properties.is_none()
+        self.realm.is_none() && self.users_properties.is_none() && self.users.is_empty()
     }
 }
 
@@ -166,6 +179,8 @@ impl Default for Authentication {
         Self {
             is_forced: false,
             users: Vec::new(),
+            memberships: BTreeMap::new(),
+            certificate_memberships: BTreeMap::new(),
             users_file: None,
             users_properties: None,
             groups_properties: None,

@@ -121,7 +121,7 @@ pub(super) fn parse_located(
 }
 
 /// Explains a syntax error by a character on its line that only looks like TOML, if there is one.
-fn lookalike_refusal(
+pub(super) fn lookalike_refusal(
     text: &str,
     locate: &dyn Fn(Line) -> Origin,
     error: &toml::de::Error,
@@ -144,7 +144,7 @@ fn setting_for(name: &str) -> Option<&'static str> {
 }
 
 /// Notes the position of each `[[kind]]` table, and refuses unknown settings.
-fn check_tables(
+pub(super) fn check_tables(
     kind: &str,
     known: &[&'static str],
     value: &Spanned<DeValue<'_>>,
@@ -226,7 +226,7 @@ fn unknown(name: &str, value: &DeValue<'_>, place: &Origin) -> Refusal {
 }
 
 /// serde's words for Rust's types, in a user's.
-fn in_words(message: &str) -> String {
+pub(super) fn in_words(message: &str) -> String {
     message
         .replace(
             "expected u32",

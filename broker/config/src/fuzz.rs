@@ -2,6 +2,7 @@
 //! Refused with words, or a configuration within the bounds that its keys state. See
 //! `replicamq-fuzzing`.
 
+mod definitions;
 mod identity;
 mod network;
 mod sql_url;
@@ -20,6 +21,7 @@ use super::resolve::{Surroundings, resolve};
 use super::{Config, Listen, Loaded, Refusal, file, variables};
 pub use crate::activemq::fuzz::activemq_xml;
 pub use crate::activemq::security::fuzz::login_config;
+pub use definitions::definitions;
 pub use identity::identity;
 pub use network::network;
 pub use sql_url::sql_url;

@@ -13,6 +13,7 @@ mod clients;
 mod compatibility;
 mod connector;
 mod core_limits;
+mod definitions;
 mod dn;
 mod embedded;
 mod endpoint;
@@ -71,6 +72,10 @@ pub use connector::ProtocolOptions;
 pub use connector::{names::NameSet, overrides::Overrides};
 #[doc(hidden)]
 pub use core_limits::{CoreInputs, core_limits};
+pub use definitions::{
+    DEFINITION_KINDS, DEFINITIONS_BYTES_MAX, DefinedUser, DefinitionKind, Definitions, Difference,
+    EditError, Entry, UserKind, decode_definitions,
+};
 pub use dn::Dn;
 pub use embedded::Embedded;
 pub use endpoint::{Endpoint, Transport};
@@ -89,6 +94,7 @@ pub use network::{
     AllowedAddress, Announcement, DiscoveryUri, Interface, Multicast, NetworkConnector, NetworkUri,
     Peers, Reconnect, Target, announced_endpoint,
 };
+pub use policy::effective as effective_policy;
 pub use policy::reference as policy_reference;
 pub use refusal::Refusal;
 #[doc(hidden)]
@@ -151,6 +157,12 @@ pub struct Config {
     /// The users file alone, as in release 0.1.0. The broker uses `authentication`.
     pub logins: Option<Logins>,
     pub authentication: Authentication,
+    /// The definitions for a store that has none.
+    #[doc(hidden)]
+    pub definitions_file: Option<PathBuf>,
+    /// The security token is also the password of the user `admin`.
+    #[doc(hidden)]
+    pub admin_token_login: bool,
     /// Where operators' tools connect.
     pub admin: Option<Listen>,
     pub admin_access: AdminAccess,

@@ -69,9 +69,14 @@ impl<'t> Lines<'t> {
         Self { text, starts }
     }
 
+    /// The number of the line that holds a byte.
+    pub(super) fn number_at(&self, offset: usize) -> usize {
+        self.starts.partition_point(|start| *start <= offset)
+    }
+
     /// Like [`Line::at`].
     pub(super) fn at(&self, span: std::ops::Range<usize>) -> Line {
-        let number = self.starts.partition_point(|start| *start <= span.start);
+        let number = self.number_at(span.start);
         let start = self.starts[number - 1];
         let span = span.start - start..span.end.saturating_sub(start);
         Line {

@@ -46,6 +46,15 @@ impl Refusal {
         }
     }
 
+    pub(super) fn placed(self, place: String) -> Self {
+        Self { place, ..self }
+    }
+
+    /// Keeps the line's number, and leaves its text out.
+    pub(super) fn without_excerpt(self) -> Self {
+        Self { line: None, ..self }
+    }
+
     pub(super) fn cure(self, cure: &str) -> Self {
         Self {
             cure: Some(cure.to_owned()),

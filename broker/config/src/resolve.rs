@@ -136,6 +136,8 @@ impl Resolver {
             web_origins,
             logins: self.logins(),
             authentication,
+            definitions_file: self.keys.definitions_file.clone(),
+            admin_token_login: self.keys.admin_token_login != Some(false),
             admin,
             admin_access,
             admin_tls,
@@ -162,12 +164,15 @@ impl Resolver {
     }
 
     fn warn(&mut self, config: &Config) {
-        let exposures = config.exposures().into_iter();
-        self.warnings
-            .extend(exposures.map(|(risk, remedy)| format!("{risk}; {remedy}")));
+        // The broker warns of open ports when it has read that file.
+        if config.definitions_file.is_none() {
+            let exposures = config.exposures().into_iter();
+            self.warnings
+                .extend(exposures.map(|(risk, remedy)| format!("{risk}; {remedy}")));
+        }
         self.warn_of_what_is_unusual(config);
         self.warn_of_unreachable_admin(config);
-        self.warn_of_permissions(config);
+        self.warnings.extend(config.permission_warnings());
     }
 
     /// It need not be there yet; what cannot become a directory is said here.

@@ -13,6 +13,7 @@ const RELOADABLE: &[&str] = &[
     "admin_groups_properties",
     "admin_login",
     "admin_realm",
+    "admin_token_login",
     "admin_users_properties",
     "anonymous_access",
     "anonymous_fallback",
@@ -51,6 +52,10 @@ impl Settings {
         values["network"] = tables(&keys.network);
         let set = names().filter(|name| !values[name].is_null());
         Self(set.map(|name| (name, values[name].to_string())).collect())
+    }
+
+    pub(super) fn set(&mut self, key: &'static str, json: String) {
+        self.0.insert(key, json);
     }
 
     /// Empty for a key without a value.
@@ -112,6 +117,7 @@ impl Config {
             policies: new.policies,
             permissions: new.permissions,
             log: new.log,
+            admin_token_login: new.admin_token_login,
             ..self.clone()
         };
         config.admin_access.roles = new.admin_access.roles;

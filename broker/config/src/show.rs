@@ -61,7 +61,7 @@ fn table(text: &mut String, name: &str, settings: &[&str], values: &Value, origi
 }
 
 /// `None`: nothing is set.
-fn assignment(name: &str, value: &Value) -> Option<String> {
+pub(super) fn assignment(name: &str, value: &Value) -> Option<String> {
     match value {
         Value::Null => None,
         other => Some(format!("{name} = {}", inline(other))),
@@ -69,7 +69,7 @@ fn assignment(name: &str, value: &Value) -> Option<String> {
 }
 
 /// A TOML value on one line.
-fn inline(value: &Value) -> String {
+pub(super) fn inline(value: &Value) -> String {
     match value {
         Value::String(text) => quoted(text),
         Value::Array(items) => {

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
+use super::definitions::DefinedUser;
 use super::origin::Origin;
 use super::permission::Groups;
 use super::refusal::Refusal;
@@ -40,10 +41,29 @@ pub enum ListedPassword {
     Hashed(Secret),
 }
 
+impl ListedUser {
+    /// `None` for a user without a password.
+    pub(super) fn of(user: DefinedUser) -> Option<Self> {
+        Some(Self {
+            name: user.name,
+            password: user.password?,
+            groups: user.groups,
+        })
+    }
+}
+
 impl Table {
     pub(super) fn user(&self, origin: &Origin) -> Result<ListedUser, Refusal> {
+        ListedUser::of(self.defined(origin, USER)?).ok_or_else(|| {
+            Refusal::at(origin, "this [[user]] has no password".to_owned())
+                .cure("add password or password_hash")
+        })
+    }
+
+    /// Reads the table as a `[[kind]]` of the definitions, where the password is optional.
+    pub(super) fn defined(&self, origin: &Origin, kind: &str) -> Result<DefinedUser, Refusal> {
         let refuse = |problem: &str, hint: &str| {
-            Err(Refusal::at(origin, format!("this [[user]] {problem}")).cure(hint))
+            Err(Refusal::at(origin, format!("this [[{kind}]] {problem}")).cure(hint))
         };
         let name = self.name.clone().unwrap_or_default();
         if name.is_empty() || name.contains(char::is_control) {
@@ -51,15 +71,15 @@ impl Table {
             return refuse("has no valid name", hint);
         }
         let password = match (self.password.clone(), self.password_hash.clone()) {
-            (Some(password), None) => ListedPassword::Plain(password),
-            (None, Some(hash)) => ListedPassword::Hashed(hash),
-            (None, None) => return refuse("has no password", "add password or password_hash"),
+            (Some(password), None) => Some(ListedPassword::Plain(password)),
+            (None, Some(hash)) => Some(ListedPassword::Hashed(hash)),
+            (None, None) => None,
             (Some(_), Some(_)) => {
                 let hint = "set only one of them";
                 return refuse("has both password and password_hash", hint);
             }
         };
-        Ok(ListedUser {
+        Ok(DefinedUser {
             name,
             password,
             groups: self.groups.clone().unwrap_or_default().0,

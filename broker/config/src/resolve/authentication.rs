@@ -1,6 +1,6 @@
 //! Resolves the keys for users, certificate logins and LDAP.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::Resolver;
 use crate::address::Address;
@@ -39,6 +39,8 @@ impl Resolver {
         let mut authentication = Authentication {
             is_forced: self.keys.client_login == Some(true),
             users: self.listed_users()?,
+            memberships: BTreeMap::new(),
+            certificate_memberships: BTreeMap::new(),
             users_file: self.keys.users_file.clone(),
             users_properties: self.keys.users_properties.clone(),
             groups_properties: self.keys.groups_properties.clone(),
@@ -90,6 +92,7 @@ impl Resolver {
             realm: self.keys.admin_realm.clone(),
             users_properties: self.keys.admin_users_properties.clone(),
             groups_properties: self.keys.admin_groups_properties.clone(),
+            ..ConsoleUsers::default()
         })
     }
 

@@ -17,33 +17,39 @@ impl Resolver {
         }
         Ok(Permissions::new(rules))
     }
+}
 
-    pub(super) fn warn_of_permissions(&mut self, config: &Config) {
-        let has_rules = !config.permissions.is_empty();
-        if !config.clients.is_empty() && !config.authentication.is_required() {
+impl Config {
+    /// Warnings about rules and roles that probably do not have the intended effect.
+    #[doc(hidden)]
+    pub fn permission_warnings(&self) -> Vec<String> {
+        let mut warnings = Vec::new();
+        let has_rules = !self.permissions.is_empty();
+        if !self.clients.is_empty() && !self.authentication.is_required() {
             if has_rules {
-                self.warnings.push("there are [[permission]] rules, but no users are configured: every client is the user anonymous, in the group anonymous (set users_file)".to_owned());
+                warnings.push("there are [[permission]] rules, but no users are configured: every client is the user anonymous, in the group anonymous (set users_file)".to_owned());
             }
-            if config.populate_jmsx_user_id {
-                self.warnings.push("populate_jmsx_user_id is set, but no users are configured: clients' messages get no JMSXUserID (set users_file)".to_owned());
+            if self.populate_jmsx_user_id && self.definitions_file.is_none() {
+                warnings.push("populate_jmsx_user_id is set, but no users are configured: clients' messages get no JMSXUserID (set users_file)".to_owned());
             }
         }
-        let authentication = &config.authentication;
-        let roles_are_for_clients =
-            authentication.is_required() && authentication.console.is_empty();
-        if roles_are_for_clients && !has_rules && !config.admin_access.roles.is_empty() {
-            self.warnings.push("there are roles, but no [[permission]] rules: every user, even a monitor, can send to and consume from every destination (add rules, or move the operators to admin_realm)".to_owned());
+        let authentication = &self.authentication;
+        let roles_are_for_clients = authentication.is_required()
+            && (authentication.console.is_empty() || authentication.console.shares_roles);
+        if roles_are_for_clients && !has_rules && !self.admin_access.roles.is_empty() {
+            warnings.push("there are roles, but no [[permission]] rules: every user, even a monitor, can send to and consume from every destination (add rules, or move the operators to admin_realm)".to_owned());
         }
-        let mut ports = config.clients.iter();
+        let mut ports = self.clients.iter();
         let has_openwire = ports.any(|port| port.language == Language::OpenWire);
-        let is_unreadable = |topic: &&str| !config.permissions.has_readers(topic);
+        let is_unreadable = |topic: &&str| !self.permissions.has_readers(topic);
         if let Some(topic) = CLIENT_ADVISORIES.into_iter().find(is_unreadable)
             && has_rules
             && has_openwire
         {
-            self.warnings.push(format!(
+            warnings.push(format!(
                 "no [[permission]] grants read on the topic {topic}: JMS clients cannot connect unless they set jms.watchTopicAdvisories=false (add topic = \"ActiveMQ.Advisory.>\" with read = \"*\")"
             ));
         }
+        warnings
     }
 }

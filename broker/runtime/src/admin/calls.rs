@@ -16,6 +16,7 @@ macro_rules! master_calls {
         $then! {
             list_destinations, own_list_destinations, ListDestinationsRequest, ListDestinationsResponse;
             get_destination, own_get_destination, DestinationRequest, DestinationDetail;
+            explain, own_explain, ExplainRequest, Explanation;
             totals, own_totals, TotalsRequest, BrokerTotals;
             list_connections, own_list_connections, ListConnectionsRequest, ListConnectionsResponse;
             list_consumers, own_list_consumers, ListConsumersRequest, ListConsumersResponse;
@@ -31,6 +32,16 @@ macro_rules! master_calls {
             list_producers, own_list_producers, ListProducersRequest, ListProducersResponse;
             list_groups, own_list_groups, DestinationRequest, ListGroupsResponse;
             browse_topic, own_browse_topic, BrowseTopicRequest, BrowseResponse;
+            get_definitions, own_get_definitions, GetDefinitionsRequest, GetDefinitionsResponse;
+            list_definitions, own_list_definitions, ListDefinitionsRequest, ListDefinitionsResponse;
+            apply_definitions, own_apply_definitions, ApplyDefinitionsRequest, DefinitionsUpdate,
+                Admin "apply definitions" |one| audited(&one.file_name, one.dry_run), |done| done.changes.len() as u64;
+            edit_definition, own_edit_definition, EditDefinitionRequest, DefinitionsUpdate,
+                Admin "edit definition" |one| audited(&format!("{} {}", one.kind, one.name), one.dry_run), |done| done.changes.len() as u64;
+            restore_definitions, own_restore_definitions, RestoreDefinitionsRequest, DefinitionsUpdate,
+                Admin "restore definitions" |one| audited(&format!("version {}", one.version), one.dry_run), |done| done.changes.len() as u64;
+            adopt_definitions, own_adopt_definitions, AdoptDefinitionsRequest, DefinitionsUpdate,
+                Admin "adopt definitions" |one| audited("the master's files", one.dry_run), |done| done.changes.len() as u64;
             remove_groups, own_remove_groups, RemoveGroupsRequest, Affected,
                 Operator "remove message groups" |one| format!("/{}/{}", one.kind, one.name), |done| done.count;
             reset_statistics, own_reset_statistics, ResetStatisticsRequest, Affected,
@@ -62,6 +73,12 @@ macro_rules! master_calls {
 }
 pub(super) use master_calls;
 
+/// The target in the audit line of a call that may be a dry run.
+fn audited(target: &str, dry_run: bool) -> String {
+    let prefix = if dry_run { "(dry run) " } else { "" };
+    format!("{prefix}{target}").trim_end().to_owned()
+}
+
 macro_rules! methods {
     ($($name:ident, $own:ident, $request:ident, $response:ident
         $(, $role:ident $action:literal |$one:ident| $target:expr, |$done:pat_param| $count:expr)?;)+) => {
@@ -75,7 +92,7 @@ macro_rules! methods {
                 self.require_role()?;
                 let answer = match self.$own(&request).await {
                     Err(AdminError::NotMaster(_)) if self.caller.via.is_some() => Err(AdminError::no_master()),
-                    Err(AdminError::NotMaster(master)) => match self.to_master_patiently(&master, request).await {
+                    Err(AdminError::NotMaster(master)) => match self.to_master_for(stringify!($name), &master, request).await {
                         Ok((mut client, request)) => forwarded(client.$name(request).await),
                         Err(error) => Err(error),
                     },

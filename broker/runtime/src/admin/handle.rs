@@ -16,6 +16,7 @@ use tonic::transport::Channel;
 use tonic::{Code, Request, Response, Status};
 
 use super::audit::Steps;
+use super::definitions::Effective;
 use super::grpc::{CALLER, TOKEN};
 use super::guard::Guard;
 use super::reload::Reloader;
@@ -30,6 +31,10 @@ const MASTER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The same for calls that read messages or wait for a commit.
 const SLOW_CALL_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The calls that may hash thousands of passwords, and the same limit for them.
+const HASHING_CALLS: [&str; 2] = ["apply_definitions", "adopt_definitions"];
+const HASHING_CALL_TIMEOUT: Duration = Duration::from_mins(10);
 
 /// The largest answer: tens of thousands of destinations.
 const ANSWER_BYTES_MAX: usize = 64 << 20;
@@ -63,6 +68,16 @@ pub enum AdminError {
 impl AdminError {
     pub(crate) fn no_master() -> Self {
         Self::Unavailable("no master is serving clients: try again".to_owned())
+    }
+
+    pub(crate) fn conflict(reason: String) -> Self {
+        Self::Forwarding(Box::new(Status::aborted(reason)))
+    }
+
+    /// Whether the request was based on a version that is no longer current.
+    #[doc(hidden)]
+    pub fn is_conflict(&self) -> bool {
+        matches!(self, Self::Forwarding(status) if status.code() == Code::Aborted)
     }
 
     /// Whether the master runs a release that lacks the call.
@@ -121,19 +136,20 @@ impl AdminHandle {
     /// A handle with every right, for the broker itself and the program that embeds it.
     pub(crate) fn new(
         asked: mpsc::Sender<Asked>,
-        config: &Config,
+        effective: &Effective,
         state: watch::Receiver<State>,
         authenticator: Arc<Authenticator>,
         source: Arc<dyn crate::config::ConfigSource>,
     ) -> Self {
+        let config = &*effective.own;
         let shared = Shared {
             asked,
             config: config.clone(),
             state,
             incarnation: format!("{:016x}", rand::random::<u64>()),
-            guard: Guard::new(config, authenticator),
+            guard: Guard::new(&effective.config, authenticator),
             steps: Steps::default(),
-            reloader: Reloader::new(config, source),
+            reloader: Reloader::new(effective.clone(), source),
             backups: Arc::new(Semaphore::new(super::backup::BACKUPS_MAX)),
             trust: PeerTrust::new(config.admin_tls_ca.clone()),
             monitor: Arc::new(Monitor::new()),
@@ -200,6 +216,19 @@ impl AdminHandle {
         source: Source,
     ) -> Result<Caller, LoginError> {
         self.shared.guard.login(user, password, source).await
+    }
+
+    /// `None` unless an `Authorization` header has the security token as a bearer token. That does not depend on `admin_token_login`.
+    #[doc(hidden)]
+    pub fn login_as_token_bearer(
+        &self,
+        header: &[u8],
+        source: Source,
+    ) -> Option<Result<Caller, LoginError>> {
+        let (scheme, token) = str::from_utf8(header).ok()?.split_once(' ')?;
+        let (guard, token) = (&self.shared.guard, token.trim().as_bytes());
+        (scheme.eq_ignore_ascii_case("bearer") && guard.is_token(token))
+            .then(|| guard.login_with_token(token, source))
     }
 
     /// A sentence for the login page about the credentials that this node accepts.
@@ -366,6 +395,19 @@ impl AdminHandle {
         self.to_node(address, request, timeout).await
     }
 
+    /// Connects with the time limit of the method `call`.
+    pub(super) async fn to_master_for<T>(
+        &self,
+        call: &str,
+        address: &str,
+        request: T,
+    ) -> Result<(AdminClient<Channel>, Request<T>), AdminError> {
+        if HASHING_CALLS.contains(&call) {
+            return self.to_node(address, request, HASHING_CALL_TIMEOUT).await;
+        }
+        self.to_master_patiently(address, request).await
+    }
+
     pub(super) async fn to_node<T>(
         &self,
         address: &str,
@@ -389,7 +431,12 @@ impl AdminHandle {
             let value = value.map_err(|error| no_answer(address, &error))?;
             request.metadata_mut().insert(TOKEN, value);
         }
+        let roles = self.current_config().admin_access.roles.clone();
+        let mut groups = [roles.admin, roles.operator, roles.monitor].concat();
+        groups.retain(|group| self.caller.principal.groups.contains(group));
         let caller = wire::ForwardedCaller {
+            login: self.login_kind().await.to_owned(),
+            groups,
             user: self.caller.principal.name.clone(),
             role: self.caller.role.map_or("", Role::name).to_owned(),
             address: self.caller.origin(),

@@ -9,6 +9,8 @@ mod causes;
 mod clients;
 mod dead_letters;
 mod destinations;
+mod effective;
+mod explain;
 mod management;
 mod mqtt;
 mod network;
@@ -41,7 +43,7 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(8);
 
 impl AdminHandle {
     /// Runs a short query on the master's broker.
-    async fn query<T: Send + 'static>(
+    pub(super) async fn query<T: Send + 'static>(
         &self,
         query: impl FnOnce(&Broker) -> Result<T, AdminError> + Send + 'static,
     ) -> Result<T, AdminError> {
@@ -49,7 +51,7 @@ impl AdminHandle {
             .await
     }
 
-    async fn request(&self, request: Request) -> Result<Response, AdminError> {
+    pub(super) async fn request(&self, request: Request) -> Result<Response, AdminError> {
         answer(self.on_master(|engine| Ok(engine.request(request))).await?).await
     }
 
@@ -91,6 +93,7 @@ impl From<Failure> for AdminError {
         let text = failure.to_string();
         match failure {
             Failure::NotFound(_) => Self::NotFound(text),
+            Failure::Outdated(_) => Self::conflict(text),
             Failure::Busy => Self::Unavailable(text),
             Failure::Refused(Refusal::InvalidDestination { .. } | Refusal::InvalidSelector(_)) => {
                 Self::Invalid(text)
@@ -122,7 +125,7 @@ fn required(field: &str, value: &str) -> Result<String, AdminError> {
     Ok(value.to_owned())
 }
 
-fn page_size(limit: u32, most: usize) -> usize {
+pub(super) fn page_size(limit: u32, most: usize) -> usize {
     match limit {
         0 => PAGE_DEFAULT,
         limit => most.min(limit as usize),
@@ -139,7 +142,7 @@ fn page<T>(all: Vec<T>, offset: u64, limit: u32) -> (Vec<T>, u64) {
 }
 
 /// Tests whether one of some texts contains `search`, ignoring case.
-fn searcher(search: &str) -> impl Fn(&[&String]) -> bool + use<> {
+pub(super) fn searcher(search: &str) -> impl Fn(&[&String]) -> bool + use<> {
     let search = search.to_lowercase();
     move |texts| search.is_empty() || texts.iter().any(|one| one.to_lowercase().contains(&search))
 }

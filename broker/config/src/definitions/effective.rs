@@ -1,0 +1,218 @@
+//! Converts between definitions and a node's configuration.
+
+use replicamq_core::{Permissions, Policies};
+use serde::de::DeserializeOwned;
+
+use super::entry::{Entry, Fields, fields_of};
+use super::kinds::{
+    Access, CERTIFICATE, DefinitionKind, IdentitySources, LDAP, PERMISSION, POLICY,
+};
+use super::{Definitions, UserKind};
+use crate::authentication::ANONYMOUS;
+use crate::origin::Origin;
+use crate::permission::Groups;
+use crate::{
+    AnonymousFallback, Authentication, Config, ConsoleUsers, ListedUser, Refusal, Roles,
+    permission, policy,
+};
+
+/// The kinds whose tables are in [`Config::settings`].
+const RULE_KINDS: &[&DefinitionKind] = &[&PERMISSION, &POLICY];
+
+impl Authentication {
+    /// The configured sources, by their names in `identity_sources`.
+    fn identity_sources(&self) -> impl Iterator<Item = &'static str> {
+        let all = [
+            (CERTIFICATE, self.certificates.is_some()),
+            (LDAP, self.ldap.is_some()),
+        ];
+        all.into_iter()
+            .filter_map(|(name, is_configured)| is_configured.then_some(name))
+    }
+
+    /// Whether a source outside the broker can log users in on the admin port.
+    #[doc(hidden)]
+    pub fn has_external_operators(&self) -> bool {
+        self.identity_sources().any(|name| name != CERTIFICATE)
+    }
+}
+
+impl Definitions {
+    /// The settings, rules and policies of a node. Its users are left out, because they may be in other files.
+    pub fn of_config(config: &Config) -> Self {
+        let (own, roles) = (&config.authentication, &config.admin_access.roles);
+        let list =
+            |names: &[String]| (!names.is_empty()).then(|| Groups(names.iter().cloned().collect()));
+        let name = |name: &String| (name != ANONYMOUS).then(|| name.clone());
+        let sources: Vec<String> = own.identity_sources().map(str::to_owned).collect();
+        let access = Access {
+            require_login: own.is_required().then_some(true),
+            identity_sources: list(&sources).map(IdentitySources),
+            anonymous_access: own.anonymous.then_some(true),
+            anonymous_user: name(&own.anonymous_user),
+            anonymous_group: name(&own.anonymous_group),
+            anonymous_fallback: (own.anonymous_fallback != AnonymousFallback::Never)
+                .then_some(own.anonymous_fallback),
+            admin_groups: list(&roles.admin),
+            operator_groups: list(&roles.operator),
+            monitor_groups: list(&roles.monitor),
+            user_roles: (!own.console.is_empty() && !own.console.shares_roles).then_some(false),
+        };
+        let tables = RULE_KINDS.iter().flat_map(|&kind| {
+            let tables: Vec<Fields> =
+                serde_json::from_str(config.settings.get(kind.name)).unwrap_or_default();
+            tables
+                .into_iter()
+                .map(move |fields| Entry::new(kind, fields))
+        });
+        Self::new(fields_of(&access), tables.collect())
+    }
+
+    fn access(&self) -> Access {
+        self.settings
+            .typed()
+            .expect("the settings were serialized from this type")
+    }
+
+    pub fn roles(&self) -> Roles {
+        // As in a node's configuration, "none" is the empty list.
+        let groups = |key| match self.settings.list(key).collect::<Vec<_>>() {
+            groups if groups == ["none"] => Vec::new(),
+            groups => groups,
+        };
+        Roles {
+            admin: groups("admin_groups"),
+            operator: groups("operator_groups"),
+            monitor: groups("monitor_groups"),
+        }
+    }
+
+    /// Whether clients must log in. By default they must once there is a user or a source of identity.
+    pub fn requires_login(&self) -> bool {
+        self.access().require_login.unwrap_or_else(|| {
+            let mut users = self
+                .users(UserKind::Client)
+                .chain(self.users(UserKind::Certificate));
+            users.next().is_some() || self.settings.list("identity_sources").next().is_some()
+        })
+    }
+
+    /// Whether `require_login = false` is written explicitly.
+    pub fn waives_login(&self) -> bool {
+        self.access().require_login == Some(false)
+    }
+
+    fn allows(&self, source: &str) -> bool {
+        self.settings
+            .list("identity_sources")
+            .any(|it| it == source)
+    }
+
+    /// Warnings about sources of identity that only one of the node's own configuration and the definitions has.
+    pub fn source_warnings(&self, own: &Authentication) -> Vec<String> {
+        let ignored = own.identity_sources().filter(|name| !self.allows(name));
+        let ignored = ignored.map(|name| {
+            format!("{name} logins are configured but disabled: add {name:?} to identity_sources")
+        });
+        let allowed = self.settings.list("identity_sources");
+        let missing = allowed.filter(|name| !own.identity_sources().any(|it| it == name));
+        let missing = missing.map(|name| {
+            format!(
+                "identity_sources has {name:?}, which the master's configuration does not set up"
+            )
+        });
+        ignored.chain(missing).collect()
+    }
+
+    fn accounts(&self, kind: UserKind) -> Vec<ListedUser> {
+        self.users(kind).filter_map(ListedUser::of).collect()
+    }
+
+    fn authentication(&self, own: &Authentication) -> Authentication {
+        let access = self.access();
+        let memberships = |kind| {
+            let users = self.users(kind).filter(|user| user.password.is_none());
+            users.map(|user| (user.name, user.groups)).collect()
+        };
+        let mut authentication = Authentication {
+            is_forced: self.requires_login(),
+            users: self.accounts(UserKind::Client),
+            memberships: memberships(UserKind::Client),
+            certificate_memberships: memberships(UserKind::Certificate),
+            users_file: None,
+            users_properties: None,
+            groups_properties: None,
+            certificate_groups: None,
+            certificates: own
+                .certificates
+                .clone()
+                .filter(|_| self.allows(CERTIFICATE)),
+            ldap: own.ldap.clone().filter(|_| self.allows(LDAP)),
+            anonymous_fallback: access.anonymous_fallback.unwrap_or_default(),
+            anonymous_user: access
+                .anonymous_user
+                .unwrap_or_else(|| ANONYMOUS.to_owned()),
+            anonymous_group: access
+                .anonymous_group
+                .unwrap_or_else(|| ANONYMOUS.to_owned()),
+            console: ConsoleUsers {
+                users: self.accounts(UserKind::Console),
+                shares_roles: access.user_roles != Some(false),
+                ..ConsoleUsers::default()
+            },
+            ..own.clone()
+        };
+        authentication.anonymous = authentication.is_required()
+            && (self.waives_login() || access.anonymous_access == Some(true));
+        authentication
+    }
+
+    fn rules<T: DeserializeOwned, R>(
+        &self,
+        kind: &'static DefinitionKind,
+        rules_of: impl Fn(&T, &Origin) -> Result<Vec<R>, Refusal>,
+    ) -> Result<Vec<R>, Refusal> {
+        let mut rules = Vec::new();
+        for entry in self.of_kind(kind) {
+            let place = || format!("{} {}", kind.name, entry.name);
+            let table = entry
+                .typed()
+                .map_err(|error| Refusal::new(place(), error.to_string()))?;
+            rules.extend(rules_of(&table, &Origin::Default).map_err(|it| it.placed(place()))?);
+        }
+        Ok(rules)
+    }
+}
+
+impl Config {
+    /// Replaces the node's own users, roles, rules and policies. Fails if a selector is invalid in the node's dialect.
+    #[doc(hidden)]
+    pub fn with_definitions(&self, definitions: &Definitions) -> Result<Self, Refusal> {
+        let policies =
+            |table: &policy::Table, origin: &Origin| table.rules(origin, self.compatibility);
+        let mut config = Self {
+            logins: None,
+            authentication: definitions.authentication(&self.authentication),
+            permissions: Permissions::new(
+                definitions.rules(&PERMISSION, permission::Table::rules)?,
+            ),
+            policies: Policies::new(definitions.rules(&POLICY, policies)?),
+            ..self.clone()
+        };
+        let (access, console) = (&mut config.admin_access, &config.authentication.console);
+        access.roles = definitions.roles();
+        access.requires_login |=
+            !access.roles.is_empty() || !config.permissions.is_empty() || !console.is_empty();
+        if console.is_empty() && !console.shares_roles {
+            // Removing the last console user must not hand the roles to messaging users.
+            access.roles = Roles::default();
+        }
+        for &kind in RULE_KINDS {
+            let tables: Vec<String> = definitions.of_kind(kind).map(Entry::to_json).collect();
+            config
+                .settings
+                .set(kind.name, format!("[{}]", tables.join(",")));
+        }
+        Ok(config)
+    }
+}

@@ -1,0 +1,113 @@
+//! Refuses changes that would lock out every administrator, or open the broker by accident.
+
+use std::collections::BTreeSet;
+
+use replicamq_config::{Config, Definitions, UserKind};
+
+const REMEDY: &str = "a user with a password must be in one of the admin_groups";
+
+/// Compares the effective configurations before and after a change to `definitions`. Returns warnings.
+pub(super) fn check(
+    before: &Config,
+    after: &Config,
+    definitions: &Definitions,
+) -> Result<Vec<String>, String> {
+    let mut warnings = Vec::from_iter(check_administrators(before, after)?);
+    if before.authentication.is_required() && !after.authentication.is_required() {
+        if !definitions.waives_login() {
+            return Err("this change leaves no user, so any client could connect: set require_login to true or false explicitly".to_owned());
+        }
+        warnings.push("clients can connect without a login".to_owned());
+    }
+    if !before.permissions.is_empty() && after.permissions.is_empty() {
+        warnings.push(
+            "no [[permission]] rule is left, so every client may use every destination".to_owned(),
+        );
+    }
+    let own = &after.authentication;
+    let has_other_logins = own.has_external_operators() || own.certificates.is_some();
+    let clients = definitions
+        .users(UserKind::Client)
+        .filter(|_| !has_other_logins);
+    let mut unusable = clients
+        .chain(definitions.users(UserKind::Console))
+        .filter(|it| it.password.is_none());
+    if let Some(first) = unusable.next() {
+        warnings.push(match unusable.count() {
+            0 => format!(
+                "the user {:?} has no password and cannot log in",
+                first.name
+            ),
+            more => format!(
+                "the user {:?} and {more} more have no password and cannot log in",
+                first.name
+            ),
+        });
+    }
+    Ok(warnings)
+}
+
+fn check_administrators(before: &Config, after: &Config) -> Result<Option<String>, String> {
+    if is_open(after) && !is_open(before) {
+        return Err(format!(
+            "this change leaves no administrator, so admin commands would need no login: {REMEDY}"
+        ));
+    }
+    if has_local_administrator(after) {
+        return Ok(None);
+    }
+    let (old, new) = (
+        &before.admin_access.roles.admin,
+        &after.admin_access.roles.admin,
+    );
+    // The members of external groups are unknown, so a misspelt group must not replace all the working ones at once.
+    let keeps_group = new
+        .iter()
+        .any(|group| old.is_empty() || old.contains(group));
+    if may_have_external_administrator(after) && keeps_group {
+        let warning = "every remaining administrator depends on LDAP or a token issuer";
+        return Ok(has_local_administrator(before).then(|| warning.to_owned()));
+    }
+    let had_login = has_local_administrator(before) || may_have_external_administrator(before);
+    if is_open(after) || !had_login && !is_open(before) {
+        return Ok(Some(format!(
+            "no administrator can log in to the console: {REMEDY}"
+        )));
+    }
+    Err(format!(
+        "this change would lock out every administrator: {REMEDY}"
+    ))
+}
+
+/// Whether gRPC calls need no credentials.
+fn is_open(config: &Config) -> bool {
+    config.security_token.is_none() && !config.admin_access.requires_login
+}
+
+fn clients_have_roles(config: &Config) -> bool {
+    let console = &config.authentication.console;
+    console.is_empty() || console.shares_roles
+}
+
+fn may_have_external_administrator(config: &Config) -> bool {
+    config.authentication.has_external_operators()
+        && clients_have_roles(config)
+        && !config.admin_access.roles.admin.is_empty()
+}
+
+/// Whether the built-in user, or a defined user with the admin role, can log in with a password.
+fn has_local_administrator(config: &Config) -> bool {
+    let (own, groups) = (&config.authentication, &config.admin_access.roles.admin);
+    let has_built_in = match config.security_token {
+        Some(_) => config.admin_token_login,
+        None => !own.is_required() && own.console.is_empty(),
+    };
+    // A console user hides a messaging user of the same name.
+    let hidden: BTreeSet<&String> = own.console.users.iter().map(|user| &user.name).collect();
+    let clients = own
+        .users
+        .iter()
+        .filter(|it| clients_have_roles(config) && !hidden.contains(&it.name));
+    let mut users = own.console.users.iter().chain(clients);
+    has_built_in || users.any(|user| groups.iter().any(|group| user.groups.contains(group)))
+}
