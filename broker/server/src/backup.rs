@@ -22,7 +22,7 @@ use replicamq_tools::status::NodeArgs;
 use replicamq_tools::terminal;
 
 use self::contents::Contents;
-pub(crate) use self::export::export;
+pub(crate) use self::export::{definitions, export};
 pub(crate) use self::restore::{RestoreArgs, restore};
 use self::stored::Backup;
 

@@ -6,7 +6,7 @@ mod generate;
 mod reference;
 
 use std::path::PathBuf;
-use std::process::ExitCode;
+use std::process::{ExitCode, Termination};
 use std::sync::Arc;
 
 use anyhow::Context;
@@ -16,10 +16,10 @@ use tokio::runtime::Builder;
 
 use replicamq::host;
 use replicamq_config as config;
-use replicamq_tools::inspect::{clients, mqtt, network, scheduled, topic};
+use replicamq_tools::inspect::{clients, explain, mqtt, network, scheduled, topic};
 use replicamq_tools::{
-    archive, bench, check, client, drill, durable, migrate, queue, reload, status, terminal,
-    transactions,
+    archive, bench, check, client, definitions, drill, durable, migrate, queue, reload, status,
+    terminal, transactions,
 };
 
 use crate::daemon::{self, Readiness};
@@ -78,7 +78,9 @@ enum Command {
     Bench(bench::BenchArgs),
     Drill(drill::DrillArgs),
     Reload(reload::ReloadArgs),
+    Definitions(definitions::DefinitionsArgs),
     User(user::UserArgs),
+    Explain(explain::ExplainArgs),
     HashPassword(hash_password::HashPasswordArgs),
     Completions(generate::CompletionsArgs),
     Man(generate::ManArgs),
@@ -149,6 +151,7 @@ pub(crate) fn dispatch() -> anyhow::Result<ExitCode> {
         Command::Topic(args) => on_one_thread(topic::topic(args)),
         Command::Connection(args) => on_one_thread(clients::connection(args)),
         Command::Consumer(args) => on_one_thread(clients::consumer(args)),
+        Command::Explain(args) => on_one_thread(explain::explain(args)),
         Command::Mqtt(args) => on_one_thread(mqtt::mqtt(args)),
         Command::Scheduled(args) => on_one_thread(scheduled::scheduled(args)),
         Command::Transactions(args) => on_one_thread(transactions::transactions(args)),
@@ -164,7 +167,8 @@ pub(crate) fn dispatch() -> anyhow::Result<ExitCode> {
         Command::Restore(args) => backup::restore(&args).map(|()| ExitCode::SUCCESS),
         Command::Config(args) => config_command::config(args).map(|()| ExitCode::SUCCESS),
         Command::Sql(args) => sql::sql(args).map(|()| ExitCode::SUCCESS),
-        Command::User(args) => user::user(args).map(|()| ExitCode::SUCCESS),
+        Command::Definitions(args) => on_one_thread(backup::definitions(args)),
+        Command::User(args) => on_one_thread(user::user(args)),
         Command::Completions(args) => {
             generate::completions(&args, Cli::command()).map(|()| ExitCode::SUCCESS)
         }
@@ -198,15 +202,15 @@ pub(crate) fn without_secrets(mut error: clap::Error) -> clap::Error {
     error
 }
 
-pub(crate) fn on_one_thread(
-    command: impl Future<Output = anyhow::Result<()>>,
+pub(crate) fn on_one_thread<T: Termination>(
+    command: impl Future<Output = anyhow::Result<T>>,
 ) -> anyhow::Result<ExitCode> {
     let runtime = Builder::new_current_thread().enable_all().build();
     let runtime = runtime.context("start the runtime")?;
     let done = runtime.block_on(command);
     // A thread that waits for stdin must not keep the process alive.
     runtime.shutdown_background();
-    done.map(|()| ExitCode::SUCCESS)
+    done.map(T::report)
 }
 
 /// A broker in the background reports its progress through `readiness`, and any other to systemd.

@@ -1,4 +1,6 @@
-//! `replicamq user`: lists and edits the users file. An edit replaces the file atomically, and keeps all other lines.
+//! `replicamq user`: lists and edits the users in the stored definitions, or in the users file.
+//!
+//! An edit of the file replaces it atomically, and keeps all other lines.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -6,37 +8,45 @@ use std::io::Write;
 use std::os::unix::fs::{MetadataExt, fchown};
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, anyhow, bail, ensure};
+use anyhow::{Context, anyhow, ensure};
 use clap::{Args, Subcommand};
 use password_auth::is_hash_obsolete;
 
 use replicamq_config::users::{self, FILE_BYTES_MAX, User};
-use replicamq_config::{self as config, read_text};
+use replicamq_config::{self as config, ListedUser, read_text};
+use replicamq_tools::definitions::users::{Memberships, Users};
+use replicamq_tools::status::{AskError, NodeArgs};
 use replicamq_tools::terminal;
 
 use crate::hash_password;
 
-/// List, add and remove the users in the users file.
+/// List, add and remove users.
 ///
-/// The file belongs to one node, so copy it to the others afterward. New connections see a change within seconds, and
-/// `replicamq reload` applies it to open ones.
+/// If the broker has stored definitions, a change goes there and applies to all nodes and open connections. Otherwise
+/// --users-file, or a node's --config, names a file to edit. Copy that file to the other nodes afterward: new connections
+/// see a change within seconds, and `replicamq reload` applies it to open ones.
 #[derive(Debug, Args)]
+#[command(mut_args = |argument| argument.global(true))]
 #[command(after_help = "\
 Examples:
   replicamq user add shop --groups orders,billing --users-file /etc/replicamq/users
+  replicamq user add otto --console --groups support --config /etc/replicamq/node.toml
   replicamq user list --config /etc/replicamq/node.toml
   replicamq user remove shop --config /etc/replicamq/node.toml")]
 pub(crate) struct UserArgs {
     #[command(subcommand)]
     action: Action,
 
-    /// The users file
-    #[arg(long, global = true, env = "REPLICAMQ_USERS_FILE", value_name = "FILE")]
+    /// Use this users file, and contact no broker
+    #[arg(long, env = "REPLICAMQ_USERS_FILE", value_name = "FILE")]
     users_file: Option<PathBuf>,
 
-    /// Take the users file from a node's configuration file, unless --users-file is given
-    #[arg(long, global = true, value_name = "FILE")]
-    config: Option<PathBuf>,
+    /// Manage the stored users that can log in only on the admin port
+    #[arg(long)]
+    console: bool,
+
+    #[command(flatten)]
+    node: NodeArgs,
 }
 
 #[derive(Debug, Subcommand)]
@@ -69,43 +79,146 @@ enum Action {
     },
 }
 
-pub(crate) fn user(args: UserArgs) -> anyhow::Result<()> {
-    let path = match (&args.users_file, &args.config) {
-        (Some(path), _) => config::expanded(path)?,
-        (None, Some(file)) => {
-            let path = config::load_file(file)?.authentication.users_file;
-            path.with_context(|| format!("{} does not set users_file", file.display()))?
-        }
-        (None, None) => bail!("name the users file with --users-file, or with --config"),
-    };
+/// Where the users are kept.
+enum Source {
+    Broker(Box<Users>),
+    Files {
+        users_file: Option<PathBuf>,
+        tables: Vec<ListedUser>,
+    },
+}
+
+pub(crate) async fn user(args: UserArgs) -> anyhow::Result<()> {
+    let source = Source::find(&args).await?;
     let done = match args.action {
-        Action::List { json } => return list(&read(&path)?.1, json),
+        Action::List { json } => return list(&source.users().await?, json),
         Action::Add {
             name,
             groups,
             replace,
         } => {
             let hash = hash_password::hash()?;
-            edit(&path, &name, |old| {
+            let outcome = source.edit(&name, |old| {
                 let hint = "use --replace to change the password";
                 ensure!(replace || old.is_none(), "the user {name} exists: {hint}");
-                let groups = groups.or(old.map(|old| old.groups)).unwrap_or_default();
+                let groups = groups.or(old).unwrap_or_default();
                 let name = name.clone();
                 Ok(Some(User { name, hash, groups }))
-            })?;
-            format!("Saved the user {name}")
+            });
+            format!("Saved the user {name}. {}", outcome.await?)
         }
         Action::Remove { name } => {
-            edit(&path, &name, |old| {
-                ensure!(old.is_some(), "{} has no user {name}", path.display());
+            let outcome = source.edit(&name, |old| {
+                ensure!(old.is_some(), "{} has no user {name}", source.label());
                 Ok(None)
-            })?;
-            format!("Removed the user {name}")
+            });
+            format!("Removed the user {name}. {}", outcome.await?)
         }
     };
-    let next =
-        "Copy the file to the other nodes, and run `replicamq reload` to recheck open connections.";
-    terminal::print(&[format!("{}. {next}", terminal::escape(&done))])
+    terminal::print(&[done])
+}
+
+impl Source {
+    async fn find(args: &UserArgs) -> anyhow::Result<Self> {
+        if let Some(path) = &args.users_file {
+            ensure!(
+                !args.console,
+                "a users file has no console users: omit --users-file"
+            );
+            let (users_file, tables) = (Some(config::expanded(path)?), Vec::new());
+            return Ok(Self::Files { users_file, tables });
+        }
+        let broker = async {
+            let users = Box::new(Users::new(args.node.access()?, args.console));
+            anyhow::Ok((users.are_in_files().await?, Self::Broker(users)))
+        };
+        let Some(file) = &args.node.config else {
+            let context = "without --users-file or --config, this command needs a running broker";
+            return Ok(broker.await.context(context)?.1);
+        };
+        let own = config::load_file(file)?.authentication;
+        let (users_file, tables) = (own.users_file, own.users);
+        if args.console {
+            return Ok(broker.await?.1);
+        }
+        if users_file.is_none() && tables.is_empty() {
+            let context = || {
+                format!(
+                    "{} does not set users_file, so this command needs a running broker",
+                    file.display()
+                )
+            };
+            return Ok(broker.await.with_context(context)?.1);
+        }
+        match broker.await {
+            Ok((false, broker)) => return Ok(broker),
+            Ok((true, _)) => {}
+            Err(error) => {
+                let reason = match error.downcast_ref() {
+                    Some(AskError::Unreachable { .. }) => "the node is unreachable".to_owned(),
+                    _ => error.to_string(),
+                };
+                terminal::remark(&format!(
+                    "warning: using the node's files, which have no effect if the broker has stored definitions: {reason}"
+                ));
+            }
+        }
+        Ok(Self::Files { users_file, tables })
+    }
+
+    fn label(&self) -> String {
+        match self {
+            Self::Files {
+                users_file: Some(path),
+                ..
+            } => path.display().to_string(),
+            _ => "the broker".to_owned(),
+        }
+    }
+
+    async fn users(self) -> anyhow::Result<Memberships> {
+        match self {
+            Self::Broker(users) => users.list().await,
+            Self::Files { users_file, tables } => {
+                let (_, lines) = users_file
+                    .as_deref()
+                    .map(read)
+                    .transpose()?
+                    .unwrap_or_default();
+                let mut users = Memberships::new();
+                users.extend(lines.into_values().map(|user| (user.name, user.groups)));
+                // As in a login, a table overrides a line.
+                users.extend(tables.into_iter().map(|user| (user.name, user.groups)));
+                Ok(users)
+            }
+        }
+    }
+
+    /// `change` gets the groups of the present user, and returns the new one. The result says how the change takes effect.
+    async fn edit(
+        &self,
+        name: &str,
+        change: impl FnOnce(Option<BTreeSet<String>>) -> anyhow::Result<Option<User>>,
+    ) -> anyhow::Result<String> {
+        match self {
+            Self::Broker(users) => {
+                let version = users.edit(name, change).await?;
+                Ok(format!("The definitions are at version {version}."))
+            }
+            Self::Files { users_file, tables } => {
+                if tables.iter().any(|user| user.name == name) {
+                    terminal::remark(&format!(
+                        "warning: the [[user]] table of {name} stays in effect: edit it in the configuration file"
+                    ));
+                }
+                let path = users_file.as_deref().context(
+                    "the configuration does not set users_file: set it, or run `replicamq definitions adopt`",
+                )?;
+                edit(path, name, |old| change(old.map(|user| user.groups)))?;
+                Ok("Copy the file to the other nodes, and run `replicamq reload` to recheck open connections.".to_owned())
+            }
+        }
+    }
 }
 
 fn read(path: &Path) -> anyhow::Result<(String, BTreeMap<String, User>)> {
@@ -121,17 +234,19 @@ fn read(path: &Path) -> anyhow::Result<(String, BTreeMap<String, User>)> {
     Ok((text, users))
 }
 
-fn list(users: &BTreeMap<String, User>, as_json: bool) -> anyhow::Result<()> {
+fn list(users: &Memberships, as_json: bool) -> anyhow::Result<()> {
     if as_json {
-        let json = |user: &User| serde_json::json!({"name": user.name, "groups": user.groups});
-        let all: serde_json::Value = users.values().map(json).collect();
+        let all: serde_json::Value = users
+            .iter()
+            .map(|(name, groups)| serde_json::json!({"name": name, "groups": groups}))
+            .collect();
         return terminal::print(&[all.to_string()]);
     }
-    let row = |user: &User| {
-        let groups: Vec<&str> = user.groups.iter().map(String::as_str).collect();
-        vec![user.name.clone(), groups.join(",")]
+    let row = |(name, groups): (&String, &BTreeSet<String>)| {
+        let groups: Vec<&str> = groups.iter().map(String::as_str).collect();
+        vec![name.clone(), groups.join(",")]
     };
-    let rows: Vec<_> = users.values().map(row).collect();
+    let rows: Vec<_> = users.iter().map(row).collect();
     terminal::print(&terminal::table(&["USER", "GROUPS"], &rows))
 }
 

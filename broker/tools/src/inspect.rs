@@ -4,6 +4,7 @@ pub(crate) mod browse;
 pub mod clients;
 pub(crate) mod dead_letters;
 pub(crate) mod destination;
+pub mod explain;
 pub mod mqtt;
 pub mod network;
 pub mod scheduled;
@@ -80,7 +81,7 @@ pub(crate) fn named(kind: DestinationKind, text: &str) -> anyhow::Result<(String
 }
 
 /// A table, or the sentence `empty` if there are no rows.
-fn listing<T>(
+pub(crate) fn listing<T>(
     items: &[T],
     empty: &str,
     headings: &[&str],
@@ -105,12 +106,12 @@ fn or_dash(text: &str) -> String {
     if text.is_empty() { "-" } else { text }.to_owned()
 }
 
-fn counted(count: u64, noun: &str) -> String {
+pub(crate) fn counted(count: u64, noun: &str) -> String {
     format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
 /// A time in UTC; empty for 0.
-fn time(unix_ms: u64) -> String {
+pub(crate) fn time(unix_ms: u64) -> String {
     if unix_ms == 0 {
         return String::new();
     }

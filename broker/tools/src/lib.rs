@@ -8,6 +8,7 @@ pub mod backup;
 pub mod bench;
 pub mod check;
 pub mod client;
+pub mod definitions;
 pub mod drill;
 pub mod durable;
 pub mod inspect;

@@ -14,7 +14,7 @@ use clap::Args;
 use replicamq_transport::tls::Trust;
 use tokio::time::sleep;
 
-pub(crate) use ask::call::call;
+pub(crate) use ask::call::{call, call_within};
 pub(crate) use ask::health;
 pub(crate) use ask::reload;
 pub use ask::{Access, AskError, ask, durables, operate, transactions, transfer};
@@ -82,7 +82,7 @@ pub struct NodeArgs {
 
     /// Take the node's address and its token from its configuration file, not from --node
     #[arg(long, value_name = "FILE")]
-    config: Option<PathBuf>,
+    pub config: Option<PathBuf>,
 
     #[command(flatten)]
     token: TokenArgs,

@@ -1,4 +1,4 @@
-//! `replicamq export --from-backup`: serves a backup from a private broker, and exports from that.
+//! `--from-backup` of `export` and `definitions export`: serves a backup from a private broker, and exports from that.
 //!
 //! The broker's directory has symbolic links to the backup's tables, which RocksDB only ever reads or unlinks. The
 //! other files are small, and are copied.
@@ -6,12 +6,14 @@
 use std::fs::{self, File};
 use std::os::unix::fs::symlink;
 use std::path::Path;
+use std::process::ExitCode;
 
 use anyhow::{Context, bail};
 use replicamq::host::{self, ALONE};
 use replicamq_config::{self as config, Embedded};
 use replicamq_store::Restore;
 use replicamq_tools::archive::{self, ExportArgs};
+use replicamq_tools::definitions::{self, DefinitionsArgs};
 use replicamq_tools::status::Access;
 
 use super::stored::Backup;
@@ -24,6 +26,28 @@ pub(crate) async fn export(args: ExportArgs) -> anyhow::Result<()> {
     let Some(directory) = &args.from_backup else {
         return archive::export(args).await;
     };
+    serve(directory, async |access| {
+        archive::export_from(access, &args).await
+    })
+    .await
+}
+
+/// Runs a `definitions` command against a running broker, or against a backup if the arguments name one.
+pub(crate) async fn definitions(args: DefinitionsArgs) -> anyhow::Result<ExitCode> {
+    let Some((directory, export)) = args.backup_export() else {
+        return definitions::definitions(args).await;
+    };
+    serve(directory, async |access| {
+        definitions::export_from(access, export).await
+    })
+    .await?;
+    Ok(ExitCode::SUCCESS)
+}
+
+async fn serve(
+    directory: &Path,
+    export: impl AsyncFnOnce(&Access) -> anyhow::Result<()>,
+) -> anyhow::Result<()> {
     let backup = Backup::open(&config::expanded(directory)?)?;
     backup.verify()?;
     let told_to_stop = signals::until_told_to_stop()?;
@@ -42,7 +66,7 @@ pub(crate) async fn export(args: ExportArgs) -> anyhow::Result<()> {
     };
     // Returning stops the broker and deletes its directory, which a signal would leave behind.
     tokio::select! {
-        exported = archive::export_from(&access, &args) => exported,
+        exported = export(&access) => exported,
         () = told_to_stop => bail!("the export was interrupted"),
     }
 }

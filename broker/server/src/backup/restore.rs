@@ -77,7 +77,7 @@ fn load(path: &Path) -> anyhow::Result<Config> {
     let config = config::load_file(path)?;
     if matches!(config.store, StoreKind::Sql | StoreKind::Memory) {
         bail!(
-            "a backup cannot be restored into store = \"{}\": use `replicamq export --from-backup` and `replicamq import`",
+            "a backup cannot be restored into store = \"{}\": use `replicamq export --from-backup` and `replicamq import`, and likewise `replicamq definitions export` and `apply`",
             config.store
         );
     }

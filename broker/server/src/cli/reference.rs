@@ -55,9 +55,9 @@ const SHARED_OPTIONS: &[SharedOptions] = &[
         flags: "search sort reverse max",
     },
     SharedOptions {
-        heading: "Users file options",
+        heading: "User options",
         command: "user list",
-        flags: "users-file config",
+        flags: "users-file console",
     },
     SharedOptions {
         heading: "Log file options",

@@ -1,0 +1,107 @@
+//! The calls behind `replicamq user` for a running broker.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use anyhow::ensure;
+use replicamq_config::users::User;
+use replicamq_proto::admin::v1::{
+    DefinitionEntry, EditDefinitionRequest, ListDefinitionsRequest, ListDefinitionsResponse,
+};
+use serde::Deserialize;
+use serde_json::json;
+
+use super::update::print_warnings;
+use crate::inspect::Client;
+use crate::status::{Access, AskError, call};
+
+const PAGE_ENTRIES: u32 = 1_000;
+
+/// The groups of each user, by name.
+pub type Memberships = BTreeMap<String, BTreeSet<String>>;
+
+/// The users or the console users in a broker's definitions.
+#[derive(Debug)]
+pub struct Users {
+    access: Access,
+    kind: &'static str,
+}
+
+impl Users {
+    pub fn new(access: Access, is_console: bool) -> Self {
+        let kind = if is_console { "console_user" } else { "user" };
+        Self { access, kind }
+    }
+
+    /// Whether the master takes its users from its own files.
+    pub async fn are_in_files(&self) -> Result<bool, AskError> {
+        Ok(self.page("", 0, 1).await?.source == "files")
+    }
+
+    pub async fn list(&self) -> anyhow::Result<Memberships> {
+        let (mut users, mut version) = (Memberships::new(), None);
+        loop {
+            let page = self.page("", users.len() as u64, PAGE_ENTRIES).await?;
+            ensure!(
+                *version.get_or_insert(page.version) == page.version,
+                "the definitions changed while they were listed: run the command again"
+            );
+            let before = users.len();
+            for entry in &page.entries {
+                users.insert(entry.name.clone(), groups(entry)?);
+            }
+            if users.len() == before || users.len() as u64 >= page.total {
+                return Ok(users);
+            }
+        }
+    }
+
+    /// `change` gets the present groups of the user, if it exists, and returns the new user. Returns the new version.
+    pub async fn edit(
+        &self,
+        name: &str,
+        change: impl FnOnce(Option<BTreeSet<String>>) -> anyhow::Result<Option<User>>,
+    ) -> anyhow::Result<u64> {
+        let page = self.page(name, 0, 1).await?;
+        let old = page.entries.iter().find(|entry| entry.name == name);
+        let new = change(old.map(groups).transpose()?)?;
+        let json =
+            |it: User| json!({"name": it.name, "password_hash": it.hash, "groups": it.groups});
+        let request = EditDefinitionRequest {
+            kind: self.kind.to_owned(),
+            name: old.map(|entry| entry.name.clone()).unwrap_or_default(),
+            delete: new.is_none(),
+            // Only a replacement depends on what was read.
+            expected_version: (old.is_some() && new.is_some()).then_some(page.version),
+            json: new.map(|user| json(user).to_string()).unwrap_or_default(),
+            ..EditDefinitionRequest::default()
+        };
+        let update = call(&self.access, request, Client::edit_definition).await?;
+        print_warnings(&update);
+        Ok(update.version)
+    }
+
+    async fn page(
+        &self,
+        name: &str,
+        offset: u64,
+        limit: u32,
+    ) -> Result<ListDefinitionsResponse, AskError> {
+        let request = ListDefinitionsRequest {
+            kind: self.kind.to_owned(),
+            name: name.to_owned(),
+            offset,
+            limit,
+            ..ListDefinitionsRequest::default()
+        };
+        call(&self.access, request, Client::list_definitions).await
+    }
+}
+
+fn groups(entry: &DefinitionEntry) -> serde_json::Result<BTreeSet<String>> {
+    #[derive(Deserialize)]
+    struct Settings {
+        #[serde(default)]
+        groups: BTreeSet<String>,
+    }
+    serde_json::from_str(&entry.json).map(|settings: Settings| settings.groups)
+}
