@@ -12,8 +12,9 @@ import pytest
 import stomp
 
 from background import shell_in
-from cluster_handle import caught_up, wait_for_port
-from support.brokers.nodes import until
+from cluster_handle import binary, caught_up, wait_for_port
+from support import ROOT
+from support.brokers.nodes import replicamq, until
 from support.clients.stomp import Client
 from support.namespace import network_namespace
 
@@ -45,6 +46,12 @@ def contents(folder):
     return {str(path.relative_to(folder)): path.read_bytes() for path in folder.rglob("*") if path.is_file()}
 
 
+def may_administer(configuration, user, password):
+    done = replicamq("definitions", "history", "--config", configuration, "--user", user, "--password", password)
+    assert done.returncode == 0 or re.search("refused the login|role", done.stderr), done.stderr
+    return done.returncode == 0
+
+
 def test_a_cluster_runs_from_the_generated_files(zookeeper, shell, tmp_path):
     etc = tmp_path / 'e"t c'
     init = (*INIT, "127.0.0.1", "127.0.0.2,127.0.0.1", "--tls", "all")
@@ -71,6 +78,9 @@ def test_a_cluster_runs_from_the_generated_files(zookeeper, shell, tmp_path):
     addresses = [(host, int(port)) for host, port in re.findall(r"ssl://([\d.]+):(\d+)", output)]
     assert addresses == [("127.0.0.1", 61617), ("127.0.0.2", 61617), ("127.0.0.1", 61627)]
     shell.run("check", "ready", "--wait", "1m", "--config", etc / f"{master}.toml")
+    for secret, is_accepted in (("admin-password", True), ("token", False)):
+        password = (tmp_path / "out" / secret).read_text().strip()
+        assert may_administer(etc / f"{master}.toml", "admin", password) == is_accepted
 
     host, port = addresses[int(master[-1]) - 1]
     # The broker's stop ends this connection. If stomp.py ended it, two threads could free the same TLS buffer.
@@ -110,7 +120,13 @@ def test_each_node_gets_its_own_files(shell, tmp_path):
     assert "failover:(tcp://mq1.example.com:61616,tcp://192.0.2.7:61616,tcp://[2001:db8::1]:61616)" in output
     modes = {path.name: stat.S_IMODE(path.stat().st_mode) for path in [out, out / "ca.key", *(out / "east").iterdir()]}
     public = dict.fromkeys(["east.toml", "east.env", "east.pem", "ca.pem"], 0o644)
-    assert modes == public | {"out": 0o700, "ca.key": 0o600, "east.key": 0o600, "token": 0o600}
+    assert modes == public | {
+        "out": 0o700,
+        "ca.key": 0o600,
+        "east.key": 0o600,
+        "token": 0o600,
+        "definitions.toml": 0o600,
+    }
 
     for node, check, host, interface in [
         ("east", "-verify_hostname", "mq1.example.com", "0.0.0.0"),
@@ -147,7 +163,8 @@ def test_a_second_run_only_adds_nodes(shell, tmp_path):
 def test_without_tls_the_configuration_needs_no_certificates(shell, tmp_path):
     folder = tmp_path / "out/broker-1"
     shell.run(*INIT, "localhost", "--tls", "off", "--config-directory", folder)
-    assert sorted(contents(tmp_path / "out")) == ["broker-1/broker-1.toml", "broker-1/token", "token"]
+    assert sorted(contents(folder)) == ["broker-1.toml", "definitions.toml", "token"]
+    assert not list(tmp_path.rglob("ca.*"))
     assert 'admin = "tcp://localhost:8161"' in shell.run(
         "serve", "--check-config", "--config", folder / "broker-1.toml"
     )
@@ -169,3 +186,125 @@ def test_without_tls_the_configuration_needs_no_certificates(shell, tmp_path):
 def test_bad_hosts_are_refused_before_anything_is_written(shell, tmp_path, hosts, status, reason):
     assert reason in shell.run(*INIT, hosts, status=status)
     assert list(tmp_path.iterdir()) == []
+
+
+def test_the_hosts_are_aligned_with_their_heading(shell):
+    heading, *rows = shell.run(*INIT, "192.0.2.7", "192.0.2.100", "192.0.2.20").splitlines()[:4]
+    assert {row.index("192.") for row in rows} == {heading.index("HOST")}
+
+
+def test_nodes_for_a_cluster_that_uses_files_get_no_definitions(shell, tmp_path):
+    out = tmp_path / "out"
+    shell.run(*INIT, "a")
+    shutil.rmtree(out / "all-nodes")
+    assert "definitions.toml is missing" in shell.run(*INIT, "a", "b", status=1)
+    # Release 0.2.0 writes none of these.
+    (out / "admin-password").unlink()
+    (out / "broker-1/definitions.toml").unlink()
+    assert "Copy those of the cluster" in shell.run(*INIT, "a", "b")
+    assert not re.search(b"definitions|admin_token_login", b"".join(contents(out / "broker-2").values()))
+
+
+def test_a_users_file_that_is_set_before_the_first_start_applies(zookeeper, shell, tmp_path):
+    file = tmp_path / "out/broker-1/broker-1.toml"
+    shell.run(*INIT, "127.0.0.1", "--config-directory", file.parent, "--data-directory", tmp_path / "data")
+    file.write_text(f'{file.read_text()}users_file = "{tmp_path}/users"\nadmin_groups = "staff"\n')
+    assert replicamq("user", "add", "otto", "--groups", "staff", "--config", file, stdin="secret").returncode == 0
+    shell.run("start", "--config", file)
+    shell.run("check", "ready", "--wait", "1m", "--config", file)
+    shell.run("send", "/queue/a", "x", "--login", "otto", "--passcode", "secret")
+    shell.run("send", "/queue/a", "x", status=1)
+    assert may_administer(file, "otto", "secret")
+    assert may_administer(file, "admin", (tmp_path / "out/admin-password").read_text().strip())
+
+
+@pytest.fixture
+def xml(tmp_path):
+    conf = tmp_path / "conf"
+    conf.mkdir()
+    (conf / "jetty-realm.properties").write_text("admin: admin, admin\nuser: user, user\notto: hunter2, admin\n")
+    return shutil.copy(ROOT / "tests/migration_py/secured-broker.xml", conf / "activemq.xml")
+
+
+def walk_through(home):
+    """The page's commands as one script for one machine, on which loopback addresses stand for the hosts."""
+    page = (ROOT / "docs/activemq-to-cluster.md").read_text()
+    page = re.sub(r"mq(\d)\.example\.com", r"127.0.0.\1", page)
+    page = page.replace("/opt/activemq", str(home)).replace("/etc/replicamq", f"{home}/etc")
+    page = page.replace("zk1,zk2,zk3", f"127.0.0.1 --config-directory {home}/etc --data-directory {home}/data")
+    steps = re.findall(r"(?s)```sh\n(.*?)```", page)
+    steps[2] = "".join(steps[2].replace("broker-1", f"broker-{number}") for number in (1, 2, 3))
+    return f"""replicamq() {{ '{binary()}' "$@"; }}
+        sudo() {{ "$@"; }}
+        scp() {{ cp "$1" "$2" .; }}
+        systemctl() {{ replicamq start --config "{home}/etc/${{4#*@}}.toml"; }}
+        export REPLICAMQ_PASSCODE=hunter2
+        {"".join(steps)}"""
+
+
+def test_the_walk_through_leads_from_the_xml_to_a_secured_cluster(zookeeper, shell, xml, tmp_path):
+    script = ["bash", "-exc", walk_through(tmp_path)]
+    done = subprocess.run(
+        script, cwd=tmp_path, env=shell.environment, input="new\n", capture_output=True, text=True, timeout=240
+    )
+    assert done.returncode == 0, done.stderr
+    assert "first order" in done.stdout.splitlines()
+    assert "prioritized = true" in (tmp_path / "definitions.toml").read_text()
+    assert b"hunter2" not in b"".join(contents(tmp_path / "replicamq-cluster").values())
+
+    file, token = tmp_path / "etc/broker-1.toml", (tmp_path / "etc/token").read_text().strip()
+    assert may_administer(file, "otto", "hunter2")
+    for login in [("admin", token), ("admin", "admin"), ("user", "user"), ("shop", "hunter2")]:
+        assert not may_administer(file, *login)
+
+    def status():
+        return json.loads(shell.run("status", "--json", "--config", file))
+
+    until("every replica is in sync", lambda: caught_up(status()))
+    shell.run("stop", "--config", tmp_path / f"etc/{status()['master']}.toml")
+    send = ("send", "--broker", re.search(r"failover:\S+", done.stdout)[0])
+    billing = ("--login", "billing", "--passcode", "new")
+    shell.run(*send, "/queue/orders.eu", "x", *billing)
+    shell.run(*send, "/queue/orders.eu", "x", "--login", "admin", "--passcode", "hunter2-admin")
+    assert "not authorized" in shell.run(*send, "/queue/other", "x", *billing, status=1)
+    assert "password" in shell.run(*send, "/queue/orders.eu", "x", status=1)
+
+
+def test_later_nodes_get_the_settings_and_files_of_the_xml(shell, xml, tmp_path):
+    more = """<networkConnectors>
+        <networkConnector uri="static:(tcp://other:61616)" userName="bridge" password="hunter2"/></networkConnectors>
+        <sslContext><sslContext keyStore="${activemq.conf}/store" keyStorePassword="hunter2"
+          trustStore="${activemq.conf}/store" trustStorePassword="hunter2"/></sslContext>
+        <transportConnectors><transportConnector uri="stomp+ssl://old:61612?needClientAuth=true"/>"""
+    xml.write_text(xml.read_text().replace("<transportConnectors>", more))
+    (xml.parent / "store").write_bytes(b"\xfe\xed")
+    output = shell.run(*INIT, "a", "--from", xml, "--tls", "all")
+    assert "stays on loopback" in output and "add ca.pem" in output
+    shutil.rmtree(xml.parent)
+    assert "failover:(ssl://a:61616,ssl://a:61626)" in shell.run(*INIT, "a", "a", "--tls", "all")
+
+    folder = tmp_path / "out/broker-2"
+    keys = tomllib.loads((folder / "broker-2.toml").read_text())
+    assert keys["openwire"].startswith("ssl://0.0.0.0:61626?maximumConnections=1000")
+    assert keys["stomp"].startswith("ssl://0.0.0.0:61622") and keys["mqtt"].startswith("ssl://127.0.0.1:1894")
+    assert keys["tls_client_auth"] == "want" and "needClientAuth=true" in keys["stomp"]
+    assert "wantClientAuth=false" in keys["openwire"]
+    assert (keys["compatibility"], keys["populate_jmsx_user_id"]) == ("activemq", True)
+    assert not keys.keys() & {"broker_name", "update_cluster_clients", "store", "user", "policy", "tls_keystore"}
+    assert keys["network"][0]["password_file"] == "/etc/replicamq/network-1-password"
+    assert keys["tls_truststore"] == "/etc/replicamq/tls-truststore"
+    assert (folder / "tls-truststore").read_bytes() == b"\xfe\xed"
+    modes = {
+        file.name: stat.S_IMODE(file.stat().st_mode) for file in folder.iterdir() if b"hunter2" in file.read_bytes()
+    }
+    assert modes == {"network-1-password": 0o600, "tls-truststore-password": 0o600}
+
+
+def test_an_unusable_xml_writes_no_node(shell, xml, tmp_path):
+    good = xml.read_text()
+    for old, new, reason in [("<plugins>", "<plugins><myPlugin/>", "myPlugin"), (":1884", ":61619", "61619")]:
+        xml.write_text(good.replace(old, new))
+        assert reason in shell.run(*INIT, "a", "--from", xml, status=2)
+        assert not list(tmp_path.rglob("*.toml"))
+    shell.run(*INIT, "a")
+    assert "written without --from" in shell.run(*INIT, "a", "b", "--from", xml, status=1)

@@ -25,9 +25,9 @@ const KEEPER_TIMEOUT: Duration = Duration::from_secs(10);
 
 const ZK_ADDRESS_DEFAULT: &str = "127.0.0.1:2181";
 
-/// List the nodes of a cluster, replace a node, move the master role, or accept data loss.
+/// Set up a cluster; list, add, remove or replace its nodes; move the master role; or accept data loss.
 ///
-/// Except for transfer, these commands access ZooKeeper and a node's directory directly, so they also work when the
+/// Except for init and transfer, these commands access ZooKeeper and a node's directory directly, so they also work when the
 /// cluster has no master.
 #[derive(Debug, Args)]
 #[command(after_help = "\

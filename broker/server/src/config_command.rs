@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use anyhow::ensure;
 use clap::{Args, FromArgMatches, Subcommand};
 use replicamq::host;
-use replicamq_config::{self as config, Config, Conversion, Keys, XmlOptions};
+use replicamq_config::{self as config, Config, Conversion, Keys, Loaded, XmlOptions};
 use replicamq_tools::terminal;
 
 use crate::cli::without_secrets;
@@ -82,13 +82,17 @@ fn verdict(conversion: &Conversion) -> String {
     verdict.to_owned()
 }
 
-/// Runs the checks of a `serve` without flags in this environment. It does not read the XML again, which may be a pipe.
-fn check_startup(conversion: &Conversion) -> anyhow::Result<Config> {
+/// The configuration of a `serve` without flags in this environment. It does not read the XML again, which may be a pipe.
+pub(crate) fn load(conversion: &Conversion) -> anyhow::Result<Loaded> {
     let serve = Keys::augment_args(clap::Command::new("serve"));
     let matches = serve
         .try_get_matches_from(["serve"])
         .map_err(without_secrets)?;
-    let mut loaded = conversion.load(Keys::from_arg_matches(&matches)?, &matches)?;
+    Ok(conversion.load(Keys::from_arg_matches(&matches)?, &matches)?)
+}
+
+fn check_startup(conversion: &Conversion) -> anyhow::Result<Config> {
+    let mut loaded = load(conversion)?;
     host::prepare(&mut loaded)?;
     check_addresses(&loaded.config)?;
     Ok(loaded.config)

@@ -9,6 +9,7 @@
 mod escape;
 
 use std::io::{self, ErrorKind, IsTerminal, Write};
+use std::net::{IpAddr, SocketAddr};
 use std::sync::LazyLock;
 
 use bytesize::ByteSize;
@@ -105,7 +106,10 @@ pub fn table(headings: &[&str], rows: &[Vec<String>]) -> Vec<String> {
     for row in rows {
         table.add_row(row.iter().map(|cell| escape(cell)));
     }
-    let is_number = |cell: &String| cell.starts_with(|c: char| c.is_ascii_digit()) || cell == "-";
+    let is_number = |cell: &String| {
+        let is_address = cell.parse::<IpAddr>().is_ok() || cell.parse::<SocketAddr>().is_ok();
+        cell.starts_with(|c: char| c.is_ascii_digit()) && !is_address || cell == "-"
+    };
     for (index, column) in table.column_iter_mut().enumerate() {
         column.set_padding((0, 2));
         if rows.iter().filter_map(|row| row.get(index)).all(is_number) {

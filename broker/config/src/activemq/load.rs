@@ -161,12 +161,7 @@ pub(crate) fn read(
     };
     let waivers = options.waive.clone();
     let conversion = convert_bytes(bytes, path, &Context::here(options, given))?;
-    conversion.check(path, Effect::StopsUnlessWaived)?;
-    let notable = conversion
-        .entries
-        .iter()
-        .filter(|it| it.outcome >= Outcome::Warning);
-    warnings.extend(notable.map(ToString::to_string));
+    warnings.extend(conversion.warnings(path)?);
     for name in waivers
         .iter()
         .map(|name| name.trim())
@@ -225,6 +220,17 @@ impl Conversion {
         let mut origins = Origins::from_matches(matches);
         let keys = self.keys_for_serve(&mut given, &mut origins)?;
         resolve(given.or(keys), origins, &Surroundings::here())
+    }
+
+    /// The report entries that `serve` logs. Fails if there are `obstacles`.
+    #[doc(hidden)]
+    pub fn warnings(&self, path: &Path) -> Result<Vec<String>, Refusal> {
+        self.check(path, Effect::StopsUnlessWaived)?;
+        let notable = self
+            .entries
+            .iter()
+            .filter(|it| it.outcome >= Outcome::Warning);
+        Ok(notable.map(ToString::to_string).collect())
     }
 
     fn keys_for_serve(&self, given: &mut Keys, origins: &mut Origins) -> Result<Keys, Refusal> {

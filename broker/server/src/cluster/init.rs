@@ -1,6 +1,9 @@
 //! `replicamq cluster init`: writes the files of each node of a new cluster. It never changes an existing file.
 
+mod activemq;
 mod authority;
+mod common;
+mod connectors;
 mod files;
 mod plan;
 
@@ -10,17 +13,19 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
 use clap::{Args, ValueEnum};
-use replicamq_config::{self as config, ZkAddress, ZkPath};
+use replicamq_config::{self as config, XmlOptions, ZkAddress, ZkPath};
 use replicamq_tools::terminal::{self, print};
 
 use authority::Authority;
+use common::{Common, DEFINITIONS};
 use files::{Access, Folder};
 use plan::{Host, Node, Plan};
 
 const TOKEN: &str = "token";
+const ADMIN_PASSWORD: &str = "admin-password";
 const CONFIG_DIRECTORY_DEFAULT: &str = "/etc/replicamq";
 
-/// Write the configuration, token and certificates for each node of a new cluster.
+/// Write the configuration, definitions, token and certificates for each node of a new cluster.
 ///
 /// This creates one folder for each node, whose files you copy into /etc/replicamq on its machine. It contacts neither
 /// the hosts nor ZooKeeper. Run it again with more hosts to prepare further nodes with the same token and CA; existing
@@ -29,6 +34,7 @@ const CONFIG_DIRECTORY_DEFAULT: &str = "/etc/replicamq";
 #[command(after_help = "\
 Examples:
   replicamq cluster init mq1.example.com mq2.example.com mq3.example.com --zk-address zk1,zk2,zk3
+  replicamq cluster init mq1 mq2 mq3 --zk-address zk1,zk2,zk3 --from /opt/activemq/conf/activemq.xml
   replicamq cluster init east=10.0.0.1 west=10.0.1.1 north=10.0.2.1 --zk-address zk1,zk2,zk3 --tls all --output orders")]
 pub(super) struct InitArgs {
     /// Each node's host name or IP address, optionally after a node name [default names: broker-1, broker-2, …]
@@ -62,6 +68,13 @@ pub(super) struct InitArgs {
     /// The parent of a node's data directory on its machine
     #[arg(long, value_name = "DIR", default_value = "/var/lib/replicamq", value_parser = absolute)]
     data_directory: String,
+
+    /// Take users, rules, policies, connectors, bridges and limits from this activemq.xml
+    #[arg(long, value_name = "FILE")]
+    from: Option<PathBuf>,
+
+    #[command(flatten)]
+    xml: XmlOptions,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -83,13 +96,20 @@ fn absolute(text: &str) -> Result<String, &'static str> {
 }
 
 pub(super) fn init(args: &InitArgs) -> anyhow::Result<()> {
-    let plan = Plan::new(args)?;
+    let mut plan = Plan::new(args)?;
     let output = &config::expanded(&args.output)?;
     let cannot_write = || format!("cannot write to {}", output.display());
     let created = DirBuilder::new().recursive(true).mode(0o700).create(output);
     created.with_context(cannot_write)?;
     let lock = fs::File::open(output).with_context(cannot_write)?;
     lock.lock().with_context(cannot_write)?;
+    if has_nodes(output)? || output.join(common::FOLDER).exists() {
+        plan.common = Common::read(args, output)?;
+    } else {
+        plan.common = Common::new(args, secret(&output.join(ADMIN_PASSWORD))?.trim_end())?;
+        check_imported(&plan, output)?;
+        plan.common.save(output)?;
+    }
 
     let is_written = |node: &&Node| output.join(&node.name).exists();
     let (old, new): (Vec<&Node>, Vec<&Node>) = plan.nodes.iter().partition(is_written);
@@ -99,7 +119,7 @@ pub(super) fn init(args: &InitArgs) -> anyhow::Result<()> {
     if !new.is_empty() {
         write_nodes(&plan, &new, output)?;
     }
-    if !old.is_empty() && !new.is_empty() {
+    if !plan.common.has_definitions() && !new.is_empty() {
         terminal::remark(
             "The new nodes have no users, permission rules or policies. Copy those of the cluster to them before `replicamq cluster add`.",
         );
@@ -114,10 +134,36 @@ pub(super) fn init(args: &InitArgs) -> anyhow::Result<()> {
     print(&summary(&plan, &new, output))
 }
 
+/// Loads a trial configuration, so that settings that conflict with the cluster's are refused before any node is written.
+fn check_imported(plan: &Plan<'_>, output: &Path) -> anyhow::Result<()> {
+    if plan.common.settings.is_none() {
+        return Ok(());
+    }
+    let folder = Folder::new(output)?;
+    plan.common.copy_to(&folder)?;
+    secret(&folder.path().join(TOKEN))?;
+    for node in &plan.nodes {
+        let trial = config::Embedded {
+            texts: vec![plan.configuration(node, &folder.path().to_string_lossy())?],
+            ..config::Embedded::default()
+        };
+        trial
+            .load()
+            .with_context(|| format!("the XML's settings do not suit {}", node.name))?;
+    }
+    Ok(())
+}
+
 fn write_nodes(plan: &Plan<'_>, nodes: &[&Node], output: &Path) -> anyhow::Result<()> {
     let has_nodes = has_nodes(output)?;
     let uses_tls = plan.args.tls != Tls::Off;
-    let shared = [TOKEN].into_iter();
+    let definitions = format!("{}/{DEFINITIONS}", common::FOLDER);
+    let has_definitions = |node: &Node| output.join(&node.name).join(DEFINITIONS).exists();
+    let uses_definitions =
+        output.join(ADMIN_PASSWORD).exists() || plan.nodes.iter().any(has_definitions);
+    let shared = [TOKEN]
+        .into_iter()
+        .chain(uses_definitions.then_some(definitions.as_str()));
     for name in shared.chain(authority::FILES.into_iter().filter(|_| uses_tls)) {
         let path = output.join(name);
         ensure!(
@@ -126,21 +172,26 @@ fn write_nodes(plan: &Plan<'_>, nodes: &[&Node], output: &Path) -> anyhow::Resul
             path.display()
         );
     }
-    let token = token(output)?;
+    let token = secret(&output.join(TOKEN))?;
     let authority = uses_tls.then(|| Authority::open(output)).transpose()?;
     for node in nodes {
         let (name, folder) = (&node.name, Folder::new(output)?);
-        let configuration = plan.configuration(node);
+        let configuration = plan.configuration(node, &plan.args.config_directory)?;
         folder.write(&format!("{name}.toml"), &configuration, Access::Public)?;
         folder.write(TOKEN, &token, Access::Private)?;
+        plan.common.copy_to(&folder)?;
         if let Some(authority) = &authority {
             let issued = authority.issue(node, plan.args.certificate_days)?;
             folder.write(authority::CERTIFICATE, authority.pem(), Access::Public)?;
             folder.write(&format!("{name}.pem"), &issued.certificate, Access::Public)?;
             folder.write(&format!("{name}.key"), &issued.key, Access::Private)?;
-            if plan.args.config_directory == CONFIG_DIRECTORY_DEFAULT {
-                folder.write(&format!("{name}.env"), &node.environment(), Access::Public)?;
-            }
+        }
+        if plan.args.config_directory == CONFIG_DIRECTORY_DEFAULT {
+            folder.write(
+                &format!("{name}.env"),
+                &plan.environment(node),
+                Access::Public,
+            )?;
         }
         folder.publish(&output.join(name))?;
     }
@@ -156,14 +207,13 @@ fn has_nodes(output: &Path) -> anyhow::Result<bool> {
     }))
 }
 
-/// The content of the token file, which is generated if it is missing.
-fn token(output: &Path) -> anyhow::Result<String> {
-    let path = output.join(TOKEN);
+/// The content of a file with a random secret, which is generated if it is missing.
+fn secret(path: &Path) -> anyhow::Result<String> {
     if !path.exists() {
         let (high, low): (u128, u128) = rand::random();
-        files::create(&path, &format!("{high:032x}{low:032x}\n"), Access::Private)?;
+        files::create(path, &format!("{high:032x}{low:032x}\n"), Access::Private)?;
     }
-    Ok(format!("{}\n", config::read_secret_file(&path)?.reveal()))
+    Ok(format!("{}\n", config::read_secret_file(path)?.reveal()))
 }
 
 fn summary(plan: &Plan<'_>, new: &[&Node], output: &Path) -> Vec<String> {
@@ -193,14 +243,30 @@ fn summary(plan: &Plan<'_>, new: &[&Node], output: &Path) -> Vec<String> {
         lines.push("  systemctl enable --now replicamq@NODE".to_owned());
         lines.push("or, without systemd:".to_owned());
     }
-    lines.extend([
-        format!("  {start}"),
-        String::new(),
-        format!("JMS clients connect to {}", plan.failover_uri()),
-        format!(
-            "Keep {} private. Its secrets are needed to add nodes and to renew certificates.",
-            output.display()
-        ),
-    ]);
+    lines.extend([format!("  {start}"), String::new()]);
+    let files = plan.common.files.iter();
+    let private = files.filter(|file| file.access == Access::Private && file.name != DEFINITIONS);
+    let private: Vec<&str> = private.map(|file| file.name.as_str()).collect();
+    if !private.is_empty() {
+        lines.push(format!(
+            "Under systemd, first make these files readable by a group in the unit's SupplementaryGroups: {}",
+            private.join(", ")
+        ));
+    }
+    lines.extend(
+        plan.failover_uri()
+            .map(|uri| format!("JMS clients connect to {uri}")),
+    );
+    if plan.common.has_definitions() {
+        let file = output.join(ADMIN_PASSWORD);
+        lines.push(format!(
+            "The first password of the console user admin is in {}",
+            file.display()
+        ));
+    }
+    lines.push(format!(
+        "Keep {} private. Its secrets are needed to add nodes and to renew certificates.",
+        output.display()
+    ));
     lines
 }

@@ -10,7 +10,8 @@ use replicamq_config::{Address, HostName, NodeName, REPLICAS_MAX};
 use tokio_rustls::rustls::pki_types::ServerName;
 
 use super::authority::{CERTIFICATE, FILES};
-use super::{InitArgs, TOKEN, Tls};
+use super::common::{self, Common, DEFINITIONS};
+use super::{ADMIN_PASSWORD, InitArgs, TOKEN, Tls, activemq, connectors};
 
 /// The distance between the client and replication ports of two nodes on one host.
 const PORT_STEP: u16 = 10;
@@ -20,6 +21,12 @@ const PORT_STEP: u16 = 10;
 pub(super) struct Host {
     name: Option<NodeName>,
     host: String,
+}
+
+impl Host {
+    pub(super) fn is_loopback(&self) -> bool {
+        Address::new(&self.host, 0).is_loopback()
+    }
 }
 
 impl FromStr for Host {
@@ -51,37 +58,34 @@ pub(super) struct Node {
 }
 
 impl Node {
-    fn is_loopback(&self) -> bool {
+    pub(super) fn is_loopback(&self) -> bool {
         Address::new(&self.host, 0).is_loopback()
     }
 
-    fn port(&self, first: u16) -> u16 {
+    pub(super) fn port(&self, first: u16) -> u16 {
         first + self.slot * PORT_STEP
     }
 
-    fn listener(&self, scheme: &str, port: u16) -> String {
-        let interface = match self.host.parse::<Ipv6Addr>() {
+    pub(super) fn interface(&self) -> &str {
+        match self.host.parse::<Ipv6Addr>() {
             _ if self.is_loopback() => &self.host,
             Ok(_) => "::",
             Err(_) => "0.0.0.0",
-        };
-        format!("{scheme}://{}", Address::new(interface, port).authority())
+        }
     }
 
-    /// The variables for the systemd unit, whose dynamic user gets the key as a credential.
-    pub(super) fn environment(&self) -> String {
-        let name = &self.name;
+    fn listener(&self, scheme: &str, port: u16) -> String {
         format!(
-            "# The systemd unit passes {name}.key to the broker as a credential, so only root needs to read that file.\n\
-             REPLICAMQ_TLS_KEY=/run/credentials/replicamq@{name}.service/tls-key\n"
+            "{scheme}://{}",
+            Address::new(self.interface(), port).authority()
         )
     }
 }
 
-#[derive(Debug)]
 pub(super) struct Plan<'a> {
     pub(super) args: &'a InitArgs,
     pub(super) nodes: Vec<Node>,
+    pub(super) common: Common,
 }
 
 impl<'a> Plan<'a> {
@@ -99,7 +103,10 @@ impl<'a> Plan<'a> {
                 "two nodes are named {name}: give each its own name, as in NODE=HOST"
             );
             ensure!(
-                !["ca", TOKEN].iter().chain(&FILES).any(|file| *file == name),
+                !["ca", "definitions", TOKEN, ADMIN_PASSWORD, common::FOLDER]
+                    .iter()
+                    .chain(&FILES)
+                    .any(|file| *file == name),
                 "a node named {name} would collide with the cluster's files: choose another name"
             );
             let slot = nodes.iter().filter(|node| node.host == host).count();
@@ -113,7 +120,11 @@ impl<'a> Plan<'a> {
                 local.host
             );
         }
-        Ok(Self { args, nodes })
+        Ok(Self {
+            args,
+            nodes,
+            common: Common::default(),
+        })
     }
 
     /// The scheme of the client ports, and the first ports for OpenWire, STOMP, AMQP and MQTT.
@@ -124,22 +135,55 @@ impl<'a> Plan<'a> {
         }
     }
 
-    pub(super) fn failover_uri(&self) -> String {
-        let (scheme, [openwire, ..]) = self.client_ports();
-        let uri = |node: &Node| {
-            let address = Address::new(&node.host, node.port(openwire));
-            format!("{scheme}://{}", address.authority())
-        };
-        let uris: Vec<String> = self.nodes.iter().map(uri).collect();
-        format!("failover:({})", uris.join(","))
+    /// The settings from the XML, with this node's connectors.
+    fn imported(&self, node: &Node) -> anyhow::Result<Option<toml::Table>> {
+        let mut imported = self.common.settings.clone();
+        if let Some(settings) = &mut imported {
+            connectors::relocate(settings, node, self.args.tls)?;
+        }
+        Ok(imported)
     }
 
-    pub(super) fn configuration(&self, node: &Node) -> String {
+    /// `None` if the XML has no OpenWire connector.
+    pub(super) fn failover_uri(&self) -> Option<String> {
+        let uri = |node: &Node| {
+            let (scheme, port) = if let Some(settings) = self.imported(node).ok()? {
+                let first = connectors::first_openwire(&settings)?;
+                (first.transport.scheme(), first.address.port)
+            } else {
+                let (scheme, [openwire, ..]) = self.client_ports();
+                (scheme, node.port(openwire))
+            };
+            Some(format!(
+                "{scheme}://{}",
+                Address::new(&node.host, port).authority()
+            ))
+        };
+        let uris: Vec<String> = self.nodes.iter().map(uri).collect::<Option<_>>()?;
+        Some(format!("failover:({})", uris.join(",")))
+    }
+
+    /// The variables for the systemd unit, whose dynamic user gets the private files as credentials.
+    pub(super) fn environment(&self, node: &Node) -> String {
+        let directory = format!("/run/credentials/replicamq@{}.service", node.name);
+        let mut lines = vec![
+            "# The systemd unit passes these files to the broker as credentials, so only root needs to read them.".to_owned(),
+        ];
+        if self.args.tls != Tls::Off {
+            lines.push(format!("REPLICAMQ_TLS_KEY={directory}/tls-key"));
+        }
+        if self.common.has_definitions() {
+            lines.push(format!(
+                "REPLICAMQ_DEFINITIONS_FILE={directory}/definitions"
+            ));
+        }
+        lines.join("\n") + "\n"
+    }
+
+    /// The configuration of a node whose files are in `directory`.
+    pub(super) fn configuration(&self, node: &Node, directory: &str) -> anyhow::Result<String> {
         let (args, name) = (self.args, &node.name);
-        let key = |key: &str, value: &str| format!("{key} = {}", toml::Value::from(value));
-        let file = |name: &str, file: &str| key(name, &format!("{}/{file}", args.config_directory));
-        let (scheme, [openwire, stomp, amqp, mqtt]) = self.client_ports();
-        let client = |name: &str, first: u16| key(name, &node.listener(scheme, node.port(first)));
+        let file = |name: &str, file: &str| key(name, &format!("{directory}/{file}"));
         let admin_scheme = if args.tls == Tls::Off { "tcp" } else { "https" };
         let mut lines = vec![
             "# Written by `replicamq cluster init`. `replicamq serve --help` lists all keys."
@@ -148,16 +192,7 @@ impl<'a> Plan<'a> {
             key("node", name),
             key("hostname", &node.host),
             key("directory", &format!("{}/{name}", args.data_directory)),
-            "\n# Client ports. Only the master opens them.".to_owned(),
-            client("openwire", openwire),
-            client("stomp", stomp),
-            format!("# {}", client("amqp", amqp)),
-            format!("# {}", client("mqtt", mqtt)),
-            "\n# Clients need no login until this is set. `replicamq user add` writes the file."
-                .to_owned(),
-            format!("# {}", file("users_file", "users")),
-            "\n# The console and the admin commands. The user admin has the token as its password."
-                .to_owned(),
+            "\n# The console and the admin commands.".to_owned(),
             key("admin", &node.listener(admin_scheme, 8161 + node.slot)),
             "admin_login = true".to_owned(),
             "\n# The cluster.".to_owned(),
@@ -175,7 +210,34 @@ impl<'a> Plan<'a> {
                 file("replication_tls_ca", CERTIFICATE),
             ]);
         }
-        lines.join("\n") + "\n"
+        if self.common.has_definitions() {
+            lines.extend([
+                "\n# The first users, rules and policies. `replicamq definitions` and `replicamq user` change the stored ones.".to_owned(),
+                file("definitions_file", DEFINITIONS),
+                "# The user admin has its own password instead of the token.".to_owned(),
+                "admin_token_login = false".to_owned(),
+            ]);
+        }
+        if let Some(mut settings) = self.imported(node)? {
+            activemq::locate_files(&mut settings, directory);
+            lines.push("\n# From activemq.xml. Only the master opens the client ports.".to_owned());
+            lines.push(toml::to_string(&settings)?.trim_end().to_owned());
+        } else {
+            lines.extend(self.default_connectors(node));
+        }
+        Ok(lines.join("\n") + "\n")
+    }
+
+    fn default_connectors(&self, node: &Node) -> [String; 5] {
+        let (scheme, [openwire, stomp, amqp, mqtt]) = self.client_ports();
+        let client = |name: &str, first: u16| key(name, &node.listener(scheme, node.port(first)));
+        [
+            "\n# Client ports. Only the master opens them. Clients need no login until there is a user.".to_owned(),
+            client("openwire", openwire),
+            client("stomp", stomp),
+            format!("# {}", client("amqp", amqp)),
+            format!("# {}", client("mqtt", mqtt)),
+        ]
     }
 
     /// Fails if the folder from an earlier run describes another host or cluster. Other edits are the operator's.
@@ -187,7 +249,9 @@ impl<'a> Plan<'a> {
         // A parser's error could quote a secret that the operator has added.
         let found = text.and_then(|text| text.parse::<toml::Table>().ok());
         let found = found.with_context(|| format!("{shown} is missing or invalid: {remedy}"))?;
-        let planned: toml::Table = self.configuration(node).parse()?;
+        let planned: toml::Table = self
+            .configuration(node, &self.args.config_directory)?
+            .parse()?;
         for key in ["hostname", "zk_address", "zk_path", "replication_tls_ca"] {
             let value = |table: &toml::Table| {
                 let value = table.get(key);
@@ -201,4 +265,8 @@ impl<'a> Plan<'a> {
         }
         Ok(())
     }
+}
+
+fn key(key: &str, value: &str) -> String {
+    format!("{key} = {}", toml::Value::from(value))
 }

@@ -1,0 +1,104 @@
+//! The files that are the same on every node. The first run keeps them in a folder, and later runs copy them from there.
+
+use std::fs;
+use std::path::Path;
+
+use anyhow::{Context, ensure};
+use replicamq_config::Definitions;
+use replicamq_tools::terminal;
+use toml::{Table, Value};
+
+use super::files::{Access, File, Folder};
+use super::{InitArgs, activemq};
+
+pub(super) const FOLDER: &str = "all-nodes";
+pub(super) const DEFINITIONS: &str = "definitions.toml";
+pub(super) const ADMIN: &str = "admin";
+const ADMIN_GROUP: &str = "replicamq-admins";
+const SETTINGS: &str = "settings.toml";
+
+const DEFINITIONS_HEADER: &str = "\
+# The cluster's first definitions. Once the cluster has stored them, a change to this file takes effect only
+# through `replicamq definitions apply`.\n\n";
+
+#[derive(Default)]
+pub(super) struct Common {
+    /// The keys and `[[network]]` tables from an `activemq.xml`. Paths are the bare names of `files`.
+    pub(super) settings: Option<Table>,
+    pub(super) files: Vec<File>,
+}
+
+impl Common {
+    pub(super) fn new(args: &InitArgs, admin_password: &str) -> anyhow::Result<Self> {
+        let imported = args.from.as_deref().map(|xml| activemq::import(xml, args));
+        let (mut common, definitions) = imported.transpose()?.unwrap_or_default();
+        let text = with_admin(&definitions, admin_password)?.to_toml(true);
+        common.files.push(File {
+            name: DEFINITIONS.to_owned(),
+            content: format!("{DEFINITIONS_HEADER}{text}").into_bytes(),
+            access: Access::Private,
+        });
+        Ok(common)
+    }
+
+    /// The result is empty for the output of release 0.2.0, whose nodes keep users and rules in their own files.
+    pub(super) fn read(args: &InitArgs, output: &Path) -> anyhow::Result<Self> {
+        let (mut common, folder) = (Self::default(), output.join(FOLDER));
+        let unreadable = || format!("cannot read {}", folder.display());
+        if folder.exists() {
+            for entry in fs::read_dir(&folder).with_context(unreadable)? {
+                let file = File::read(&entry.with_context(unreadable)?.path())?;
+                if file.name == SETTINGS {
+                    let settings = toml::from_slice(&file.content);
+                    common.settings = Some(settings.with_context(unreadable)?);
+                } else {
+                    common.files.push(file);
+                }
+            }
+        }
+        if let Some(xml) = &args.from {
+            ensure!(
+                common.settings.is_some(),
+                "{} was written without --from: use another --output for a new cluster",
+                output.display()
+            );
+            terminal::remark(&format!(
+                "{} is not read again: new nodes get the settings in {}.",
+                xml.display(),
+                folder.display()
+            ));
+        }
+        Ok(common)
+    }
+
+    pub(super) fn has_definitions(&self) -> bool {
+        self.files.iter().any(|file| file.name == DEFINITIONS)
+    }
+
+    pub(super) fn copy_to(&self, folder: &Folder) -> anyhow::Result<()> {
+        let mut files = self.files.iter();
+        files.try_for_each(|file| folder.write(&file.name, &file.content, file.access))
+    }
+
+    pub(super) fn save(&self, output: &Path) -> anyhow::Result<()> {
+        let folder = Folder::new(output)?;
+        self.copy_to(&folder)?;
+        if let Some(settings) = &self.settings {
+            folder.write(SETTINGS, &settings.to_string(), Access::Public)?;
+        }
+        folder.publish(&output.join(FOLDER))
+    }
+}
+
+/// The admin is a console user, so that it neither turns client logins on nor replaces an application's user.
+fn with_admin(definitions: &Definitions, password: &str) -> anyhow::Result<Definitions> {
+    let mut groups = definitions.roles().admin;
+    groups.push(ADMIN_GROUP.to_owned());
+    let groups = Value::from(groups);
+    let hash = password_auth::generate_hash(password);
+    let admin = Definitions::parse(&format!(
+        "admin_groups = {groups}\n\
+         [[console_user]]\nname = '{ADMIN}'\npassword_hash = '{hash}'\ngroups = ['{ADMIN_GROUP}']\n"
+    ))?;
+    Ok(definitions.merged(&admin))
+}
