@@ -1,6 +1,7 @@
 //! Rules for destinations, as a file writes them: `[[policy]]` tables, each with the names that it is
 //! for and some settings. What a setting does, the core knows.
 
+pub mod effective;
 pub mod reference;
 pub(crate) mod routing;
 mod slow_consumer;

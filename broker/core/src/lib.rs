@@ -92,6 +92,8 @@ pub use policy::advisories::AdvisorySet;
 #[doc(hidden)]
 pub use policy::eviction::EvictionStrategy;
 #[doc(hidden)]
+pub use policy::explain;
+#[doc(hidden)]
 pub use policy::forward::{DeliveryMode, Forward};
 pub use policy::letters::DeadLetterQueue;
 #[doc(hidden)]

@@ -2,6 +2,8 @@
 
 pub(crate) mod advisories;
 pub(crate) mod eviction;
+#[doc(hidden)]
+pub mod explain;
 pub(crate) mod forward;
 pub(crate) mod letters;
 pub(crate) mod pending_max;

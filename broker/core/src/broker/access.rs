@@ -2,6 +2,7 @@
 //! creation of a destination. Messages that the broker makes or moves itself are not checked.
 
 mod audit;
+mod explain;
 mod owner;
 mod recheck;
 

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use crate::access::Principal;
 use crate::api::address::{ADVISORIES, Address, DestinationKind};
 use crate::pattern::Pattern;
+use crate::policy::explain::{MatchingRule, RequiredRight};
 
 /// The group that every user is in.
 const EVERYONE: &str = "*";
@@ -152,6 +153,44 @@ impl Rights {
         self.granting(right)
             .filter_map(|rule| rule.pattern(address.kind))
             .any(|pattern| pattern.covers(address.name))
+    }
+
+    /// The rights of a user who may read and write everything, and create nothing.
+    pub(crate) fn all_but_admin() -> Option<Arc<Self>> {
+        let all = Pattern::parse(">").ok()?;
+        let rules = [DestinationKind::Queue, DestinationKind::Topic].map(|kind| Permission {
+            scope: Scope::Destinations(kind, all.clone()),
+            read: [EVERYONE.to_owned()].into(),
+            write: [EVERYONE.to_owned()].into(),
+            admin: BTreeSet::new(),
+        });
+        Permissions::new(rules.into()).rights_of(None)
+    }
+
+    /// Lists the rules whose scope `applies` and that give the right to any group.
+    pub(crate) fn explain(
+        &self,
+        right: Right,
+        destination: String,
+        applies: impl Fn(&Scope) -> bool,
+    ) -> RequiredRight {
+        let rules = self.rules.iter().enumerate();
+        let rules =
+            rules.filter(|(_, rule)| applies(&rule.scope) && !rule.groups(right).is_empty());
+        let rules = rules.map(|(index, rule)| MatchingRule {
+            scope: rule.scope.clone(),
+            groups: rule.groups(right).iter().cloned().collect(),
+            grants: self.granted[right as usize].contains(&index),
+        });
+        RequiredRight {
+            right: match right {
+                Right::Read => "read",
+                Right::Write => "write",
+                Right::Admin => "admin",
+            },
+            destination,
+            rules: rules.collect(),
+        }
     }
 
     /// Whether the user may subscribe to a wildcard. Each matching destination needs its own check.

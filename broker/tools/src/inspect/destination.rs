@@ -3,12 +3,13 @@
 use clap::{Args, ValueEnum};
 use replicamq_core::DestinationKind;
 use replicamq_proto::admin::v1::{
-    ConsumerStatus, DestinationRequest, DestinationStatus, HistoryRequest, ListConsumersRequest,
-    ListDestinationsRequest, Problem, Sample,
+    ConsumerStatus, DestinationRequest, DestinationStatus, EffectiveLimit, EffectiveSetting,
+    HistoryRequest, ListConsumersRequest, ListDestinationsRequest, Problem, Sample,
 };
 use serde::Serialize;
 
 use super::clients::consumer_table;
+use super::explain::policy_lines;
 use super::{ALL, Client, Common, counted, duration, fields, named};
 use crate::status::{Access, call};
 use crate::terminal::{bytes, table};
@@ -146,6 +147,8 @@ pub(crate) struct Target {
 struct Shown {
     status: DestinationStatus,
     stalls: Vec<Problem>,
+    limits: Vec<EffectiveLimit>,
+    policy: Vec<EffectiveSetting>,
     consumers: Vec<ConsumerStatus>,
     /// Messages per second; `None` until the node has sampled this destination.
     enqueue_rate: Option<f64>,
@@ -193,6 +196,8 @@ impl Target {
         let shown = Shown {
             status: detail.status.unwrap_or_default(),
             stalls: detail.stalls,
+            limits: detail.limits,
+            policy: detail.policy,
             consumers: consumers.consumers,
             enqueue_rate: rate(&history.samples, |sample| sample.enqueue_rate),
             dequeue_rate: rate(&history.samples, |sample| sample.dequeue_rate),
@@ -252,6 +257,7 @@ impl Shown {
             ("JMS producers", status.producers.to_string()),
         ]);
         lines.push(String::new());
+        lines.extend(policy_lines(&self.limits, &self.policy));
         if self.stalls.is_empty() {
             lines.push("Nothing is holding up messages.".to_owned());
         }

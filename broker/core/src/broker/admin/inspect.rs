@@ -52,18 +52,14 @@ impl Broker {
 
     fn details_of(&self, target: Target) -> DestinationDetails {
         let address = self.address(target);
-        let (policy, counters) = (self.policy_of(target), self.counters_of(target));
+        let counters = self.counters_of(target);
         let is_queue = address.kind == DestinationKind::Queue;
         DestinationDetails {
             producers: self.producers.of(&self.aim_at(target)).len(),
             expired: counters.expired,
             oldest_ms: self.known_oldest_ms(target),
             enqueue_times_ms: counters.times_ms(),
-            bytes_max: if is_queue {
-                policy.queue_bytes_max
-            } else {
-                policy.topic_bytes_max
-            },
+            bytes_max: self.effective_bytes_max(target),
             is_dead_letter_queue: is_queue && self.limits.policies.takes_dead_letters(address.name),
         }
     }

@@ -50,12 +50,7 @@ impl Broker {
             return Ok(Safe::Now);
         }
         let address = self.parse_existing(text)?;
-        if !self.limits.policies.of(address).create_destinations {
-            return Err(Refusal::WrongKind {
-                address: address.to_string(),
-                reason: "its policy does not allow clients to create or delete it (create_destinations)",
-            });
-        }
+        self.check_deletable(address)?;
         let deleted = match address.kind {
             DestinationKind::Queue => {
                 let known = self.queues_by_name.get(address.name);

@@ -168,8 +168,18 @@ impl Broker {
         })
     }
 
+    pub(in crate::broker) fn check_deletable(&self, address: Address<'_>) -> Result<(), Refusal> {
+        if !self.limits.policies.of(address).create_destinations {
+            return Err(Refusal::WrongKind {
+                address: address.to_string(),
+                reason: "its policy does not allow clients to create or delete it (create_destinations)",
+            });
+        }
+        Ok(())
+    }
+
     /// Whether whoever names it may make it.
-    fn check_permitted(&self, address: Address<'_>) -> Result<(), Refusal> {
+    pub(in crate::broker) fn check_permitted(&self, address: Address<'_>) -> Result<(), Refusal> {
         if self.limits.policies.of(address).create_destinations {
             return Ok(());
         }

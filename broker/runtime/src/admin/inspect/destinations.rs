@@ -7,7 +7,7 @@ use replicamq_core::admin::{Destination, DestinationDetails, Request, Response};
 use replicamq_proto::admin::v1 as wire;
 use replicamq_transport::clock;
 
-use super::{TURN_ENTRIES_MAX, count, destination, kind, page, searcher, stalls};
+use super::{TURN_ENTRIES_MAX, count, destination, effective, kind, page, searcher, stalls};
 use crate::admin::query::{all_pages, destination_cursor};
 use crate::admin::{AdminError, AdminHandle, convert};
 
@@ -132,15 +132,18 @@ impl AdminHandle {
                 broker.destination_details(&status),
                 status,
                 broker.stalls(&named)?,
+                broker.effective(&named)?,
+                named,
             ))
         });
-        let (details, status, found) = found.await?;
+        let (details, status, found, enforced, named) = found.await?;
         let mut one = [listed(status, &details)];
         self.read_ages(&mut one, AGES_TIMEOUT).await;
         let [(status, _)] = one;
         Ok(wire::DestinationDetail {
             stalls: stalls::problems(&status, &found),
             status: Some(status),
+            ..effective::detail(&self.current_config(), &named, &enforced)
         })
     }
 
