@@ -30,6 +30,7 @@ PAGES = {
     "mqtt": "MQTT sessions",
     "retained": "Retained messages",
     "transactions": "Prepared transactions",
+    "definitions": "Definitions Read-only",
     "nodes": "Nodes",
     "network": "Network",
 }

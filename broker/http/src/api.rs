@@ -7,6 +7,7 @@
 
 mod clients;
 mod cluster;
+mod definitions;
 mod destinations;
 mod extract;
 mod messages;
@@ -78,6 +79,7 @@ impl Modify for Common {
 pub(crate) fn routes() -> Router<App> {
     let operations = OpenApiRouter::new()
         .merge(cluster::routes())
+        .merge(definitions::routes())
         .merge(destinations::queues::routes())
         .merge(destinations::topics::routes())
         .merge(messages::routes())

@@ -9,6 +9,7 @@ mod bulk;
 mod chart;
 mod clients;
 mod dead_letters;
+mod definitions;
 mod destinations;
 mod format;
 mod link;
@@ -21,6 +22,7 @@ mod outcome;
 mod overview;
 mod page;
 mod pending;
+mod policy;
 mod prompt;
 mod send;
 mod table;
@@ -124,6 +126,11 @@ async fn show(cx: &Context) -> Result<Reply, HttpError> {
         "" => Box::pin(overview::overview(cx)).await,
         "nodes" => overview::nodes(cx).await,
         "network" => network::show(cx).await,
+        "definitions" => definitions::list(cx).await,
+        "definition" => definitions::edit::show(cx).await,
+        "definitions-change" => definitions::confirm::show(cx).await,
+        "definitions-history" => definitions::history(cx).await,
+        "explain" => definitions::explain::show(cx).await,
         "queues" => destinations::list(cx, Section::Queues).await,
         "topics" => destinations::list(cx, Section::Topics).await,
         "queue" => destinations::detail(cx, Section::Queues).await,
@@ -168,6 +175,8 @@ async fn submit(
     drop(body);
     match cx.here.page() {
         "action" => action::submit(cx, &form).await,
+        "definition" => definitions::edit::submit(cx, &form).await,
+        "definitions-change" => definitions::confirm::submit(cx, &form).await,
         "send" => send::submit(cx, &form).await.map(Reply::Page),
         _ => Err(not_allowed()),
     }

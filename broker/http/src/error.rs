@@ -48,6 +48,7 @@ impl HttpError {
 impl From<AdminError> for HttpError {
     fn from(error: AdminError) -> Self {
         let status = match &error {
+            _ if error.is_conflict() => StatusCode::CONFLICT,
             AdminError::Invalid(_) => StatusCode::BAD_REQUEST,
             AdminError::Denied(_) => StatusCode::FORBIDDEN,
             AdminError::NotFound(_) => StatusCode::NOT_FOUND,

@@ -73,7 +73,7 @@ macro_rules! kind {
                 Ok(Json(admin.list_destinations(request).await?))
             }
 
-            /// The counters, and the reasons why messages are not moving.
+            /// The counters, the effective policy and limits, and the reasons why messages are not moving.
             #[utoipa::path(
                 get, path = $one, tag = $kind, params(("name" = String, Path)),
                 responses((status = OK, description = "The destination", body = DestinationDetail)),

@@ -6,6 +6,7 @@ use replicamq_proto::admin::v1 as wire;
 use super::chart::{Chart, charts};
 use super::link::Link;
 use super::page::{Page, Section};
+use super::policy::PolicyCards;
 use super::table::{self, Column, Pager};
 use super::{Context, format, text};
 use crate::error::HttpError;
@@ -29,6 +30,7 @@ struct Detail<'a> {
     cx: &'a Context,
     destination: &'a wire::DestinationStatus,
     stalls: Vec<wire::Problem>,
+    policy: Option<PolicyCards<'a>>,
     charts: Vec<Chart>,
     consumers: wire::ListConsumersResponse,
 }
@@ -63,7 +65,8 @@ pub(super) async fn list(cx: &Context, section: Section) -> Result<Page, HttpErr
 
 pub(super) async fn detail(cx: &Context, section: Section) -> Result<Page, HttpError> {
     let (kind, name) = (kind_of(section).0, cx.here.get("name"));
-    let (destination, stalls) = find(cx, kind, name).await?;
+    let detail = describe(cx, kind, name).await?;
+    let destination = detail.status.unwrap_or_default();
     let request = wire::ListConsumersRequest {
         kind: kind.to_owned(),
         name: name.to_owned(),
@@ -73,7 +76,8 @@ pub(super) async fn detail(cx: &Context, section: Section) -> Result<Page, HttpE
     let content = Detail {
         cx,
         destination: &destination,
-        stalls,
+        stalls: detail.stalls,
+        policy: PolicyCards::new(cx, detail.limits, detail.policy),
         consumers: cx.admin.list_consumers(request).await?,
         charts: charts(cx, kind, name).await,
     };
@@ -86,12 +90,20 @@ pub(super) async fn find(
     kind: &str,
     name: &str,
 ) -> Result<(wire::DestinationStatus, Vec<wire::Problem>), HttpError> {
+    let detail = describe(cx, kind, name).await?;
+    Ok((detail.status.unwrap_or_default(), detail.stalls))
+}
+
+async fn describe(
+    cx: &Context,
+    kind: &str,
+    name: &str,
+) -> Result<wire::DestinationDetail, HttpError> {
     let request = wire::DestinationRequest {
         kind: kind.to_owned(),
         name: name.to_owned(),
     };
-    let detail = cx.admin.get_destination(request).await?;
-    Ok((detail.status.unwrap_or_default(), detail.stalls))
+    Ok(cx.admin.get_destination(request).await?)
 }
 
 impl Detail<'_> {

@@ -31,12 +31,13 @@ pub(super) enum Section {
     Subscriptions,
     Mqtt,
     Transactions,
+    Definitions,
     Nodes,
     Network,
 }
 
 /// Each section with its page, which also names its icon, and its label.
-const SECTIONS: [(Section, &str, &str); 12] = [
+const SECTIONS: [(Section, &str, &str); 13] = [
     (Section::Overview, "", "Overview"),
     (Section::Queues, "queues", "Queues"),
     (Section::Topics, "topics", "Topics"),
@@ -47,6 +48,7 @@ const SECTIONS: [(Section, &str, &str); 12] = [
     (Section::Subscriptions, "subscriptions", "Subscriptions"),
     (Section::Mqtt, "mqtt", "MQTT"),
     (Section::Transactions, "transactions", "Transactions"),
+    (Section::Definitions, "definitions", "Definitions"),
     (Section::Nodes, "nodes", "Nodes"),
     (Section::Network, "network", "Network"),
 ];
@@ -117,6 +119,7 @@ impl Page {
         };
         let is_retried = may_retry && error.status == StatusCode::SERVICE_UNAVAILABLE;
         let back = match cx.here.page() {
+            "definition" | "definitions-history" => Link::to("definitions"),
             "queue" | "messages" => Link::to("queues"),
             "topic" => Link::to("topics"),
             "message" | "body" => Link::named("messages", cx.here.get("name")),
