@@ -61,7 +61,7 @@ def test_sighup_applies_rules_policies_roles_and_the_log_level(node):
         node.configuration.write_text(node.configuration.read_text().replace('"new"', '"old"') + policy)
         assert "client disconnected" not in node.log()
         node.reload()
-        assert 'applied="users, log, monitor_groups, policy, permission"' in node.log()
+        assert 'applied="log, monitor_groups, policy, permission"' in node.log()
         assert "after a restart: connections_max" in node.log()
         assert node.get("/metrics", login=("stays", "a")).status == 200
         assert may_send(client, "new")
@@ -90,7 +90,7 @@ def test_an_invalid_file_changes_nothing_and_says_why(node, tmp_path):
         done = Node(tool).command("reload")
         assert (done.returncode, reason in done.stdout, reason in node.log()) == (1, True, True), done.stdout
     node.configuration.write_text(changed)
-    assert node.command("reload", "--dry-run").stdout == "alone: would reload users, permission\n"
+    assert node.command("reload", "--dry-run").stdout == "alone: would reload permission\n"
     assert not is_member(node, "new", "stays", "a")
 
 
@@ -116,7 +116,7 @@ def test_a_reload_reaches_every_node_and_status_shows_differences(tmp_path):
         assert (refused.returncode, refused.stdout.count("skipped, because")) == (1, 2), refused.stdout
         assert "reloaded the configuration" not in master.log()
         replica.configuration.write_text(valid)
-        assert replica.command("reload").stdout.count(": reloaded users") == 3
+        assert replica.command("reload").stdout.count(": reloaded users") == 1
         until("both differences show", lambda: set(problems()) == {"users_differ", "rules_differ"})
         assert "a removed user could log in again: it has 2 users instead of 1" in problems()["users_differ"]
 
@@ -133,5 +133,5 @@ def test_a_reload_reaches_every_node_and_status_shows_differences(tmp_path):
         assert WRONG in log_in(successor, "leaves", "secret")
         assert is_member(successor, "new", "stays", "secret")
         partial = successor.command("reload")
-        assert (partial.returncode, partial.stdout.count(": reloaded users")) == (1, 2), partial.stdout
+        assert (partial.returncode, partial.stdout.count(": no changes to apply")) == (1, 2), partial.stdout
         assert f"cannot reload {old}" in partial.stderr

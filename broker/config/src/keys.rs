@@ -166,6 +166,8 @@ keys! {
         anonymous_fallback: AnonymousFallback, "REPLICAMQ_ANONYMOUS_FALLBACK", "WHEN";
         /// Whether clients must log in; true without a source of users admits nobody, except through anonymous_access: true or false [default: true with a source of users]
         client_login: bool, "REPLICAMQ_CLIENT_LOGIN", "BOOL";
+        /// File of the first definitions (users, rules and policies), which the master enforces and stores if the store has none
+        definitions_file: PathBuf, "REPLICAMQ_DEFINITIONS_FILE", "FILE";
         /// ActiveMQ's users.properties, with user=password lines
         users_properties: PathBuf, "REPLICAMQ_USERS_PROPERTIES", "FILE";
         /// ActiveMQ's groups.properties, with group=user,user lines; it adds groups to the users of every source
@@ -242,6 +244,8 @@ keys! {
         admin_groups_properties: PathBuf, "REPLICAMQ_ADMIN_GROUPS_PROPERTIES", "FILE";
         /// Whether gRPC admin calls need a login even if there is no security token: true or false [default: true with roles or permission rules]
         admin_login: bool, "REPLICAMQ_ADMIN_LOGIN", "BOOL";
+        /// Whether the security token is also the password of the user admin: true or false [default: true]
+        admin_token_login: bool, "REPLICAMQ_ADMIN_TOKEN_LOGIN", "BOOL";
         /// Host names under which HTTP clients may reach the admin port besides hostname and IP addresses, comma-separated; * allows any name [default: *, or none if admin is a loopback address]
         admin_hosts: Names, "REPLICAMQ_ADMIN_HOSTS", "NAME,…";
         /// Origins of other web pages that may call the HTTP APIs, comma-separated, such as `https://hawtio.example.com`

@@ -34,11 +34,14 @@
 //! | `P` | session u64, kind u32, id u32 | its will, a subscription, or a packet id of QoS 2 | `mqtt.rs` |
 //! | `R` | topic name, or 0xff and the digest of a long one | retained message | `mqtt.rs` |
 //! | `p` | import u64 | progress of an import from one source into one target | `import.rs` |
+//! | `E` | version u64 | description of a version of the definitions | `definitions.rs` |
+//! | `C` | index u64 | a chunk of the current definitions | `definitions.rs` |
+//! | `c` | version u64, index u64 | a chunk of an earlier version | `definitions.rs` |
 //! | `I` | nothing | the broker id, as text | `identity.rs` |
 //! | `V` | nothing | u32: the format of all this, if it is not the first | `format.rs` |
 //!
 //! Records, marks, failures, slots, pages and branches are read completely when a mastership begins;
-//! so are `B`, `r`, `U`, `M`, `P`, `R`, `p` and the records of remote brokers. Messages (`m`, `t`, `s`, `u`) and chunks never are.
+//! so are `B`, `r`, `U`, `M`, `P`, `R`, `p`, `E`, `C` and the records of remote brokers. Messages (`m`, `t`, `s`, `u`) and other chunks never are.
 
 use bytes::Bytes;
 use thiserror::Error;
@@ -46,6 +49,7 @@ use thiserror::Error;
 pub(crate) mod body;
 pub(crate) mod branch;
 pub(crate) mod collection;
+pub(crate) mod definitions;
 pub(crate) mod duplicate;
 pub(crate) mod durable;
 pub(crate) mod failure;
@@ -192,6 +196,8 @@ pub(crate) fn boot_ranges() -> Vec<(Bytes, Bytes)> {
         mqtt::PART_KIND,
         mqtt::RETAINED_KIND,
         import::KIND,
+        definitions::REVISION_KIND,
+        definitions::CURRENT_KIND,
     ]
     .map(kind_range)
     .to_vec()

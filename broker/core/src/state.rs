@@ -5,6 +5,7 @@ pub(crate) mod agenda;
 pub(crate) mod batch;
 pub(crate) mod body;
 pub(crate) mod connection;
+pub(crate) mod definitions;
 pub(crate) mod discard;
 pub(crate) mod duplicate;
 pub(crate) mod entry;

@@ -2,6 +2,7 @@
 //! broker is built: a few ranges, page by page.
 
 use bytes::Bytes;
+use replicamq_core::admin::StoredDefinitions;
 use replicamq_core::{BootError, Broker, Limits, LoadRequest};
 
 const PAGE_PAIRS_MAX: usize = 10_000;
@@ -66,7 +67,14 @@ impl Boot {
         Ok(self.next())
     }
 
-    pub(crate) fn finish(self, epoch: u64) -> Result<Broker, BootError> {
+    /// `None` until everything was read.
+    pub(crate) fn definitions(&self) -> Option<&StoredDefinitions> {
+        self.broker.definitions().filter(|_| self.ranges.is_empty())
+    }
+
+    /// `limits` has the policies and rules that were set while the store was read.
+    pub(crate) fn finish(mut self, epoch: u64, limits: Limits) -> Result<Broker, BootError> {
+        self.broker.set_limits(limits);
         self.broker.finish(epoch)
     }
 }

@@ -1,6 +1,7 @@
 //! The loop's body: events in, effects out, nothing else.
 
 mod admin;
+mod definitions;
 mod disk;
 mod format;
 mod reconfigure;
@@ -10,6 +11,7 @@ mod tests;
 use std::collections::VecDeque;
 
 use bytes::Bytes;
+use replicamq_core::admin::StoredDefinitions;
 use replicamq_core::{
     BootError, BranchStatus, Broker, Command, ConnectionId, Decision, DestinationStatus,
     DurableStatus, LoadRequest, Operation, Receipt, WaitingStatus, Xid,
@@ -99,6 +101,8 @@ pub struct Node {
     loads: usize,
     /// The newest keyspace format that every member reads, once the caller has set it.
     cluster_format: Option<u32>,
+    /// See [`Node::enforce_definitions`].
+    enforced: Option<StoredDefinitions>,
     /// See [`Node::set_disk_shortage`].
     disk_shortage: Option<replicamq_core::DiskShortage>,
     quorum_effects: Vec<replicamq_quorum::Effect>,
@@ -116,6 +120,7 @@ impl Node {
             boots: 0,
             loads: 0,
             cluster_format: None,
+            enforced: Some(StoredDefinitions::default()),
             disk_shortage: None,
             quorum_effects: Vec::new(),
             broker_effects: Vec::new(),
@@ -454,10 +459,11 @@ impl Node {
                 effects.push(self.load(request));
                 return;
             }
+            Ok(Step::Done) if self.awaits_definitions() => return,
             Ok(Step::Done) => match std::mem::replace(&mut self.service, Service::Closed) {
-                Service::Booting { epoch, boot } => {
-                    boot.finish(epoch.0).map(|broker| (epoch, broker))
-                }
+                Service::Booting { epoch, boot } => boot
+                    .finish(epoch.0, self.config.limits.clone())
+                    .map(|broker| (epoch, broker)),
                 Service::Closed | Service::Open(_) => unreachable!("only a boot is done"),
             },
             Err(error) => Err(error),
@@ -471,7 +477,6 @@ impl Node {
                     deferred: VecDeque::new(),
                 }));
                 self.apply_cluster_format();
-                self.defer_reconfiguration();
                 self.set_disk_shortage(self.disk_shortage);
                 effects.push(Effect::Serve { epoch });
             }

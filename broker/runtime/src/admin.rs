@@ -11,6 +11,7 @@ mod caller;
 mod calls;
 mod containment;
 pub(crate) mod convert;
+pub(crate) mod definitions;
 #[cfg(feature = "rocksdb")]
 mod directory;
 pub(crate) mod drift;

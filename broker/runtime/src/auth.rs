@@ -4,6 +4,7 @@
 //! source that has the name decides.
 
 mod certificates;
+mod changes;
 mod console;
 mod expiring;
 mod files;
@@ -24,7 +25,7 @@ use std::sync::Arc;
 use std::thread::available_parallelism;
 use std::time::Duration;
 
-use replicamq_config::{AnonymousFallback, Authentication, Config, Dn};
+use replicamq_config::{AnonymousFallback, Authentication, Dn};
 use replicamq_core::Principal;
 use replicamq_panics::{Scope, contain, inherit};
 use replicamq_transport::clock::monotonic_ms;
@@ -33,8 +34,8 @@ use tokio::sync::{Semaphore, watch};
 
 pub(crate) use console::Operator;
 use expiring::Expiring;
-pub(crate) use files::UsersSummary;
 use files::{Account, Files};
+pub(crate) use files::{UsersSummary, definitions_of};
 use ldap::Directory;
 pub use resume::Login;
 pub(crate) use sources::{Sources, check};
@@ -123,11 +124,7 @@ impl fmt::Debug for Authenticator {
 }
 
 impl Authenticator {
-    pub(crate) fn new(config: &Config) -> anyhow::Result<Self> {
-        Ok(Self::with_sources(Sources::load(&config.authentication)?))
-    }
-
-    fn with_sources(sources: Sources) -> Self {
+    pub(crate) fn with_sources(sources: Sources) -> Self {
         let cores = available_parallelism().map_or(1, usize::from);
         Self {
             throttle: Throttle::new(sources.config.failures_max),
@@ -138,7 +135,7 @@ impl Authenticator {
         }
     }
 
-    /// Whether a source of users is configured. A reload does not change this.
+    /// Whether a source of users is configured. Definitions can change this.
     pub(crate) fn has_users(&self) -> bool {
         self.sources.borrow().0.config.is_required()
     }

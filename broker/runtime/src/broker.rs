@@ -13,6 +13,7 @@ use tokio::runtime::Runtime;
 use tokio::sync::{mpsc, watch};
 
 pub use self::builder::Builder;
+use crate::admin::definitions::{Basis, Effective};
 use crate::admin::{ASKED_MAX, Admin, AdminHandle, HttpRoutes};
 use crate::auth::Authenticator;
 use crate::base::io_threads::{SHUTDOWN_MAX, STACK_BYTES};
@@ -61,8 +62,10 @@ impl Broker {
         let (stop, stopped) = watch::channel(false);
         let (state_sender, state) = watch::channel(State::default());
         let (asking, asked) = mpsc::channel(ASKED_MAX);
-        let authenticator = Arc::new(Authenticator::new(&config).map_err(Error::of_node)?);
-        let admin = AdminHandle::new(asking, &config, state.clone(), authenticator, source);
+        let loaded = Effective::load(Arc::new(config.clone()), Basis::at_start(&config));
+        let (effective, users) = loaded.map_err(Error::of_node)?;
+        let authenticator = Arc::new(Authenticator::with_sources(users));
+        let admin = AdminHandle::new(asking, &effective, state.clone(), authenticator, source);
         let progress = Progress {
             state: state_sender,
             observer,

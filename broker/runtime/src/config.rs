@@ -2,7 +2,7 @@
 
 use std::fmt::Debug;
 
-use replicamq_config::{Config, Embedded, Loaded, Refusal};
+use replicamq_config::{Config, Definitions, Embedded, Loaded, Refusal};
 use replicamq_transport::tls;
 
 use crate::auth;
@@ -35,5 +35,20 @@ pub fn prepare(loaded: &mut Loaded) -> Result<(), Refusal> {
     loaded.warnings.extend(tls::check_links(loaded)?);
     tls::check_network(loaded)?;
     loaded.warnings.extend(auth::check(loaded)?);
+    loaded.warnings.extend(check_definitions(loaded)?);
     Ok(())
+}
+
+/// Rejects a `definitions_file` that a master could not enforce, and returns warnings about the ports that it leaves open.
+fn check_definitions(loaded: &Loaded) -> Result<Vec<String>, Refusal> {
+    let own = &loaded.config;
+    let Some(path) = &own.definitions_file else {
+        return Ok(Vec::new());
+    };
+    let mut open = own.with_definitions(&Definitions::read(path)?)?.exposures();
+    open.retain(|it| own.exposures().contains(it));
+    Ok(open
+        .into_iter()
+        .map(|(risk, remedy)| format!("{risk}; {remedy}"))
+        .collect())
 }

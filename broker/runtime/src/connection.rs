@@ -32,7 +32,7 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use replicamq_core::{ConnectionId, ConnectorRules, Effect};
-use replicamq_protocols::session::{Flow, Outputs, Session};
+use replicamq_protocols::session::{Flow, Outputs, Session, SessionConfig};
 use replicamq_protocols::websocket::{Farewell, Violation, WebSocket};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
@@ -46,8 +46,8 @@ use carrier::Carrier;
 pub use carrier::Remote;
 use entry::{Entered, Rejected, enter};
 use keep_alive::KeepAlive;
-pub(crate) use login::FAILURE_PAUSE;
 use login::Identity;
+pub(crate) use login::{FAILURE_PAUSE, logins_required};
 pub use pipe::Pipe;
 use refusals::RefusalLog;
 use replicamq_config::Transport;
@@ -181,15 +181,16 @@ pub(crate) async fn run(accepted: Accepted, settings: &Settings, inbox: &InboxSe
             return;
         }
     };
+    let (config, identity) = settings.for_connection();
     // Boxed, so that the task does not keep a second copy of the session.
     let wire = Box::new(Wire {
         stream: Carrier::Socket(stream),
         websocket,
         address,
         transport,
-        session: new_session(connection, settings, opened_ms),
+        session: new_session(connection, config, opened_ms),
     });
-    converse(connection, wire, &peer, settings, inbox).await;
+    converse(connection, wire, identity, &peer, settings, inbox).await;
 }
 
 /// Like [`run`] for a client whose bytes a gateway carries.
@@ -200,24 +201,33 @@ pub(crate) async fn tunnel(
     inbox: &InboxSender,
 ) {
     let (connection, address) = (next_id(), tunnel.1.address);
+    let (config, identity) = settings.for_connection();
     let wire = Box::new(Wire {
         stream: Carrier::Tunnel(Box::new(tunnel)),
         websocket: None,
         address,
         transport,
-        session: new_session(connection, settings, clock::monotonic_ms()),
+        session: new_session(connection, config, clock::monotonic_ms()),
     });
-    converse(connection, wire, &Peer::new(address), settings, inbox).await;
+    converse(
+        connection,
+        wire,
+        identity,
+        &Peer::new(address),
+        settings,
+        inbox,
+    )
+    .await;
 }
 
-fn new_session(connection: ConnectionId, settings: &Settings, opened_ms: u64) -> Session {
-    let config = Arc::clone(&settings.session);
+fn new_session(connection: ConnectionId, config: Arc<SessionConfig>, opened_ms: u64) -> Session {
     Session::new(config, connection.0.to_string(), opened_ms)
 }
 
 async fn converse(
     connection: ConnectionId,
     wire: Box<Wire>,
+    identity: Option<Identity>,
     peer: &Peer,
     settings: &Settings,
     inbox: &InboxSender,
@@ -226,10 +236,9 @@ async fn converse(
     let Ok((local, outbox)) = opened.await else {
         return;
     };
-    let identity = settings.users.as_ref().map(Identity::new);
     let mut conversation =
         Conversation::new(*{ wire }, (&local, outbox), settings, identity.as_ref());
-    let end = conversation.run_while_authenticated().await;
+    let end = conversation.run_while_authenticated(settings).await;
     conversation.log_end(&end, peer);
     local.close().await;
     let farewell = match end {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use replicamq_config::{Config, Embedded};
 use replicamq_proto::admin::v1::ReloadRequest;
 
+pub use crate::admin::definitions::definitions_from_files;
 pub use crate::admin::{
     AdminError, AdminHandle, Caller, Host, HttpRoutes, PeerInfo, Role, Source, parse_authorization,
 };

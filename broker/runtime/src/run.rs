@@ -118,6 +118,9 @@ pub(crate) async fn serve(
     if config.cluster.is_some() || config.has_standbys() {
         tasks.spawn(controls.admin.clone().watch_digest());
     }
+    tasks.spawn(controls.admin.clone().keep_definitions_copy());
+    let mut tracker = JoinSet::new();
+    tracker.spawn(controls.admin.clone().track_definitions());
     let incarnation = controls.admin.incarnation().to_owned();
     let (addresses, told) = watch::channel(Addresses::default());
     let addresses = config.update_cluster_clients.then_some(addresses);
@@ -147,10 +150,11 @@ pub(crate) async fn serve(
         progress: controls.progress,
         damaged: false,
     };
-    // The node is cancelled only if another task has panicked.
+    // The node is cancelled only if another task has panicked, or if it cannot enforce the definitions.
     tokio::select! {
         biased;
         lived = process.supervise(&mut ports) => lived?,
+        Some(error) = tracker.join_next() => return Err(error?),
         Some(Err(panic)) = tasks.join_next() => return Err(panic.into()),
     }
     tasks.shutdown().await;

@@ -93,6 +93,12 @@ where
     /// What the files hold now. Those that cannot be used change nothing: they may be half written.
     pub async fn get(&self) -> T {
         self.renew().await;
+        self.last()
+    }
+
+    /// The value from the last time that the files were read.
+    #[doc(hidden)]
+    pub fn last(&self) -> T {
         self.current().value.clone()
     }
 

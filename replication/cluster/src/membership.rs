@@ -192,6 +192,10 @@ pub struct AccessDigest {
     pub requires_login: Option<bool>,
     /// Whether there are permission rules. Release 0.2.0 does not say.
     pub has_rules: Option<bool>,
+    /// Identifies the definitions that the node enforces; empty if it uses its own files. Release 0.2.0 does not say.
+    pub definitions: Option<String>,
+    /// Their version; 0 unless they are stored.
+    pub definitions_version: u64,
 }
 
 /// What a node advertises about its disk.

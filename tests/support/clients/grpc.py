@@ -1,7 +1,7 @@
 """Calls of the admin service through grpcio, with requests that are encoded field by field."""
 
 import os
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 
 # Otherwise the library logs to the standard error of each program that a test starts.
@@ -37,14 +37,17 @@ def browse_request(queue: str) -> bytes:
 
 
 @contextmanager
-def connect(node: Node, timeout: float = WAIT_SECONDS) -> Iterator[Call]:
+def connect(
+    node: Node, timeout: float = WAIT_SECONDS, metadata: Sequence[tuple[str, str | bytes]] = ()
+) -> Iterator[Call]:
     """Opens one HTTP/2 connection, which concurrent calls share."""
     options = {"grpc.max_receive_message_length": -1, "grpc.enable_http_proxy": 0, "grpc.use_local_subchannel_pool": 1}
     with grpc.insecure_channel("ipv4:{}:{}".format(*node.address("admin")), list(options.items())) as channel:
 
         def call(method: str, request: bytes) -> bytes:
             try:
-                return bytes(channel.unary_unary(f"/replicamq.admin.v1.Admin/{method}")(request, timeout=timeout))
+                send = channel.unary_unary(f"/replicamq.admin.v1.Admin/{method}")
+                return bytes(send(request, timeout=timeout, metadata=metadata))
             except grpc.RpcError as error:
                 raise RefusedError(f"{error.code().name}: {error.details()}") from None
 

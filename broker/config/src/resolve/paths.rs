@@ -48,6 +48,7 @@ fn path_keys(keys: &mut Keys) -> Vec<(&'static str, &mut Option<PathBuf>)> {
         ("admin_realm", &mut keys.admin_realm),
         ("admin_users_properties", &mut keys.admin_users_properties),
         ("admin_groups_properties", &mut keys.admin_groups_properties),
+        ("definitions_file", &mut keys.definitions_file),
         ("users_file", &mut keys.users_file),
         ("users_properties", &mut keys.users_properties),
         ("groups_properties", &mut keys.groups_properties),

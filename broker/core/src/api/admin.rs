@@ -11,6 +11,7 @@ use crate::api::address::DestinationKind;
 use crate::api::command::Peer;
 use crate::api::ids::{ConnectionId, SubscriptionId};
 use crate::api::refusal::Refusal;
+pub use crate::keyspace::definitions::Revision;
 
 /// The kind and name of a queue or topic.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -75,6 +76,22 @@ pub struct ProducerStatus {
     pub is_blocked: bool,
 }
 
+/// A version of the users, rules and policies. The default, version 0, stands for a store that has none.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct StoredDefinitions {
+    pub version: u64,
+    pub document: Bytes,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NewDefinitions {
+    /// The version that must be the current one.
+    pub replaces: u64,
+    pub document: Bytes,
+    pub user: String,
+    pub summary: String,
+}
+
 /// A request to [`Broker::request`](crate::Broker::request). A change is answered after its commit.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Request {
@@ -133,6 +150,13 @@ pub enum Request {
     DeleteMqttSubscription(String, crate::mqtt::Filter),
     /// Deletes the retained message of the topic with this name.
     DeleteRetained(String),
+    /// The count is the new version.
+    PutDefinitions(Box<NewDefinitions>),
+    /// Reads a part of a version before the current one. The answer is [`Response::Chunk`].
+    DefinitionsChunk {
+        version: u64,
+        index: u64,
+    },
     /// The answer is [`Response::Imported`].
     Import(Box<archive::ImportRequest>),
     /// The count is 1, or 0 if the preceding parts of the upload are missing.
@@ -172,6 +196,10 @@ pub enum Failure {
     NotFound(String),
     #[error("{0}")]
     Conflict(String),
+    #[error(
+        "the definitions have changed since version {0}: read them again, and repeat the change"
+    )]
+    Outdated(u64),
     #[error("too many administrative requests are pending: try again")]
     Busy,
     #[error(transparent)]

@@ -6,6 +6,7 @@ pub(super) mod request;
 pub(super) mod status;
 mod usage;
 
+use crate::state::definitions::Definitions;
 use crate::state::import::Imports;
 use operate::Operating;
 use request::Requests;
@@ -16,14 +17,16 @@ pub(super) struct Admin {
     /// What operators wait for.
     pub(super) operations: Vec<Operating>,
     requests: Requests,
+    definitions: Definitions,
     pub(super) imports: Imports,
 }
 
 impl Admin {
-    pub(super) fn new(imports: Imports) -> Self {
+    pub(super) fn new(imports: Imports, definitions: Definitions) -> Self {
         Self {
             operations: Vec::new(),
             requests: Requests::default(),
+            definitions,
             imports,
         }
     }

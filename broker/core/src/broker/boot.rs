@@ -10,6 +10,7 @@ use bytes::Bytes;
 use thiserror::Error;
 
 use crate::api::address::{Address, DestinationKind};
+use crate::api::admin::StoredDefinitions;
 use crate::broker::admin::Admin;
 use crate::broker::advisory::Advisories;
 use crate::broker::body::Transfers;
@@ -37,8 +38,8 @@ use crate::broker::{Broker, Loads, Numbers};
 use crate::compatibility::Compatibility;
 use crate::keyspace::message::Log;
 use crate::keyspace::{
-    Damage, body, branch, collection, duplicate, durable, failure, format, identity, import, mark,
-    mqtt, network, queue, schedule, staged, topic,
+    Damage, body, branch, collection, definitions, duplicate, durable, failure, format, identity,
+    import, mark, mqtt, network, queue, schedule, staged, topic,
 };
 use crate::limits::Limits;
 use crate::policy::Policy;
@@ -47,6 +48,7 @@ use crate::state::agenda::Agenda;
 use crate::state::body::Bodies;
 use crate::state::connection::Clients;
 use crate::state::connection::flow::Flow;
+use crate::state::definitions::Definitions;
 use crate::state::discard::Discards;
 use crate::state::duplicate::Duplicates;
 use crate::state::entry::Memory;
@@ -110,8 +112,25 @@ impl Boot {
         Ok(())
     }
 
+    /// The stored definitions, once everything was added. `None` if they are corrupt, which [`Self::finish`] reports.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn definitions(&self) -> Option<&StoredDefinitions> {
+        let all = &self.records.definitions;
+        all.is_intact().then(|| all.as_of(0))
+    }
+
+    /// Replaces the limits with which the broker is built.
+    #[doc(hidden)]
+    pub fn set_limits(&mut self, limits: Limits) {
+        self.limits = limits;
+    }
+
     /// The broker of this epoch, once everything was added.
     pub fn finish(self, epoch: u64) -> Result<Broker, BootError> {
+        if self.definitions().is_none() {
+            return Err(damaged(&[definitions::CURRENT_KIND], &Damage::Value));
+        }
         Broker::new(epoch, self)
     }
 }
@@ -165,6 +184,7 @@ struct Records {
     network: StoredNetwork,
     mqtt: StoredMqtt,
     imports: Imports,
+    definitions: Definitions,
 }
 
 /// By their feeds and sequences.
@@ -215,6 +235,9 @@ impl Records {
             ) => self.network.add(key, value)?,
             Some(mqtt::SESSION_KIND | mqtt::PART_KIND | mqtt::RETAINED_KIND) => {
                 self.mqtt.add(key, &value)?;
+            }
+            Some(definitions::REVISION_KIND | definitions::CURRENT_KIND) => {
+                self.definitions.restore(key, value)?;
             }
             Some(import::KIND) => self.imports.restore(import::parse(key, value)?),
             _ => return Err(Damage::Key),
@@ -277,7 +300,10 @@ impl Broker {
             spills: Spills::default(),
             eviction: Eviction::default(),
             traffic: Traffic::default(),
-            admin: Admin::new(std::mem::take(&mut records.imports)),
+            admin: Admin::new(
+                std::mem::take(&mut records.imports),
+                std::mem::take(&mut records.definitions),
+            ),
             loads: Loads::default(),
             consumer_queues: ConsumerQueues::default(),
             dispatcher: Dispatcher::default(),

@@ -46,7 +46,13 @@ async fn authenticate(parts: &mut Parts, app: &App) -> Result<AdminHandle, HttpE
     let Ok(visit) = Visit::from_request_parts(parts, app).await;
     let authorization = parts.headers.get(header::AUTHORIZATION);
     let credentials = authorization.and_then(|value| parse_authorization(value.as_bytes()));
-    let mut caller = if let Some((user, password)) = &credentials {
+    let bearer = authorization.and_then(|it| {
+        app.system
+            .login_as_token_bearer(it.as_bytes(), visit.source)
+    });
+    let mut caller = if let Some(caller) = bearer {
+        caller?
+    } else if let Some((user, password)) = &credentials {
         app.system.login(user, password, visit.source).await?
     } else {
         let resumed = app.sessions.resume(&parts.headers, &visit).await;

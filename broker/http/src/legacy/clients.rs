@@ -120,6 +120,8 @@ struct Entry {
     principal: Arc<Principal>,
     last_used: Instant,
     is_claimed: bool,
+    /// Ends the client when its login is revoked. It is cancelled with the entry.
+    watcher: JoinSet<()>,
 }
 
 impl Entry {
@@ -158,7 +160,7 @@ impl Clients {
 
     /// The client of this identity, which is created if necessary.
     pub(super) async fn get(
-        &self,
+        self: &Arc<Self>,
         admin: &AdminHandle,
         identity: &Identity,
     ) -> Result<Arc<Client>, HttpError> {
@@ -170,7 +172,24 @@ impl Clients {
         // A concurrent request may have been faster.
         match self.resume(&identity.key, principal) {
             Some(client) => Ok(client),
-            None => self.insert(identity, principal, client),
+            None => self
+                .insert(identity, principal, client)
+                .inspect(|_| self.watch(admin, &identity.key)),
+        }
+    }
+
+    fn watch(self: &Arc<Self>, admin: &AdminHandle, key: &Key) {
+        let (clients, admin, owned) = (Arc::downgrade(self), admin.clone(), key.clone());
+        let watcher = async move {
+            admin.revoked().await;
+            if let Some(entry) = clients.upgrade().and_then(|it| it.entries().remove(&owned)) {
+                entry.client.end();
+            }
+        };
+        if let Some(entry) = self.entries().get_mut(key) {
+            entry
+                .watcher
+                .spawn(contain(Scope::Admin, watcher).map(drop));
         }
     }
 
@@ -217,6 +236,7 @@ impl Clients {
             principal: Arc::clone(principal),
             last_used: Instant::now(),
             is_claimed: identity.new_cookie.is_none(),
+            watcher: JoinSet::new(),
         };
         entries.insert(identity.key.clone(), entry);
         Ok(client)

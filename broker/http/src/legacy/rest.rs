@@ -63,7 +63,7 @@ pub(super) fn not_allowed(methods: &'static str) -> Response {
 
 async fn receive(
     admin: &AdminHandle,
-    clients: &Clients,
+    clients: &Arc<Clients>,
     mut form: Form,
     identity: Identity,
 ) -> Result<Response, HttpError> {

@@ -23,8 +23,7 @@ impl Node {
         self.pass_on(effects);
     }
 
-    /// Also needed after a boot, which began with the rules of its time.
-    pub(super) fn defer_reconfiguration(&mut self) {
+    fn defer_reconfiguration(&mut self) {
         if let Service::Open(open) = &mut self.service {
             open.deferred.push_front(Deferred::Reconfigure);
         }

@@ -122,7 +122,9 @@ impl Fault {
             Self::KeepAlive(_) => reason::KEEP_ALIVE_TIMEOUT,
             Self::Denied(denied) => match **denied {
                 Denied::Anonymous => reason::NOT_AUTHORIZED,
-                Denied::Unknown { .. } => reason::BAD_USER_NAME_OR_PASSWORD,
+                Denied::Unknown { .. } | Denied::UnknownTo { .. } => {
+                    reason::BAD_USER_NAME_OR_PASSWORD
+                }
                 Denied::Throttled(_) => reason::CONNECTION_RATE_EXCEEDED,
                 Denied::Unavailable(_) => reason::SERVER_UNAVAILABLE,
             },

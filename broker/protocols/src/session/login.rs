@@ -44,6 +44,10 @@ pub enum Denied {
         /// The name that was given.
         user: String,
     },
+    /// Like `Unknown`, with the names of the broker's sources of passwords.
+    #[doc(hidden)]
+    #[error("the user {user:?} or the password is wrong: check the {sources} of this broker")]
+    UnknownTo { user: String, sources: String },
     /// The rate limit applies. Holds the seconds until the next attempt.
     #[doc(hidden)]
     #[error("too many failed logins: try again in {0} s")]

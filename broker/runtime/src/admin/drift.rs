@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use replicamq_cluster::{AccessDigest, MemberInfo};
-use replicamq_config::Config;
 use replicamq_proto::admin::v1 as wire;
 use replicamq_quorum::NodeId;
 
+use super::definitions::{Effective, is_replaced};
 use crate::auth::{UsersSummary, digest as hash};
 
 const RULES: [&str; 5] = [
@@ -40,22 +40,33 @@ const OPTIONAL_LOGINS: [&str; 7] = [
     "ldap_dn_groups",
 ];
 
-pub(super) fn digest(config: &Config, users: UsersSummary) -> AccessDigest {
+pub(super) fn digest(effective: &Effective, users: UsersSummary) -> AccessDigest {
+    let Effective { config, basis, .. } = effective;
+    let setting = |key: &str| {
+        let is_unused = key.starts_with("ldap_") && config.authentication.ldap.is_none();
+        if basis.is_files() || !(is_replaced(key) || is_unused) {
+            config.settings.get(key)
+        } else {
+            ""
+        }
+    };
     let of = |keys: &[&str], more: &[u8]| {
-        let values = keys.iter().map(|key| config.settings.get(key).as_bytes());
+        let values = keys.iter().map(|key| setting(key).as_bytes());
         let hash = hash(&values.chain([more]).collect::<Vec<_>>());
         format!("{:016x}", u64::from_be_bytes(hash.as_chunks().0[0]))
     };
-    let is_set = |key: &&str| !config.settings.get(key).is_empty();
+    let is_set = |key: &&str| !setting(key).is_empty();
     let optional = OPTIONAL_LOGINS.into_iter().filter(is_set);
     let logins: Vec<&str> = LOGINS.into_iter().chain(optional).collect();
     AccessDigest {
         users: of(&logins, &users.digest),
         user_count: users.count,
-        rules: of(&RULES, &[]),
-        policies: of(&["policy"], &[]),
+        rules: of(&RULES, basis.id().as_bytes()),
+        policies: of(&["policy"], basis.id().as_bytes()),
         requires_login: Some(config.authentication.is_required()),
         has_rules: Some(!config.permissions.is_empty()),
+        definitions: Some(basis.id().to_owned()),
+        definitions_version: basis.version(),
     }
 }
 
@@ -78,6 +89,21 @@ fn is_more_open(node: &AccessDigest, other: &AccessDigest) -> bool {
     pairs.contains(&(Some(false), Some(true)))
 }
 
+fn remedy(
+    node: &NodeId,
+    own: &AccessDigest,
+    reference: &NodeId,
+    expected: &AccessDigest,
+) -> String {
+    if expected.has_definitions() && !own.has_definitions() {
+        format!("Upgrade {node}, set its definitions_file, and restart it.")
+    } else if is_more_open(own, expected) {
+        format!("Copy the users, rules and policies of {reference} to {node}, and restart {node}.")
+    } else {
+        "Copy the same files to every node, and run `replicamq reload`.".to_owned()
+    }
+}
+
 /// Compares each member with the master, or with the first member, unless another has the logins or rules that this one
 /// lacks. Release 0.1.0 advertises no digest and is left out.
 pub(crate) fn problems(
@@ -93,9 +119,15 @@ pub(crate) fn problems(
         return Vec::new();
     };
     let secured = digests.iter().find(|(_, it)| is_more_open(usual.1, it));
-    let (reference, expected) = secured.unwrap_or(usual);
+    let defined = digests.iter().filter(|(_, it)| it.has_definitions());
+    let defined = defined.max_by_key(|(node, it)| (Some(**node) == master, it.definitions_version));
+    let (reference, expected) = defined.or(secured).unwrap_or(usual);
     let mut problems = Vec::new();
     for (node, own) in &digests {
+        // The node is about to fetch the definitions, and would load them before it served clients.
+        if expected.shares_definitions_with(own) && expected.definitions != own.definitions {
+            continue;
+        }
         let when = if Some(*node) == master {
             "While it is master"
         } else {
@@ -103,13 +135,7 @@ pub(crate) fn problems(
         };
         let lacks_logins =
             (own.requires_login, expected.requires_login) == (Some(false), Some(true));
-        let remedy = if is_more_open(own, expected) {
-            format!(
-                "Copy the users, rules and policies of {reference} to {node}, and restart {node}."
-            )
-        } else {
-            "Copy the same files to every node, and run `replicamq reload`.".to_owned()
-        };
+        let remedy = remedy(node, own, reference, expected);
         let mut add = |code: &str, subject: &str, consequence: &str| {
             problems.push(wire::Problem {
                 code: code.to_owned(),

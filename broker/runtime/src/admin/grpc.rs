@@ -41,6 +41,7 @@ macro_rules! service {
             history HistoryRequest HistoryResponse
             copy_history CopyHistoryRequest CopyHistoryResponse
             reload ReloadRequest ReloadResponse
+            follow_definitions FollowDefinitionsRequest FollowDefinitionsResponse
         }
     };
     (@plain $($name:ident $request:ident $response:ident)+) => {

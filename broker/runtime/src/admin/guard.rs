@@ -34,6 +34,8 @@ struct Settings {
     tokens: Vec<Secret>,
     roles: Roles,
     requires_login: bool,
+    /// The token is also the password of the built-in user.
+    token_login: bool,
 }
 
 impl Settings {
@@ -47,6 +49,7 @@ impl Settings {
                 .collect(),
             roles: config.admin_access.roles.clone(),
             requires_login: config.admin_access.requires_login,
+            token_login: config.admin_token_login,
         })
     }
 }
@@ -91,6 +94,10 @@ impl Guard {
         self.settings().tokens.iter().any(matches)
     }
 
+    fn has_token_login(&self) -> bool {
+        self.token().is_some() && self.settings().token_login
+    }
+
     /// Whether neither a token nor users are configured.
     fn is_unconfigured(&self) -> bool {
         self.token().is_none() && !self.authenticator.has_accounts()
@@ -110,20 +117,23 @@ impl Guard {
 
     fn is_built_in_password(&self, given: &str, source: Source) -> bool {
         if !self.is_unconfigured() {
-            return self.is_token(given.as_bytes());
+            return self.has_token_login() && self.is_token(given.as_bytes());
         }
         let is_given = |hashed: &Hashed| hashed.ct_eq(&password::hash(given.as_bytes())).into();
         source.is_local && given == ADMIN || self.generated.get().is_some_and(is_given)
     }
 
     pub(super) fn login_hint(&self) -> &'static str {
-        match (self.token().is_some(), self.authenticator.has_accounts()) {
+        match (self.has_token_login(), self.authenticator.has_accounts()) {
             (true, true) => {
                 "Use your own account, or the user admin with the security token as the password."
             }
             (true, false) => "The user is admin, and the password is the security token.",
             (false, true) => {
                 "Use an account whose group has a role in admin_groups, operator_groups or monitor_groups."
+            }
+            (false, false) if self.token().is_some() => {
+                "No user can log in: define one, or set admin_token_login = true."
             }
             (false, false) if self.generated.get().is_some() => {
                 "The user is admin, and the password is in the log of this node's first start."
@@ -210,7 +220,7 @@ impl Guard {
     ) -> Option<(Caller, [u8; 32])> {
         if principal.is_system {
             let generated = self.generated.get();
-            let may_log_in = self.token().is_some()
+            let may_log_in = self.has_token_login()
                 || self.is_unconfigured() && (source.is_local || generated.is_some());
             let caller = Caller::system(ADMIN, Some(source.address));
             return may_log_in.then(|| (caller, generated.copied().unwrap_or_default()));

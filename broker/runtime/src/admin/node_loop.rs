@@ -21,6 +21,9 @@ pub(crate) trait NodeLoop {
     /// Fails unless this node serves clients.
     fn require_master(&self) -> Result<(), AdminError>;
 
+    /// The id of the definitions that the master advertises, if another node is master.
+    fn master_definitions(&self) -> Option<&str>;
+
     /// Whether `process` is the registered process of the member `node`.
     fn is_member(&self, node: &NodeId, process: &str) -> bool;
 

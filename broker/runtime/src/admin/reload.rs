@@ -8,12 +8,13 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use replicamq_cluster::AccessDigest;
-use replicamq_config::{Config, Reloaded};
+use replicamq_config::Config;
 use replicamq_panics::inherit;
 use replicamq_proto::admin::v1::{NodeReload, ReloadRequest, ReloadResponse};
-use tokio::sync::{Mutex, watch};
+use tokio::sync::{Mutex, Notify, watch};
 use tokio::time::{sleep, timeout};
 
+use super::definitions::{Effective, is_replaced};
 use super::handle::forwarded;
 use super::{AdminError, AdminHandle, drift};
 use crate::auth::Sources;
@@ -29,18 +30,20 @@ const DIGEST_INTERVAL: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(super) struct Reloader {
     source: Arc<dyn ConfigSource>,
-    /// Held from reading the files until they are applied.
-    turn: Mutex<()>,
-    config: watch::Sender<Arc<Config>>,
+    /// Held from reading the files or the definitions until they are applied.
+    pub(super) turn: Mutex<()>,
+    pub(super) elected: Arc<Notify>,
+    effective: watch::Sender<Effective>,
     digest: watch::Sender<Option<AccessDigest>>,
 }
 
 impl Reloader {
-    pub(super) fn new(config: &Config, source: Arc<dyn ConfigSource>) -> Self {
+    pub(super) fn new(effective: Effective, source: Arc<dyn ConfigSource>) -> Self {
         Self {
             source,
             turn: Mutex::default(),
-            config: watch::Sender::new(Arc::new(config.clone())),
+            elected: Arc::default(),
+            effective: watch::Sender::new(effective),
             digest: watch::Sender::new(None),
         }
     }
@@ -48,7 +51,9 @@ impl Reloader {
 
 /// A valid configuration that has not been applied.
 struct Prepared {
-    reloaded: Reloaded,
+    effective: Effective,
+    applied: Vec<&'static str>,
+    needs_restart: Vec<&'static str>,
     sources: Sources,
     warnings: Vec<String>,
 }
@@ -56,30 +61,33 @@ struct Prepared {
 /// The process keeps one that it never reads, so each clone sees all changes since the start.
 #[derive(Debug, Clone)]
 pub(crate) struct Reloads {
-    pub(crate) config: watch::Receiver<Arc<Config>>,
+    pub(crate) effective: watch::Receiver<Effective>,
+    /// Notified when a new master waits for the definitions in its store.
+    pub(crate) elected: Arc<Notify>,
     pub(crate) digest: watch::Receiver<Option<AccessDigest>>,
 }
 
-impl Reloads {
-    fn new(
-        mut config: watch::Receiver<Arc<Config>>,
-        mut digest: watch::Receiver<Option<AccessDigest>>,
-    ) -> Self {
-        config.mark_changed();
-        digest.mark_changed();
-        Self { config, digest }
-    }
-}
-
 /// Blocks while it reads files.
-fn prepare(source: &dyn ConfigSource, running: &Config) -> anyhow::Result<Prepared> {
+fn prepare(source: &dyn ConfigSource, running: &Effective) -> anyhow::Result<Prepared> {
     let mut loaded = source.load()?;
     config::prepare(&mut loaded)?;
-    let reloaded = running.reloaded(loaded.config);
-    let reloaded = reloaded.map_err(anyhow::Error::msg)?;
+    let (mut own, uses_files) = ((*running.own).clone(), running.basis.is_files());
+    if !uses_files {
+        // The definitions decide whether there are logins, so the ignored files may come and go.
+        own.authentication = loaded.config.authentication.clone();
+    }
+    let reloaded = own.reloaded(loaded.config).map_err(anyhow::Error::msg)?;
+    let basis = running.basis.reloaded(&reloaded.config)?;
+    let mut applied = reloaded.applied;
+    applied.retain(|key| uses_files || !is_replaced(key));
+    applied.extend((basis.id() != running.basis.id()).then_some("definitions_file"));
+    let (effective, sources) = Effective::load(Arc::new(reloaded.config), basis)?;
+    loaded.warnings.extend(effective.ignored());
     Ok(Prepared {
-        sources: Sources::load(&reloaded.config.authentication)?,
-        reloaded,
+        effective,
+        applied,
+        needs_restart: reloaded.needs_restart,
+        sources,
         warnings: loaded.warnings,
     })
 }
@@ -93,14 +101,31 @@ fn failed(node: &str, error: String) -> NodeReload {
 }
 
 impl AdminHandle {
-    /// The configuration in force, with the changes of all reloads.
+    /// The configuration in force, with the definitions and the changes of all reloads.
     pub fn current_config(&self) -> Arc<Config> {
-        Arc::clone(&self.shared.reloader.config.borrow())
+        self.effective().config
+    }
+
+    /// The node's configuration without the definitions.
+    pub(crate) fn own_config(&self) -> Arc<Config> {
+        self.effective().own
+    }
+
+    pub(super) fn effective(&self) -> Effective {
+        self.shared.reloader.effective.borrow().clone()
     }
 
     pub(crate) fn reloads(&self) -> Reloads {
         let reloader = &self.shared.reloader;
-        Reloads::new(reloader.config.subscribe(), reloader.digest.subscribe())
+        let (mut effective, mut digest) =
+            (reloader.effective.subscribe(), reloader.digest.subscribe());
+        effective.mark_changed();
+        digest.mark_changed();
+        Reloads {
+            effective,
+            elected: Arc::clone(&reloader.elected),
+            digest,
+        }
     }
 
     /// Keeps the advertised digest up to date, also on a replica, where no login notices a changed file.
@@ -111,9 +136,9 @@ impl AdminHandle {
         }
     }
 
-    async fn update_digest(&self) {
+    pub(super) async fn update_digest(&self) {
         let users = self.authenticator().summary().await;
-        let new = Some(drift::digest(&self.current_config(), users));
+        let new = Some(drift::digest(&self.effective(), users));
         let digest = &self.shared.reloader.digest;
         digest.send_if_modified(|old| std::mem::replace(old, new.clone()) != new);
     }
@@ -217,7 +242,7 @@ impl AdminHandle {
     async fn reload_here(&self, dry_run: bool) -> NodeReload {
         let (reloader, node) = (&self.shared.reloader, &self.config().node);
         let _turn = reloader.turn.lock().await;
-        let (source, running) = (Arc::clone(&reloader.source), self.current_config());
+        let (source, running) = (Arc::clone(&reloader.source), self.effective());
         let prepared =
             tokio::task::spawn_blocking(inherit(move || prepare(&*source, &running))).await;
         let prepared = match prepared.unwrap_or_else(|panic| Err(panic.into())) {
@@ -228,14 +253,16 @@ impl AdminHandle {
                 return failed(node, error);
             }
         };
-        let reloaded = &prepared.reloaded;
-        let users = self.authenticator().has_users().then_some(&"users");
-        let applied = users.into_iter().chain(&reloaded.applied);
+        let users = self
+            .authenticator()
+            .users_differ_from(&prepared.sources)
+            .then_some(&"users");
+        let applied = users.into_iter().chain(&prepared.applied);
         let result = NodeReload {
             node: node.clone(),
             error: String::new(),
             applied: applied.map(ToString::to_string).collect(),
-            needs_restart: reloaded
+            needs_restart: prepared
                 .needs_restart
                 .iter()
                 .map(ToString::to_string)
@@ -243,19 +270,24 @@ impl AdminHandle {
             warnings: prepared.warnings,
         };
         if !dry_run {
-            self.apply(prepared.reloaded.config, prepared.sources).await;
+            reloader.source.applied(&prepared.effective.config);
+            self.apply(prepared.effective, prepared.sources).await;
             log(&result);
         }
         result
     }
 
-    /// Everything takes effect before the first wait, so a cancelled request cannot leave a part of it undone.
-    async fn apply(&self, config: Config, sources: Sources) {
-        let reloader = &self.shared.reloader;
-        self.reconfigure(&config);
-        reloader.source.applied(&config);
-        reloader.config.send_replace(Arc::new(config));
+    /// The node loop is told last, because a new master then opens its ports.
+    pub(super) fn publish(&self, effective: Effective, sources: Sources) {
+        self.reconfigure(&effective.config);
         self.authenticator().replace(sources);
+        let before = self.shared.reloader.effective.send_replace(effective);
+        self.log_definitions(&before.basis);
+    }
+
+    /// Everything takes effect before the first wait, so a cancelled request cannot leave a part of it undone.
+    pub(super) async fn apply(&self, effective: Effective, sources: Sources) {
+        self.publish(effective, sources);
         self.update_digest().await;
         // The node loop takes the rules at its next tick anyway. Waiting means that they apply once the caller has its answer.
         let applied = self.on_node(|engine| {
@@ -275,5 +307,9 @@ fn log(result: &NodeReload) {
         tracing::warn!("these changes take effect after a restart: {keys}");
     }
     let applied = result.applied.join(", ");
-    tracing::info!(applied, "reloaded the configuration");
+    if applied.is_empty() {
+        tracing::info!("reloaded the configuration: nothing changed");
+    } else {
+        tracing::info!(applied, "reloaded the configuration");
+    }
 }

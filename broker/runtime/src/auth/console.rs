@@ -19,15 +19,16 @@ pub(crate) enum Operator {
 
 impl Operator {
     fn messaging(principal: Arc<Principal>, files: &Files) -> Self {
-        match files.console {
-            Some(_) => Self::Client(principal),
-            None => Self::Shared(principal),
+        if files.console.is_none() || files.shares_roles {
+            Self::Shared(principal)
+        } else {
+            Self::Client(principal)
         }
     }
 }
 
 impl Authenticator {
-    /// Whether messaging users or console users are configured. A reload does not change this.
+    /// Whether messaging users or console users are configured. Definitions can change this.
     pub(crate) fn has_accounts(&self) -> bool {
         self.has_users() || !self.sources().0.config.console.is_empty()
     }

@@ -1,5 +1,7 @@
 //! The users and groups that files define.
 
+mod export;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
@@ -13,6 +15,7 @@ use replicamq_config::{
 use replicamq_core::Principal;
 use subtle::ConstantTimeEq;
 
+pub(crate) use self::export::definitions_of;
 use super::certificates::Subjects;
 use super::ldap::Entry;
 use super::sources::{Invalid, NamedFile};
@@ -57,6 +60,10 @@ pub(super) struct Files {
     certificate_groups: Option<Memberships>,
     /// The users of the admin port alone.
     pub(super) console: Option<Arc<Self>>,
+    /// Messaging users get roles although there are console users.
+    pub(super) shares_roles: bool,
+    /// The plain passwords by user name, only while the files are turned into definitions.
+    passwords: Option<BTreeMap<String, String>>,
 }
 
 impl Files {
@@ -64,7 +71,18 @@ impl Files {
         config: &Authentication,
         warnings: &mut Vec<String>,
     ) -> Result<Self, Invalid> {
-        let mut files = Self::default();
+        Self::read_into(Self::default(), config, warnings)
+    }
+
+    fn read_into(
+        mut files: Self,
+        config: &Authentication,
+        warnings: &mut Vec<String>,
+    ) -> Result<Self, Invalid> {
+        files.shares_roles = config.console.shares_roles;
+        files.groups.clone_from(&config.memberships);
+        files.certificate_groups =
+            Some(config.certificate_memberships.clone()).filter(|it| !it.is_empty());
         if let Some(path) = &config.users_file {
             files.read_users(path)?;
         }
@@ -84,7 +102,7 @@ impl Files {
             )?;
         }
         if !config.console.is_empty() {
-            files.console = Some(Arc::new(Self::read_console(config, warnings)?));
+            files.console = Some(Arc::new(files.read_console(config, warnings)?));
         }
         files.subjects = match &config.certificates {
             None => None,
@@ -108,8 +126,23 @@ impl Files {
         Ok(files)
     }
 
-    fn read_console(config: &Authentication, warnings: &mut Vec<String>) -> Result<Self, Invalid> {
+    fn read_console(
+        &self,
+        config: &Authentication,
+        warnings: &mut Vec<String>,
+    ) -> Result<Self, Invalid> {
         let (paths, mut files) = (&config.console, Self::default());
+        files.passwords = self.passwords.as_ref().map(|_| BTreeMap::new());
+        for user in &paths.users {
+            if let ListedPassword::Hashed(hash) = &user.password
+                && let Ok(JettyPassword::Md5(md5)) = JettyPassword::parse(hash.reveal())
+            {
+                files.groups.insert(user.name.clone(), user.groups.clone());
+                files.accounts.insert(user.name.clone(), Account::Md5(md5));
+            } else {
+                files.add_listed(std::slice::from_ref(user), warnings)?;
+            }
+        }
         if let Some(file) = named("admin_realm", paths.realm.as_deref()) {
             files.read_realm(file, config.strict_properties, warnings)?;
         }
@@ -165,6 +198,25 @@ impl Files {
         }
     }
 
+    /// Unlike the summary, it changes with a plain password, so it must not leave the process.
+    pub(super) fn fingerprint(&self) -> Fingerprint {
+        let console = self.console.iter().flat_map(|it| it.accounts.values());
+        let all: Vec<_> = self
+            .accounts
+            .values()
+            .chain(console)
+            .map(Account::fingerprint)
+            .collect();
+        digest(&[&self.summary.digest, all.as_flattened()])
+    }
+
+    fn plain_account(&mut self, name: &str, password: &str) -> Account {
+        if let Some(passwords) = &mut self.passwords {
+            passwords.insert(name.to_owned(), password.to_owned());
+        }
+        Account::Plain(digest(&[password.as_bytes()]))
+    }
+
     fn read_users(&mut self, path: &Path) -> Result<(), Invalid> {
         let key = "users_file";
         let file = NamedFile { key, path };
@@ -189,7 +241,7 @@ impl Files {
         } in users
         {
             let account = match password {
-                ListedPassword::Plain(text) => Account::Plain(digest(&[text.reveal().as_bytes()])),
+                ListedPassword::Plain(text) => self.plain_account(name, text.reveal()),
                 ListedPassword::Hashed(hash) if is_hash_obsolete(hash.reveal()).is_ok() => {
                     Account::Hashed(hash.reveal().to_owned())
                 }
@@ -225,7 +277,7 @@ impl Files {
                 trim_text
             });
             let account = match JettyPassword::parse(fields.next().unwrap_or_default()) {
-                Ok(JettyPassword::Plain(text)) => Account::Plain(digest(&[text.as_bytes()])),
+                Ok(JettyPassword::Plain(text)) => self.plain_account(&name, &text),
                 Ok(JettyPassword::Md5(md5)) => Account::Md5(md5),
                 Err(problem) => {
                     let problem =
@@ -278,7 +330,7 @@ impl Files {
             } else if password.starts_with('"') && password.ends_with('"') {
                 warn("has quotes around the password, which count as part of it");
             }
-            let account = Account::Plain(digest(&[password.as_bytes()]));
+            let account = self.plain_account(&name, &password);
             self.accounts.insert(name, account);
         }
         Ok(())

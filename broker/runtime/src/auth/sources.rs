@@ -8,7 +8,7 @@ use replicamq_transport::renewed::Renewed;
 
 use super::files::Files;
 use super::ldap::Directory;
-use super::{Identity, LoginError};
+use super::{Fingerprint, Identity, LoginError};
 
 /// A setting, or a file that it names, cannot be used.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -47,6 +47,10 @@ impl NamedFile<'_> {
 
 pub(crate) struct Sources {
     pub(super) config: Authentication,
+    /// The accounts come from definitions.
+    pub(crate) is_defined: bool,
+    /// Covers the users, passwords and groups as they were first read.
+    pub(super) loaded: Fingerprint,
     pub(super) files: Renewed<Arc<Files>, Invalid>,
     pub(super) directory: Option<Directory>,
 }
@@ -70,9 +74,12 @@ impl Sources {
         let paths = paths.into_iter().flatten().chain(subjects).cloned();
         let owned = config.clone();
         let read = move || Files::read(&owned, &mut Vec::new()).map(Arc::new);
+        let files = Renewed::new("the users file", paths.collect(), read)?;
         Ok(Self {
             config: config.clone(),
-            files: Renewed::new("the users file", paths.collect(), read)?,
+            is_defined: false,
+            loaded: files.last().fingerprint(),
+            files,
             directory: config.ldap.as_ref().map(Directory::new).transpose()?,
         })
     }

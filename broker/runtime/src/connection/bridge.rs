@@ -2,7 +2,6 @@
 
 use std::io;
 use std::net::SocketAddr;
-use std::sync::Arc;
 
 use replicamq_config::Transport;
 use replicamq_core::network::RemoteBroker;
@@ -12,7 +11,6 @@ use replicamq_transport::stream::Stream;
 use replicamq_transport::tls;
 use tokio_rustls::rustls::{CertificateError, Error as TlsError};
 
-use super::login::Identity;
 use super::{Conversation, End, Established, Settings, Wire, socket};
 use crate::base::inbox::InboxSender;
 use crate::local::{LocalConnection, next_id};
@@ -51,7 +49,7 @@ pub(crate) async fn run(
     let Ok((local, outbox)) = opened.await else {
         return BridgeEnd::Retired;
     };
-    let config = Arc::clone(&settings.session);
+    let (config, identity) = settings.for_connection();
     let wire = Wire {
         stream: super::Carrier::Socket(dialed.stream),
         websocket: None,
@@ -59,11 +57,10 @@ pub(crate) async fn run(
         transport: dialed.transport,
         session: Session::dial(config, dialed.dial, clock::monotonic_ms()),
     };
-    let identity = settings.users.as_ref().map(Identity::new);
     let mut notify = |remote: &RemoteBroker| established(remote);
     let mut conversation = Conversation::new(wire, (&local, outbox), settings, identity.as_ref());
     conversation.established = Some(&mut notify);
-    let end = conversation.run_while_authenticated().await;
+    let end = conversation.run_while_authenticated(settings).await;
     local.close().await;
     outcome(&conversation.session, end.err().unwrap_or(End::Closed))
 }

@@ -9,7 +9,7 @@ use replicamq_core::{Command, Peer, Principal};
 use replicamq_protocols::session::{Denied, Login};
 use tokio::sync::watch;
 
-use super::{Conversation, End};
+use super::{Conversation, End, Settings};
 use crate::auth::{Authenticator, Credentials, Grant, LoginError};
 use crate::local::LocalConnection;
 
@@ -36,9 +36,13 @@ impl Identity {
             Err(error) => error,
         };
         tokio::time::sleep(FAILURE_PAUSE).await;
-        let Credentials { user, password, .. } = credentials;
+        let user = credentials.user;
         Err(match error {
-            LoginError::Denied => Login { user, password }.into(),
+            LoginError::Denied if user.is_empty() => Denied::Anonymous,
+            LoginError::Denied => Denied::UnknownTo {
+                user,
+                sources: self.authenticator.password_sources(),
+            },
             LoginError::Throttled(wait) => Denied::Throttled(wait.as_secs() + 1),
             LoginError::Unavailable(reason) => Denied::Unavailable(reason),
         })
@@ -91,9 +95,18 @@ impl Identity {
     }
 }
 
+/// Returns when a connection without a login has to be closed, because definitions have turned logins on.
+pub(crate) async fn logins_required(authenticator: Option<&Arc<Authenticator>>, from: SocketAddr) {
+    let Some(authenticator) = authenticator else {
+        return pending().await;
+    };
+    authenticator.logins_required().await;
+    tracing::warn!(target: "audit", %from, action = "disconnect", reason = "logins were turned on", "closed a connection");
+}
+
 impl Conversation<'_> {
     /// Runs until the conversation ends or its login is revoked.
-    pub(super) async fn run_while_authenticated(&mut self) -> Result<(), End> {
+    pub(super) async fn run_while_authenticated(&mut self, settings: &Settings) -> Result<(), End> {
         let (identity, local, from) = (self.identity, self.local, self.address);
         if let Some(certificate) = self.stream.certificate() {
             let is_known = match identity {
@@ -108,7 +121,10 @@ impl Conversation<'_> {
         let revoked = async {
             match &mut revoked {
                 Some(revoked) => revoked.await,
-                None => pending().await,
+                None => {
+                    Box::pin(logins_required(settings.authenticator(), from)).await;
+                    End::Revoked
+                }
             }
         };
         // A cancelled conversation writes nothing more: its socket is closed.

@@ -8,6 +8,7 @@ use replicamq_protocols::websocket::Origins;
 use replicamq_transport::tls::Acceptor;
 use tokio::sync::watch;
 
+use super::Identity;
 use super::room::Budget;
 use crate::auth::Authenticator;
 use crate::base::addresses::Addresses;
@@ -17,6 +18,8 @@ use crate::base::memory::Shares;
 #[derive(Debug, Clone)]
 pub(crate) struct Settings {
     pub(super) session: Arc<SessionConfig>,
+    /// Replaces `session` while clients have to log in.
+    session_with_logins: Arc<SessionConfig>,
     /// Room for large frames, of all ports together.
     pub(super) budget: Budget,
     /// Replaces `budget` for an MQTT CONNECT, the only large frame that may precede a login.
@@ -26,24 +29,32 @@ pub(crate) struct Settings {
     pub(super) tls: Option<Arc<Acceptor>>,
     /// From which pages browsers may connect.
     pub(super) origins: Origins,
-    /// Who may connect, if not everybody.
-    pub(super) users: Option<Arc<Authenticator>>,
+    authenticator: Option<Arc<Authenticator>>,
     /// Where the nodes are, for clients that want to know.
     pub(super) addresses: watch::Receiver<Addresses>,
     /// Until when this node may say anything to clients, by the monotonic clock.
     pub(super) lease: watch::Receiver<u64>,
 }
 
+/// A client that logs in cannot choose its own `JMSXUserID`.
+fn with_logins(session: &SessionConfig) -> Arc<SessionConfig> {
+    Arc::new(SessionConfig {
+        keeps_user_id: false,
+        ..session.clone()
+    })
+}
+
 impl Settings {
     pub(crate) fn new(session: SessionConfig) -> Self {
         Self {
             budget: Budget::new(session.large_frames_bytes_max),
+            session_with_logins: with_logins(&session),
             session: Arc::new(session),
             tls: None,
             login_budget: None,
             rules: ConnectorRules::default(),
             origins: Origins::default(),
-            users: None,
+            authenticator: None,
             addresses: watch::channel(Addresses::default()).1,
             lease: watch::channel(u64::MAX).1,
         }
@@ -80,7 +91,7 @@ impl Settings {
     /// For ports that ask who is there.
     pub(crate) fn with_users(self, authenticator: Arc<Authenticator>) -> Self {
         Self {
-            users: authenticator.has_users().then_some(authenticator),
+            authenticator: Some(authenticator),
             ..self
         }
     }
@@ -99,6 +110,7 @@ impl Settings {
     pub(crate) fn with_session(&self, change: impl FnOnce(&mut SessionConfig)) -> Self {
         let mut settings = self.clone();
         change(Arc::make_mut(&mut settings.session));
+        settings.session_with_logins = with_logins(&settings.session);
         settings
     }
 
@@ -106,8 +118,24 @@ impl Settings {
         self.tls.as_deref()
     }
 
+    pub(crate) fn authenticator(&self) -> Option<&Arc<Authenticator>> {
+        self.authenticator.as_ref()
+    }
+
+    /// `None` while clients need no login. Definitions can change that at any time.
     pub(crate) fn users(&self) -> Option<&Arc<Authenticator>> {
-        self.users.as_ref()
+        self.authenticator().filter(|it| it.has_users())
+    }
+
+    /// The session settings of a new connection, and its identity if it has to log in.
+    pub(super) fn for_connection(&self) -> (Arc<SessionConfig>, Option<Identity>) {
+        match self.users() {
+            Some(users) => (
+                Arc::clone(&self.session_with_logins),
+                Some(Identity::new(users)),
+            ),
+            None => (Arc::clone(&self.session), None),
+        }
     }
 
     pub(crate) fn lease(&self) -> &watch::Receiver<u64> {

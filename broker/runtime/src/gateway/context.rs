@@ -235,7 +235,7 @@ impl Context {
         user: &str,
         password: &str,
     ) -> Result<Identity, LoginError> {
-        Identity::log_in(self.0.settings.users(), remote, user, password).await
+        Identity::log_in(self.0.settings.authenticator(), remote, user, password).await
     }
 
     /// A connection with the permissions of `identity`, which the console lists under this gateway's protocol.

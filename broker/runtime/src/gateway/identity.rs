@@ -1,6 +1,5 @@
 //! The login of a gateway's client.
 
-use std::future::pending;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -9,14 +8,15 @@ use replicamq_core::Principal;
 use super::{Login, LoginError, Remote};
 use crate::Connection;
 use crate::auth::{Authenticator, Credentials, Grant};
-use crate::connection::FAILURE_PAUSE;
+use crate::connection::{FAILURE_PAUSE, logins_required};
 
 /// A client that has logged in, or any client of a broker without users.
 #[derive(Debug, Clone)]
 pub struct Identity {
     pub(super) user: String,
     pub(super) address: SocketAddr,
-    grant: Option<(Arc<Authenticator>, Grant)>,
+    authenticator: Option<Arc<Authenticator>>,
+    grant: Option<Grant>,
 }
 
 impl Identity {
@@ -29,9 +29,10 @@ impl Identity {
         let mut identity = Self {
             user: user.to_owned(),
             address: remote.address,
+            authenticator: authenticator.cloned(),
             grant: None,
         };
-        let Some(authenticator) = authenticator else {
+        let Some(authenticator) = authenticator.filter(|it| it.has_users()) else {
             return Ok(identity);
         };
         let credentials = Credentials {
@@ -46,7 +47,7 @@ impl Identity {
         }
         let grant = granted?;
         identity.user.clone_from(&grant.principal.name);
-        identity.grant = Some((Arc::clone(authenticator), grant));
+        identity.grant = Some(grant);
         Ok(identity)
     }
 
@@ -57,20 +58,20 @@ impl Identity {
 
     /// `None` if the broker has no users.
     pub fn principal(&self) -> Option<&Arc<Principal>> {
-        self.grant.as_ref().map(|(_, grant)| &grant.principal)
+        self.grant.as_ref().map(|grant| &grant.principal)
     }
 
     /// How the user logged in, for [`Context::resume`](super::Context::resume). `None` if the broker has no users.
     #[doc(hidden)]
     pub fn login(&self) -> Option<Login> {
-        self.grant.as_ref().map(|(_, grant)| grant.login())
+        self.grant.as_ref().map(Grant::login)
     }
 
     /// Checks the login again after each reload, and passes changed groups to `connection`. Returns when the login has
     /// been revoked, and the caller then closes the connection. It can be cancelled and called again.
     pub async fn revoked(&mut self, connection: &Connection) {
-        let Some((authenticator, grant)) = &mut self.grant else {
-            return pending().await;
+        let (Some(authenticator), Some(grant)) = (&self.authenticator, &mut self.grant) else {
+            return logins_required(self.authenticator.as_ref(), self.address).await;
         };
         loop {
             authenticator.reloaded_since(grant.generation).await;

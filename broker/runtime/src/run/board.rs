@@ -203,6 +203,21 @@ impl Board {
         }
     }
 
+    /// The id of the definitions that the node at [`Self::master`] advertises.
+    pub(crate) fn master_definitions(&self) -> Option<&str> {
+        let master = match (&self.group, &self.role) {
+            (Some(group), _) => &group.master.as_ref()?.0,
+            (None, Role::Replica { master, .. }) => master,
+            (None, _) => return None,
+        };
+        self.members
+            .get(master)?
+            .access
+            .as_ref()?
+            .definitions
+            .as_deref()
+    }
+
     /// The protection that this node enforces and `node` does not share.
     pub(crate) fn missing_protection(&self, node: &NodeId) -> Option<&'static str> {
         drift::missing(self.members.get(&self.node)?, self.members.get(node)?)

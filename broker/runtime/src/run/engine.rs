@@ -314,6 +314,9 @@ impl Engine {
             StorageEvent::Loaded { token, pairs, more } => {
                 let event = Event::Loaded { token, pairs, more };
                 self.node.step(event, now(), &mut self.effects);
+                if self.node.awaits_definitions() {
+                    self.reloads.elected.notify_one();
+                }
             }
             StorageEvent::Scrubbed => {
                 tracing::debug!("scrub finished: no corruption found");

@@ -111,6 +111,10 @@ impl NodeLoop for Engine {
         }
     }
 
+    fn master_definitions(&self) -> Option<&str> {
+        self.board.master_definitions()
+    }
+
     fn is_member(&self, node: &NodeId, process: &str) -> bool {
         match &self.seat {
             Some(seat) => seat.is_member(node, process),

@@ -141,7 +141,7 @@ fn settings(config: &Config, tls: Option<Arc<Acceptor>>, shares: Shares) -> Sett
     let session = SessionConfig {
         large_frames_bytes_max: shares.frames,
         compatibility: config.compatibility,
-        keeps_user_id: !config.authentication.is_required() && !config.populate_jmsx_user_id,
+        keeps_user_id: !config.populate_jmsx_user_id,
         stomp,
         openwire,
         connect_ms_max: u64::try_from(config.limits.connect_timeout.as_millis())

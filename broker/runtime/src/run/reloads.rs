@@ -4,6 +4,7 @@ use tokio::sync::watch;
 
 use super::engine::{Engine, now};
 use super::network::Network;
+use crate::admin::definitions::Effective;
 
 fn changed<T: Clone>(receiver: &mut watch::Receiver<T>) -> Option<T> {
     let has_changed = receiver.has_changed().unwrap_or(false);
@@ -12,10 +13,12 @@ fn changed<T: Clone>(receiver: &mut watch::Receiver<T>) -> Option<T> {
 
 impl Engine {
     pub(crate) fn apply_reloads(&mut self) {
-        if let Some(config) = changed(&mut self.reloads.config) {
+        if let Some(Effective { config, basis, .. }) = changed(&mut self.reloads.effective) {
             let (policies, rules) = (config.policies.clone(), config.permissions.clone());
             self.node
                 .reconfigure(policies, rules, now(), &mut self.effects);
+            self.node
+                .enforce_definitions(basis.fits(), &mut self.effects);
         }
         if let Some(Some(digest)) = changed(&mut self.reloads.digest) {
             if let Network::Cluster(cluster) = &self.network {

@@ -8,9 +8,25 @@ use super::AccessDigest;
 use super::znodes::Places;
 
 impl AccessDigest {
+    /// Whether definitions replace the node's own files.
+    #[must_use]
+    pub fn has_definitions(&self) -> bool {
+        self.definitions.as_ref().is_some_and(|id| !id.is_empty())
+    }
+
+    /// Whether this node has definitions, and `other` would enforce definitions too if it became master.
+    #[must_use]
+    pub fn shares_definitions_with(&self, other: &Self) -> bool {
+        let reads_store = self.definitions_version > 0 && other.definitions.is_some();
+        reads_store || self.has_definitions() && other.has_definitions()
+    }
+
     /// Names the protection that this node enforces and `other` does not share. `other` is `None` for a node without a digest.
     #[must_use]
     pub fn missing_from(&self, other: Option<&Self>) -> Option<&'static str> {
+        if other.is_some_and(|it| self.shares_definitions_with(it)) {
+            return None;
+        }
         let has_users =
             other.is_some_and(|it| it.users == self.users && it.requires_login != Some(false));
         let has_rules = other.is_some_and(|it| it.rules == self.rules);

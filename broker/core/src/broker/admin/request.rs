@@ -1,6 +1,7 @@
 //! Tracks administrative requests while they wait for a commit or for the store.
 
 mod change;
+mod definitions;
 mod export;
 mod import;
 mod management;
@@ -91,6 +92,10 @@ impl Broker {
             Request::ReleasePeer(broker) => {
                 self.release_peer(token, &broker, effects)?;
                 return Ok(Step::Errand);
+            }
+            Request::PutDefinitions(new) => self.put_definitions(*new)?,
+            Request::DefinitionsChunk { version, index } => {
+                return Ok(self.read_definitions(version, index));
             }
             Request::Export(request) => return self.export(*request),
             Request::Import(request) => {

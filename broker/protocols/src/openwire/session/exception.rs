@@ -79,7 +79,10 @@ impl From<&Denied> for Exception {
         // Applications give up after a security exception, but an outage ends by itself.
         let class = match denied {
             Denied::Unavailable(_) => Class::Jms,
-            Denied::Anonymous | Denied::Unknown { .. } | Denied::Throttled(_) => Class::Security,
+            Denied::Anonymous
+            | Denied::Unknown { .. }
+            | Denied::UnknownTo { .. }
+            | Denied::Throttled(_) => Class::Security,
         };
         Self::new(class, denied.to_string())
     }

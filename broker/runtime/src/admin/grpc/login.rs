@@ -15,7 +15,7 @@ use replicamq_quorum::NodeId;
 use tonic::Status;
 use tonic::metadata::MetadataMap;
 
-use crate::admin::{AdminHandle, Caller, PeerInfo, Role, Source, parse_authorization};
+use crate::admin::{AdminHandle, Caller, PeerInfo, Source, parse_authorization};
 use crate::auth::LoginError;
 
 /// The metadata entry with the security token.
@@ -67,7 +67,7 @@ async fn caller(admin: &AdminHandle, parts: &Parts, peer: &PeerInfo) -> Result<C
         && is_member(admin, forwarded).await
     {
         let principal = Arc::new(Principal::user(&forwarded.user, [""; 0]));
-        let role = Role::named(&forwarded.role);
+        let role = admin.forwarded_role(forwarded, source).await;
         let mut caller = Caller::new(principal, role, forwarded.address.parse().ok());
         caller.via = Some(forwarded.node.clone());
         return Ok(caller);
@@ -85,9 +85,8 @@ async fn caller(admin: &AdminHandle, parts: &Parts, peer: &PeerInfo) -> Result<C
         match guard.login_with_token(token.as_bytes(), source) {
             Err(LoginError::Denied) => {}
             verified => {
-                return verified
-                    .map(|caller| narrowed(caller, forwarded))
-                    .map_err(|error| refusal(&error));
+                let caller = verified.map_err(|error| refusal(&error))?;
+                return Ok(narrowed(admin, caller, forwarded, source).await);
             }
         }
     }
@@ -116,10 +115,8 @@ async fn caller(admin: &AdminHandle, parts: &Parts, peer: &PeerInfo) -> Result<C
     );
     let has_default_login = source.is_local && !guard.authenticator.has_accounts();
     if guard.is_open() && (!is_messaging || has_default_login) {
-        return Ok(narrowed(
-            Caller::system("anonymous", Some(peer.address)),
-            forwarded,
-        ));
+        let caller = Caller::system("anonymous", Some(peer.address));
+        return Ok(narrowed(admin, caller, forwarded, source).await);
     }
     guard.log_refusal(source, "refused an admin request without a login");
     Err(Status::unauthenticated(format!(
@@ -138,9 +135,14 @@ fn refusal(error: &LoginError) -> Status {
 }
 
 /// Applies the role of a forwarded request whose node is not known. Its claim of a user is not trusted.
-fn narrowed(mut caller: Caller, forwarded: Option<ForwardedCaller>) -> Caller {
+async fn narrowed(
+    admin: &AdminHandle,
+    mut caller: Caller,
+    forwarded: Option<ForwardedCaller>,
+    source: Source,
+) -> Caller {
     if let Some(forwarded) = forwarded {
-        caller.role = Role::named(&forwarded.role);
+        caller.role = admin.forwarded_role(&forwarded, source).await;
         caller.via = Some(forwarded.node);
     }
     caller

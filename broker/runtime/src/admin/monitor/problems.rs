@@ -93,7 +93,7 @@ impl AdminHandle {
         if let Some(network) = &status.network {
             problems.0.extend_from_slice(&network.problems);
         }
-        for (summary, remedy) in self.config().exposures() {
+        for (summary, remedy) in self.current_config().exposures() {
             problems.add(
                 WARNING,
                 "port_unguarded",

@@ -1,0 +1,173 @@
+//! Decides which users, rules and policies a node enforces. There is one source at a time.
+
+use std::fmt;
+use std::sync::Arc;
+
+use anyhow::ensure;
+use replicamq_config::{Authentication, Config, DEFINITIONS_BYTES_MAX, Definitions, Roles};
+use replicamq_core::admin::StoredDefinitions;
+
+use super::{copy, files};
+use crate::auth::{Sources, digest};
+
+/// One version of the definitions. Version 0 is not stored yet.
+pub(crate) struct Document {
+    pub(super) stored: StoredDefinitions,
+    pub(super) definitions: Arc<Definitions>,
+    /// Equal on nodes with the same version and text. It may be published.
+    id: String,
+}
+
+impl fmt::Debug for Document {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.id)
+    }
+}
+
+impl Document {
+    pub(super) fn parse(stored: StoredDefinitions) -> anyhow::Result<Arc<Self>> {
+        let hash = digest(&[&stored.version.to_be_bytes(), &stored.document]);
+        Ok(Arc::new(Self {
+            definitions: Arc::new(Definitions::parse(str::from_utf8(&stored.document)?)?),
+            id: format!("{:016x}", u64::from_be_bytes(hash.as_chunks().0[0])),
+            stored,
+        }))
+    }
+
+    /// Parses its own text, so that nothing is stored that the next master cannot read.
+    pub(super) fn of(version: u64, definitions: &Definitions) -> anyhow::Result<Arc<Self>> {
+        let text = definitions.to_toml(true);
+        ensure!(
+            text.len() <= DEFINITIONS_BYTES_MAX,
+            "the definitions would exceed {DEFINITIONS_BYTES_MAX} bytes: remove entries, or keep the users in LDAP"
+        );
+        let document = text.into();
+        Self::parse(StoredDefinitions { version, document })
+    }
+}
+
+#[derive(Debug, Clone)]
+pub(crate) enum Basis {
+    /// The node's own configuration and user files.
+    Files,
+    /// Definitions are in use, and this node does not have them. It accepts only the cluster token.
+    Pending,
+    /// This node became master of a store without definitions, and is going to store these.
+    First(Arc<Document>),
+    /// From the store, from the master, or from the node's last copy.
+    Known(Arc<Document>),
+}
+
+impl Basis {
+    /// Blocks while it reads the last copy.
+    pub(crate) fn at_start(own: &Config) -> Self {
+        match copy::read(own) {
+            Ok(Some(document)) => Self::Known(document),
+            Ok(None) if own.definitions_file.is_none() => Self::Files,
+            Ok(None) => Self::Pending,
+            Err(error) => {
+                tracing::warn!(
+                    "{error:#}; only the security token is accepted until the definitions are loaded"
+                );
+                Self::Pending
+            }
+        }
+    }
+
+    /// The basis for the master of a store without definitions. It blocks.
+    pub(super) fn for_empty_store(&self, own: &Config) -> anyhow::Result<Self> {
+        let last = self.document().map(|it| &*it.definitions);
+        let first = files::read_first(own, last)?;
+        Ok(match first.as_ref().or(last) {
+            Some(definitions) => Self::First(Document::of(0, definitions)?),
+            None => Self::Files,
+        })
+    }
+
+    /// Reads `definitions_file` again while it is not stored. It blocks.
+    pub(crate) fn reloaded(&self, own: &Config) -> anyhow::Result<Self> {
+        match self {
+            Self::First(_) => self.for_empty_store(own),
+            Self::Files | Self::Pending | Self::Known(_) => Ok(self.clone()),
+        }
+    }
+
+    pub(crate) fn is_files(&self) -> bool {
+        matches!(self, Self::Files)
+    }
+
+    pub(super) fn document(&self) -> Option<&Arc<Document>> {
+        match self {
+            Self::First(document) | Self::Known(document) => Some(document),
+            Self::Files | Self::Pending => None,
+        }
+    }
+
+    /// 0 unless the definitions are stored.
+    pub(crate) fn version(&self) -> u64 {
+        self.document().map_or(0, |it| it.stored.version)
+    }
+
+    /// The text that the node advertises, which is empty for its own files.
+    pub(crate) fn id(&self) -> &str {
+        match self {
+            Self::Files => "",
+            Self::Pending => "pending",
+            Self::First(document) | Self::Known(document) => &document.id,
+        }
+    }
+
+    /// The definitions that a store must have, for a master to serve it on this basis.
+    pub(crate) fn fits(&self) -> Option<StoredDefinitions> {
+        match self {
+            Self::Files | Self::First(_) => Some(StoredDefinitions::default()),
+            Self::Known(document) if self.version() > 0 => Some(document.stored.clone()),
+            Self::Known(_) | Self::Pending => None,
+        }
+    }
+}
+
+/// A node's own configuration, and the result of applying a basis to it.
+#[derive(Debug, Clone)]
+pub(crate) struct Effective {
+    pub(crate) own: Arc<Config>,
+    pub(crate) basis: Basis,
+    pub(crate) config: Arc<Config>,
+}
+
+impl Effective {
+    /// Blocks while it loads the sources of users.
+    pub(crate) fn load(own: Arc<Config>, basis: Basis) -> anyhow::Result<(Self, Sources)> {
+        let config = match &basis {
+            Basis::Files => Arc::clone(&own),
+            Basis::Pending => Arc::new(closed(&own)),
+            Basis::First(it) | Basis::Known(it) => Arc::new(own.with_definitions(&it.definitions)?),
+        };
+        let mut sources = Sources::load(&config.authentication)?;
+        sources.is_defined = !basis.is_files();
+        Ok((Self { own, basis, config }, sources))
+    }
+
+    /// The warning about the node's own settings that the definitions replace.
+    pub(crate) fn ignored(&self) -> Option<String> {
+        let keys = files::replaced_keys(&self.own);
+        (self.basis.document().is_some() && !keys.is_empty()).then(|| {
+            format!(
+                "the cluster's definitions are in force, so these settings of this node are ignored: {}; remove them, and use `replicamq definitions apply`",
+                keys.join(", ")
+            )
+        })
+    }
+}
+
+fn closed(own: &Config) -> Config {
+    let mut config = own.clone();
+    config.authentication = Authentication {
+        is_forced: true,
+        failures_max: own.authentication.failures_max,
+        ..Authentication::default()
+    };
+    config.admin_access.roles = Roles::default();
+    config.admin_access.requires_login = true;
+    config
+}

@@ -1,0 +1,80 @@
+//! Reads definitions from a node's files: from `definitions_file`, and from its own users, rules and policies.
+
+use anyhow::Context;
+use replicamq_config::{Config, Definitions};
+
+use super::passwords;
+use crate::auth::definitions_of;
+
+/// The keys and tables that have no effect while definitions are in force.
+const REPLACED: &[&str] = &[
+    "users_file",
+    "users_properties",
+    "groups_properties",
+    "certificate_groups",
+    "admin_realm",
+    "admin_users_properties",
+    "admin_groups_properties",
+    "client_login",
+    "anonymous_access",
+    "anonymous_user",
+    "anonymous_group",
+    "anonymous_fallback",
+    "admin_groups",
+    "operator_groups",
+    "monitor_groups",
+    "user",
+    "permission",
+    "policy",
+    "quota",
+];
+
+pub(crate) fn is_replaced(key: &str) -> bool {
+    REPLACED.contains(&key)
+}
+
+/// The replaced keys that this node sets.
+pub(super) fn replaced_keys(own: &Config) -> Vec<&'static str> {
+    let is_set = |key: &&str| !matches!(own.settings.get(key), "" | "[]" | "false");
+    REPLACED.iter().copied().filter(is_set).collect()
+}
+
+/// The users, roles, rules and policies of a configuration and its files, with hashed passwords. It blocks.
+pub fn definitions_from_files(config: &Config) -> anyhow::Result<Definitions> {
+    hashed(definitions_of(config)?, None)
+}
+
+fn hashed(mut definitions: Definitions, last: Option<&Definitions>) -> anyhow::Result<Definitions> {
+    passwords::hash(&mut definitions, last.unwrap_or(&Definitions::default()))
+        .map_err(anyhow::Error::msg)?;
+    Ok(definitions)
+}
+
+/// Reads `definitions_file`. An unchanged password keeps its hash from `last`. It blocks.
+///
+/// A file that says nothing about the access of clients is combined with the node's own files, because ignoring those would open a
+/// broker that its operator has secured.
+pub(super) fn read_first(
+    own: &Config,
+    last: Option<&Definitions>,
+) -> anyhow::Result<Option<Definitions>> {
+    let Some(path) = &own.definitions_file else {
+        return Ok(None);
+    };
+    let mut first = Definitions::read(path)?;
+    let is_open = !first.requires_login() && own.with_definitions(&first)?.permissions.is_empty();
+    if is_open
+        && !first.waives_login()
+        && (own.authentication.is_required() || !replaced_keys(own).is_empty())
+    {
+        let (mut both, roles) = (own.clone(), first.roles());
+        both.admin_access.roles.admin.extend(roles.admin);
+        both.admin_access.roles.operator.extend(roles.operator);
+        both.admin_access.roles.monitor.extend(roles.monitor);
+        first = first.merged(&definitions_of(&both)?);
+        tracing::info!("the first definitions include this node's own users, rules and policies");
+    }
+    hashed(first, last)
+        .map(Some)
+        .with_context(|| path.display().to_string())
+}

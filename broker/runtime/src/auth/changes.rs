@@ -1,0 +1,56 @@
+//! Describes the present sources of users, which a reload or new definitions replace.
+
+use super::{Authenticator, Sources};
+
+impl Authenticator {
+    /// The number of times that the sources were replaced.
+    pub(crate) fn generation(&self) -> u64 {
+        self.sources.borrow().1
+    }
+
+    /// Returns as soon as clients have to log in.
+    pub(crate) async fn logins_required(&self) {
+        let mut sources = self.sources.subscribe();
+        // The sender is a field of `self`, so the wait cannot fail.
+        drop(sources.wait_for(|(it, _)| it.config.is_required()).await);
+    }
+
+    /// Whether the broker itself has a password for this name.
+    pub(crate) async fn has_account(&self, name: &str) -> bool {
+        let files = self.sources().0.files.get().await;
+        let console = files.console.as_ref().and_then(|it| it.account(name));
+        console.or(files.account(name)).is_some()
+    }
+
+    /// Whether users without an account can log in on the admin port.
+    pub(crate) fn has_external_source(&self) -> bool {
+        let config = &self.sources().0.config;
+        config.has_external_operators() || config.anonymous
+    }
+
+    /// Whether `new` may have other users than the present sources had when they were loaded. LDAP always may.
+    pub(crate) fn users_differ_from(&self, new: &Sources) -> bool {
+        new.directory.is_some() || new.loaded != self.sources().0.loaded
+    }
+
+    /// Names the sources of passwords, for the error of a failed login.
+    pub(crate) fn password_sources(&self) -> String {
+        let (sources, _) = self.sources();
+        let config = &sources.config;
+        let all = [
+            (sources.is_defined, "definitions"),
+            (
+                !sources.is_defined && !config.users.is_empty(),
+                "[[user]] tables",
+            ),
+            (config.users_file.is_some(), "users_file"),
+            (config.users_properties.is_some(), "users_properties"),
+            (config.ldap.is_some(), "LDAP directory"),
+        ];
+        let used: Vec<_> = all.iter().filter(|it| it.0).map(|it| it.1).collect();
+        if used.is_empty() {
+            return "login settings".to_owned();
+        }
+        used.join(" and the ")
+    }
+}
