@@ -15,6 +15,7 @@ from support.brokers.nodes import replicamq, until
 from support.brokers.servers import Broker, ProtocolCluster
 from support.clients import mqtt
 from support.clients.amqp import Amqp, LinkError
+from support.clients.defining import definitions
 from support.clients.jms import Jms, java_shell
 from support.clients.stomp import Bare, Client
 
@@ -327,3 +328,22 @@ def test_an_invalid_table_is_refused_with_its_line(tmp_path, tables, problem):
     (tmp_path / "node.toml").write_text(tables)
     checked = replicamq("serve", "--check-config", "--config", tmp_path / "node.toml")
     assert checked.returncode != 0 and problem in checked.stderr and re.search(r"node.toml:\d", checked.stderr)
+
+
+def test_quotas_are_definitions(start_broker):
+    keys = 'security_token = "a-token-for-tests"\nadmin_groups = "team"\n'
+    broker = start_broker(keys + user("ann", "team") + quota(user="ann", connections_max=0))
+    definitions(broker, "adopt")
+    assert '[[quota]]\nuser = "ann"\nconnections_max = 0' in definitions(broker, "export")
+    assert "repeats the target" in broker.command("definitions", "apply", "-", stdin=quota(user="ann") * 2).stderr
+    definitions(broker, "apply", "-", stdin=quota(user="ann", consumers_max=0, bytes_per_second="1KiB"))
+    for restarts in (False, True):
+        if restarts:
+            broker.kill()
+            broker.start()
+        with closing(Client(broker.stomp, username="ann", passcode="secret")) as client:
+            with at_least(1):
+                client.send("/queue/q", "x" * 2_048)
+                client.send("/queue/q", "x")
+            with refused("consumers"):
+                client.subscribe("/queue/q")

@@ -13,6 +13,7 @@ const RELOADABLE: &[&str] = &[
     "admin_groups_properties",
     "admin_login",
     "admin_realm",
+    "admin_token_login",
     "admin_users_properties",
     "anonymous_access",
     "anonymous_fallback",
@@ -55,6 +56,10 @@ impl Settings {
         values["network"] = tables(&keys.network);
         let set = names().filter(|name| !values[name].is_null());
         Self(set.map(|name| (name, values[name].to_string())).collect())
+    }
+
+    pub(super) fn set(&mut self, key: &'static str, json: String) {
+        self.0.insert(key, json);
     }
 
     /// Empty for a key without a value.
@@ -117,6 +122,7 @@ impl Config {
             permissions: new.permissions,
             quotas: new.quotas,
             log: new.log,
+            admin_token_login: new.admin_token_login,
             ..self.clone()
         };
         config.admin_access.roles = new.admin_access.roles;

@@ -9,6 +9,7 @@ pub mod bench;
 pub mod check;
 pub mod client;
 mod confirm;
+pub mod definitions;
 pub mod drill;
 pub mod durable;
 pub mod inspect;

@@ -10,6 +10,8 @@ mod clients;
 mod dead_letters;
 mod destinations;
 mod durable;
+mod effective;
+mod explain;
 mod management;
 mod message;
 mod mqtt;
@@ -45,7 +47,7 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(8);
 
 impl AdminHandle {
     /// Runs a short query on the master's broker.
-    async fn query<T: Send + 'static>(
+    pub(super) async fn query<T: Send + 'static>(
         &self,
         query: impl FnOnce(&Broker) -> Result<T, AdminError> + Send + 'static,
     ) -> Result<T, AdminError> {
@@ -53,7 +55,7 @@ impl AdminHandle {
             .await
     }
 
-    async fn request(&self, request: Request) -> Result<Response, AdminError> {
+    pub(super) async fn request(&self, request: Request) -> Result<Response, AdminError> {
         answer(self.on_master(|engine| Ok(engine.request(request))).await?).await
     }
 
@@ -95,6 +97,7 @@ impl From<Failure> for AdminError {
         let text = failure.to_string();
         match failure {
             Failure::NotFound(_) => Self::NotFound(text),
+            Failure::Outdated(_) => Self::conflict(text),
             Failure::Busy => Self::Unavailable(text),
             Failure::Refused(Refusal::InvalidDestination { .. } | Refusal::InvalidSelector(_)) => {
                 Self::Invalid(text)
@@ -142,7 +145,7 @@ fn parse_cursor<const N: usize>(text: &str) -> Result<[u64; N], AdminError> {
     Ok(numbers)
 }
 
-fn page_size(limit: u32, most: usize) -> usize {
+pub(super) fn page_size(limit: u32, most: usize) -> usize {
     match limit {
         0 => PAGE_DEFAULT,
         limit => most.min(limit as usize),
@@ -159,7 +162,7 @@ fn page<T>(all: Vec<T>, offset: u64, limit: u32) -> (Vec<T>, u64) {
 }
 
 /// Tests whether one of some texts contains `search`, ignoring case.
-fn searcher(search: &str) -> impl Fn(&[&String]) -> bool + use<> {
+pub(super) fn searcher(search: &str) -> impl Fn(&[&String]) -> bool + use<> {
     let search = search.to_lowercase();
     move |texts| search.is_empty() || texts.iter().any(|one| one.to_lowercase().contains(&search))
 }

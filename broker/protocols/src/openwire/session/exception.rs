@@ -82,6 +82,7 @@ impl From<&Denied> for Exception {
             Denied::Anonymous
             | Denied::Unknown { .. }
             | Denied::Token(_)
+            | Denied::UnknownTo { .. }
             | Denied::Throttled(_) => Class::Security,
         };
         Self::new(class, denied.to_string())
