@@ -45,7 +45,9 @@ def on_terminal(node, arguments, typed, process_group=0):
         keys.write(typed)
         command = [binary(), *arguments, "--config", node.configuration]
         streams = dict.fromkeys(("stdin", "stdout", "stderr"), screen)
-        done = subprocess.run(command, env=clean_environment(), timeout=WAIT_SECONDS, process_group=process_group, **streams)
+        done = subprocess.run(
+            command, env=clean_environment(), timeout=WAIT_SECONDS, process_group=process_group, **streams
+        )
         os.write(terminal, b"\0")
         shown = b""
         while not shown.endswith(b"\0"):

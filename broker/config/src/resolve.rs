@@ -116,7 +116,6 @@ impl Resolver {
         let cluster = is_clustered.then(|| self.cluster(&hostname)).transpose()?;
         let intervals = self.intervals(store, cluster.is_some())?;
         let log = self.keys.log.get_or_insert_with(|| LOG.to_owned()).clone();
-        let log = self.filter(&log)?;
         let is_told = cluster.is_some() || store.is_locked() && self.keys.sql_journal != Some(true);
         let mut config = Config {
             node,
@@ -151,7 +150,7 @@ impl Resolver {
             populate_jmsx_user_id: *self.keys.populate_jmsx_user_id.get_or_insert(false),
             broker_name: self.keys.broker_name.clone().map(|name| name.0),
             compatibility: self.keys.compatibility.get_or_insert_default().0,
-            log,
+            log: self.filter(&log)?,
             log_format: *self.keys.log_format.get_or_insert(LogFormat::Text),
             settings: crate::Settings::default(),
         };

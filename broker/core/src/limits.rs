@@ -184,6 +184,7 @@ pub struct Limits {
 }
 
 impl Default for Limits {
+    #[expect(clippy::too_many_lines, reason = "one line for each limit")]
     fn default() -> Self {
         Self {
             connections_max: 10_000,

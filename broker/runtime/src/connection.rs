@@ -192,7 +192,7 @@ pub(crate) async fn run(accepted: Accepted, settings: &Settings, inbox: &InboxSe
         transport,
         session: new_session(connection, config, opened_ms),
     });
-    converse(connection, wire, identity, &peer, settings, inbox).await;
+    converse(connection, wire, (&peer, identity), settings, inbox).await;
 }
 
 /// Like [`run`] for a client whose bytes a gateway carries.
@@ -214,8 +214,7 @@ pub(crate) async fn tunnel(
     converse(
         connection,
         wire,
-        identity,
-        &Peer::new(address),
+        (&Peer::new(address), identity),
         settings,
         inbox,
     )
@@ -229,8 +228,7 @@ fn new_session(connection: ConnectionId, config: Arc<SessionConfig>, opened_ms: 
 async fn converse(
     connection: ConnectionId,
     wire: Box<Wire>,
-    identity: Option<Identity>,
-    peer: &Peer,
+    (peer, identity): (&Peer, Option<Identity>),
     settings: &Settings,
     inbox: &InboxSender,
 ) {

@@ -158,6 +158,10 @@ impl UserKind {
 /// The top-level settings.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
+#[expect(
+    clippy::struct_field_names,
+    reason = "the fields are the keys of the file"
+)]
 pub(super) struct Access {
     #[serde(deserialize_with = "crate::quoted::optional")]
     pub(super) require_login: Option<bool>,

@@ -1,3 +1,5 @@
+//! Seeded property tests of the definitions parser.
+
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};

@@ -142,7 +142,7 @@ impl Authenticator {
         let expiry = async {
             match &grant.evidence {
                 Evidence::Token(login) if closes(&login.issuer) => {
-                    Box::pin(wait_until(login.expires_ms)).await
+                    Box::pin(wait_until(login.expires_ms)).await;
                 }
                 _ => pending().await,
             }

@@ -127,13 +127,11 @@ impl Conversation<'_> {
         }
         let mut revoked = identity.map(|identity| Box::pin(identity.watch(local, from)));
         let revoked = async {
-            match &mut revoked {
-                Some(revoked) => revoked.await,
-                None => {
-                    Box::pin(logins_required(settings.authenticator(), from)).await;
-                    End::Revoked
-                }
+            if let Some(revoked) = &mut revoked {
+                return revoked.await;
             }
+            Box::pin(logins_required(settings.authenticator(), from)).await;
+            End::Revoked
         };
         // A cancelled conversation writes nothing more: its socket is closed.
         tokio::select! {

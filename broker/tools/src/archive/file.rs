@@ -147,7 +147,7 @@ impl<R: Read> Reader<R> {
         }
         match u32::from_be_bytes(reader.array()?) {
             version @ VERSION_WITHOUT_MQTT..=VERSION => {
-                reader.checksum = crc32c::crc32c(&preamble(version))
+                reader.checksum = crc32c::crc32c(&preamble(version));
             }
             other => return Err(FileError::Version(other)),
         }

@@ -23,7 +23,7 @@ pub(super) async fn brokers(config: &Config, path: &Path) -> anyhow::Result<Brok
         match other_addresses(path, own.transport).await {
             Ok(others) => addresses = others,
             Err(error) => {
-                terminal::remark(&format!("warning: cannot find the other nodes: {error:#}"))
+                terminal::remark(&format!("warning: cannot find the other nodes: {error:#}"));
             }
         }
     }

@@ -243,7 +243,11 @@ pub async fn receive(mut args: ReceiveArgs) -> anyhow::Result<()> {
             args.client.broker
         );
     }
-    match args.count {
+    check_count(args.count, printed, interrupted)
+}
+
+fn check_count(wanted: Option<NonZeroU64>, printed: u64, interrupted: bool) -> anyhow::Result<()> {
+    match wanted {
         Some(count) if interrupted && printed < count.get() => {
             bail!("interrupted after {printed} of {count} messages")
         }

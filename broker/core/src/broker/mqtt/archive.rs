@@ -44,7 +44,6 @@ macro_rules! convert {
             identifier: $from.identifier,
             replay_from: $from.replay_from.clone(),
             declines_retained: $from.declines_retained,
-            is_virtual: $from.is_virtual,
             $($rest)*
         }
     };

@@ -48,7 +48,7 @@ impl Chunks {
         let mut data = Vec::with_capacity(chunk.len());
         self.transcoder
             .convert(&chunk, self.index == count, &mut |piece| {
-                data.extend_from_slice(piece)
+                data.extend_from_slice(piece);
             });
         Ok(Some((wire::BodyPart { data: data.into() }, self)))
     }

@@ -243,7 +243,7 @@ impl Claims {
             match self.get(claim) {
                 Some(Value::Array(items)) => groups.extend(items.iter().filter_map(Value::as_str)),
                 Some(Value::String(text)) if claim == "scope" || claim == "scp" => {
-                    groups.extend(text.split(' '))
+                    groups.extend(text.split(' '));
                 }
                 other => groups.extend(other.and_then(Value::as_str)),
             }

@@ -77,7 +77,7 @@ impl AdminHandle {
                 Err(error)
                     if error.is_conflict() && expected.is_none() && retries < RETRIES_MAX =>
                 {
-                    retries += 1
+                    retries += 1;
                 }
                 outcome => return outcome,
             }
