@@ -32,6 +32,12 @@ pub struct Roles {
 }
 
 impl Roles {
+    /// The groups that have any role.
+    #[doc(hidden)]
+    pub fn groups(&self) -> impl Iterator<Item = &String> {
+        self.admin.iter().chain(&self.operator).chain(&self.monitor)
+    }
+
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }

@@ -23,6 +23,16 @@ use super::value::{SECRET_EMPTY, closest};
 /// No configuration is longer; a wrong path may be a huge file.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
+/// Each kind of table with its settings.
+const TABLES: [(&str, &[&str]); 6] = [
+    (POLICY, SETTINGS),
+    (PERMISSION, permission::SETTINGS),
+    (QUOTA, quota::SETTINGS),
+    (USER, user_table::SETTINGS),
+    (ISSUER, issuer::SETTINGS),
+    (NETWORK, network::SETTINGS),
+];
+
 /// Reads a file for a command that talks to a broker, and notes where each of its keys stands.
 pub(super) fn read(path: &Path, origins: &mut Origins) -> Result<Keys, Refusal> {
     read_for(Purpose::Tool, path, origins)
@@ -94,34 +104,12 @@ pub(super) fn parse_located(
                 "deal with each item of `{UNCONVERTED}`, then delete the key"
             )));
         }
-        if name == POLICY {
-            check_tables(POLICY, SETTINGS, value, place, |at| origins.note_policy(at))?;
-            continue;
-        }
-        if name == PERMISSION {
-            let note = |at| origins.note_permission(at);
-            check_tables(PERMISSION, permission::SETTINGS, value, place, note)?;
-            continue;
-        }
-        if name == QUOTA {
-            let note = |at| origins.note_quota(at);
-            check_tables(QUOTA, quota::SETTINGS, value, place, note)?;
-            continue;
-        }
-        // Text in its place is more likely the misplaced setting of a [[network]].
-        if name == USER && !value.get_ref().is_str() {
-            let note = |at| origins.note_user(at);
-            check_tables(USER, user_table::SETTINGS, value, place, note)?;
-            continue;
-        }
-        if name == ISSUER {
-            let note = |at| origins.note_issuer(at);
-            check_tables(ISSUER, issuer::SETTINGS, value, place, note)?;
-            continue;
-        }
-        if name == NETWORK {
-            let note = |at| origins.note_network(at);
-            check_tables(NETWORK, network::SETTINGS, value, place, note)?;
+        // `user = "…"` is more likely the misplaced setting of a [[network]].
+        if let Some(&(kind, settings)) = TABLES.iter().find(|(kind, _)| *kind == name)
+            && !(kind == USER && value.get_ref().is_str())
+        {
+            let note = |at| origins.note_table(kind, at);
+            check_tables(kind, settings, value, place, note)?;
             continue;
         }
         match KEYS.iter().find(|(known, _)| *known == name) {

@@ -184,7 +184,11 @@ pub(super) fn resolve(
             }
         });
         issuers.push(issuer.map_err(|(text, remedy)| {
-            Refusal::at(origins.of_issuer(index), format!("this [[issuer]] {text}")).cure(&remedy)
+            Refusal::at(
+                origins.of_table(ISSUER, index),
+                format!("this [[issuer]] {text}"),
+            )
+            .cure(&remedy)
         })?);
     }
     Ok(issuers)

@@ -463,7 +463,11 @@ impl Loaded {
 
     /// Refuses the `[[network]]` table at `index`.
     pub fn refuse_network(&self, index: usize, problem: String, cure: &str) -> Refusal {
-        Refusal::at(self.origins.of_network(index), problem).cure(cure)
+        Refusal::at(
+            self.origins.of_table(network::table::NETWORK, index),
+            problem,
+        )
+        .cure(cure)
     }
 
     /// The effective configuration as TOML, with where each value came from;

@@ -169,18 +169,8 @@ impl fmt::Display for Origin {
 #[derive(Debug, Default)]
 pub(crate) struct Origins {
     keys: BTreeMap<&'static str, Origin>,
-    /// Of each `[[policy]]`, in their order.
-    policies: Vec<Origin>,
-    /// The same for `[[permission]]`.
-    permissions: Vec<Origin>,
-    /// The same for `[[quota]]`.
-    quotas: Vec<Origin>,
-    /// The same for `[[user]]`.
-    users: Vec<Origin>,
-    /// The same for `[[issuer]]`.
-    issuers: Vec<Origin>,
-    /// The same for `[[network]]`.
-    networks: Vec<Origin>,
+    /// The tables of each kind, in their order.
+    tables: BTreeMap<&'static str, Vec<Origin>>,
 }
 
 impl Origins {
@@ -214,57 +204,17 @@ impl Origins {
         self.keys.remove(key);
     }
 
-    pub(super) fn note_policy(&mut self, origin: Origin) {
-        self.policies.push(origin);
-    }
-
-    pub(super) fn note_permission(&mut self, origin: Origin) {
-        self.permissions.push(origin);
-    }
-
-    pub(super) fn note_quota(&mut self, origin: Origin) {
-        self.quotas.push(origin);
-    }
-
-    pub(crate) fn of_quota(&self, index: usize) -> &Origin {
-        self.quotas.get(index).unwrap_or(&Origin::Default)
-    }
-
-    pub(super) fn note_user(&mut self, origin: Origin) {
-        self.users.push(origin);
-    }
-
-    pub(crate) fn of_user(&self, index: usize) -> &Origin {
-        self.users.get(index).unwrap_or(&Origin::Default)
-    }
-
-    pub(super) fn note_issuer(&mut self, origin: Origin) {
-        self.issuers.push(origin);
-    }
-
-    pub(crate) fn of_issuer(&self, index: usize) -> &Origin {
-        self.issuers.get(index).unwrap_or(&Origin::Default)
-    }
-
-    pub(super) fn note_network(&mut self, origin: Origin) {
-        self.networks.push(origin);
-    }
-
-    pub(crate) fn of_network(&self, index: usize) -> &Origin {
-        self.networks.get(index).unwrap_or(&Origin::Default)
-    }
-
-    pub(crate) fn of_permission(&self, index: usize) -> &Origin {
-        self.permissions.get(index).unwrap_or(&Origin::Default)
+    pub(super) fn note_table(&mut self, kind: &'static str, origin: Origin) {
+        self.tables.entry(kind).or_default().push(origin);
     }
 
     pub(crate) fn of(&self, key: &str) -> &Origin {
         self.keys.get(key).unwrap_or(&Origin::Default)
     }
 
-    /// Of the `[[policy]]` that is the `index`th.
-    pub(crate) fn of_policy(&self, index: usize) -> &Origin {
-        self.policies.get(index).unwrap_or(&Origin::Default)
+    pub(crate) fn of_table(&self, kind: &str, index: usize) -> &Origin {
+        let origin = self.tables.get(kind).and_then(|all| all.get(index));
+        origin.unwrap_or(&Origin::Default)
     }
 }
 

@@ -86,7 +86,7 @@ impl Table {
 pub(super) fn resolve(tables: &[Table], origins: &Origins) -> Result<Quotas, Refusal> {
     let mut quotas = BTreeMap::new();
     for (index, table) in tables.iter().enumerate() {
-        let origin = origins.of_quota(index);
+        let origin = origins.of_table(QUOTA, index);
         let (account, quota) = table.resolve(origin)?;
         if quotas.insert(account.clone(), quota).is_some() {
             let problem = format!("this [[quota]] is the second one for {account}");

@@ -5,7 +5,7 @@ pub(crate) mod authentication;
 mod clients;
 mod gateways;
 mod keystore;
-mod limits;
+pub(crate) mod limits;
 mod links;
 mod locked;
 mod network;
@@ -26,6 +26,7 @@ use super::filter::{self, LEVELS};
 use super::keys::Keys;
 use super::origin::{Origin, Origins};
 use super::paths::{Variables, process_variable};
+use super::policy::POLICY;
 use super::refusal::Refusal;
 use super::secrets::{read_password, read_token};
 use super::value::{Durability, Interval, LogFormat, Secret, SyncMode};
@@ -193,7 +194,8 @@ impl Resolver {
         let mut rules = Vec::new();
         for (index, table) in self.keys.policy.iter().enumerate() {
             let dialect = self.keys.compatibility.unwrap_or_default().0;
-            rules.extend(table.rules(self.origins.of_policy(index), dialect)?);
+            let origin = self.origins.of_table(POLICY, index);
+            rules.extend(table.rules(origin, dialect)?);
         }
         Ok(Policies::new(rules))
     }

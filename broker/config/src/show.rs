@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::issuer::{self, ISSUER};
 use super::keys::{KEYS, Keys};
@@ -24,40 +24,18 @@ pub(super) fn to_toml(keys: &Keys, origins: &Origins) -> String {
             line(&mut text, &shown, origins.of(name));
         }
     }
-    for (index, policy) in keys.policy.iter().enumerate() {
-        let values = serde_json::to_value(policy).expect("settings are text and numbers");
-        table(
-            &mut text,
-            POLICY,
-            SETTINGS,
-            &values,
-            origins.of_policy(index),
-        );
-    }
-    for (index, rule) in keys.permission.iter().enumerate() {
-        let values = serde_json::to_value(rule).expect("settings are text and lists");
-        let origin = origins.of_permission(index);
-        table(&mut text, PERMISSION, permission::SETTINGS, &values, origin);
-    }
-    for (index, limits) in keys.quota.iter().enumerate() {
-        let values = serde_json::to_value(limits).expect("settings are text and numbers");
-        let origin = origins.of_quota(index);
-        table(&mut text, QUOTA, quota::SETTINGS, &values, origin);
-    }
-    for (index, user) in keys.user.iter().enumerate() {
-        let values = serde_json::to_value(user).expect("settings are text and lists");
-        let origin = origins.of_user(index);
-        table(&mut text, USER, user_table::SETTINGS, &values, origin);
-    }
-    for (index, provider) in keys.issuer.iter().enumerate() {
-        let values = serde_json::to_value(provider).expect("settings are text and lists");
-        let origin = origins.of_issuer(index);
-        table(&mut text, ISSUER, issuer::SETTINGS, &values, origin);
-    }
-    for (index, connector) in keys.network.iter().enumerate() {
-        let values = serde_json::to_value(connector).expect("settings are text and lists");
-        let origin = origins.of_network(index);
-        table(&mut text, NETWORK, network::SETTINGS, &values, origin);
+    for (kind, settings, tables) in [
+        (POLICY, SETTINGS, json!(keys.policy)),
+        (PERMISSION, permission::SETTINGS, json!(keys.permission)),
+        (QUOTA, quota::SETTINGS, json!(keys.quota)),
+        (USER, user_table::SETTINGS, json!(keys.user)),
+        (ISSUER, issuer::SETTINGS, json!(keys.issuer)),
+        (NETWORK, network::SETTINGS, json!(keys.network)),
+    ] {
+        for (index, values) in tables.as_array().into_iter().flatten().enumerate() {
+            let origin = origins.of_table(kind, index);
+            table(&mut text, kind, settings, values, origin);
+        }
     }
     text
 }

@@ -8,6 +8,7 @@ pub(crate) mod io_threads;
 pub(crate) mod memory;
 pub(crate) mod mutex;
 pub(crate) mod places;
+pub(crate) mod private_file;
 pub(crate) mod rates;
 pub(crate) mod repeats;
 pub(crate) mod supervise;

@@ -17,20 +17,16 @@ pub(crate) struct Confirm {
 }
 
 impl Confirm {
-    /// Fails unless the user agrees. It never asks in a script.
-    pub(crate) fn ask(self, question: &str) -> anyhow::Result<()> {
+    /// Fails unless the user agrees to delete `what`. It never asks in a script.
+    pub(crate) fn deletion(self, what: &str, access: &Access) -> anyhow::Result<()> {
+        // The node may come from a saved context, so the question names it.
+        let question = format!("Delete {what} on {}?", access.address.authority());
         let is_interactive = io::stdin().is_terminal() && terminal::watched() && is_shell_job();
         ensure!(
-            self.yes || !is_interactive || prompt(question)?,
+            self.yes || !is_interactive || prompt(&question)?,
             "cancelled: nothing was changed"
         );
         Ok(())
-    }
-
-    /// Asks whether to delete `what`, and names the node, which may come from a saved context.
-    pub(crate) fn deletion(self, what: &str, access: &Access) -> anyhow::Result<()> {
-        let address = access.address.authority();
-        self.ask(&format!("Delete {what} on {address}?"))
     }
 }
 

@@ -14,7 +14,7 @@ use crate::keystore::StoreAccess;
 use crate::paths::Variables;
 use crate::refusal::Refusal;
 use crate::secrets::read_token;
-use crate::user_table::ListedUser;
+use crate::user_table::{ListedUser, USER};
 use crate::value::{Interval, Secret};
 
 const LDAP_TIMEOUT: Interval = Interval::from_ms(5_000);
@@ -74,7 +74,7 @@ impl Resolver {
     fn listed_users(&self) -> Result<Vec<ListedUser>, Refusal> {
         let (mut users, mut names) = (Vec::new(), BTreeSet::new());
         for (index, table) in self.keys.user.iter().enumerate() {
-            let origin = self.origins.of_user(index);
+            let origin = self.origins.of_table(USER, index);
             let user = table.user(origin)?;
             if !names.insert(user.name.clone()) {
                 let problem = format!("this [[user]] repeats the user {:?}", user.name);

@@ -19,7 +19,8 @@ const SNAPSHOT_RATE_MIN: u64 = 64 << 10;
 const LOG_SEGMENT_BYTES_MIN: u64 = 1 << 20;
 const FRAME_BYTES_MIN: u64 = 1 << 10;
 /// A text may double in length for a JMS consumer, and OpenWire's frames have at most 1 GiB.
-const FRAME_BYTES_MAX: u64 = 512 << 20;
+pub(crate) const FRAME_BYTES_MAX: u64 = 512 << 20;
+pub(crate) const FRAME_BYTES_DEFAULT: u64 = 128 << 20;
 /// The acknowledgements of a transaction are one log entry. The sends that precede staging count with them.
 const TRANSACTION_ACKS: RangeInclusive<u32> = 20_000..=300_000;
 /// What a batch may hold beside the largest message or transaction: what other commands
@@ -150,7 +151,10 @@ impl Resolver {
     }
 
     fn frame_bytes_max(&mut self) -> Result<usize, Refusal> {
-        let frame = *self.keys.frame_bytes_max.get_or_insert(Bytes(128 << 20));
+        let frame = *self
+            .keys
+            .frame_bytes_max
+            .get_or_insert(Bytes(FRAME_BYTES_DEFAULT));
         if (FRAME_BYTES_MIN..=FRAME_BYTES_MAX).contains(&frame.0) {
             return Ok(usize::try_from(frame.0).expect("it is at most FRAME_BYTES_MAX"));
         }

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use super::Resolver;
-use crate::network::table::Table;
+use crate::network::table::{NETWORK, Table};
 use crate::network::{DiscoveryUri, NetworkConnector, Peers};
 use crate::paths::{Expansion, Variables, expand};
 use crate::refusal::Refusal;
@@ -28,7 +28,7 @@ impl Resolver {
         let stores = self.key_stores()?;
         let mut connectors = Vec::new();
         for index in 0..self.keys.network.len() {
-            let origin = self.origins.of_network(index).clone();
+            let origin = self.origins.of_table(NETWORK, index).clone();
             let mut connector = expand_paths(&mut self.keys.network[index], variables)
                 .and_then(|()| self.network_connector(&self.keys.network[index], &connectors))
                 .map_err(|(problem, remedy)| Refusal::at(&origin, problem).cure(remedy))?;

@@ -3,6 +3,7 @@
 use replicamq_core::Permissions;
 
 use super::Resolver;
+use crate::permission::PERMISSION;
 use crate::refusal::Refusal;
 use crate::{Config, Language};
 
@@ -13,7 +14,7 @@ impl Resolver {
     pub(super) fn permissions(&self) -> Result<Permissions, Refusal> {
         let mut rules = Vec::new();
         for (index, table) in self.keys.permission.iter().enumerate() {
-            rules.extend(table.rules(self.origins.of_permission(index))?);
+            rules.extend(table.rules(self.origins.of_table(PERMISSION, index))?);
         }
         Ok(Permissions::new(rules))
     }

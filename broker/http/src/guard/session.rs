@@ -94,12 +94,7 @@ impl Sessions {
     fn limit_groups(&self, groups: &mut Vec<String>) {
         let config = self.system.current_config();
         let roles = &config.admin_access.roles;
-        let with_role = roles
-            .admin
-            .iter()
-            .chain(&roles.operator)
-            .chain(&roles.monitor);
-        groups.sort_by_cached_key(|group| !with_role.clone().any(|it| it.ends_with(group)));
+        groups.sort_by_cached_key(|group| !roles.groups().any(|it| it.ends_with(group)));
         let mut bytes = 0;
         groups.retain(|group| {
             bytes += serde_json::json!(group).to_string().len() + 1;

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use replicamq_transport::clock;
 
 use super::{AdminError, AdminHandle, Caller, Role};
+use crate::base::mutex::lock;
 
 /// An operation whose next step has not come by then counts as abandoned.
 const STEP_TIMEOUT: Duration = Duration::from_secs(10);
@@ -76,13 +77,13 @@ struct Tally {
 
 impl Steps {
     pub(super) fn has_begun(&self, change: &Change) -> bool {
-        let unfinished = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let unfinished = lock(&self.0);
         unfinished.contains_key(&change.operation())
     }
 
     /// `step` is the number of messages and whether the operation is complete.
     pub(super) fn record(&self, change: Change, step: Result<(u64, bool), &AdminError>) {
-        let mut unfinished = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut unfinished = lock(&self.0);
         let key = change.operation();
         let before = unfinished.remove(&key).map_or(0, |tally| tally.count);
         match step {
@@ -101,7 +102,7 @@ impl Steps {
 
     /// Logs the operations whose last step is older than `age`.
     fn flush(&self, age: Duration) {
-        let mut unfinished = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut unfinished = lock(&self.0);
         for (_, tally) in unfinished.extract_if(.., |_, tally| tally.last_step.elapsed() >= age) {
             tally.change.log(Some(tally.count), None, "not completed");
         }

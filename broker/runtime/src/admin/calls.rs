@@ -61,7 +61,7 @@ macro_rules! master_calls {
             create_durable, own_create_durable, CreateDurableRequest, Affected,
                 Operator "create durable subscription" |one| format!("{}:{}", one.client_id, one.name), |done| done.count;
             purge_durable, own_purge_durable, PurgeDurableRequest, PurgeDurableResponse,
-                Operator "purge durable subscription" |one| super::inspect::purge_target(one), |done| done.count;
+                Operator "purge durable subscription" |one| audited(&super::inspect::purge_target(one), one.dry_run), |done| done.count;
             delete_scheduled, own_delete_scheduled, DeleteScheduledRequest, Affected,
                 Operator "delete scheduled" |one| if one.all { "all".to_owned() } else { one.id.clone() }, |done| done.count;
             delete_mqtt_session, own_delete_mqtt_session, DeleteMqttSessionRequest, Affected,

@@ -439,8 +439,8 @@ impl AdminHandle {
             let value = value.map_err(|error| no_answer(address, &error))?;
             request.metadata_mut().insert(TOKEN, value);
         }
-        let roles = self.current_config().admin_access.roles.clone();
-        let mut groups = [roles.admin, roles.operator, roles.monitor].concat();
+        let config = self.current_config();
+        let mut groups: Vec<_> = config.admin_access.roles.groups().cloned().collect();
         groups.retain(|group| self.caller.principal.groups.contains(group));
         let caller = wire::ForwardedCaller {
             login: self.login_kind().await.to_owned(),

@@ -1,8 +1,7 @@
 //! The generated password of `admin`, for an admin port beyond loopback that has neither users nor a token.
 
-use std::fs::{self, File};
+use std::fs;
 use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 use base64::Engine;
@@ -10,6 +9,8 @@ use base64::prelude::BASE64_URL_SAFE_NO_PAD as BASE64;
 use rand::distr::{Alphanumeric, SampleString};
 use replicamq_config::Config;
 use sha2::{Digest, Sha256};
+
+use crate::base::private_file;
 
 /// The file in the data directory that holds the password's digest.
 const FILE: &str = "console-password.sha256";
@@ -58,13 +59,7 @@ fn read(path: &Path) -> Option<Hashed> {
 
 /// A partly written file is unreadable, and is replaced at the next start.
 fn write(path: &Path, hashed: &Hashed) -> io::Result<()> {
-    let mut options = File::options();
-    let mut file = options
-        .write(true)
-        .create(true)
-        .truncate(true)
-        .mode(0o600)
-        .open(path)?;
+    let mut file = private_file::create(path)?;
     writeln!(file, "{}", BASE64.encode(hashed))?;
     file.sync_all()
 }

@@ -4,7 +4,6 @@
 
 use std::fs::{self, File};
 use std::io::Write;
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -13,6 +12,7 @@ use replicamq_config::{Config, DEFINITIONS_BYTES_MAX, read_text};
 use replicamq_core::admin::StoredDefinitions;
 
 use super::basis::Document;
+use crate::base::private_file;
 
 const FILE: &str = "definitions-copy.toml";
 const HEADING_BYTES_MAX: usize = 100;
@@ -67,13 +67,7 @@ pub(super) fn write(config: &Config, stored: &StoredDefinitions) -> anyhow::Resu
 
 fn replace(path: &Path, stored: &StoredDefinitions) -> std::io::Result<()> {
     let temporary = path.with_extension("new");
-    let mut options = File::options();
-    let mut file = options
-        .write(true)
-        .create(true)
-        .truncate(true)
-        .mode(0o600)
-        .open(&temporary)?;
+    let mut file = private_file::create(&temporary)?;
     writeln!(file, "{}", heading(stored))?;
     file.write_all(&stored.document)?;
     file.sync_all()?;

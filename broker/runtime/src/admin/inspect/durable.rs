@@ -180,14 +180,13 @@ impl AdminHandle {
 
 /// The object of a purge's audit line.
 pub(in crate::admin) fn purge_target(request: &wire::PurgeDurableRequest) -> String {
-    let prefix = if request.dry_run { "(dry run) " } else { "" };
     let word = if request.selector.is_empty() {
         ""
     } else {
         " where "
     };
     format!(
-        "{prefix}{}:{}{word}{}",
+        "{}:{}{word}{}",
         request.client_id, request.name, request.selector
     )
 }
