@@ -5,6 +5,7 @@ import itertools
 import pytest
 
 from support.brokers.nodes import Cluster, Standalone
+from support.clients import chromium
 from support.namespace import ADDRESS, network_namespace
 
 NUMBERS = itertools.count(1)
@@ -36,6 +37,12 @@ def cluster(tmp_path_factory):
     """A shared cluster of three with a token. A test that stops a node starts it again and calls `complete`."""
     with Cluster(tmp_path_factory.mktemp("cluster")) as shared:
         yield shared
+
+
+@pytest.fixture(scope="module")
+def browser():
+    with chromium.launch() as launched:
+        yield launched
 
 
 @pytest.fixture

@@ -1,6 +1,5 @@
 """The messages of durable subscriptions and of the schedule, large downloads, and rates."""
 
-import json
 import random
 import re
 from hashlib import sha256
@@ -24,12 +23,6 @@ def pages(node, path, key, **query):
         if not page["next"]:
             return found
         query["from"] = page["next"]
-
-
-def run(node, *arguments):
-    done = node.command(*arguments, "--json")
-    assert done.returncode == 0, done.stderr
-    return json.loads(done.stdout)
 
 
 def subscriber(node, name, topics, prefetch=1000):
@@ -63,7 +56,7 @@ def test_a_purge_of_several_topics_spares_other_subscriptions_and_survives_a_res
     assert get(node, "message-body", **last).text == str(count - 1)
 
     purge = ("durable", "purge", "purged", "--client-id", "purged", "--selector", "third <> '0'")
-    assert run(node, *purge, "--dry-run") == run(node, *purge) == {"count": 1600, "in_flight": 0}
+    assert node.command_json(*purge, "--dry-run") == node.command_json(*purge) == {"count": 1600, "in_flight": 0}
     assert get(node, "message-body", **last).status == 404
     assert depths(node) == {"purged": 800, "kept": count}
     node.stop()
@@ -86,11 +79,11 @@ def test_a_purge_through_a_replica_leaves_the_message_in_flight(cluster, name, p
         client.send(topic, str(n), n=n, persistent=persistent if n else "true")
     [held] = client.take(1)
     which = (name, "--client-id", name)
-    listed = run(replica, "durable", "browse", *which)
+    listed = replica.command_json("durable", "browse", *which)
     assert [(one["is_in_flight"], one["redeliveries"]) for one in listed] == [(True, 0), *[(False, 0)] * 3]
-    assert number(run(replica, "durable", "browse", *which, "--id", listed[2]["id"])) == 2
-    assert run(replica, "durable", "purge", *which, "--id", listed[2]["id"])["count"] == 1
-    assert run(replica, "durable", "purge", *which) == {"count": 2, "in_flight": 1}
+    assert number(replica.command_json("durable", "browse", *which, "--id", listed[2]["id"])) == 2
+    assert replica.command_json("durable", "purge", *which, "--id", listed[2]["id"])["count"] == 1
+    assert replica.command_json("durable", "purge", *which) == {"count": 2, "in_flight": 1}
     client.send(topic, "later")
     client.ack(held)
     assert client.bodies(1) == [b"later"]
@@ -115,7 +108,7 @@ def test_scheduled_messages_are_filtered_and_shown(start_broker):
         node.request("POST", f"/api/v1/queues/{'odd' if n % 2 else 'even'}/messages", message)
     jobs = pages(node, "scheduled", "jobs", search="ODD", selector="JMSPriority > 1", limit=2)
     assert [get(node, f"scheduled/{job['id']}").json()["body"]["text"] for job in jobs] == ["job 3", "job 5", "job 7"]
-    assert run(node, "scheduled", "list", "--search", "odd", "--selector", "JMSPriority > 1") == jobs
+    assert node.command_json("scheduled", "list", "--search", "odd", "--selector", "JMSPriority > 1") == jobs
     assert "job 3" in node.command("scheduled", "show", jobs[0]["id"]).stdout
 
 

@@ -37,14 +37,6 @@ PAGES = {
 
 
 @pytest.fixture(scope="module")
-def browser():
-    if not chromium.PROGRAM:
-        not_tested("no Chromium: run `make deps DEPS=tests`")
-    with chromium.launch() as launched:
-        yield launched
-
-
-@pytest.fixture(scope="module")
 def node(tmp_path_factory):
     """A broker with one user for each role, named after it, and the user `nobody` without a role."""
     folder = tmp_path_factory.mktemp("console")

@@ -10,7 +10,6 @@ from playwright.sync_api import expect
 
 from support import ROOT
 from support.clients import chromium
-from support.lacking import not_tested
 
 PAGES = sorted(page.stem for page in (ROOT / "docs").glob("*.md") if page.name != "README.md")
 
@@ -52,8 +51,6 @@ def test_links_and_anchors_resolve_inside_the_site(site):
 
 
 def test_a_search_finds_a_page_offline(site):
-    if not chromium.PROGRAM:
-        not_tested("no Chromium: run `make deps DEPS=tests`")
     with chromium.launch() as browser:
         page = browser.new_page(offline=True)
         errors, requests = [], []

@@ -63,12 +63,6 @@ def file(tmp_path):
     return tmp_path / "messages.rmq"
 
 
-def run(node, *arguments):
-    done = node.command(*arguments, "--json")
-    assert done.returncode == 0, done.stderr
-    return json.loads(done.stdout)
-
-
 def failure(node, *arguments):
     done = node.command(*arguments)
     assert done.returncode == 1, done.stdout + done.stderr
@@ -76,8 +70,8 @@ def failure(node, *arguments):
 
 
 def move(source, target, file, *destinations):
-    exported = run(source, "export", *destinations, "--output", file)
-    assert run(target, "import", file)["targets"] == exported["targets"]
+    exported = source.command_json("export", *destinations, "--output", file)
+    assert target.command_json("import", file)["targets"] == exported["targets"]
     return exported
 
 
@@ -144,7 +138,7 @@ def test_every_format_and_large_bodies_are_lossless(source, target, file, stomp)
     stomp(source).send(queue, LARGE_BYTES)
     move(source, target, file, "formats")
     again = file.with_name("again.rmq")
-    run(target, "export", "formats", "--output", again)
+    target.command_json("export", "formats", "--output", again)
     assert records(again) == records(file)
     expected = [body for body in bodies for _ in range(2)] + [*maps, "x" * (CHUNK + 1), LARGE_BYTES]
     with closing(Amqp(target.amqp)) as consumer:
@@ -186,10 +180,10 @@ def test_scheduled_messages_keep_their_times_and_follow_the_selection(source, ta
     ]:
         producer.connection.send(f"/queue/{queue}", "job", headers=headers)
     producer.send("/queue/jobs.a", "now")
-    assert run(source, "export", "jobs.*", "--no-scheduled", "--output", file)["messages"] == 1
-    assert run(source, "export", "jobs.*", "--force", "--output", file)["messages"] == 4
-    assert run(target, "import", file, "jobs.b")["messages"] == 1
-    assert run(target, "import", file)["messages"] == 3
+    assert source.command_json("export", "jobs.*", "--no-scheduled", "--output", file)["messages"] == 1
+    assert source.command_json("export", "jobs.*", "--force", "--output", file)["messages"] == 4
+    assert target.command_json("import", file, "jobs.b")["messages"] == 1
+    assert target.command_json("import", file)["messages"] == 3
 
     def jobs(node):
         return [job | {"id": "", "position": ""} for job in node.get("/api/v1/scheduled").json()["jobs"]]
@@ -217,17 +211,17 @@ def test_redelivery_counts_are_kept(source, target, file, stomp):
 
 def test_a_killed_import_continues_and_a_finished_one_is_not_repeated(source, target, file, stomp):
     bodies = fill(stomp(source), "/queue/resumed", 2_500)
-    run(source, "export", "resumed", "--output", file)
+    source.command_json("export", "resumed", "--output", file)
     with start(target, "import", "-", stdin=subprocess.PIPE) as importing:
         importing.stdin.write(file.read_bytes()[: file.stat().st_size // 2])
         importing.stdin.flush()
         until("the first batch is imported", lambda: depth(target, "resumed"))
         importing.kill()
-    resumed = run(target, "import", file)
+    resumed = target.command_json("import", file)
     assert (resumed["already_imported"], resumed["messages"]) == (1_000, 1_500)
-    assert run(target, "import", file)["messages"] == 0
+    assert target.command_json("import", file)["messages"] == 0
     assert depth(target, "resumed") == len(bodies)
-    assert run(target, "import", file, "--label", "again")["messages"] == len(bodies)
+    assert target.command_json("import", file, "--label", "again")["messages"] == len(bodies)
     consumer = stomp(target)
     consumer.subscribe("/queue/resumed")
     assert consumer.bodies(2 * len(bodies)) == bodies * 2
@@ -238,14 +232,14 @@ def test_a_killed_import_continues_and_a_finished_one_is_not_repeated(source, ta
 
 def test_a_full_queue_stops_the_import_until_there_is_space(source, target, file, stomp):
     bodies = fill(stomp(source), "/queue/wide", 10)
-    run(source, "export", "wide", "--output", file)
+    source.command_json("export", "wide", "--output", file)
     error = failure(target, "import", file, "--to", "small", "--wait", "1ms")
     assert "queue_messages_max" in error
     assert "run the same command" in error
     assert depth(target, "small") == 3
     consumer = stomp(target)
     consumer.subscribe("/queue/small")
-    run(target, "import", file, "--to", "small")
+    target.command_json("import", file, "--to", "small")
     assert [(one.body, one.headers["destination"]) for one in consumer.take(10)] == [
         (body, "/queue/small") for body in bodies
     ]
@@ -256,7 +250,7 @@ def test_bad_input_changes_nothing(source, target, file, stomp):
         fill(stomp(source), queue, 3)
     assert "/queue/bad.c matches no" in failure(source, "export", "bad.a", "bad.c", "--output", file)
     assert list(file.parent.iterdir()) == []
-    run(source, "export", "bad.*", "--output", file)
+    source.command_json("export", "bad.*", "--output", file)
     intact = file.read_bytes()
     assert "--force" in failure(source, "export", "--output", file)
     assert file.read_bytes() == intact
@@ -273,14 +267,14 @@ def test_both_commands_need_the_admin_role(tmp_path, file):
     with Broker(tmp_path, ROLES, {"otto:operators": "secret", "ada:admins": "secret"}) as broker:
         for command in (("export", "--output", file), ("import", FIXTURE)):
             assert "needs the role admin" in failure(broker, *command, "--user", "otto", "--password", "secret")
-            run(broker, *command, "--user", "ada", "--password", "secret")
+            broker.command_json(*command, "--user", "ada", "--password", "secret")
 
 
 def test_the_fixture_of_format_1_is_imported(target, stomp):
     listed = json.loads(replicamq("import", FIXTURE, "--dry-run", "--json").stdout)["targets"]
     expected = [("queue", 4), ("queue", 0), ("durable", 1), ("scheduled", 1)]
     assert [(one["kind"], one["messages"]) for one in listed] == expected
-    run(target, "import", FIXTURE)
+    target.command_json("import", FIXTURE)
     consumer = stomp(target, "fixture")
     consumer.subscribe("/queue/fixture", id="2")
     assert consumer.bodies(4) == [b"openwire", b"amqp", b"mqtt", b"s" * (CHUNK + 1)]
@@ -311,9 +305,9 @@ def test_a_pipe_moves_messages_to_another_store(source, tmp_path, file, stomp, s
         with start(source, "export", store, f"/topic/{store}", "--output", "-", stdout=subprocess.PIPE) as exporting:
             assert start(other, "import", "-", stdin=exporting.stdout).wait(WAIT_SECONDS) == 0
         other.stop()
-        assert run(other.start(), "export", "--output", file)["messages"] == 1_202
+        assert other.start().command_json("export", "--output", file)["messages"] == 1_202
     original = file.with_name("original.rmq")
-    run(source, "export", store, f"/topic/{store}", "--output", original)
+    source.command_json("export", store, f"/topic/{store}", "--output", original)
     assert records(file) == records(original)
 
 
@@ -323,7 +317,7 @@ def test_import_and_export_survive_the_loss_of_the_master(source, tmp_path, file
     for _ in range(8):
         fill(producer, "/queue/failover", 3_000, size=500)
         producer.send("/queue/failover", LARGE_BYTES)
-    run(source, "export", "failover", "--output", file)
+    source.command_json("export", "failover", "--output", file)
     with Cluster(tmp_path / "cluster") as cluster:
         replica, master = cluster.replica_node(), cluster.master()["master"]
         with start(cluster.nodes[master], "import", file) as importing:

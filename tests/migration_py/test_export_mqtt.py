@@ -1,6 +1,5 @@
 """`export` and `import` of MQTT sessions, shared subscriptions and retained messages."""
 
-import json
 import random
 from pathlib import Path
 
@@ -39,9 +38,7 @@ def file(tmp_path):
 
 
 def counts(node, *arguments):
-    done = node.command(*arguments, "--json")
-    assert done.returncode == 0, done.stderr
-    summary = json.loads(done.stdout)
+    summary = node.command_json(*arguments)
     return {one["client_id"] or one["name"] or one["kind"]: one["messages"] for one in summary["targets"]}
 
 

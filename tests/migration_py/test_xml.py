@@ -13,33 +13,19 @@ from cluster_handle import binary, clean_environment, free_ports
 from database_server import is_installed
 from support import ROOT
 from support.activemq.broker import ActiveMQ
+from support.activemq.xml_file import activemq_xml, policies
 from support.brokers.nodes import WAIT_SECONDS, Node, replicamq, until
 from support.clients.stomp import Client
 from support.lacking import not_tested
 from support.services.databases import Server
 
-XML = """<beans xmlns="http://www.springframework.org/schema/beans" xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance"
-  xsi:schemaLocation="http://www.springframework.org/schema/beans http://www.springframework.org/schema/beans/spring-beans.xsd
-  http://activemq.apache.org/schema/core http://activemq.apache.org/schema/core/activemq-core.xsd">
-  <bean class="org.springframework.beans.factory.config.PropertyPlaceholderConfigurer"/>
-  <broker xmlns="http://activemq.apache.org/schema/core" brokerName="b" useJmx="false" dataDirectory="${activemq.data}">
-    CONTENT
-    <transportConnectors><transportConnector uri="stomp://127.0.0.1:STOMP"/></transportConnectors>
-  </broker>
-  BEANS
-</beans>"""
-
+CONNECTOR = '<transportConnector uri="stomp://127.0.0.1:STOMP"/>'
 KAHADB = '<persistenceAdapter><kahaDB directory="${activemq.data}/kahadb"/></persistenceAdapter>'
 
 
 def dead_letters(pattern, prefix):
     strategy = f'<deadLetterStrategy><individualDeadLetterStrategy queuePrefix="{prefix}."/></deadLetterStrategy>'
     return f'<policyEntry queue="{pattern}">{strategy}</policyEntry>'
-
-
-def policies(*entries):
-    listed = f"<policyEntries>{''.join(entries)}</policyEntries>"
-    return f"<destinationPolicy><policyMap>{listed}</policyMap></destinationPolicy>"
 
 
 class Broker(Node):
@@ -56,8 +42,8 @@ class Broker(Node):
         self.write(content, beans)
 
     def write(self, content, beans=""):
-        xml = XML.replace("STOMP", str(self.ports["stomp"])).replace("CONTENT", content)
-        self.configuration.write_text(xml.replace("BEANS", beans + '<import resource="jetty.xml"/>'))
+        connector = CONNECTOR.replace("STOMP", str(self.ports["stomp"]))
+        self.configuration.write_text(activemq_xml(content, connector, beans + '<import resource="jetty.xml"/>'))
 
     def address(self, key):
         return "127.0.0.1", self.ports[key]
@@ -96,7 +82,7 @@ class Broker(Node):
 
 @contextmanager
 def apache(folder, content):
-    xml = XML.replace("CONTENT", content).replace("BEANS", "").replace("{", "{{").replace("}", "}}")
+    xml = activemq_xml(content, CONNECTOR).replace("{", "{{").replace("}", "}}")
     server = ActiveMQ(folder, xml.replace("STOMP", "{stomp}"), "256m", "stomp")
     server.start()
     try:

@@ -5,8 +5,9 @@ from contextlib import ExitStack, closing
 
 import pytest
 
+from support.activemq.xml_file import policies
 from support.clients.stomp import WAIT_SECONDS, Client
-from test_xml import Broker, apache, policies
+from test_xml import Broker, apache
 
 LIMIT = '<pendingMessageLimitStrategy><constantPendingMessageLimitStrategy limit="20"/></pendingMessageLimitStrategy>'
 

@@ -9,7 +9,6 @@ from playwright.sync_api import expect
 from cluster_handle import free_ports
 from support.brokers.nodes import until
 from support.clients import chromium
-from support.lacking import not_tested
 from support.networks import link as proxy
 from support.networks.network import static
 from support.networks.stranded import strand
@@ -20,8 +19,6 @@ HOSTILE = '</text></svg><script>alert(1)</script><img src=x onerror=alert(2)>"\x
 
 @pytest.fixture(scope="module")
 def browser():
-    if not chromium.PROGRAM:
-        not_tested("no Chromium: run `make deps DEPS=tests`")
     with chromium.launch() as launched:
         yield launched
 

@@ -19,17 +19,11 @@ from support.services.prometheus import MONITORING, promtool
 PASSWORD = "never-shown"
 
 
-def command_json(node, *arguments):
-    done = node.command(*arguments, "--json")
-    assert done.returncode == 0, done.stderr
-    return json.loads(done.stdout)
-
-
 def problem(node, code):
     """Waits for the summary of a problem in `replicamq status`."""
 
     def summaries():
-        return [one["summary"] for one in command_json(node, "status")["problems"] if one["code"] == code]
+        return [one["summary"] for one in node.command_json("status")["problems"] if one["code"] == code]
 
     [summary] = until(code, summaries)
     return summary
@@ -63,7 +57,7 @@ def test_a_broker_without_a_network_shows_none(network):
     node = network.broker("alone").start().master()
     assert "no network connectors and no peers" in node.command("network", "list").stdout
     assert "PEER" not in node.command("status").stdout
-    assert command_json(node, "status")["network_peers"] == []
+    assert node.command_json("status")["network_peers"] == []
     assert node.get("/api/v1/status").json()["network"] is None
     assert set(metrics(node).values()) == {0}
 
@@ -74,7 +68,7 @@ def test_the_command_line_shows_both_ends(pair):
     assert re.search(r"^b +outbound +5 +0 +0 +1 +0 +ReplicaMQ +\S+$", listed, re.MULTILINE), listed
     assert re.search(rf"^to-b +tcp://127.0.0.1:{b.addresses[0][1]} +connected +\S+ +b$", listed, re.MULTILINE), listed
     assert re.search(r"^a +inbound +0 +5 +0$", b.master().command("status").stdout, re.MULTILINE)
-    [peer] = command_json(b.master(), "status")["network_peers"]
+    [peer] = b.master().command_json("status")["network_peers"]
     counts = {"forwarded": 0, "received": 5, "unconfirmed": 0}
     assert peer == {"id": a.api("totals")["broker_id"], "name": "a", "direction": "inbound", **counts}
 
@@ -84,7 +78,7 @@ def test_the_api_matches_its_document_and_the_manual(pair):
     document, answer = a.api("openapi.json"), a.api("network")
     schema = document["paths"]["/api/v1/network"]["get"]["responses"]["200"]["content"]["application/json"]["schema"]
     jsonschema.validate(answer, {**schema, "components": document["components"]})
-    assert command_json(a.master(), "network", "list").keys() == answer.keys()
+    assert a.master().command_json("network", "list").keys() == answer.keys()
     [peer], [address] = answer["peers"], answer["addresses"]
     assert (address["broker_id"], answer["problems"]) == (peer["id"], [])
     manual = (MONITORING / "../../docs/monitoring.md").read_text()
@@ -145,7 +139,7 @@ def test_a_duplicate_name_and_a_full_queue_are_problems(network, queue):
     assert queue.removeprefix("/queue/") in problem(a.master(), "bridge_blocked")
     assert "BLOCKED" in a.master().command("network", "list").stdout
     assert metrics(a.master())["network_stalled_messages"] > 0
-    assert command_json(a.master(), "network", "release", "a", "--yes")["count"] > 0
+    assert a.master().command_json("network", "release", "a", "--yes")["count"] > 0
 
 
 def answering(node, answer, *arguments):
@@ -173,11 +167,11 @@ def test_a_replica_shows_the_network_and_releases_a_peer_after_confirmation(netw
         assert "nobody" in replica.command("network", "release", "nobody", *confirmation).stderr
     strand(a, b, link, queue, 3)
     assert problem(replica, "peer_unconfirmed").startswith("Broker b is disconnected and has not confirmed 3 messages.")
-    assert command_json(replica, "status")["network_peers"][0]["direction"] == "disconnected"
+    assert replica.command_json("status")["network_peers"][0]["direction"] == "disconnected"
     assert (metrics(a.master())["network_stalled_messages"], metrics(replica)) == (3, {})
     for refused in (replica.command("network", "release", "b"), answering(replica, b"\n", "network", "release", "b")):
         assert refused.returncode == 1 and "exist twice" in refused.stderr and "nothing was released" in refused.stderr
-    assert command_json(replica, "network", "list")["peers"][0]["unconfirmed"] == 3
+    assert replica.command_json("network", "list")["peers"][0]["unconfirmed"] == 3
     assert answering(replica, b"y\n", "network", "release", "b").stdout == "Released 3 messages.\n"
     assert a.consumer(queue).bodies(3) == [b"0", b"1", b"2"]
     assert re.search(r'done .*action="release peer".*count=3', a.master().log())

@@ -1,7 +1,5 @@
 """AMQP and MQTT clients as operators see them: commands, the JSON API, metrics, Jolokia and the console."""
 
-import json
-
 import pytest
 from playwright.sync_api import expect
 
@@ -9,7 +7,6 @@ from connectors_clients import amqp, mqtt
 from support.brokers.nodes import until
 from support.brokers.servers import Broker
 from support.clients import chromium
-from support.lacking import not_tested
 
 MARKUP = "<img src=x onerror=alert(1)>\x1b"
 ROLES = 'anonymous_access = true\nmonitor_groups = "monitors"\nadmin_groups = "admins"'
@@ -17,18 +14,15 @@ USERS = {"mona:monitors": "secret", "ada:admins": "secret"}
 ADMIN, MONITOR = ("ada", "secret"), ("mona", "secret")
 
 
-def ask(node, *arguments):
-    done = node.command(*arguments, "--json")
-    assert done.returncode == 0, done.stderr
-    return json.loads(done.stdout)
-
-
 def leave_session(node, client_id, topic):
     """Leaves an offline session that has one message waiting, which is also retained."""
     with mqtt(node.mqtt, client_id=client_id) as client:
         client.subscribe(f"{topic}/+/v1.0/#")
         client.subscribe(f"$share/workers/{topic}/jobs")
-    until("the session is offline", lambda: not ask(node, "mqtt", "sessions", "--search", client_id)[0]["connection"])
+    until(
+        "the session is offline",
+        lambda: not node.command_json("mqtt", "sessions", "--search", client_id)[0]["connection"],
+    )
     with mqtt(node.mqtt) as client:
         client.publish(f"{topic}/kitchen/v1.0", MARKUP.encode(), retain=True)
 
@@ -36,7 +30,9 @@ def leave_session(node, client_id, topic):
 def test_connections_show_their_protocol(broker, name):
     with mqtt(broker.connector("mqtt", "ws"), "ws", client_id=f"{name}-m") as client, amqp(broker.amqp) as connection:
         client.connack()
-        listed = {one["client_id"]: (one["protocol"], one["transport"]) for one in ask(broker, "connection", "list")}
+        listed = {
+            one["client_id"]: (one["protocol"], one["transport"]) for one in broker.command_json("connection", "list")
+        }
         assert listed[f"{name}-m"] == ("mqtt", "ws")
         assert listed[connection.conn.container] == ("amqp", "tcp")
         page = broker.get("/admin/connections").text
@@ -49,7 +45,7 @@ def test_connections_show_their_protocol(broker, name):
 def test_a_replica_lists_and_deletes_sessions_and_retained_messages(cluster, name):
     replica = cluster.replica_node()
     leave_session(cluster.master_node(), name, name)
-    (session,) = ask(replica, "mqtt", "sessions", "--search", f"workers/{name}")
+    (session,) = replica.command_json("mqtt", "sessions", "--search", f"workers/{name}")
     assert (session["client_id"], session["is_persistent"], session["depth"]) == (name, True, 1)
     assert [one["filter"] for one in session["subscriptions"]] == [f"{name}/+/v1.0/#", f"$share/workers/{name}/jobs"]
     assert f"{name}/+/v1.0/# (QoS 1)" in replica.command("mqtt", "sessions").stdout
@@ -58,10 +54,10 @@ def test_a_replica_lists_and_deletes_sessions_and_retained_messages(cluster, nam
     table = replica.command("mqtt", "retained", "--search", name).stdout
     assert f"{name}/kitchen/v1.0" in table and "<img" in table and "\x1b" not in table
 
-    assert ask(replica, "mqtt", "delete-retained", f"{name}/kitchen/v1.0") == {"count": 1}
+    assert replica.command_json("mqtt", "delete-retained", f"{name}/kitchen/v1.0") == {"count": 1}
     assert "does not exist" in replica.command("mqtt", "delete-retained", f"{name}/kitchen/v1.0").stderr
     assert "wildcards" in replica.command("mqtt", "delete-retained", "#").stderr
-    assert ask(replica, "mqtt", "delete-session", name) == {"count": 1}
+    assert replica.command_json("mqtt", "delete-session", name) == {"count": 1}
     with mqtt(cluster.master_node().mqtt, client_id=name) as client:
         assert not client.connack()[0].session_present
         assert "close its connection first" in replica.command("mqtt", "delete-session", name).stderr
@@ -98,8 +94,6 @@ def test_retained_messages_are_paged_and_counted_and_a_monitor_sees_no_bodies(gu
 
 
 def test_the_console_shows_and_deletes_sessions_and_retained_messages(broker, name):
-    if not chromium.PROGRAM:
-        not_tested("no Chromium: run `make deps DEPS=tests`")
     leave_session(broker, f"{name}{MARKUP[:-1]}", name)
     with chromium.launch() as browser:
         console = chromium.Console(browser, broker)

@@ -1,6 +1,5 @@
 """udp:// connectors with ActiveMQ's Java client, and with hand-made datagrams."""
 
-import json
 import os
 import random
 import re
@@ -33,14 +32,8 @@ class UdpBroker(Broker):
         super().__init__(folder, keys + configuration, users)
 
 
-def ask(node, *arguments):
-    done = node.command(*arguments, "--json")
-    assert done.returncode == 0, done.stderr
-    return json.loads(done.stdout)
-
-
 def depth(node, queue):
-    (listed,) = ask(node, "queue", "list", "--search", queue)
+    (listed,) = node.command_json("queue", "list", "--search", queue)
     return listed["depth"]
 
 
@@ -136,7 +129,7 @@ def test_an_invalid_selector_is_reported(client, name):
 
 def test_the_console_lists_the_connection_until_it_is_closed(java, broker, name):
     def listed():
-        connections = ask(broker, "connection", "list")
+        connections = broker.command_json("connection", "list")
         return [(one["protocol"], one["transport"]) for one in connections if one["client_id"] == name]
 
     java("connect", f"{broker.udp_url}?jms.clientID={name}")

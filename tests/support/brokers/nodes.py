@@ -107,6 +107,12 @@ class Node:
         """Runs an admin command with this node's configuration file."""
         return replicamq(*arguments, "--config", self.configuration, stdin=stdin)
 
+    def command_json(self, *arguments: object) -> Any:
+        """The output of an admin command that must succeed."""
+        done = self.command(*arguments, "--json")
+        assert done.returncode == 0, done.stderr
+        return json.loads(done.stdout)
+
 
 class Standalone(Node):
     """`configuration` is TOML. Its keys replace the defaults here."""

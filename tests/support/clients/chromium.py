@@ -10,6 +10,7 @@ from urllib.parse import urlencode
 from playwright.sync_api import Browser, ConsoleMessage, Locator, Request, expect, sync_playwright
 
 from support.brokers.nodes import WAIT_SECONDS, Node
+from support.lacking import not_tested
 
 PROGRAM = next(filter(None, map(shutil.which, ("chromium-headless-shell", "chromium", "google-chrome"))), None)
 # Chromium logs every error status and lost connection. Pages cause those on purpose.
@@ -18,6 +19,8 @@ EXPECTED = re.compile(r"Failed to load resource: (the server responded with a st
 
 @contextmanager
 def launch() -> Iterator[Browser]:
+    if not PROGRAM:
+        not_tested("no Chromium: run `make deps DEPS=tests`")
     expect.set_options(timeout=WAIT_SECONDS * 1000)
     with sync_playwright() as playwright:
         yield playwright.chromium.launch(executable_path=PROGRAM, timeout=3 * WAIT_SECONDS * 1000)
