@@ -170,6 +170,16 @@ def test_every_protocol_refuses_a_consumer(site, shell):
     jms("subscribe", "/queue/q")
 
 
+def test_a_queue_with_the_name_of_an_advisory_topic_is_not_exempt(site):
+    site.configure(quota(user="ann", consumers_max=1) + '[[policy]]\nqueue = ">"\nmatching_destinations_max = 1\n')
+    site.stomp().subscribe("/queue/ActiveMQ.Advisory.Queue")
+    site.stomp().subscribe("/topic/ActiveMQ.Advisory.Queue")
+    with refused("consumers"):
+        site.stomp().subscribe("/queue/ActiveMQ.Advisory.Queue")
+    with pytest.raises(AssertionError, match="matching_destinations_max"):
+        site.stomp("eve").send("/queue/ActiveMQ.Advisory.Topic", "x")
+
+
 def test_a_resumed_mqtt_session_counts(site):
     site.limit(consumers_max=1)
     with site.mqtt("first", clean=False).connect(site.broker.mqtt) as first:

@@ -99,6 +99,11 @@ impl<'a> Address<'a> {
         is_wild(self.name)
     }
 
+    /// A queue is never one, whatever its name.
+    pub(crate) fn is_advisory_topic(&self) -> bool {
+        self.kind == DestinationKind::Topic && self.name.starts_with(ADVISORIES)
+    }
+
     fn parse_part(
         text: &'a str,
         usual: DestinationKind,

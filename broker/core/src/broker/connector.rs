@@ -1,7 +1,7 @@
 //! Enforces the [`ConnectorRules`](crate::ConnectorRules) of a connection.
 
 use super::Broker;
-use crate::api::address::{ADVISORIES, Address, DestinationKind};
+use crate::api::address::Address;
 use crate::api::command::{ClientKind, Peer};
 use crate::api::refusal::Refusal;
 use crate::state::connection::Connection;
@@ -78,8 +78,6 @@ fn is_below(count: usize, limit: u16) -> bool {
 }
 
 fn is_advisory(destination: &str) -> bool {
-    Address::parse_all(destination, destination.len()).is_ok_and(|all| {
-        all.iter()
-            .all(|it| it.kind == DestinationKind::Topic && it.name.starts_with(ADVISORIES))
-    })
+    Address::parse_all(destination, destination.len())
+        .is_ok_and(|all| all.iter().all(Address::is_advisory_topic))
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::api::address::{ADVISORIES, Address, DestinationKind};
+use crate::api::address::Address;
 use crate::api::command::{ClientKind, Peer, Subscribe};
 use crate::api::effect::Effect;
 use crate::api::refusal::Refusal;
@@ -87,7 +87,7 @@ impl QuotaUsage {
 
     /// Checks that the running command may create a destination, and returns the accounts to charge for it.
     pub(super) fn check_creation(&self, address: Address<'_>) -> Result<Vec<String>, Refusal> {
-        if address.kind == DestinationKind::Topic && address.name.starts_with(ADVISORIES) {
+        if address.is_advisory_topic() {
             return Ok(Vec::new());
         }
         let quotas = self.quotas_of(self.creator);

@@ -464,8 +464,10 @@ impl Clients {
 }
 
 pub(crate) fn hears_only_advisories(subscribe: &Subscribe) -> bool {
-    Address::parse_all(&subscribe.destination, usize::MAX)
-        .is_ok_and(|all| all.iter().all(|one| is_small_advisory(one.name)))
+    Address::parse_all(&subscribe.destination, usize::MAX).is_ok_and(|all| {
+        all.iter()
+            .all(|one| one.is_advisory_topic() && is_small_advisory(one.name))
+    })
 }
 
 /// Whether what such a topic has is small. Advisories about messages hold what these say.

@@ -1,6 +1,6 @@
 //! Queues and topics come to be when they are first named.
 
-use crate::api::address::{ADVISORIES, Address, DestinationKind};
+use crate::api::address::{Address, DestinationKind};
 use crate::api::refusal::Refusal;
 use crate::broker::Broker;
 use crate::broker::advisory::Change;
@@ -155,11 +155,12 @@ impl Broker {
     /// Enforces `matching_destinations_max`. Advisory topics are neither limited nor counted.
     fn check_matching_destinations(&self, address: Address<'_>) -> Result<(), Refusal> {
         let limit = self.limits.policies.destination_limit(address);
-        let Some((pattern, limit)) = limit.filter(|_| !address.name.starts_with(ADVISORIES)) else {
+        let Some((pattern, limit)) = limit.filter(|_| !address.is_advisory_topic()) else {
             return Ok(());
         };
-        let prefix = pattern.prefix();
-        let counts = |name: &str| pattern.matches(name) && !name.starts_with(ADVISORIES);
+        let (kind, prefix) = (address.kind, pattern.prefix());
+        let counts =
+            |name: &str| pattern.matches(name) && !Address { kind, name }.is_advisory_topic();
         let count = match address.kind {
             DestinationKind::Queue => {
                 let queues = self.visible_queues().beginning_with(&prefix);
