@@ -5,6 +5,7 @@
 mod definitions;
 mod identity;
 mod network;
+mod option_values;
 mod sql_url;
 
 use std::ffi::OsString;
@@ -24,6 +25,7 @@ pub use crate::activemq::security::fuzz::login_config;
 pub use definitions::definitions;
 pub use identity::identity;
 pub use network::network;
+pub use option_values::option_values;
 pub use sql_url::sql_url;
 
 const FLAGS_MAX: usize = 4;

@@ -21,7 +21,7 @@ pub fn network(data: &[u8]) {
     }
 }
 
-fn reads_back<T: FromStr<Err = String> + Display + Debug + PartialEq>(text: &str) {
+pub(super) fn reads_back<T: FromStr<Err = String> + Display + Debug + PartialEq>(text: &str) {
     match text.parse::<T>() {
         Ok(value) => assert_eq!(value.to_string().parse(), Ok(value), "{text:?}"),
         Err(problem) => assert!(!problem.is_empty()),
