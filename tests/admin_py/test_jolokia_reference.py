@@ -22,7 +22,7 @@ OWN_VALUES = re.compile(
 )
 # ActiveMQ counts an inactive durable subscription as a consumer, and says that it is not durable.
 INACTIVE = re.compile(r".*Name=prices,.* (ConsumerCount|Durable)|.* TotalConsumerCount")
-NOT_MEASURED = {"Slow", "DispatchQueueSize", "ActiveTransactionCount"}
+NOT_MEASURED = {"DispatchQueueSize", "ActiveTransactionCount"}
 # The members of ActiveMQ's MBean interfaces that are not offered: a class, its members, and the reason.
 NO_MEANING = [
     ("Broker", "gc reloadLog4jProperties terminateJVM VMURL", "there is no JVM"),

@@ -103,6 +103,18 @@ def test_a_blocked_send_is_counted_and_timed(jolokia, connect, name):
     assert jolokia.read(queue, "AverageBlockedTime") == total >= 90
 
 
+def test_a_connection_is_slow_while_one_of_its_consumers_is(jolokia, connect, name):
+    stomp = connect(name)
+    stomp.subscribe(f"/queue/{name}", ack="client", **{"activemq.prefetchSize": 1})
+    (consumer,) = listed(jolokia, "QueueSubscribers", name)
+    connection = jolokia.read(consumer, "Connection")["objectName"]
+    stomp.send(f"/queue/{name}", "order")
+    (frame,) = stomp.take(1)
+    assert jolokia.read(connection, "Slow") is True
+    stomp.ack(frame)
+    assert jolokia.read(connection, "Slow") is False
+
+
 def test_a_topic_shows_its_policy(jolokia):
     for topic, expected in (("replayed", True), ("plain", False)):
         jolokia.execute(jolokia.broker, "addTopic", topic)

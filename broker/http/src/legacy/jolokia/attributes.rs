@@ -330,11 +330,11 @@ const CONNECTION: &[Attribute] = &[
     Attribute("RemoteAddress", STRING, Nothing, C(|c, _| remote_address(c).into())),
     Attribute("Blocked", "boolean", Nothing, C(|c, _| c.is_blocked.into())),
     Attribute("Consumers", NAMES, Subscribers, C(|c, f| f.consumers_of(c.id))),
+    Attribute("Slow", "boolean", Subscribers, C(|c, f| f.on_connection(c.id).any(|s| s.statistics.is_slow).into())),
     // Only open connections are listed.
     Attribute("Active", "boolean", Nothing, C(|_, _| true.into())),
     Attribute("Connected", "boolean", Nothing, C(|_, _| true.into())),
     // The broker does not measure these, and py-activemq-manager fails without them.
-    Attribute("Slow", "boolean", Nothing, B(|_| Value::Null)),
     Attribute("DispatchQueueSize", "int", Nothing, B(|_| Value::Null)),
     Attribute("ActiveTransactionCount", "int", Nothing, B(|_| Value::Null)),
     Attribute("OldestActiveTransactionDuration", "java.lang.Long", Nothing, B(|_| Value::Null)),

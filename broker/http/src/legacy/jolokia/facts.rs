@@ -182,8 +182,12 @@ impl Facts {
     }
 
     pub(super) fn consumers_of(&self, connection: u64) -> Value {
+        self.references(self.on_connection(connection))
+    }
+
+    pub(super) fn on_connection(&self, connection: u64) -> impl Iterator<Item = &Subscriber> {
         let indexes = self.by_connection.get(&connection).into_iter().flatten();
-        self.references(indexes.map(|index| &self.subscribers[*index]))
+        indexes.map(|index| &self.subscribers[*index])
     }
 
     fn references<'a>(&self, subscribers: impl Iterator<Item = &'a Subscriber>) -> Value {
