@@ -49,6 +49,12 @@ def test_selection(broker, value, expected):
     assert [kind for kind in KINDS if prioritizes(broker, f"/{kind}/a.b")] == expected
 
 
+def test_a_subscriber_policy_lets_a_topic_prioritize(broker):
+    cursor = "<pendingSubscriberPolicy><vmCursor/></pendingSubscriberPolicy>"
+    broker.serve(policies(f'<policyEntry topic="t" prioritizedMessages="true">{cursor}</policyEntry>'))
+    assert prioritizes(broker, "/topic/t")
+
+
 @scenario("defaultEntry", outcomes={"a.b": ["temp-queue"], "other": ["queue", "temp-queue"]})
 def test_the_default_entry_applies_where_no_other_does(broker, value, expected):
     default = f"<defaultEntry>{prioritized('')}</defaultEntry>"

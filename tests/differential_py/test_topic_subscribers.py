@@ -8,17 +8,18 @@ from support.clients.stomp import WAIT_SECONDS
 from variation import scenario
 
 
-def survivors(broker, limit, eviction="oldestMessageEvictionStrategy", prefetch=1):
+def survivors(broker, limit, eviction="oldestMessageEvictionStrategy", prefetch=1, is_temporary=False):
     """Of the messages a to e, those that reach a subscriber whose prefetch was full while they were sent."""
     strategies = f"<pendingMessageLimitStrategy><{limit}/></pendingMessageLimitStrategy>"
     strategies += f"<messageEvictionStrategy><{eviction}/></messageEvictionStrategy>"
-    client = broker.serve(policies(f'<policyEntry topic="t">{strategies}</policyEntry>')).stomp()
+    selection, topic = ('tempTopic="true"', "/temp-topic/t") if is_temporary else ('topic="t"', "/topic/t")
+    client = broker.serve(policies(f"<policyEntry {selection}>{strategies}</policyEntry>")).stomp()
     # With a receipt, ActiveMQ would compute the limit from a prefetch of 0.
-    client.connection.subscribe("/topic/t", "1", "client-individual", {"activemq.prefetchSize": str(prefetch)})
+    client.connection.subscribe(topic, "1", "client-individual", {"activemq.prefetchSize": str(prefetch)})
     for _ in range(prefetch):
-        client.send("/topic/t", "-")
+        client.send(topic, "-")
     for text, priority, symbol in zip("abcde", "91515", "xyyzz", strict=True):
-        client.send("/topic/t", text, priority=priority, symbol=symbol, timestamp=ord(text))
+        client.send(topic, text, priority=priority, symbol=symbol, timestamp=ord(text))
     bodies = b""
     while not bodies.endswith(b"e"):
         frame = client.inbox.wait(len(bodies) + 1, WAIT_SECONDS)[len(bodies)]

@@ -41,6 +41,7 @@ pub(super) fn translate(document: &Document, broker: &Element, out: &mut Output)
         out.applied(attribute, "it enables gcInactiveDestinations");
     }
     let is_purging = purge.is_some_and(|(ms, _)| ms > 0);
+    temporary::push_defaults(broker, out);
     let entries = Entries::of(document, broker, out);
     for (kind, defaults, named, temporary) in [
         ("queue", queues, entries.queues, entries.temporary_queues),

@@ -189,7 +189,7 @@ impl Broker {
         {
             let subscription = &self.clients.subscriptions[key];
             let headers = self.of_consumer((source, &about), subscription, Change::Made);
-            self.tell(&format!("{subject}.{}", about.topic), headers);
+            self.tell(&self.advisory_name(subject, &about), headers);
         }
     }
 
@@ -281,7 +281,7 @@ impl Broker {
             let about = self.about_target(target);
             let enabled = self.policy_of(target).advisories;
             if enabled.allows(Optional::FastProducer) {
-                self.tell(&format!("FastProducer.{}", about.topic), headers);
+                self.tell(&self.advisory_name("FastProducer", &about), headers);
             }
             let bytes = match target {
                 Target::Queue(queue) => self.feeds[queue].bytes(),
@@ -293,7 +293,7 @@ impl Broker {
                 header("usageCount", bytes.to_string()),
             ];
             if enabled.allows(Optional::Full) {
-                self.tell(&format!("FULL.{}", about.topic), headers);
+                self.tell(&self.advisory_name("FULL", &about), headers);
             }
         }
     }
@@ -318,7 +318,7 @@ impl Broker {
         let Some(about) = self.about(source) else {
             return;
         };
-        let topic = format!("{ADVISORIES}{}.{}", fate.as_str(), about.topic);
+        let topic = format!("{ADVISORIES}{}", self.advisory_name(fate.as_str(), &about));
         // Where there are as many as there are messages, only for those who name them, or by policy.
         let is_named = self.topics_by_name.get(&topic).is_some();
         if !is_named && (is_of_each || !self.is_overheard_topic(&topic)) {
@@ -351,6 +351,15 @@ impl Broker {
             }
         }
         self.queue_advisory(topic, headers, Some(Box::new(quote(message, has_body))));
+    }
+
+    /// The topic after the prefix. For most subjects, ActiveMQ writes a temporary destination as `TempQueue` or `TempTopic`.
+    fn advisory_name(&self, subject: &str, about: &About) -> String {
+        let is_marked = about.is_temporary
+            && self.limits.compatibility.is_activemq()
+            && !matches!(subject, "Consumer" | "NoConsumer" | "Expired");
+        let mark = if is_marked { "Temp" } else { "" };
+        format!("{subject}.{mark}{}", about.topic)
     }
 
     fn tell(&mut self, topic: &str, headers: Vec<Header>) {
@@ -447,6 +456,7 @@ struct About {
     /// As in `ActiveMQ.Advisory.Consumer.Queue.x`.
     topic: String,
     url: String,
+    is_temporary: bool,
     /// Nothing is told of these.
     is_advisory: bool,
 }
@@ -468,6 +478,7 @@ impl About {
             kind,
             topic: format!("{word}.{name}"),
             url: format!("{scheme}://{name}"),
+            is_temporary,
             is_advisory: word == "Topic" && name.starts_with(ADVISORIES),
         }
     }
@@ -526,8 +537,8 @@ pub(in crate::broker) fn is_meant(pattern: &Pattern, topic: &str) -> bool {
 pub(in crate::broker) fn message_source(topic: Address<'_>) -> Option<Address<'_>> {
     let (subject, source) = topic.name.strip_prefix(ADVISORIES)?.split_once('.')?;
     let (kind, name) = match source.split_once('.')? {
-        ("Queue", name) => (DestinationKind::Queue, name),
-        ("Topic", name) => (DestinationKind::Topic, name),
+        ("Queue" | "TempQueue", name) => (DestinationKind::Queue, name),
+        ("Topic" | "TempTopic", name) => (DestinationKind::Topic, name),
         _ => return None,
     };
     let is_quoted = Fate::all().iter().any(|fate| fate.as_str() == subject);

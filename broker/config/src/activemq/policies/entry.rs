@@ -46,6 +46,12 @@ impl Entry<'_> {
         }
         if let Some((is_on, attribute)) = out.flag(element, "prioritizedMessages") {
             table.set("prioritized", is_on, attribute);
+            if is_on && self.kind == "topic" && self.strategy("pendingSubscriberPolicy").is_none() {
+                out.warning(
+                    attribute,
+                    "it also reorders messages for non-durable topic subscribers, which ActiveMQ does only with a pendingSubscriberPolicy",
+                );
+            }
         }
         if let Some((count, attribute)) = out.number(element, "maxDestinations") {
             table.set("matching_destinations_max", count, attribute);

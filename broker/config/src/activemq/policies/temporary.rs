@@ -1,7 +1,19 @@
 //! Turns the table of a `<policyEntry>` into a table for temporary destinations.
 
 use crate::activemq::output::{Output, Setting, Table};
+use crate::activemq::tree::Element;
+use crate::policy::POLICY;
 use crate::policy::temporary::supports;
+
+/// Turns the optional advisories off, as in ActiveMQ. The table of an entry can turn them on again.
+pub(super) fn push_defaults(broker: &Element, out: &mut Output) {
+    let mut table = Table::new(POLICY, broker);
+    table.set("queue", ">", broker);
+    table.set("topic", ">", broker);
+    table.set("temporary", true, broker);
+    table.set("advisories", "", broker);
+    out.push(table);
+}
 
 /// Adds the table of a `tempQueue` or `tempTopic` entry, and reports the settings that do not apply.
 pub(super) fn push_entry(table: Table, out: &mut Output) {

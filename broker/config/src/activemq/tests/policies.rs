@@ -46,6 +46,23 @@ fn assert_settings(conversion: &Conversion, expected: &[(&str, &str, &str)]) {
 }
 
 #[test]
+fn priorities_for_the_default_cursor_of_a_topic_get_a_warning() {
+    let cursor = "<pendingSubscriberPolicy><vmCursor/></pendingSubscriberPolicy>";
+    for (kind, is_on, content, warns) in [
+        ("topic", true, "", true),
+        ("topic", true, cursor, false),
+        ("topic", false, "", false),
+        ("queue", true, "", false),
+    ] {
+        let entry = format!(
+            "<policyEntry {kind}='a' prioritizedMessages='{is_on}'>{content}</policyEntry>"
+        );
+        let report = with_entries("", "<policyEntry/>", &entry).report();
+        assert_eq!(report.contains("also reorders"), warns, "{report}");
+    }
+}
+
+#[test]
 fn one_entry_applies_and_inherits_nothing() {
     let conversion = with_entries(
         "schedulePeriodForDestinationPurge='1'",
