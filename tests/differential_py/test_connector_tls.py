@@ -1,5 +1,6 @@
 """<sslContext> and the TLS options of connectors."""
 
+import shutil
 import socket
 import ssl
 import subprocess
@@ -8,7 +9,7 @@ from contextlib import suppress
 import pytest
 
 from support.brokers.doors import issue, openssl
-from support.brokers.nodes import WAIT_SECONDS
+from support.brokers.nodes import WAIT_SECONDS, until
 from support.brokers.servers import make_certificates
 from test_connector_options import STOMP_CONNECT, connector
 from test_wire_details import only_replicamq
@@ -159,6 +160,23 @@ def test_tls_versions(broker, stores, value, expected):
 def test_cipher_suites(broker, stores, value, expected):
     serve(broker, stores, f"transport.enabledCipherSuites={value}")
     assert log_in(broker, stores)[0] == expected
+
+
+@only_replicamq
+def test_a_changed_revocation_list_applies_unless_it_is_invalid(broker, stores):
+    path = shutil.copy(stores / "own/empty.crl", broker.conf / "crl")
+    serve(broker, stores, "needClientAuth=true", crlPath=path)
+    assert log_in(broker, stores, "own/orders")
+    shutil.copy(stores / "own/orders.crl", path)
+    until("the certificate is refused", lambda: not log_in(broker, stores, "own/orders"))
+    path.write_text("truncated")
+
+    def is_reported():
+        assert log_in(broker, stores, "own/billing")
+        return "not a valid revocation list" in (broker.folder / "log").read_text()
+
+    until("the invalid list is reported", is_reported)
+    assert not log_in(broker, stores, "own/orders")
 
 
 @only_replicamq

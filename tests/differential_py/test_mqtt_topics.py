@@ -3,7 +3,7 @@
 import pytest
 
 from bridging import connector, network, settle
-from installation import CONNECTORS, policies
+from installation import CONNECTORS, ActiveMQ, ReplicaMQ, policies
 from observations import drain, frames
 from support.clients.mqtt import V3_1_1, Client
 from variation import scenario
@@ -56,6 +56,17 @@ def test_other_retroactive_consumers_get_the_retained_message(broker):
     assert marks(durable.take(1)) == expected
 
 
+def test_a_retroactive_jms_consumer_gets_the_retained_message(broker, connect_jms):
+    device(serve(broker), "publisher").publish("s/1", "on", retain=True)
+    for topic in ("s.1", "s.>"):
+        consumer = connect_jms()
+        consumer("subscribe", f"/topic/{topic}?consumer.retroactive=true")
+        message = consumer("describe")
+        assert "topic://s.1," in message and "ActiveMQ.Retained=Boolean:true" in message
+        assert "ActiveMQ.Retain=" not in message
+        assert message.endswith(f"ActiveMQBytesMessage, {list(b'on')}]")
+
+
 def line(install, names):
     """A line of brokers, each of which has a duplex bridge to the one before."""
     brokers = [serve(install(names[0]))]
@@ -65,9 +76,7 @@ def line(install, names):
     return brokers[0], brokers[-1]
 
 
-@pytest.mark.parametrize(("names", "clean"), [("ab", True), ("ab", False), ("abc", True)])
-def test_a_subscriber_gets_the_current_retained_message_of_another_broker(install, names, clean):
-    a, b = line(install, names)
+def assert_retained_messages_cross(a, b, clean):
     settle(a, b)
     publisher, first, second = device(a, "publisher"), device(b, "first"), device(b, "second", clean)
     publisher.publish("s/1", "on", retain=True)
@@ -80,6 +89,23 @@ def test_a_subscriber_gets_the_current_retained_message_of_another_broker(instal
     publisher.publish("s/1", "v2", retain=True)
     second.subscribe("s/+")
     assert seen(second.receive()) == ("s/1", b"v2", True)
+
+
+@pytest.mark.parametrize(("names", "clean"), [("ab", True), ("ab", False), ("abc", True)])
+def test_a_subscriber_gets_the_current_retained_message_of_another_broker(install, names, clean):
+    assert_retained_messages_cross(*line(install, names), clean)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("clean", [True, False])
+@pytest.mark.parametrize("direction", ["ab", "ba"])
+@pytest.mark.parametrize("order", ["ab", "ba"])
+def test_retained_messages_cross_between_replicamq_and_activemq(request, tmp_path, host, order, direction, clean):
+    brokers = {"a": ActiveMQ(tmp_path / "a", host), "b": ReplicaMQ(tmp_path / "b")}
+    for name in order:
+        request.addfinalizer(brokers[name].stop)
+    line(brokers.get, order)
+    assert_retained_messages_cross(*map(brokers.get, direction), clean)
 
 
 def test_a_bridge_sends_the_retained_message_once_for_concurrent_consumers(install):

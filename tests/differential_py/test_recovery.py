@@ -42,6 +42,22 @@ def test_recovery_policy(broker, value, expected):
     assert texts(broker, "/topic/t", **RETROACTIVE) == expected
 
 
+LAST_TWO = 'fixedCountSubscriptionRecoveryPolicy maximumSize="2"'
+
+
+@pytest.mark.parametrize("wrapping", [f"><wrapped><{LAST_TWO}/></wrapped>", ' wrapped="#two">'])
+def test_a_wrapped_policy_recovers_after_the_retained_message(broker, wrapping):
+    name = "retainedMessageSubscriptionRecoveryPolicy"
+    recovery = f"<subscriptionRecoveryPolicy><{name}{wrapping}</{name}></subscriptionRecoveryPolicy>"
+    bean = f'<{LAST_TWO} id="two" xmlns="http://activemq.apache.org/schema/core"/>' if "#" in wrapping else ""
+    client = broker.serve(policies(f'<policyEntry topic="t">{recovery}</policyEntry>'), beans=bean).stomp()
+    client.send("/topic/t", "kept", **{"ActiveMQ.Retain": "true"})
+    for text in "abc":
+        client.send("/topic/t", text)
+    assert texts(broker, "/topic/t", **RETROACTIVE) == ["kept", "b", "c"]
+    assert received(broker, "/topic/t", "/topic/t", **DURABLE, **RETROACTIVE).startswith(b"keptc")
+
+
 @scenario("policyEntry alwaysRetroactive", outcomes={"true": b"abc", "false": b""})
 @pytest.mark.parametrize("source", ["/topic/VirtualTopic.t", "/topic/*.t", "/queue/Consumer.A.VirtualTopic.t"])
 def test_always_retroactive(broker, value, expected, source):

@@ -9,8 +9,9 @@ import pytest
 
 from cluster_handle import free_ports
 from support.brokers.nodes import until
-from support.brokers.servers import Broker, accepts
+from support.brokers.servers import Broker, ProtocolCluster, accepts
 from support.clients import stomp
+from support.clients.amqp import Amqp
 from support.clients.mqtt import (
     CONNACK,
     PUBACK,
@@ -225,20 +226,44 @@ def test_an_expired_qos_1_message_is_repeated_only_if_it_was_sent(compatible, pa
     assert [(message.payload, message.dup) for message in messages] == [(b"sent", True)]
 
 
-def test_an_expired_qos_1_message_is_repeated_after_a_restart(start_broker, paho, raw_mqtt):
-    broker = start_broker(COMPATIBLE)
+def assert_expired_message_is_repeated(broker, interrupt, paho, raw_mqtt):
     raw_mqtt(broker.mqtt, "offline", clean=False).subscribe("t", 1).disconnect()
     online = raw_mqtt(broker.mqtt, "online", clean=False).subscribe("t", 1)
     paho().connect(broker.mqtt).publish("t", "sent", MessageExpiryInterval=3)
     online.receive()
-    broker.kill()
-    broker.start()
+    broker = interrupt()
     until(
         "the unsent copy expires", lambda: json.loads(broker.command("status", "--json").stdout)["discarded"]["expired"]
     )
     assert paho("offline", clean=False).connect(broker.mqtt).drain("t") == []
     messages = paho("online", clean=False).connect(broker.mqtt).drain("t")
     assert [(message.payload, message.dup) for message in messages] == [(b"sent", True)]
+
+
+def test_an_expired_qos_1_message_is_repeated_after_a_restart(start_broker, paho, raw_mqtt):
+    def crash():
+        broker.kill()
+        return broker.start()
+
+    broker = start_broker(COMPATIBLE)
+    assert_expired_message_is_repeated(broker, crash, paho, raw_mqtt)
+
+
+@pytest.mark.long
+def test_an_expired_qos_1_message_is_repeated_after_a_failover(tmp_path, paho, raw_mqtt):
+    with ProtocolCluster(tmp_path, COMPATIBLE) as cluster:
+        assert_expired_message_is_repeated(cluster.master_node(), cluster.kill_master, paho, raw_mqtt)
+
+
+def test_only_a_retroactive_amqp_consumer_gets_retained_messages(start_broker, paho):
+    broker = start_broker(COMPATIBLE)
+    paho().connect(broker.mqtt).publish("s/1", "on", retain=True)
+    with Amqp(broker.amqp_url) as client:
+        client.send("topic://s.2", "off", properties={"ActiveMQ.Retain": True})
+        assert client.receiver("topic://s.*").drain() == []
+        converted, unchanged = client.receiver("topic://s.*?consumer.retroactive=true").take(2)
+        assert (converted.body, converted.message.properties["ActiveMQ.Retained"]) == (b"on", True)
+        assert (unchanged.body, unchanged.message.annotations["x-opt-ActiveMQ.Retained"]) == ("off", "true")
 
 
 def test_a_long_topic_name_survives_a_restart(start_broker, broker, paho):
