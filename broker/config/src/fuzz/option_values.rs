@@ -31,7 +31,7 @@ mod tests {
     use super::*;
 
     const WORDS: &str = "auto FULL NoConsumer oldest lowest_priority unique: true FALSE 0 -1 1.005 2000 NaN 1e2 \
-        18446744073709551615 mqtt default TLS_AES_128_GCM_SHA256 é dualStack=true \
+        18446744073709551615 5000+0 mqtt default TLS_AES_128_GCM_SHA256 é dualStack=true \
         transport.subscriptionStrategy=mqtt-virtual-topic-subscriptions";
     const SEPARATORS: [&str; 7] = ["", " ", ",", "+", "&", "=", "\0"];
 
