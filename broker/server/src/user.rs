@@ -37,7 +37,7 @@ pub(crate) struct UserArgs {
     #[command(subcommand)]
     action: Action,
 
-    /// Use this users file, and contact no broker
+    /// Use this file instead of a broker
     #[arg(long, env = "REPLICAMQ_USERS_FILE", value_name = "FILE")]
     users_file: Option<PathBuf>,
 
