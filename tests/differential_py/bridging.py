@@ -43,3 +43,9 @@ def assert_receives(client: Client, count: int) -> None:
     """For routes on which no marker can follow the messages."""
     client.inbox.wait(count, WAIT_SECONDS)
     assert len(client.inbox.wait(count + 1, QUIET_SECONDS)) == count
+
+
+def send_over_bridge(origin: Installation, target: Installation, queue: str, **headers: str) -> None:
+    included = f'<staticallyIncludedDestinations><queue physicalName="{queue}"/></staticallyIncludedDestinations>'
+    origin.serve(network(connector(target, 'staticBridge="true"', included)))
+    origin.stomp().send(f"/queue/{queue}", "order", **headers)

@@ -10,26 +10,12 @@ from typing import Any, Self
 
 from cluster_handle import binary, clean_environment, free_ports
 from support.activemq.host import Host
+from support.activemq.xml_file import activemq_xml
 from support.brokers.nodes import WAIT_SECONDS, until
 from support.clients.stomp import Client
 
-XML = """<beans xmlns="http://www.springframework.org/schema/beans" xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance"
-  xsi:schemaLocation="http://www.springframework.org/schema/beans http://www.springframework.org/schema/beans/spring-beans.xsd
-  http://activemq.apache.org/schema/core http://activemq.apache.org/schema/core/activemq-core.xsd">
-  <bean class="org.springframework.beans.factory.config.PropertyPlaceholderConfigurer"/>
-  {beans}
-  <broker xmlns="http://activemq.apache.org/schema/core" {attributes}>
-    {content}
-    <transportConnectors>{connectors}</transportConnectors>
-  </broker>
-</beans>"""
 CONNECTORS = """<transportConnector name="openwire" uri="tcp://127.0.0.1:@openwire@"/>
     <transportConnector name="stomp" uri="stomp://127.0.0.1:@stomp@"/>"""
-
-
-def policies(*entries: str) -> str:
-    listed = f"<policyEntries>{''.join(entries)}</policyEntries>"
-    return f"<destinationPolicy><policyMap>{listed}</policyMap></destinationPolicy>"
 
 
 def is_listening(port: int) -> bool:
@@ -65,9 +51,7 @@ class Installation(ABC):
 
     def serve(self, content: str = "", connectors: str = CONNECTORS, beans: str = "", **attributes: str) -> Self:
         """Writes the file and starts the broker. `@name@` stands for a free port, and `attributes` go to <broker>."""
-        defaults = {"brokerName": self.folder.name, "useJmx": "false", "dataDirectory": "${activemq.data}"}
-        listed = " ".join(f'{name}="{value}"' for name, value in (defaults | attributes).items())
-        xml = XML.format(content=content, connectors=connectors, beans=beans, attributes=listed)
+        xml = activemq_xml(content, connectors, beans, **{"brokerName": self.folder.name} | attributes)
         self.xml.write_text(re.sub(r"@(\w+)@", lambda found: str(self.port(found[1])), xml))
         self.connector_ports = [self.port(name) for name in re.findall(r' uri="(?!udp)[^"]*?@(\w+)@', connectors)]
         self.start()

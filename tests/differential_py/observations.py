@@ -6,6 +6,9 @@ from installation import Installation
 from support.clients.stomp import Client
 
 END = b"end"
+DLQ = "/queue/ActiveMQ.DLQ"
+DURABLE = {"activemq.subscriptionName": "s"}
+RETROACTIVE = {"activemq.retroactive": "true"}
 
 
 def drain(client: Client, destination: str) -> list[Any]:

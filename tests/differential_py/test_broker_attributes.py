@@ -3,10 +3,8 @@
 import time
 
 from bridging import assert_receives, consumer, produce
-from observations import drain, frames, texts
+from observations import DURABLE, drain, frames, texts
 from variation import scenario
-
-DURABLE = {"activemq.subscriptionName": "s"}
 
 
 def is_confirmed(client):

@@ -1,6 +1,6 @@
 """Placeholders with other delimiters than `${…}`."""
 
-from installation import policies
+from support.activemq.xml_file import policies
 from variation import scenario
 
 

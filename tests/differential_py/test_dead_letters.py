@@ -4,11 +4,10 @@ import time
 
 import pytest
 
-from installation import policies
-from observations import frames, texts
+from observations import DLQ, frames, texts
+from support.activemq.xml_file import policies
 from variation import scenario
 
-DLQ = "/queue/ActiveMQ.DLQ"
 each_strategy = pytest.mark.parametrize(
     ("strategy", "queue"), [("sharedDeadLetterStrategy", DLQ), ("individualDeadLetterStrategy", f"{DLQ}.Queue.q")]
 )

@@ -2,7 +2,7 @@
 
 import time
 
-from bridged import send_over_bridge
+from bridging import send_over_bridge
 from observations import frames, texts
 from variation import scenario
 

@@ -3,12 +3,11 @@
 import pytest
 
 from bridging import connector, network, settle
-from installation import CONNECTORS, ActiveMQ, ReplicaMQ, policies
-from observations import drain, frames
+from installation import CONNECTORS, ActiveMQ, ReplicaMQ
+from observations import RETROACTIVE, drain, frames
+from support.activemq.xml_file import policies
 from support.clients.mqtt import V3_1_1, Client
 from variation import scenario
-
-RETROACTIVE = {"activemq.retroactive": "true"}
 
 
 def serve(broker, content="", options=""):

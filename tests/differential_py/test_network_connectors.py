@@ -7,14 +7,13 @@ from contextlib import closing
 import pytest
 
 from bridging import assert_receives, connector, consumer, network, produce, settle
-from installation import policies
-from observations import texts
+from observations import DURABLE, texts
+from support.activemq.xml_file import policies
 from support.brokers.nodes import WAIT_SECONDS, until
 from support.networks.link import Link
 from variation import scenario
 
 MARKERS = '<queue physicalName="marker.>"/>'
-DURABLE = {"activemq.subscriptionName": "s"}
 
 
 def pair(install, attributes="", content="", dialer="", remote=""):

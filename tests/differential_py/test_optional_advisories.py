@@ -4,7 +4,8 @@ from contextlib import closing
 
 import pytest
 
-from installation import ReplicaMQ, policies
+from installation import ReplicaMQ
+from support.activemq.xml_file import policies
 from support.clients.jms import Jms
 from variation import scenario
 

@@ -2,8 +2,8 @@
 
 import time
 
-from installation import policies
 from observations import texts
+from support.activemq.xml_file import policies
 from support.brokers.nodes import until
 from variation import scenario
 

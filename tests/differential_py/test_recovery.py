@@ -2,12 +2,10 @@
 
 import pytest
 
-from installation import ReplicaMQ, policies
-from observations import drain, texts
+from installation import ReplicaMQ
+from observations import DURABLE, RETROACTIVE, drain, texts
+from support.activemq.xml_file import policies
 from variation import scenario
-
-RETROACTIVE = {"activemq.retroactive": "true"}
-DURABLE = {"activemq.subscriptionName": "s"}
 
 
 def publish(broker, policy="timedSubscriptionRecoveryPolicy", attributes="", topic="t", **headers):

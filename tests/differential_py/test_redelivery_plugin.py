@@ -1,9 +1,7 @@
 """What the redelivery plugin does with a rejected message."""
 
-from observations import texts
+from observations import DLQ, texts
 from variation import scenario
-
-DLQ = "/queue/ActiveMQ.DLQ"
 
 
 def consumer(broker, policy, attributes=""):

@@ -2,7 +2,7 @@
 
 import pytest
 
-from installation import policies
+from support.activemq.xml_file import policies
 from support.brokers.nodes import until
 from variation import scenario
 

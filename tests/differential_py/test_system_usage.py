@@ -3,7 +3,7 @@
 import pytest
 
 from bridging import consumer
-from installation import policies
+from support.activemq.xml_file import policies
 from support.brokers.nodes import WAIT_SECONDS, until
 from variation import scenario
 

@@ -3,7 +3,7 @@
 import pytest
 
 from identities import authorization
-from installation import policies
+from support.activemq.xml_file import policies
 from support.brokers.nodes import until
 from test_authorization_entries import rights
 from test_optional_advisories import PREFIX, advisories

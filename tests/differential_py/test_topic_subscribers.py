@@ -2,8 +2,8 @@
 
 import pytest
 
-from installation import policies
 from observations import drain
+from support.activemq.xml_file import policies
 from support.clients.stomp import WAIT_SECONDS
 from variation import scenario
 

@@ -2,7 +2,7 @@
 
 from contextlib import closing
 
-from bridged import send_over_bridge
+from bridging import send_over_bridge
 from observations import drain, texts
 from support.clients.jms import Jms
 from variation import scenario
