@@ -2,6 +2,7 @@
 
 import hashlib
 import re
+import shutil
 import tarfile
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -22,6 +23,7 @@ from support.clients.defining import (
 )
 from support.clients.logins import connect, is_member, log_in, may_send, rules
 from support.clients.xmpp import Raw, XmppBroker
+from support.services.issuers import Issuer
 
 SECRET = "a-token-for-tests"
 TOKEN = f'security_token = "{SECRET}"\n'
@@ -65,14 +67,22 @@ def test_a_change_reaches_open_connections_and_rest_consumers(start_broker):
         connect(node, "leaves", PASSWORD) as leaves,
         ThreadPoolExecutor() as pool,
     ):
-        poll = pool.submit(node.get, "/api/message/open.rest?type=queue&readTimeout=3000", login=("leaves", PASSWORD))
+        poll = pool.submit(node.get, "/api/message/open.rest?type=queue&readTimeout=20000", login=("leaves", PASSWORD))
         until("the REST client has subscribed", consumers)
         define(node, users("moves", group="new") + rules("old", "new"))
-        until("the removed user is disconnected", lambda: leaves.inbox.gone and not consumers())
+        until("the removed user is disconnected", lambda: leaves.inbox.gone)
         moves.send("/queue/open.rest", "x")
         assert may_send(moves, "new")
         assert not may_send(moves, "old")
         assert poll.result().status == 204
+
+
+def test_a_change_warns_of_rights_that_it_moves_indirectly(start_broker):
+    node = start_broker(TOKEN)
+    define(node, ROLES + users("ann") + '[[certificate_user]]\nname = "ann"')
+    done = node.command("definitions", "diff", "-", "--prune", stdin='admin_groups = "sso"\n' + users("ann"))
+    assert 'the user "ann" loses the admin role' in done.stderr
+    assert "no [[certificate_user]] is left" in done.stderr
 
 
 def test_the_nodes_own_files_are_ignored_from_the_start_with_a_warning(start_broker):
@@ -119,6 +129,35 @@ def test_the_memory_store_begins_with_the_first_definitions_at_every_start(start
     assert admitted(node, "first", "second") == ["second"]
     node.stop()
     assert admitted(node.start(), "first", "second") == ["first"]
+
+
+def lose_store(node):
+    """Stops the node, and leaves only a copy of definitions with the user `last` in its data directory."""
+    define(node, users("last"))
+    copy = node.folder / "data/definitions-copy.toml"
+    text = until("the copy is written", lambda: copy.exists() and '"last"' in copy.read_text() and copy.read_text())
+    node.stop()
+    shutil.rmtree(copy.parent)
+    copy.parent.mkdir()
+    copy.write_text(text)
+    return copy
+
+
+@pytest.mark.parametrize(("file", "user"), [(None, "last"), ("[[console_user]]", "last"), ("[[user]]", "first")])
+def test_an_empty_store_does_not_open_a_node_that_has_a_last_copy(start_broker, tmp_path, file, user):
+    first = first_definitions(tmp_path, users("first").replace("[[user]]", file)) if file else ""
+    node = start_broker(TOKEN + first)
+    lose_store(node)
+    assert admitted(node.start(), "first", "last", "anyone") == [user]
+    assert "the first definitions" in definitions(node, "history")
+    assert "the store has no definitions" in node.log()
+
+
+def test_an_empty_store_with_a_corrupt_copy_is_not_served(start_broker):
+    node = start_broker(TOKEN)
+    lose_store(node).write_text("")
+    done = node.command("serve")
+    assert done.returncode > 0 and "delete the last copy" in done.stderr and "listening for STOMP" not in done.stderr
 
 
 def test_first_definitions_for_the_console_alone_do_not_open_a_secured_broker(start_broker, tmp_path):
@@ -180,8 +219,8 @@ def test_the_master_determines_the_role_of_a_forwarded_user_again(start_broker):
     node = start_broker(TOKEN)
     define(node, f'monitor_groups = ["watch"]\n{ROLES}{users("stays")}{users("demoted", group="watch")}')
 
-    def forward(user, login=b"account"):
-        fields = {1: user, 2: b"admin", 3: b"127.0.0.1:1", 4: b"replica", 6: login, 7: b"ops"}
+    def forward(user, login=b"account", group=b"ops"):
+        fields = {1: user, 2: b"admin", 3: b"127.0.0.1:1", 4: b"replica", 6: login, 7: group}
         caller = b"".join(grpc.field(*pair) for pair in fields.items())
         with grpc.connect(node, metadata=[("replicamq-token", SECRET), ("replicamq-caller-bin", caller)]) as call:
             return call("GetDefinitions", b"")
@@ -191,6 +230,16 @@ def test_the_master_determines_the_role_of_a_forwarded_user_again(start_broker):
         ([b"demoted"], "role monitor"),
         ([b"removed"], "no role"),
         ([b"ldap", b"external"], "no role"),
+        ([b"corp:ann", b"token"], "no role"),
     ]:
         with pytest.raises(grpc.RefusedError, match=reason):
             forward(*arguments)
+
+    with Issuer() as issuer:
+        node.configuration.write_text(node.configuration.read_text() + issuer.table())
+        node.reload()
+        definitions(node, "apply", "-", stdin='identity_sources = "token"\n[[user]]\nname = "corp:bo"\ngroups = "ops"')
+        assert forward(b"corp:ann", b"token") == forward(b"corp:bo", b"token", b"none")
+        for arguments in [(b"corp:ann", b"token", b"none"), (b"ldap", b"external")]:
+            with pytest.raises(grpc.RefusedError, match="no role"):
+                forward(*arguments)

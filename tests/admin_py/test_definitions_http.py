@@ -7,7 +7,6 @@ from playwright.sync_api import expect
 
 from support.clients import chromium
 from support.clients.stomp import Client
-from support.lacking import not_tested
 from test_api import FORM, Api
 from test_console import HASTE, MARKUP
 
@@ -34,14 +33,6 @@ def files(start_broker):
 def api(files):
     assert files("POST", "/definitions/adopt")["version"] == 1
     return files
-
-
-@pytest.fixture(scope="module")
-def browser():
-    if not chromium.PROGRAM:
-        not_tested("no Chromium: run `make deps DEPS=tests`")
-    with chromium.launch() as launched:
-        yield launched
 
 
 @pytest.fixture
@@ -163,6 +154,27 @@ def test_forms_create_a_user_a_rule_a_role_and_a_policy(api, console):
         console.follow("Check")
         expect(console.page.locator("#verdict")).to_contain_text(verdict)
         expect(console.row("queue shop.>")).to_contain_text(result)
+
+
+def test_a_quota_is_added_changed_and_deleted(api, console):
+    def poll():
+        return api.node.get("/api/message/orders.a?type=queue&readTimeout=0", login=("olga", "olga-pw")).status
+
+    api("DELETE", ENTRY, "permission", "queue:orders.>")
+    console.follow("Quotas 0")
+    console.follow("Add quota")
+    assert "a rate of 0" in save(console, toml='user = "olga"\nmessages_per_second = 0')
+    assert "add quota user:olga" in save(console, toml='user = "olga"\nconnections_max = 5\nbytes_per_second = "1MiB"')
+    assert poll() == 204
+    console.follow("Edit", console.row("user:olga"))
+    assert "Nothing changed" in save(console)
+    console.follow("Add quota")
+    assert "exists" in save(console, toml='user = "olga"\nconnections_max = 1')
+    console.open("definition", kind="quota", name="user:olga")
+    save(console, toml='group = "operators"\nconnections_max = 0')
+    assert poll() == 429
+    assert "remove quota group:operators" in console.act("Delete", console.row("group:operators"))
+    assert poll() == 204
 
 
 def test_a_concurrent_change_is_shown_before_it_is_overwritten(api, console):

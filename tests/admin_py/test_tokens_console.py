@@ -13,7 +13,6 @@ from authlib.oauth2.rfc7636 import create_s256_code_challenge
 from cluster_handle import free_ports
 from support.brokers.nodes import Standalone
 from support.clients import chromium
-from support.lacking import not_tested
 from support.services.issuers import Issuer, issuer_table
 from werkzeug.serving import make_server
 
@@ -54,14 +53,6 @@ def node(tmp_path_factory, provider):
     with node:
         yield node
     assert "eyJ" not in node.log()
-
-
-@pytest.fixture(scope="module")
-def browser():
-    if not chromium.PROGRAM:
-        not_tested("no Chromium: run `make deps DEPS=tests`")
-    with chromium.launch() as launched:
-        yield launched
 
 
 @pytest.fixture

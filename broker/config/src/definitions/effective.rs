@@ -114,14 +114,12 @@ impl Definitions {
     pub fn source_warnings(&self, own: &Authentication) -> Vec<String> {
         let ignored = own.identity_sources().filter(|name| !self.allows(name));
         let ignored = ignored.map(|name| {
-            format!("{name} logins are configured but disabled: add {name:?} to identity_sources")
+            format!("{name} logins are configured but disabled: add {name:?} to identity_sources in the definitions")
         });
         let allowed = self.settings.list("identity_sources");
         let missing = allowed.filter(|name| !own.identity_sources().any(|it| it == name));
         let missing = missing.map(|name| {
-            format!(
-                "identity_sources has {name:?}, which the master's configuration does not set up"
-            )
+            format!("identity_sources has {name:?}, which the node's configuration does not set up")
         });
         ignored.chain(missing).collect()
     }

@@ -57,7 +57,7 @@ async fn authenticate(parts: &mut Parts, app: &App) -> Result<AdminHandle, HttpE
         caller.map_err(|error| HttpError::of_login(error, app.system.token_denial(password)))?
     } else {
         let resumed = app.sessions.resume(&parts.headers, &visit).await;
-        let message = "a login is required: send a user name and password, or the security token as the password of admin";
+        let message = "a login is required: send a user name and password, or a bearer token";
         resumed.ok_or_else(|| HttpError::new(StatusCode::UNAUTHORIZED, message))?
     };
     caller.read_only = visit.read_only(credentials.is_none());

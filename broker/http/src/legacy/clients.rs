@@ -165,19 +165,21 @@ impl Clients {
         identity: &Identity,
     ) -> Result<Arc<Client>, HttpError> {
         let principal = &admin.caller().principal;
-        if let Some(client) = self.resume(&identity.key, principal) {
-            return Ok(client);
-        }
-        let client = Client::new(connect(admin).await?);
-        // A concurrent request may have been faster.
-        match self.resume(&identity.key, principal) {
-            Some(client) => Ok(client),
-            None => self
-                .insert(identity, principal, client)
-                .inspect(|_| self.watch(admin, &identity.key)),
-        }
+        let client = if let Some(client) = self.resume(&identity.key, principal) {
+            client
+        } else {
+            let new = Client::new(connect(admin).await?);
+            // A concurrent request may have been faster.
+            match self.resume(&identity.key, principal) {
+                Some(client) => client,
+                None => self.insert(identity, principal, new)?,
+            }
+        };
+        self.watch(admin, &identity.key);
+        Ok(client)
     }
 
+    /// Ties a client to the login of its latest request, which may have a newer token.
     fn watch(self: &Arc<Self>, admin: &AdminHandle, key: &Key) {
         let (clients, admin, owned) = (Arc::downgrade(self), admin.clone(), key.clone());
         let watcher = async move {
@@ -187,6 +189,7 @@ impl Clients {
             }
         };
         if let Some(entry) = self.entries().get_mut(key) {
+            entry.watcher = JoinSet::new();
             entry
                 .watcher
                 .spawn(contain(Scope::Admin, watcher).map(drop));

@@ -85,7 +85,11 @@ async fn receive(
     };
     if !interest.has_topic() {
         let client = Client::of_queue(connect(admin).await?, interest);
-        return respond(client.poll(demand).await?);
+        return respond(tokio::select! {
+            biased;
+            () = Box::pin(admin.revoked()) => Batch::default(),
+            polled = client.poll(demand) => polled?,
+        });
     }
     let client = clients.get(admin, &identity).await?;
     let polled = match client.listen(interest).await {

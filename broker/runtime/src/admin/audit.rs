@@ -142,6 +142,16 @@ impl AdminHandle {
         let user = &self.caller.principal.name;
         let reason = match self.caller.role {
             Some(own) => format!("{user} has the role {own}, and this needs the role {role}"),
+            None if Role::of(
+                &self.caller.principal,
+                &self.current_config().admin_access.roles,
+            )
+            .is_some() =>
+            {
+                format!(
+                    "{user} has no role: roles are limited to console users and issuers with a client_id, unless the definitions set user_roles = true"
+                )
+            }
             None => format!(
                 "{user} has no role: add one of the user's groups to admin_groups, operator_groups or monitor_groups"
             ),

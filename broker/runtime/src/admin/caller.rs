@@ -7,6 +7,8 @@ use std::sync::Arc;
 use replicamq_config::Roles;
 use replicamq_core::Principal;
 
+use crate::auth::TokenLogin;
+
 /// A level of access to the admin port. Each role includes the ones before it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Role {
@@ -65,6 +67,8 @@ pub struct Caller {
     pub read_only: Option<&'static str>,
     /// The node that forwarded the request. Such a request is not forwarded again.
     pub(crate) via: Option<String>,
+    /// The claims of the JWT with which the user logged in on this node.
+    pub(crate) token: Option<Arc<TokenLogin>>,
 }
 
 impl Caller {
@@ -79,6 +83,7 @@ impl Caller {
             address,
             read_only: None,
             via: None,
+            token: None,
         }
     }
 

@@ -10,7 +10,7 @@ use subtle::ConstantTimeEq;
 
 use super::password::{self, Hashed};
 use super::{Caller, Role, Source};
-use crate::auth::{Authenticator, Credentials, LoginError, Operator};
+use crate::auth::{Authenticator, Credentials, LoginError, Operator, TokenLogin};
 use crate::base::repeats::Repeats;
 
 /// The built-in user, whose password is the token, the generated password or `admin`.
@@ -150,7 +150,17 @@ impl Guard {
         password: &str,
         source: Source,
     ) -> Result<Caller, LoginError> {
-        if user == ADMIN && !self.authenticator.is_access_token(password) {
+        if self.authenticator.is_access_token(password) {
+            let verified = self
+                .authenticator
+                .log_in_with_token(password, Some(source.address.ip()));
+            let (_, login) = Box::pin(verified).await?;
+            return self
+                .resume_token(&login, source)
+                .await
+                .ok_or(LoginError::Denied);
+        }
+        if user == ADMIN {
             self.check_throttle(source)?;
             if self.is_built_in_password(password, source) {
                 self.authenticator
@@ -229,8 +239,16 @@ impl Guard {
         Some((self.caller(operator, source)?, fingerprint))
     }
 
+    pub(super) async fn resume_token(&self, login: &TokenLogin, source: Source) -> Option<Caller> {
+        let operator = self.authenticator.token_operator(login).await?;
+        Some(Caller {
+            token: Some(Arc::new(login.clone())),
+            ..self.caller(operator, source)?
+        })
+    }
+
     /// `None` for a console user without a role, who could otherwise send and receive through REST.
-    pub(super) fn caller(&self, operator: Operator, source: Source) -> Option<Caller> {
+    fn caller(&self, operator: Operator, source: Source) -> Option<Caller> {
         let roles = &self.settings().roles;
         let (principal, role) = match operator {
             Operator::Console(user) => {

@@ -439,12 +439,9 @@ impl AdminHandle {
             let value = value.map_err(|error| no_answer(address, &error))?;
             request.metadata_mut().insert(TOKEN, value);
         }
-        let config = self.current_config();
-        let mut groups: Vec<_> = config.admin_access.roles.groups().cloned().collect();
-        groups.retain(|group| self.caller.principal.groups.contains(group));
         let caller = wire::ForwardedCaller {
             login: self.login_kind().await.to_owned(),
-            groups,
+            groups: self.external_groups().await,
             user: self.caller.principal.name.clone(),
             role: self.caller.role.map_or("", Role::name).to_owned(),
             address: self.caller.origin(),

@@ -82,7 +82,7 @@ fn prepare(source: &dyn ConfigSource, running: &Effective) -> anyhow::Result<Pre
     applied.retain(|key| uses_files || !is_replaced(key));
     applied.extend((basis.id() != running.basis.id()).then_some("definitions_file"));
     let (effective, sources) = Effective::load(Arc::new(reloaded.config), basis)?;
-    loaded.warnings.extend(effective.ignored());
+    loaded.warnings.extend(effective.warnings());
     Ok(Prepared {
         effective,
         applied,

@@ -52,7 +52,6 @@ impl AdminHandle {
 
     /// The present rights of a user who logged in with a token. `None` if that login has ended.
     pub async fn resume_token(&self, login: &TokenLogin, source: Source) -> Option<Caller> {
-        let operator = self.authenticator().token_operator(login).await?;
-        self.shared.guard.caller(operator, source)
+        self.shared.guard.resume_token(login, source).await
     }
 }

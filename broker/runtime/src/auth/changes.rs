@@ -22,10 +22,16 @@ impl Authenticator {
         console.or(files.account(name)).is_some()
     }
 
-    /// Whether users without an account can log in on the admin port.
-    pub(crate) fn has_external_source(&self) -> bool {
+    /// The groups that the broker's own files or definitions give to a user of any source.
+    pub(crate) async fn listed_groups(&self, name: &str) -> Vec<String> {
+        let files = self.sources().0.files.get().await;
+        files.principal(name).groups.into_iter().collect()
+    }
+
+    /// Whether this user can log in on the admin port with neither an account nor a token.
+    pub(crate) fn may_be_external(&self, name: &str) -> bool {
         let config = &self.sources().0.config;
-        config.has_external_operators() || config.anonymous
+        config.ldap.is_some() || config.anonymous && name == config.anonymous_user
     }
 
     /// Whether `new` may have other users than the present sources had when they were loaded. LDAP always may.

@@ -44,10 +44,6 @@ impl Authenticator {
             from,
             ..
         } = credentials;
-        if self.is_access_token(password) {
-            let (_, login) = Box::pin(self.log_in_with_token(password, *from)).await?;
-            return self.token_operator(&login).await.ok_or(LoginError::Denied);
-        }
         let files = self.sources().0.files.get().await;
         let Some(console) = files
             .console

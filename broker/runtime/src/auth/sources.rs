@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use replicamq_config::{Authentication, CertificateLogin, Loaded, Refusal, TextError};
+use replicamq_config::{Authentication, CertificateLogin, Issuer, Loaded, Refusal, TextError};
 use replicamq_transport::renewed::Renewed;
 
 use super::files::Files;
@@ -49,6 +49,8 @@ pub(crate) struct Sources {
     pub(super) config: Authentication,
     /// The accounts come from definitions.
     pub(crate) is_defined: bool,
+    /// The node's issuers while no definitions allow them. Their keys are loaded, and their tokens refused.
+    pub(crate) disabled_issuers: Vec<Issuer>,
     /// Covers the users, passwords and groups as they were first read.
     pub(super) loaded: Fingerprint,
     pub(super) files: Renewed<Arc<Files>, Invalid>,
@@ -78,6 +80,7 @@ impl Sources {
         Ok(Self {
             config: config.clone(),
             is_defined: false,
+            disabled_issuers: Vec::new(),
             loaded: files.last().fingerprint(),
             files,
             directory: config.ldap.as_ref().map(Directory::new).transpose()?,

@@ -57,15 +57,23 @@ impl Sources {
         self.config.issuers.iter().find(|issuer| issuer.url == url)
     }
 
+    fn configured_issuers(&self) -> &[Issuer] {
+        if self.disabled_issuers.is_empty() {
+            &self.config.issuers
+        } else {
+            &self.disabled_issuers
+        }
+    }
+
     pub(super) fn is_access_token(&self, password: &str) -> bool {
-        !self.config.issuers.is_empty() && is_jwt(password)
+        !self.configured_issuers().is_empty() && is_jwt(password)
     }
 
     /// The user and groups under the present configuration, or the reason why the login has ended.
     pub(super) async fn token_holder(&self, login: &TokenLogin) -> Result<Principal, &'static str> {
         let issuer = self
             .issuer(&login.issuer)
-            .ok_or("the token's issuer was removed")?;
+            .ok_or("the token's issuer was removed or disabled")?;
         if issuer.close_at_expiry && login.expires_ms <= unix_ms() {
             return Err(jwt::EXPIRED);
         }
@@ -123,7 +131,7 @@ impl Authenticator {
     pub(crate) async fn refresh_keys(self: Arc<Self>) {
         loop {
             let (sources, generation) = self.sources();
-            let issuers = &sources.config.issuers;
+            let issuers = sources.configured_issuers();
             tokio::select! {
                 _ = join_all(issuers.iter().map(|it| self.keys.keep_current(it))), if !issuers.is_empty() => {}
                 () = self.reloaded_since(generation) => {}
@@ -133,6 +141,15 @@ impl Authenticator {
 
     /// Returns when a grant needs [`Self::recheck`]: after a reload, or when its token ends it.
     pub(crate) async fn outdated(&self, grant: &Grant) {
+        let token = match &grant.evidence {
+            Evidence::Token(login) => Some(&**login),
+            _ => None,
+        };
+        self.reloaded_or_expired(grant.generation, token).await;
+    }
+
+    /// Like [`Self::reloaded_since`], but also returns when `close_at_expiry` ends the login with `token`.
+    pub(crate) async fn reloaded_or_expired(&self, generation: u64, token: Option<&TokenLogin>) {
         let closes = |url| {
             self.sources()
                 .0
@@ -140,15 +157,15 @@ impl Authenticator {
                 .is_some_and(|it| it.close_at_expiry)
         };
         let expiry = async {
-            match &grant.evidence {
-                Evidence::Token(login) if closes(&login.issuer) => {
+            match token {
+                Some(login) if closes(&login.issuer) => {
                     Box::pin(wait_until(login.expires_ms)).await;
                 }
                 _ => pending().await,
             }
         };
         tokio::select! {
-            () = self.reloaded_since(grant.generation) => {}
+            () = self.reloaded_since(generation) => {}
             () = expiry => {}
         }
     }
@@ -190,11 +207,12 @@ impl Authenticator {
         let (sources, _) = self.sources();
         let token = Unverified::parse(token).map_err(|it| self.reject(&it, None, from))?;
         let Some(issuer) = sources.issuer(token.issuer()) else {
-            return Err(self.reject(
-                &"the token's iss claim is not the url of an [[issuer]]".into(),
-                None,
-                from,
-            ));
+            let reason = if sources.disabled_issuers.is_empty() {
+                "the token's iss claim is not the url of an [[issuer]]"
+            } else {
+                "this node has no definitions with \"token\" in identity_sources"
+            };
+            return Err(self.reject(&reason.into(), None, from));
         };
         let verify = async {
             let claims = self.verify_token(&token, issuer, &issuer.audience).await?;

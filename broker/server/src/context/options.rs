@@ -102,7 +102,8 @@ const SAVED: &[Saved] = &[
     },
 ];
 
-const ADDRESSES: [&str; 3] = ["config", "node", "broker"];
+/// The options that select what a command works on.
+const ADDRESSES: [&str; 4] = ["config", "node", "broker", "users-file"];
 
 /// The first option of each pair needs the second.
 const REQUIREMENTS: [(&str, &str); 3] = [
@@ -159,6 +160,10 @@ pub(super) fn check(options: &Options) -> anyhow::Result<()> {
         has("config") != (has("node") || has("broker")),
         "a context needs either --config, or one or both of --node and --broker"
     );
+    ensure!(
+        !(has("user") && has("access-token-file")),
+        "a context takes either --user or --access-token-file"
+    );
     for (flag, needed) in REQUIREMENTS {
         ensure!(!has(flag) || has(needed), "--{flag} needs --{needed}");
     }
@@ -167,7 +172,11 @@ pub(super) fn check(options: &Options) -> anyhow::Result<()> {
 
 /// Gives the subcommand that `matches` selects the options of its context as defaults.
 pub(crate) fn with_context(mut command: Command, matches: &ArgMatches) -> anyhow::Result<Command> {
-    if let Some((name, inner)) = matches.subcommand() {
+    // A command such as `user` declares the options for all its subcommands.
+    let takes_context = command
+        .get_arguments()
+        .any(|one| one.get_long() == Some("context") && one.is_global_set());
+    if let Some((name, inner)) = matches.subcommand().filter(|_| !takes_context) {
         let subcommand = command.find_subcommand_mut(name).expect("it was parsed");
         *subcommand = with_context(std::mem::take(subcommand), inner)?;
         return Ok(command);

@@ -76,7 +76,7 @@ pub enum AskError {
     )]
     Unreachable { address: String, reason: String },
     #[error(
-        "{address} requires the cluster's security token: pass --security-token-file, or --config with the node's configuration file"
+        "{address} requires the cluster's security token: pass --security-token-file, or --config with the node's configuration file, or log in with --user or --access-token-file"
     )]
     TokenWanted { address: String },
     #[error(
@@ -84,7 +84,7 @@ pub enum AskError {
     )]
     TokenRefused { address: String },
     #[error(
-        "{address} refused the login, which is set with --user and --password-file: {}",
+        "{address} refused the login, which is set with --user and --password-file, or --access-token-file: {}",
         escape(reason)
     )]
     Login { address: String, reason: String },

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use anyhow::ensure;
+use anyhow::{Context, ensure};
 use replicamq_config::{Authentication, Config, DEFINITIONS_BYTES_MAX, Definitions, Roles};
 use replicamq_core::admin::StoredDefinitions;
 
@@ -77,7 +77,24 @@ impl Basis {
     /// The basis for the master of a store without definitions. It blocks.
     pub(super) fn for_empty_store(&self, own: &Config) -> anyhow::Result<Self> {
         let last = self.document().map(|it| &*it.definitions);
-        let first = files::read_first(own, last)?;
+        let mut first = files::read_first(own, last)?;
+        if first.is_none() && matches!(self, Self::Pending) {
+            copy::read(own).context("the store has no definitions: set definitions_file, or delete the last copy to use this node's own files")?;
+        }
+        // The file from `cluster init` has no messaging users, and must not open a broker that was secured later.
+        if last.is_some_and(Definitions::requires_login) {
+            first = first.filter(|it| it.requires_login() || it.waives_login());
+        }
+        if let version @ 1.. = self.version() {
+            let source = if first.is_some() {
+                "definitions_file"
+            } else {
+                "its last copy"
+            };
+            tracing::warn!(
+                "the store has no definitions, although this node had version {version}; starting again from {source}"
+            );
+        }
         Ok(match first.as_ref().or(last) {
             Some(definitions) => Self::First(Document::of(0, definitions)?),
             None => Self::Files,
@@ -145,18 +162,30 @@ impl Effective {
         };
         let mut sources = Sources::load(&config.authentication)?;
         sources.is_defined = !basis.is_files();
+        if config.authentication.issuers.is_empty() {
+            sources
+                .disabled_issuers
+                .clone_from(&own.authentication.issuers);
+        }
         Ok((Self { own, basis, config }, sources))
     }
 
-    /// The warning about the node's own settings that the definitions replace.
-    pub(crate) fn ignored(&self) -> Option<String> {
+    /// Warnings about the node's own settings that the definitions replace, disable or need.
+    pub(crate) fn warnings(&self) -> Vec<String> {
+        let Some(document) = self.basis.document() else {
+            return Vec::new();
+        };
+        let mut warnings = document
+            .definitions
+            .source_warnings(&self.own.authentication);
         let keys = files::replaced_keys(&self.own);
-        (self.basis.document().is_some() && !keys.is_empty()).then(|| {
-            format!(
+        if !keys.is_empty() {
+            warnings.push(format!(
                 "the cluster's definitions are in force, so these settings of this node are ignored: {}; remove them, and use `replicamq definitions apply`",
                 keys.join(", ")
-            )
-        })
+            ));
+        }
+        warnings
     }
 }
 

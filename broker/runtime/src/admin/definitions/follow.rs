@@ -222,8 +222,10 @@ impl AdminHandle {
             ),
             version => tracing::info!("enforcing version {version} of the definitions"),
         }
-        if let Some(warning) = now.ignored().filter(|_| before.document().is_none()) {
-            tracing::warn!("{warning}");
+        if before.document().is_none() {
+            for warning in now.warnings() {
+                tracing::warn!("{warning}");
+            }
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use replicamq_config::{Config, Definitions, UserKind};
+use replicamq_config::{Config, Definitions, Issuer, UserKind};
 
 const REMEDY: &str = "a user with a password must be in one of the admin_groups";
 
@@ -25,6 +25,24 @@ pub(super) fn check(
         );
     }
     let own = &after.authentication;
+    let remaining = local_administrators(after);
+    let demoted: Vec<_> = local_administrators(before)
+        .difference(&remaining)
+        .copied()
+        .collect();
+    match demoted[..] {
+        [] => {}
+        [name] => warnings.push(format!("the user {name:?} loses the admin role")),
+        [name, ..] => warnings.push(format!(
+            "the user {name:?} and {} more lose the admin role",
+            demoted.len() - 1
+        )),
+    }
+    if own.certificate_memberships.is_empty()
+        && !before.authentication.certificate_memberships.is_empty()
+    {
+        warnings.push("no [[certificate_user]] is left, so a certificate login gets the groups of the [[user]] with its name".to_owned());
+    }
     let has_other_logins = own.has_external_operators() || own.certificates.is_some();
     let clients = definitions
         .users(UserKind::Client)
@@ -58,21 +76,28 @@ fn check_administrators(before: &Config, after: &Config) -> Result<Option<String
     }
     let (old, new) = (
         &before.admin_access.roles.admin,
-        &after.admin_access.roles.admin,
+        external_admin_groups(after),
     );
     // The members of external groups are unknown, so a misspelt group must not replace all the working ones at once.
     let keeps_group = new
         .iter()
         .any(|group| old.is_empty() || old.contains(group));
-    if may_have_external_administrator(after) && keeps_group {
+    if keeps_group {
         let warning = "every remaining administrator depends on LDAP or a token issuer";
         return Ok(has_local_administrator(before).then(|| warning.to_owned()));
     }
-    let had_login = has_local_administrator(before) || may_have_external_administrator(before);
+    let had_login = has_local_administrator(before) || !external_admin_groups(before).is_empty();
     if is_open(after) || !had_login && !is_open(before) {
         return Ok(Some(format!(
             "no administrator can log in to the console: {REMEDY}"
         )));
+    }
+    if !new.is_empty() {
+        return Err("this change could lock out every administrator: add the new group to admin_groups, test a login, and then remove the old group".to_owned());
+    }
+    let console = &after.authentication.console;
+    if console.is_empty() && !console.shares_roles {
+        return Err("this change would lock out every administrator: keep a console user, or set user_roles = true".to_owned());
     }
     Err(format!(
         "this change would lock out every administrator: {REMEDY}"
@@ -84,30 +109,59 @@ fn is_open(config: &Config) -> bool {
     config.security_token.is_none() && !config.admin_access.requires_login
 }
 
-fn clients_have_roles(config: &Config) -> bool {
+pub(super) fn clients_have_roles(config: &Config) -> bool {
     let console = &config.authentication.console;
     console.is_empty() || console.shares_roles
 }
 
-fn may_have_external_administrator(config: &Config) -> bool {
-    config.authentication.has_external_operators()
-        && clients_have_roles(config)
-        && !config.admin_access.roles.admin.is_empty()
+pub(super) fn issuers_with_roles(config: &Config) -> impl Iterator<Item = &Issuer> {
+    let issuers = config.authentication.issuers.iter();
+    issuers.filter(|it| it.console.is_some() || clients_have_roles(config))
+}
+
+/// The groups through which a user of LDAP or of a token could get the admin role.
+fn external_admin_groups(config: &Config) -> Vec<&String> {
+    let own = &config.authentication;
+    let may_have_member = |group: &&String| {
+        let is_listed = own.memberships.values().any(|it| it.contains(*group));
+        let may_supply = |it: &Issuer| {
+            is_listed
+                || it.groups.contains(*group)
+                || !it.group_claims.is_empty() && group.starts_with(&it.group_prefix)
+        };
+        own.ldap.is_some() && clients_have_roles(config)
+            || issuers_with_roles(config).any(may_supply)
+    };
+    config
+        .admin_access
+        .roles
+        .admin
+        .iter()
+        .filter(may_have_member)
+        .collect()
 }
 
 /// Whether the built-in user, or a defined user with the admin role, can log in with a password.
 fn has_local_administrator(config: &Config) -> bool {
-    let (own, groups) = (&config.authentication, &config.admin_access.roles.admin);
+    let own = &config.authentication;
     let has_built_in = match config.security_token {
         Some(_) => config.admin_token_login,
         None => !own.is_required() && own.console.is_empty(),
     };
+    has_built_in || !local_administrators(config).is_empty()
+}
+
+fn local_administrators(config: &Config) -> BTreeSet<&str> {
+    let (own, groups) = (&config.authentication, &config.admin_access.roles.admin);
     // A console user hides a messaging user of the same name.
     let hidden: BTreeSet<&String> = own.console.users.iter().map(|user| &user.name).collect();
     let clients = own
         .users
         .iter()
         .filter(|it| clients_have_roles(config) && !hidden.contains(&it.name));
-    let mut users = own.console.users.iter().chain(clients);
-    has_built_in || users.any(|user| groups.iter().any(|group| user.groups.contains(group)))
+    let users = own.console.users.iter().chain(clients);
+    users
+        .filter(|user| groups.iter().any(|group| user.groups.contains(group)))
+        .map(|user| user.name.as_str())
+        .collect()
 }

@@ -5,12 +5,14 @@ use std::future::pending;
 use replicamq_core::Principal;
 use replicamq_proto::admin::v1::ForwardedCaller;
 
+use super::lockout::{clients_have_roles, issuers_with_roles};
 use crate::admin::guard::ADMIN;
 use crate::admin::{AdminHandle, Role, Source};
 
 /// The values of `ForwardedCaller.login`.
 const BUILT_IN: &str = "built-in";
 const ACCOUNT: &str = "account";
+const TOKEN: &str = "token";
 const EXTERNAL: &str = "external";
 
 impl AdminHandle {
@@ -19,11 +21,23 @@ impl AdminHandle {
         let (principal, authenticator) = (&self.caller.principal, self.authenticator());
         if principal.is_system {
             BUILT_IN
+        } else if self.caller.token.is_some() {
+            TOKEN
         } else if authenticator.has_account(&principal.name).await {
             ACCOUNT
         } else {
             EXTERNAL
         }
+    }
+
+    /// The caller's groups that have a role, without those from this node's definitions, which may be outdated.
+    pub(in crate::admin) async fn external_groups(&self) -> Vec<String> {
+        let principal = &self.caller.principal;
+        let listed = self.authenticator().listed_groups(&principal.name).await;
+        let config = self.current_config();
+        let mut groups: Vec<_> = config.admin_access.roles.groups().cloned().collect();
+        groups.retain(|group| principal.groups.contains(group) && !listed.contains(group));
+        groups
     }
 
     /// The role of a user whose request a trusted node forwards. That node's definitions may be outdated or missing.
@@ -37,39 +51,58 @@ impl AdminHandle {
             return claimed;
         }
         let guard = &self.shared.guard;
-        let principal = Principal::user(&caller.user, &caller.groups);
+        let listed = guard.authenticator.listed_groups(&caller.user).await;
+        let principal = Principal::user(&caller.user, caller.groups.iter().chain(&listed));
+        let config = &effective.config;
+        let by_groups = Role::of(&principal, &config.admin_access.roles);
         let is_in_process = caller.address.parse::<std::net::SocketAddr>().is_err();
         // Earlier releases do not say how the user logged in.
         let own = if caller.login == BUILT_IN || caller.login.is_empty() && caller.user == ADMIN {
             let has_default_login = guard.is_open() || !guard.authenticator.has_accounts();
             (is_in_process || guard.token().is_some() || has_default_login).then_some(Role::Admin)
+        } else if caller.login == TOKEN {
+            issuers_with_roles(config).next().and(by_groups)
         } else if caller.login == EXTERNAL {
-            let is_allowed = guard.authenticator.has_external_source();
-            Role::of(&principal, &effective.config.admin_access.roles).filter(|_| is_allowed)
+            by_groups.filter(|_| {
+                clients_have_roles(config) && guard.authenticator.may_be_external(&caller.user)
+            })
         } else {
             guard.resume(principal, source).await?.0.role
         };
         claimed.min(own)
     }
 
-    /// Returns when a reload or new definitions remove the caller's account, or change its password, groups or role.
+    /// Returns when the caller's login ends: its account or source is removed, its password, groups or role change, or its token
+    /// expires with `close_at_expiry`.
     #[doc(hidden)]
     pub async fn revoked(&self) {
         let authenticator = self.authenticator();
         let mut generation = authenticator.generation();
         let is_external = self.login_kind().await == EXTERNAL;
-        let Some(address) = self.caller.address.filter(|_| !is_external) else {
+        let (principal, token) = (&self.caller.principal, self.caller.token.as_deref());
+        let Some(address) = self.caller.address else {
             return pending().await;
         };
         let is_local = address.ip().is_loopback();
+        let source = Source { address, is_local };
         let rights = || async move {
-            let principal = (*self.caller.principal).clone();
-            let resumed = self.resume(principal, Source { address, is_local }).await;
-            resumed.map(|(caller, fingerprint)| (caller.principal, caller.role, fingerprint))
+            let (caller, fingerprint) = match token {
+                Some(login) => (self.resume_token(login, source).await?, [0; 32]),
+                // LDAP is not queried, because its outage must not end a login.
+                None if is_external => authenticator
+                    .may_be_external(&principal.name)
+                    .then(|| (self.caller().clone(), [0; 32]))?,
+                None => self.resume((**principal).clone(), source).await?,
+            };
+            Some((caller.principal, caller.role, fingerprint))
         };
         let before = rights().await;
+        // The bearer of the security token needs no account.
+        if before.is_none() && !principal.is_system {
+            return;
+        }
         loop {
-            authenticator.reloaded_since(generation).await;
+            authenticator.reloaded_or_expired(generation, token).await;
             generation = authenticator.generation();
             if rights().await != before {
                 return;
