@@ -12,6 +12,7 @@ import pytest
 from cluster_handle import free_ports
 from support.brokers import doors
 from support.brokers.nodes import Standalone, replicamq
+from support.clients.defining import definitions
 from support.clients.logins import Tls, add_user, is_member, java_logins, log_in, rules
 
 WRONG = "the password is wrong"
@@ -125,6 +126,16 @@ def test_a_certificate_logs_in_under_its_common_name_only_on_request(start_broke
     assert log_in(node, "legacy", "ignored", Tls(certificates, "orders")) == "orders"
     assert is_member(node, "shops", None, None, Tls(certificates, "orders"))
     assert "requires a user name" in log_in(node, tls=Tls(certificates))
+
+
+def test_adopting_an_empty_file_of_certificate_groups_grants_no_group(start_broker, certificates, tmp_path):
+    empty = tmp_path / "empty.properties"
+    empty.touch()
+    keys = f'security_token = "a-token-for-tests"\ncertificate_login = true\ncertificate_groups = "{empty}"'
+    node = start_with_tls(start_broker, certificates, keys)
+    definitions(node, "adopt")
+    assert log_in(node, tls=Tls(certificates, "orders")) == "orders"
+    assert not is_member(node, "shops", None, None, Tls(certificates, "orders"))
 
 
 def test_subjects_match_as_java_and_openssl_print_them(start_broker, certificates):

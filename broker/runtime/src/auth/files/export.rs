@@ -22,8 +22,15 @@ pub(crate) fn definitions_of(config: &Config) -> anyhow::Result<Definitions> {
         users.retain(|user| user.password.is_some());
         definitions.add_users(UserKind::Console, users);
     }
-    let holders = files.certificate_groups.into_iter().flatten();
-    let holders = holders.map(|(name, groups)| DefinedUser {
+    let holders = match files.certificate_groups {
+        // Without any certificate user, a certificate would get the groups of the user with its name.
+        Some(listed) if listed.is_empty() => {
+            let users = definitions.users(UserKind::Client);
+            users.map(|user| (user.name, BTreeSet::new())).collect()
+        }
+        listed => listed.unwrap_or_default(),
+    };
+    let holders = holders.into_iter().map(|(name, groups)| DefinedUser {
         name,
         password: None,
         groups,
