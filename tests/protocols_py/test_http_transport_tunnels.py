@@ -56,7 +56,7 @@ def assert_redelivered(broker, name, body):
 
 def test_a_tunnel_is_listed_until_it_shuts_down(broker, tunnel):
     assert connections(broker)[tunnel.id] == ("openwire", "http")
-    assert tunnel.id in broker.get("/admin/connections").text
+    assert tunnel.id in broker.get("/admin/connections").text.replace("<wbr>", "")
     assert tunnel.request("HEAD").status == 400
     tunnel.post(command("ShutdownInfo"))
     until("the connection is gone", lambda: tunnel.id not in connections(broker))
