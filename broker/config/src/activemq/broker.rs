@@ -134,9 +134,7 @@ pub(super) fn default_policies(
         ("advisorySupport", "publish_advisories"),
         ("rejectDurableConsumers", "reject_durable_consumers"),
     ] {
-        if let Some((is_on, attribute)) = out.flag(broker, name) {
-            topics.set(key, is_on, attribute);
-        }
+        topics.copy_flag(key, broker, name, out);
     }
     let scheduler = out.flag(broker, "schedulerSupport");
     let repeats = out.number(broker, "maxSchedulerRepeatAllowed");
@@ -250,9 +248,7 @@ fn disk_usage(disk: &Element, key: &'static str, out: &mut Output) {
 
 /// Reads the attributes that `<systemUsage>` and `<policyEntry>` share.
 pub(super) fn flow_control(element: &Element, table: &mut Table, out: &mut Output) {
-    if let Some((fails, attribute)) = out.flag(element, "sendFailIfNoSpace") {
-        table.set("send_fail_if_no_space", fails, attribute);
-    }
+    table.copy_flag("send_fail_if_no_space", element, "sendFailIfNoSpace", out);
     if let Some((timeout, attribute)) = out.duration(element, "sendFailIfNoSpaceAfterTimeout") {
         table.set("send_fail_if_no_space_after", timeout, attribute);
     }

@@ -195,11 +195,7 @@ fn attributes(element: &Element, out: &mut Output) -> Vec<String> {
         "ActiveMQ reads it only as an option of the uri",
     );
     for name in ["rebalanceClusterClients", "updateClusterClientsOnRemove"] {
-        match out.flag(element, name) {
-            Some((true, attribute)) => out.unsupported(attribute, OWN_NODES_ONLY),
-            Some((false, attribute)) => out.no_effect(attribute, "it is the default"),
-            None => {}
-        }
+        out.only_default(element, name, false, OWN_NODES_ONLY);
     }
     out.skip(element, "updateClusterFilter", OWN_NODES_ONLY);
     for policy in element.all("publishedAddressPolicy") {

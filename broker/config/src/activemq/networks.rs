@@ -113,9 +113,7 @@ fn settings(document: &Document, element: &Element, table: &mut Table, out: &mut
         }
     }
     for (name, key) in FLAGS {
-        if let Some((value, attribute)) = out.flag(element, name) {
-            table.set(key, value, attribute);
-        }
+        table.copy_flag(key, element, name, out);
     }
     for (name, key) in NUMBERS {
         if let Some((value, attribute)) = out.number(element, name) {
@@ -156,9 +154,7 @@ pub(super) fn bridge_filter(factory: &Element, table: &mut Table, out: &mut Outp
         ("replayWhenNoConsumers", "replay_when_no_consumers"),
         ("selectorAware", "replay_selector_aware"),
     ] {
-        if let Some((is_on, attribute)) = out.flag(factory, name) {
-            table.set(key, is_on, attribute);
-        }
+        table.copy_flag(key, factory, name, out);
     }
     for (name, key) in [
         ("replayDelay", "replay_delay"),

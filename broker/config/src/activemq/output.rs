@@ -42,6 +42,19 @@ impl Table {
         set(&mut self.settings, key, value.into(), node.source());
     }
 
+    /// Sets `key` to the boolean attribute `name`, if `element` has it.
+    pub(crate) fn copy_flag(
+        &mut self,
+        key: &'static str,
+        element: &Element,
+        name: &str,
+        out: &mut Output,
+    ) {
+        if let Some((is_on, attribute)) = out.flag(element, name) {
+            self.set(key, is_on, attribute);
+        }
+    }
+
     pub(crate) fn get(&self, key: &str) -> Option<&Value> {
         get(&self.settings, key)
     }
@@ -105,6 +118,21 @@ impl Output {
         match self.flag(element, name) {
             Some((true, attribute)) => self.blocking(attribute, reason),
             Some((false, attribute)) => self.no_effect(attribute, "it is the default"),
+            None => {}
+        }
+    }
+
+    /// Reads a boolean, and reports it as unsupported unless it has the value `default`.
+    pub(crate) fn only_default(
+        &mut self,
+        element: &Element,
+        name: &str,
+        default: bool,
+        reason: &str,
+    ) {
+        match self.flag(element, name) {
+            Some((value, attribute)) if value != default => self.unsupported(attribute, reason),
+            Some((_, attribute)) => self.no_effect(attribute, "it is the default"),
             None => {}
         }
     }

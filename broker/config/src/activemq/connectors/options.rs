@@ -8,11 +8,8 @@ use crate::activemq::tree::{Attribute, Source};
 use crate::connector::names::PROTOCOLS;
 use crate::connector::overrides::CONNECT_TIMEOUT_MS;
 use crate::connector::{ConnectorOptions, FIXED};
+use crate::resolve::limits::{FRAME_BYTES_DEFAULT, FRAME_BYTES_MAX};
 use crate::value::Bytes;
-
-/// The default and the largest value of `frame_bytes_max`.
-const FRAME_BYTES_DEFAULT: u64 = 128 << 20;
-const FRAME_BYTES_MAX: u64 = 512 << 20;
 
 /// `security/tls.rs` reads these from the URI.
 const TLS: &str = "enabledCipherSuites enabledProtocols needClientAuth wantClientAuth";

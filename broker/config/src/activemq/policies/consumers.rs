@@ -42,9 +42,7 @@ impl Entry<'_> {
         self.prefetch(table, out);
         if self.kind == "queue" {
             for (name, key) in QUEUE_FLAGS {
-                if let Some((is_on, attribute)) = out.flag(self.element, name) {
-                    table.set(key, is_on, attribute);
-                }
+                table.copy_flag(key, self.element, name, out);
             }
             if let Some((count, attribute)) = out.number(self.element, "maxBrowsePageSize") {
                 table.set("browser_messages_max", count.max(0), attribute);

@@ -164,9 +164,7 @@ impl Entry<'_> {
             ("processExpired", "dead_letter_expired"),
             ("processNonPersistent", "dead_letter_non_persistent"),
         ] {
-            if let Some((is_on, attribute)) = out.flag(strategy, name) {
-                table.set(key, is_on, attribute);
-            }
+            table.copy_flag(key, strategy, name, out);
         }
         if let Some((time, attribute)) = out.duration(strategy, "expiration") {
             table.set("dead_letter_time_to_live", time, attribute);
@@ -260,11 +258,12 @@ impl Entry<'_> {
             ),
             None => {}
         }
-        match out.flag(element, "gcWithNetworkConsumers") {
-            Some((true, attribute)) => out.unsupported(attribute, "there is no equivalent"),
-            Some((false, attribute)) => out.no_effect(attribute, "it is the default"),
-            None => {}
-        }
+        out.only_default(
+            element,
+            "gcWithNetworkConsumers",
+            false,
+            "there is no equivalent",
+        );
     }
 
     /// The object of a property. It stays unread, and is thus reported, unless the caller knows it.

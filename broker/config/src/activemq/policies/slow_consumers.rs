@@ -24,14 +24,13 @@ pub(super) fn translate(strategy: &Element, table: &mut Table, out: &mut Output)
     if condition == BACKLOGGED && ms.is_some() && table.get("queue").is_some() {
         out.warning(strategy, "it aborts a queue consumer whose prefetch stays full while messages wait; ActiveMQ 5.17 does not");
     }
-    if let Some((is_on, attribute)) = out.flag(strategy, "abortConnection") {
-        table.set("abort_slow_connection", is_on, attribute);
-    }
-    match out.flag(strategy, "ignoreNetworkConsumers") {
-        Some((false, attribute)) => out.unsupported(attribute, "bridges are never aborted"),
-        Some((true, attribute)) => out.no_effect(attribute, "it is the default"),
-        None => {}
-    }
+    table.copy_flag("abort_slow_connection", strategy, "abortConnection", out);
+    out.only_default(
+        strategy,
+        "ignoreNetworkConsumers",
+        true,
+        "bridges are never aborted",
+    );
     out.skip(strategy, "name", "it only names an MBean");
 }
 

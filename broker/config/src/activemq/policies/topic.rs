@@ -43,9 +43,7 @@ impl Entry<'_> {
                 None => {}
             }
         }
-        if let Some((is_on, attribute)) = out.flag(self.element, "includeBodyForAdvisory") {
-            table.set("advisory_body", is_on, attribute);
-        }
+        table.copy_flag("advisory_body", self.element, "includeBodyForAdvisory", out);
     }
 
     pub(super) fn topic(self, table: &mut Table, out: &mut Output) {
@@ -57,9 +55,7 @@ impl Entry<'_> {
             dispatch(policy, table, out);
         }
         self.recovery(table, out);
-        if let Some((is_on, attribute)) = out.flag(self.element, "alwaysRetroactive") {
-            table.set("always_retroactive", is_on, attribute);
-        }
+        table.copy_flag("always_retroactive", self.element, "alwaysRetroactive", out);
     }
 
     fn pending_limit(self, table: &mut Table, out: &mut Output) {
