@@ -44,7 +44,7 @@ def test_the_defaults_are_those_of_the_binary(replicamq, sample, tmp_path):
     shown = {key: tomllib.loads(f"value = {value}")["value"] for key, value in defaults(sample).items()}
     examples = {"broker_name", "zk_password", "zk_password_file", "security_token", "web_origins"}
     examples |= {"tls_certificate", "tls_key", "tls_client_ca", "tls_client_auth", "users_file", "anonymous_access"}
-    examples |= {"discovery_uri", "shared_directory", "io_threads"}
+    examples |= {"discovery_uri", "shared_directory", "io_threads", "definitions_file", "tls_client_crl"}
     examples |= {key for key in shown if key.startswith("sql_")}
     examples |= {"users_properties", "groups_properties", "certificate_login", "certificate_users"}
     examples |= {key for key in shown if key.startswith("ldap_")}

@@ -134,7 +134,7 @@ def test_the_console_lists_the_connection_until_it_is_closed(java, broker, name)
 
     java("connect", f"{broker.udp_url}?jms.clientID={name}")
     assert listed() == [("openwire", "udp")]
-    assert name in broker.get("/admin/connections").text
+    assert name in broker.get("/admin/connections").text.replace("<wbr>", "")
     java("close")
     until("the connection is gone", lambda: not listed())
 

@@ -137,7 +137,7 @@ impl Resolver {
             logins: self.logins(),
             authentication,
             definitions_file: self.keys.definitions_file.clone(),
-            admin_token_login: self.keys.admin_token_login != Some(false),
+            admin_token_login: *self.keys.admin_token_login.get_or_insert(true),
             admin,
             admin_access,
             admin_tls,
