@@ -18,7 +18,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     for file in messages.iter().chain(&services) {
         println!("cargo:rerun-if-changed={file}");
     }
-    tonic_prost_build::configure()
+    with_hashable_targets(tonic_prost_build::configure())
         .bytes(".")
         .boxed(".replicamq.store.v1.Message.external_body")
         .boxed(".replicamq.store.v1.Message.mqtt")
@@ -40,6 +40,22 @@ fn main() -> Result<(), Box<dyn Error>> {
         builder.compile_fds(protox::compile(services, ["."])?)?;
     }
     Ok(())
+}
+
+/// `Eq` and `Hash` are public API here, but prost does not derive them for a message that contains a list of messages.
+fn with_hashable_targets(builder: Builder) -> Builder {
+    let names = [
+        "MqttSessionState",
+        "Target",
+        "ExportRequest",
+        "ListTargetsRequest",
+    ];
+    names.into_iter().fold(builder, |builder, name| {
+        builder.message_attribute(
+            format!(".replicamq.archive.v1.{name}"),
+            "#[derive(Eq, Hash)]",
+        )
+    })
 }
 
 /// Gives the admin messages a JSON form, in which every field is optional and bytes are Base64.
