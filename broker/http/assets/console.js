@@ -89,7 +89,7 @@ function morph(current, fresh) {
 }
 
 function showBanner(text, isStale) {
-  byId("peers").hidden = true;
+  byId("other-nodes").hidden = true;
   const label = byId("banner").querySelector("span");
   if (label.textContent !== text) label.textContent = text;
   byId("banner").hidden = !text;
@@ -99,7 +99,7 @@ function showBanner(text, isStale) {
 function showNodeLost() {
   const isLive = byId("content").hasAttribute("data-live");
   showBanner(`This node does not answer.${isLive ? " The page will update when it is back." : ""}`, true);
-  byId("peers").hidden = false;
+  byId("other-nodes").hidden = false;
 }
 
 let timer;
@@ -123,7 +123,7 @@ async function refresh() {
     showBanner("Waiting for a master. The values below are out of date, and will update when a master is elected.", true);
   } else {
     morph(byId("content"), content);
-    morph(byId("peers"), page.getElementById("peers"));
+    morph(byId("other-nodes"), page.getElementById("other-nodes"));
     document.title = page.title;
     showBanner(page.querySelector("#banner span").textContent, false);
   }
