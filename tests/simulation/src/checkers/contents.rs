@@ -81,7 +81,13 @@ impl Ledger {
                 format!("{sequence} stores m{message} again, after {earlier}: {sent:?}"),
             );
         }
-        if slot == 0 && unit.ends == Ends::Commit {
+        // A message that arrives expired enters and leaves its queue with its dead letter's entry.
+        let arrived_expired = sent.is_mortal && sent.stored[0].is_none();
+        if arrived_expired {
+            sent.stored[0] = Some(sequence);
+            sent.gone[0] = Some(sequence);
+        }
+        if (slot == 0 || arrived_expired) && unit.ends == Ends::Commit {
             self.contents.units.push(sent.unit);
         }
         self.contents.kept.insert(key.clone(), (message, slot));
