@@ -10,10 +10,13 @@ fn main() -> Result<(), Box<dyn Error>> {
         "replicamq/store/v1/message.proto",
         "replicamq/archive/v1/archive.proto",
         "replicamq/management/v1/management.proto",
+        "replicamq/site/v1/site.proto",
+        "replicamq/site/v1/stream.proto",
     ];
     let services = [
         "replicamq/replication/v1/replication.proto",
         "replicamq/admin/v1/admin.proto",
+        "replicamq/site_link/v1/link.proto",
     ];
     for file in messages.iter().chain(&services) {
         println!("cargo:rerun-if-changed={file}");
@@ -24,6 +27,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         .boxed(".replicamq.store.v1.Message.mqtt")
         .boxed(".replicamq.archive.v1.Record.kind.entry")
         .boxed(".replicamq.archive.v1.Target.mqtt_session")
+        .boxed(".replicamq.site.v1.Message.kind.state")
         .build_client(false)
         .build_server(false)
         .compile_fds(protox::compile(messages, ["."])?)?;
@@ -33,6 +37,7 @@ fn main() -> Result<(), Box<dyn Error>> {
             .extern_path(".replicamq.archive.v1", "crate::archive::v1")
             .extern_path(".replicamq.management.v1", "crate::management::v1")
             .boxed("statistics")
+            .message_attribute(".replicamq.admin.v1.SiteStatus", "#[derive(Eq)]")
             .extern_path(".replicamq.store.v1", "crate::store::v1");
         if std::env::var_os("CARGO_FEATURE_JSON").is_some() {
             builder = with_json(builder);

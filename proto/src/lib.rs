@@ -7,6 +7,8 @@ mod base64_text;
 mod destination_status;
 #[doc(hidden)]
 pub mod reported;
+#[cfg(feature = "grpc")]
+mod site_status;
 
 /// Store operations and stored messages: what stays on disk.
 pub mod store {
@@ -30,11 +32,28 @@ pub mod management {
     }
 }
 
+/// The records of a primary or standby site, and the messages between the two.
+#[doc(hidden)]
+pub mod site {
+    pub mod v1 {
+        include!(concat!(env!("OUT_DIR"), "/replicamq.site.v1.rs"));
+    }
+}
+
 /// What nodes say to each other.
 #[cfg(feature = "grpc")]
 pub mod replication {
     pub mod v1 {
         include!(concat!(env!("OUT_DIR"), "/replicamq.replication.v1.rs"));
+    }
+}
+
+/// The transport between two sites.
+#[cfg(feature = "grpc")]
+#[doc(hidden)]
+pub mod site_link {
+    pub mod v1 {
+        include!(concat!(env!("OUT_DIR"), "/replicamq.site_link.v1.rs"));
     }
 }
 

@@ -84,6 +84,33 @@ reported! {
     }
 }
 
+reported! {
+    /// The role of a site in its pair.
+    ReportedSiteRole {
+        Primary = "primary",
+        /// Has stopped serving for a switchover.
+        Demoted = "demoted",
+        Standby = "standby",
+        /// Has lost the primary role to a forced promotion, and keeps its data.
+        Superseded = "superseded",
+    }
+}
+
+reported! {
+    /// The state of replication between two sites.
+    SiteState {
+        /// The site's master did not answer.
+        Unreported = "unknown",
+        Starting = "starting",
+        WaitingForPeer = "waiting_for_peer",
+        Disconnected = "disconnected",
+        Snapshot = "snapshot",
+        Streaming = "streaming",
+        SwitchingOver = "switching_over",
+        Blocked = "blocked",
+    }
+}
+
 impl ReportedStore<'_> {
     /// Whether a lock in the store selects the master.
     pub fn is_locked(self) -> bool {

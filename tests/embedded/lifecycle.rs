@@ -55,6 +55,22 @@ async fn a_closed_socket_frees_its_client_id_for_the_next_connection_on_any_thre
 }
 
 #[tokio::test]
+async fn a_standby_site_starts_without_serving_and_a_primary_site_serves_at_once() {
+    for (role, refusal) in [("standby", Some(Error::NotMaster)), ("primary", None)] {
+        let directory = TempDir::new().unwrap();
+        let builder = Broker::builder()
+            .directory(directory.path())
+            .set("site_name", "west")
+            .set("site_role", role)
+            .set("site_bind", "tcp://127.0.0.1:0")
+            .set("site_tls", "off")
+            .set("site_token", "0123456789abcdef0123456789abcdef");
+        let broker = soon(builder.start()).await.unwrap();
+        assert_eq!(broker.connect().await.err(), refusal);
+    }
+}
+
+#[tokio::test]
 async fn a_directory_keeps_messages_and_belongs_to_one_broker_at_a_time() {
     let directory = TempDir::new().unwrap();
     let builder = Broker::builder().directory(directory.path());

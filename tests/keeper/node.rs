@@ -20,11 +20,14 @@ pub(crate) struct Node {
 pub(crate) fn config(address: &str, node: &str) -> MembershipConfig {
     MembershipConfig {
         voters: None,
+        members: Vec::new(),
+        is_empty: true,
         address: address.to_owned(),
         path: "/replicamq/test".to_owned(),
         password: None,
         session_timeout: Duration::from_secs(2),
         replicas: 3,
+        adopts_size: false,
         node: NodeId::new(node),
         incarnation: format!("{:x}", rand::random::<u64>()),
         predecessors: Vec::new(),

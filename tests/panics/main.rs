@@ -223,19 +223,29 @@ async fn an_admin_request_that_panics_gets_an_internal_error() {
 
 #[tokio::test]
 async fn a_panic_in_the_node_loop_stops_the_broker_although_a_client_caused_it() {
-    // The node loop writes the audit line for a denied send.
+    assert_engine_panic_stops_broker(2).await;
+}
+
+#[tokio::test]
+async fn a_panic_in_the_engine_stops_the_broker_although_a_connection_ran_it() {
+    assert_engine_panic_stops_broker(0).await;
+}
+
+async fn assert_engine_panic_stops_broker(io_threads: usize) {
+    // The engine writes the audit line for a denied send.
     let _tripwire = Tripwire::arm("TRIP", Scope::Connection).await;
     let users = users();
     let builder = builder()
         .set("users_properties", users.path().display())
+        .set("io_threads", io_threads)
         .set("anonymous_access", true)
         .toml("[[permission]]\nqueue = 'open'\nread = '*'");
-    let broker = builder.start().await.unwrap();
-    let address = broker.stomp_address().unwrap();
+    let broker = builder.start().await.expect("the broker starts");
+    let address = broker.stomp_address().expect("it has the port");
     let mut client = client(&broker);
     client.write("SEND", &[("destination", "/queue/TRIP")], "x");
-    client.flush().unwrap();
-    let stopped = timeout(PATIENCE, broker.stopped()).await.unwrap();
+    client.flush().expect("the broker reads");
+    let stopped = timeout(PATIENCE, broker.stopped()).await.expect("it stops");
     assert_eq!(stopped, Err(Error::Panicked("tripped".to_owned())));
     assert!(TcpStream::connect(address).is_err());
 }

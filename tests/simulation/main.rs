@@ -4,6 +4,7 @@
 //! `cargo sim` runs a bounded batch; `make sim SEEDS=100000` more of them,
 //! `FROM=5000` from another one on; `make sim SEED=17` shows one seed's history.
 //! `make sim-network` does the same for networks of brokers, and `make sim-resize` for clusters that change their size.
+//! `make sim-sites` runs a primary site and its standby site.
 
 use std::time::Duration;
 
@@ -11,7 +12,8 @@ use replicamq_simulation::bridges::faults::LINK_FAULTS;
 use replicamq_simulation::faults::RESIZE_STEPS;
 use replicamq_simulation::pace::Since;
 use replicamq_simulation::plan::{FAULTS, Fault};
-use replicamq_simulation::simulation::{CLUSTER, NETWORK, Outcome, RESIZING, Suite, drill};
+use replicamq_simulation::simulation::{CLUSTER, NETWORK, Outcome, RESIZING, SITES, Suite, drill};
+use replicamq_simulation::sites::steps::STEPS;
 use replicamq_simulation::terminal::{number, tell};
 use replicamq_simulation::world::Figures;
 
@@ -19,6 +21,7 @@ use replicamq_simulation::world::Figures;
 const SEEDS: u64 = 400;
 const NETWORK_SEEDS: u64 = 200;
 const RESIZING_SEEDS: u64 = 100;
+const SITES_SEEDS: u64 = 150;
 /// Runs of each drill, unless `DRILLS` is set.
 const DRILLS: u64 = 8;
 /// Failures that are told before a batch gives up; `FAILURES=1` stops at the first.
@@ -36,6 +39,11 @@ fn a_seed_gives_one_history() {
 #[test]
 fn a_seed_gives_one_history_of_a_network() {
     assert_deterministic(NETWORK, 3);
+}
+
+#[test]
+fn a_seed_gives_one_history_of_two_sites() {
+    assert_deterministic(SITES, 2);
 }
 
 fn assert_deterministic(Suite { simulate, .. }: Suite, seeds: u64) {
@@ -172,6 +180,20 @@ fn every_seed_of_a_network_consumes_each_message_once() {
         let cases = [bridges.replayed, bridges.repeated, bridges.refused];
         let mut counts = cases.into_iter().chain(bridges.link_faults);
         assert!(counts.all(|count| count > 0), "{bridges:?}");
+    }
+}
+
+#[test]
+fn every_seed_of_two_sites_keeps_the_invariants() {
+    let Some(batch) = run_batch(SITES, SITES_SEEDS) else {
+        return;
+    };
+    let sites = batch.figures.sites;
+    tell(&format!("{sites:?}; the steps are {STEPS:?}"));
+    if batch.seeds >= SITES_SEEDS {
+        let faults = sites.crashes.into_iter().chain(sites.partitions);
+        let mut counts = faults.chain([sites.rollbacks, sites.blocked]);
+        assert!(counts.all(|count| count > 0), "{sites:?}");
     }
 }
 

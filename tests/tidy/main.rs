@@ -40,7 +40,8 @@ const MAY_DEPEND: &[(&str, &[&str], &[&str])] = &[
     ),
     ("core", &["proto"], &["prost"]),
     ("protocols", &["core", "proto"], &[]),
-    ("node", &["core", "quorum", "proto"], &[]),
+    ("site", &["core", "quorum", "proto"], &["prost"]),
+    ("node", &["core", "quorum", "proto", "site"], &["prost"]),
     ("config", &["core", "log", "proto", "quorum"], &[]),
     (
         "transport",
@@ -72,6 +73,7 @@ const MAY_DEPEND: &[(&str, &[&str], &[&str])] = &[
             "proto",
             "protocols",
             "quorum",
+            "site",
             "storage",
             "store",
             "transport",
@@ -121,6 +123,7 @@ const MAY_DEPEND: &[(&str, &[&str], &[&str])] = &[
             "proto",
             "quorum",
             "replicamq",
+            "site",
             "store",
             "tools",
             "transport",
@@ -133,7 +136,15 @@ const MAY_DEPEND: &[(&str, &[&str], &[&str])] = &[
     ("tidy", &[], &[]),
     (
         "simulation",
-        &["core", "log", "node", "proto", "protocols", "quorum"],
+        &[
+            "core",
+            "log",
+            "node",
+            "proto",
+            "protocols",
+            "quorum",
+            "site",
+        ],
         &["prost"],
     ),
 ];

@@ -182,6 +182,9 @@ impl FromStr for Connector {
     fn from_str(text: &str) -> Result<Self, String> {
         match text.trim() {
             "none" => Ok(Self::Off),
+            other if other.contains("?proxyProtocol") => {
+                Err("the admin port has no options: set the key proxy_protocol".to_owned())
+            }
             other => other.parse().map(|AdminUrl { address, is_tls }| {
                 if is_tls {
                     Self::Tls(address)
@@ -290,13 +293,33 @@ reads_like_a_flag!(ZkPath, "a ZooKeeper path such as \"/replicamq\"");
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HostName(pub String);
 
+/// The limit of DNS.
+const HOST_NAME_BYTES_MAX: usize = 253;
+
+fn is_name(text: &str, bytes_max: usize) -> bool {
+    let is_allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '.' | '_');
+    (1..=bytes_max).contains(&text.len()) && !text.starts_with('.') && text.chars().all(is_allowed)
+}
+
+impl HostName {
+    /// The default node name: the host name, or its first label if the whole name is too long.
+    pub(crate) fn node_name(&self) -> NodeName {
+        let mut name = self.0.replace(':', "-");
+        if name.len() > NODE_NAME_BYTES_MAX {
+            let label = name.chars().take_while(|&c| c != '.');
+            name = label.take(NODE_NAME_BYTES_MAX).collect();
+        }
+        NodeName(name)
+    }
+}
+
 impl FromStr for HostName {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
         let text = text.trim();
         let is_address = text.parse::<IpAddr>().is_ok();
-        if is_address || text.parse::<NodeName>().is_ok() {
+        if is_address || is_name(text, HOST_NAME_BYTES_MAX) {
             return Ok(Self(text.to_owned()));
         }
         Err(format!(
@@ -327,14 +350,7 @@ impl FromStr for NodeName {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let text = text.trim();
-        let letters = text
-            .chars()
-            .all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '.' | '_'));
-        if letters
-            && !text.is_empty()
-            && !text.starts_with('.')
-            && text.len() <= NODE_NAME_BYTES_MAX
-        {
+        if is_name(text, NODE_NAME_BYTES_MAX) {
             return Ok(Self(text.to_owned()));
         }
         Err(format!(
@@ -419,6 +435,10 @@ mod tests {
             assert!(name.parse::<HostName>().is_ok(), "{name}");
         }
         assert!("a:b".parse::<HostName>().is_err());
+        let longest = format!("{}a", "pod.".repeat(63));
+        assert_eq!(longest.parse::<HostName>().unwrap().node_name().0, "pod");
+        assert!(longest.parse::<NodeName>().is_err());
+        assert!(format!("{longest}a").parse::<HostName>().is_err());
         for name in ["", ".hidden", "a/b", "a b"] {
             assert!(name.parse::<NodeName>().is_err(), "{name}");
         }

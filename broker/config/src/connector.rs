@@ -15,11 +15,12 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::endpoint::{Endpoint, List};
 use super::network::DiscoveryUri;
+use super::proxies::Proxies;
 use super::text::split_option;
 use super::tls_version::TlsVersion;
 use super::value::{closest, reads_like_a_flag};
 use names::suits_version;
-use overrides::Overrides;
+use overrides::{Overrides, in_option};
 
 const CONNECTIONS: &str = "maximumConnections";
 const FRAME: &str = "wireFormat.maxFrameSize";
@@ -31,7 +32,9 @@ const MQTT_KEEP_ALIVE: &str = "transport.defaultKeepAlive";
 const MQTT_STRATEGY: &str = "transport.subscriptionStrategy";
 const NEED_CERTIFICATE: &str = "needClientAuth";
 const TLS_VERSION: &str = "enabledProtocols";
-const KNOWN: [&str; 10] = [
+pub(crate) const PROXIES: &str = "proxyProtocol";
+const KNOWN: [&str; 11] = [
+    PROXIES,
     MQTT_STRATEGY,
     TLS_VERSION,
     NEED_CERTIFICATE,
@@ -98,9 +101,9 @@ pub struct ConnectorOptions {
     pub protocols: ProtocolOptions,
 }
 
-/// The options of a connector that apply to its AMQP, MQTT and TLS clients.
+/// The options of a connector that apply to its AMQP, MQTT, TLS and proxied clients.
 #[doc(hidden)]
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ProtocolOptions {
     pub amqp_frame_bytes_max: Option<u32>,
     /// 0 lets clients stay silent.
@@ -111,6 +114,8 @@ pub struct ProtocolOptions {
     pub mqtt_virtual_topics: bool,
     /// The only version that is offered. `None` offers all.
     pub tls_version: Option<TlsVersion>,
+    /// Replaces the key `proxy_protocol`.
+    pub proxies: Option<Proxies>,
     pub overrides: Overrides,
 }
 
@@ -129,6 +134,7 @@ impl ConnectorOptions {
             MQTT_STRATEGY => self.protocols.mqtt_virtual_topics = is_virtual_strategy(value)?,
             NEED_CERTIFICATE if value == "true" => self.needs_certificate = true,
             TLS_VERSION => self.protocols.tls_version = Some(value.parse()?),
+            PROXIES => self.protocols.proxies = Some(in_option(name, value.parse())?),
             _ if self.protocols.overrides.set(name, value)? => {}
             _ => check_fixed(name, value)?,
         }
@@ -234,6 +240,14 @@ impl fmt::Display for ConnectorOptions {
             write!(f, "{before}{TLS_VERSION}={version}")?;
             before = '&';
         }
+        if let Some(proxies) = &self.protocols.proxies {
+            write!(
+                f,
+                "{before}{PROXIES}={}",
+                proxies.to_string().replace(',', "+")
+            )?;
+            before = '&';
+        }
         for option in self.protocols.overrides.options() {
             write!(f, "{before}{option}")?;
             before = '&';
@@ -260,7 +274,12 @@ impl FromStr for ClientConnector {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let (address, options) = text.trim().split_once('?').unwrap_or((text, ""));
-        let endpoint: Endpoint = address.trim_end_matches('/').parse()?;
+        let endpoint: Endpoint = address.trim_end_matches('/').parse().map_err(|problem| {
+            match address.split('&').next().map(str::parse::<Proxies>) {
+                Some(Ok(_)) if address.contains('/') => format!("`{address}` is not a connector: separate the networks of {PROXIES} with + instead of a comma"),
+                _ => problem,
+            }
+        })?;
         let options: ConnectorOptions = options.parse()?;
         if options.protocols.tls_version.is_some() && !endpoint.transport.is_tls() {
             return Err(format!(
@@ -287,6 +306,9 @@ pub(crate) fn can_be_dual_stack(endpoint: &Endpoint) -> bool {
 fn check_overrides(endpoint: &Endpoint, options: &ProtocolOptions) -> Result<(), String> {
     if options.overrides.dual_stack.is_some() && !can_be_dual_stack(endpoint) {
         return Err("the option dualStack requires a TCP port on 0.0.0.0".to_owned());
+    }
+    if options.proxies.is_some() && endpoint.transport == crate::Transport::Udp {
+        return Err(format!("the option {PROXIES} requires a TCP port"));
     }
     let is_usable =
         |suite| endpoint.transport.is_tls() && suits_version(suite, options.tls_version);
@@ -343,6 +365,7 @@ mod tests {
             mqtt_keep_alive_ms: Some(60_000),
             mqtt_virtual_topics: false,
             tls_version: None,
+            proxies: None,
             overrides: Overrides::default(),
         };
         assert_eq!(connector.options.protocols, expected);

@@ -8,7 +8,7 @@ impl Config {
         let mut found = Vec::new();
         let has_token = self.security_token.is_some();
         if let Some(admin) = &self.admin
-            && !admin.bind.is_loopback()
+            && self.is_admin_exposed()
             && !has_token
             && !self.admin_access.requires_login
         {
@@ -39,7 +39,8 @@ impl Config {
         let open = self
             .clients
             .iter()
-            .filter(|port| !port.listen.bind.is_loopback() && !self.authenticates(port));
+            .filter(|port| port.proxy.is_some() || !port.listen.bind.is_loopback())
+            .filter(|port| !self.authenticates(port));
         let open: Vec<String> = open.map(|port| port.listen.bind.to_string()).collect();
         if !open.is_empty() {
             found.push((
@@ -51,6 +52,11 @@ impl Config {
             ));
         }
         found
+    }
+
+    /// Whether other hosts can reach the admin port, directly or through a listed proxy.
+    pub fn is_admin_exposed(&self) -> bool {
+        self.admin_proxy.is_some() || self.admin.as_ref().is_some_and(|it| !it.bind.is_loopback())
     }
 
     fn authenticates(&self, port: &ClientPort) -> bool {

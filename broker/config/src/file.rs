@@ -213,6 +213,7 @@ fn unknown(name: &str, value: &DeValue<'_>, place: &Origin) -> Refusal {
             .cure(&format!("set `{setting}` in a [[policy]] table"));
     }
     let cure = match (known.or_else(|| closest(name, &names)), value) {
+        _ if name == "site" => "use top-level keys such as site_name and site_role".to_owned(),
         (Some(near), _) => format!("did you mean `{near}`?"),
         (None, _) if let Some(setting) = network::setting_for(name) => {
             format!("set `{setting}` in a [[network]] table")

@@ -97,6 +97,8 @@ fn load(mut keys: Keys, origins: Origins) -> Result<Loaded, Refusal> {
         &mut keys.ldap_truststore_password_file,
         &mut keys.security_token_file,
         &mut keys.secondary_token_file,
+        &mut keys.site_token_file,
+        &mut keys.site_secondary_token_file,
         &mut keys.sql_password_file,
         &mut keys.zk_password_file,
         &mut keys.zk_sasl_password_file,

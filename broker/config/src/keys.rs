@@ -17,6 +17,8 @@ use super::gateways::PushTarget;
 use super::links::TlsMode;
 use super::network::DiscoveryUri;
 use super::policy::Table;
+use super::proxies::Proxies;
+use super::site::{SiteAddress, SiteName, SiteRole, SiteTls};
 use super::sql::{SqlUrl, TablePrefix};
 use super::store::StoreKind;
 use super::value::{Bytes, Factor, Interval, LogFormat, Secret, Share, SyncMode};
@@ -132,6 +134,10 @@ keys! {
         advertise_mqtt: List<Endpoint>, "REPLICAMQ_ADVERTISE_MQTT", "URI,…";
         /// Address at which other nodes reach this node's admin API [default: admin, with hostname in place of 0.0.0.0]
         advertise_admin: Address, "REPLICAMQ_ADVERTISE_ADMIN", "URI";
+        /// IP addresses or networks of the load balancers that start their connections to the TCP connectors and the admin port with a PROXY protocol header, comma-separated [default: none]
+        proxy_protocol: Proxies, "REPLICAMQ_PROXY_PROTOCOL", "CIDR,…";
+        /// Read the PROXY protocol on second ports, whose numbers are higher by this offset, instead of on the configured ports [default: 0]
+        proxy_port_offset: u32, "REPLICAMQ_PROXY_PORT_OFFSET", "N";
         /// Origins allowed to open WebSocket connections in addition to the connector's own host, comma-separated, such as `https://shop.example.com`; * allows any origin
         web_origins: WebOrigins, "REPLICAMQ_WEB_ORIGINS", "ORIGIN,…";
         /// PEM file with the server certificate for ssl://, wss:// and https://, followed by any intermediate certificates; a renewed certificate takes effect without a restart
@@ -290,8 +296,10 @@ keys! {
         zk_sasl_password_file: PathBuf, "REPLICAMQ_ZK_SASL_PASSWORD_FILE", "FILE";
         /// Time after which ZooKeeper expires the session of an unresponsive node; failover does not wait for it [default: 6s]
         zk_session_timeout: Interval, "REPLICAMQ_ZK_SESSION_TIMEOUT", "TIME";
-        /// Number of nodes in the cluster, 1 to 9, the same on every node; a majority of them is a quorum; `replicamq cluster add` and `remove` override it [default: 3]
+        /// Number of nodes in the cluster, 1 to 9, the same on every node; a majority of them is a quorum; `replicamq cluster add` and `remove` override it [default: 3; with members, the size of the existing cluster, or else the number of members]
         replicas: u32, "REPLICAMQ_REPLICAS", "COUNT";
+        /// Names of all nodes of the cluster, comma-separated; a node with an empty directory then founds a cluster only after all of them have reported that they are empty [default: none, so it founds one whenever ZooKeeper has none]
+        members: Names, "REPLICAMQ_MEMBERS", "NAME,…";
         /// Listen address for replication between nodes; port 0 selects a free port, which the other nodes learn from ZooKeeper [default: tcp://0.0.0.0:61619, or `tcp://[::]:61619` if the advertised address is IPv6 only]
         bind: Address, "REPLICAMQ_BIND", "URI";
         /// Address at which other nodes reach this node for replication [default: bind, with hostname in place of 0.0.0.0]
@@ -322,6 +330,36 @@ keys! {
         lease: Interval, "REPLICAMQ_LEASE", "TIME";
         /// Time without contact with the master after which a replica allows a new election; must be longer than lease [default: 800ms]
         suspicion: Interval, "REPLICAMQ_SUSPICION", "TIME";
+    }
+    "Standby site" {
+        /// Name of this node's site, which enables replication with a second site; use the same value on every node of a site, and another at the other site
+        site_name: SiteName, "REPLICAMQ_SITE_NAME", "NAME";
+        /// Initial role of this site: primary or standby; after the first start, the stored role applies, which `replicamq site` changes
+        site_role: SiteRole, "REPLICAMQ_SITE_ROLE", "ROLE";
+        /// Listen address for the link between sites, or none if this site only dials [default: tcp://0.0.0.0:61620]
+        site_bind: List<SiteAddress>, "REPLICAMQ_SITE_BIND", "URI";
+        /// Addresses of all nodes of the other site or of a TCP load balancer in front of them, comma-separated, or none if this site only listens; an omitted port is 61620 [default: none]
+        site_peers: List<SiteAddress>, "REPLICAMQ_SITE_PEERS", "HOST:PORT,…";
+        /// Shared secret that authenticates the sites to each other; it must be the same on every node of both sites
+        site_token: Secret, "REPLICAMQ_SITE_TOKEN", "SECRET";
+        /// File containing the site token, as an alternative to site_token
+        site_token_file: PathBuf, "REPLICAMQ_SITE_TOKEN_FILE", "FILE";
+        /// Second site token that is accepted but never sent, for changing site_token in rolling restarts
+        site_secondary_token: Secret, "REPLICAMQ_SITE_SECONDARY_TOKEN", "SECRET";
+        /// File containing the second site token, as an alternative to site_secondary_token
+        site_secondary_token_file: PathBuf, "REPLICAMQ_SITE_SECONDARY_TOKEN_FILE", "FILE";
+        /// Mutual TLS between sites: required or off [default: required]
+        site_tls: SiteTls, "REPLICAMQ_SITE_TLS", "MODE";
+        /// PEM file with the CA certificates used to verify the other site
+        site_tls_ca: PathBuf, "REPLICAMQ_SITE_TLS_CA", "FILE";
+        /// PEM file with the certificate that this node presents to the other site, both as a server and as a client [default: replication_tls_certificate, or tls_certificate]
+        site_tls_certificate: PathBuf, "REPLICAMQ_SITE_TLS_CERTIFICATE", "FILE";
+        /// PEM file with the unencrypted private key for site_tls_certificate [default: replication_tls_key, or tls_key]
+        site_tls_key: PathBuf, "REPLICAMQ_SITE_TLS_KEY", "FILE";
+        /// Name that the other site's certificates must contain when this node dials [default: the host in site_peers]
+        site_tls_server_name: HostName, "REPLICAMQ_SITE_TLS_SERVER_NAME", "NAME";
+        /// Whether a restarted primary site refuses clients until it reaches the other site or an operator runs `replicamq site resume`: true or false [default: false]
+        site_wait_for_peer: bool, "REPLICAMQ_SITE_WAIT_FOR_PEER", "BOOL";
     }
     "Shared directory and SQL database" {
         /// Directory that all brokers mount, for store = shared; the broker that holds its lock is master

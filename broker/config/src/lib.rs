@@ -35,6 +35,7 @@ mod origin;
 mod paths;
 mod permission;
 mod policy;
+mod proxies;
 mod quota;
 mod quoted;
 mod refusal;
@@ -43,6 +44,7 @@ mod resolve;
 mod secrets;
 mod settings;
 mod show;
+mod site;
 mod sql;
 mod store;
 mod text;
@@ -101,11 +103,14 @@ pub use network::{
 };
 pub use policy::effective as effective_policy;
 pub use policy::reference as policy_reference;
+pub use proxies::{Proxies, ProxyProtocol};
 pub use refusal::Refusal;
 #[doc(hidden)]
 pub use reported::{MemberRole, ReportedStore, ZooKeeperState};
 pub use resolve::REPLICAS_MAX;
 pub use settings::{Reloaded, Settings};
+#[doc(hidden)]
+pub use site::{SITE_PORT, Site, SiteAddress, SiteName, SiteRole};
 pub use sql::{Database, DatabaseTls, DatabaseTlsMode, Dialect, Sql, SqlUrl, TablePrefix};
 pub use store::StoreKind;
 pub use text::{
@@ -140,6 +145,9 @@ pub struct Config {
     pub sql: Option<Sql>,
     /// `None`: a standalone broker.
     pub cluster: Option<Cluster>,
+    /// `None`: there is no second site.
+    #[doc(hidden)]
+    pub site: Option<Site>,
     /// When a send is safe.
     pub sync: SyncMode,
     /// What nodes, and tools that ask them, prove to know.
@@ -171,6 +179,8 @@ pub struct Config {
     /// Where operators' tools connect.
     pub admin: Option<Listen>,
     pub admin_access: AdminAccess,
+    /// Set if the admin port accepts clients through a proxy.
+    pub admin_proxy: Option<ProxyProtocol>,
     /// The admin port speaks TLS, with the certificate in `tls`.
     pub admin_tls: bool,
     /// The CAs that sign the certificates of admin ports; `None`: the system's.
@@ -265,6 +275,8 @@ pub struct ClientPort {
     /// The connector's options for AMQP, MQTT and TLS.
     #[doc(hidden)]
     pub protocols: ProtocolOptions,
+    /// Set if the connector accepts clients through a proxy.
+    pub proxy: Option<ProxyProtocol>,
 }
 
 /// Who may connect.
@@ -302,6 +314,12 @@ pub const ZK_PATH_DEFAULT: &str = "/replicamq";
 pub struct Cluster {
     /// At least 1.
     pub replicas: u32,
+    /// `replicas` was derived from `members`, so the size of an existing cluster overrides it.
+    #[doc(hidden)]
+    pub adopts_size: bool,
+    /// Distinct node names; empty if the key is not set.
+    #[doc(hidden)]
+    pub members: Vec<String>,
     pub weight: u32,
     pub replication: Listen,
     /// `bind` was not set, so its address family may follow the advertised address.

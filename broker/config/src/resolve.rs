@@ -8,10 +8,13 @@ mod keystore;
 pub(crate) mod limits;
 mod links;
 mod locked;
+mod members;
 mod network;
 mod paths;
 mod permissions;
 mod ports;
+mod proxies;
+mod site;
 mod sql;
 mod store;
 
@@ -118,13 +121,14 @@ impl Resolver {
         let intervals = self.intervals(store, cluster.is_some())?;
         let log = self.keys.log.get_or_insert_with(|| LOG.to_owned()).clone();
         let is_told = cluster.is_some() || store.is_locked() && self.keys.sql_journal != Some(true);
-        let mut config = Config {
+        let config = Config {
             node,
             adopts_node,
             store,
             directory,
             sql,
             cluster,
+            site: self.site()?,
             sync,
             security_token,
             secondary_token,
@@ -140,6 +144,7 @@ impl Resolver {
             admin_token_login: *self.keys.admin_token_login.get_or_insert(true),
             admin,
             admin_access,
+            admin_proxy: None,
             admin_tls,
             admin_tls_ca: self.admin_tls_ca(),
             intervals,
@@ -155,9 +160,15 @@ impl Resolver {
             log_format: *self.keys.log_format.get_or_insert(LogFormat::Text),
             settings: crate::Settings::default(),
         };
-        if store.is_locked() {
-            self.name_by_store(&mut config, &hostname);
+        self.complete(config, &hostname)
+    }
+
+    /// The steps that need the whole configuration.
+    fn complete(&mut self, mut config: Config, hostname: &str) -> Result<Config, Refusal> {
+        if config.store.is_locked() {
+            self.name_by_store(&mut config, hostname);
         }
+        self.proxy_protocol(&mut config)?;
         config.settings = crate::Settings::of(&self.keys);
         self.check_ports(&config)?;
         self.warn(&config);
@@ -258,6 +269,7 @@ impl Resolver {
             ("zk_password", keys.zk_password.is_some()),
             ("zk_password_file", keys.zk_password_file.is_some()),
             ("zk_session_timeout", keys.zk_session_timeout.is_some()),
+            ("members", keys.members.is_some()),
             ("bind", keys.bind.is_some()),
             (
                 "advertise_replication",
@@ -279,7 +291,7 @@ impl Resolver {
         let node = self
             .keys
             .node
-            .get_or_insert_with(|| NodeName(hostname.0.replace(':', "-")))
+            .get_or_insert_with(|| hostname.node_name())
             .clone();
         let own = match self.keys.store {
             Some(StoreKind::Sql) => "sql-journal",
@@ -328,7 +340,12 @@ impl Resolver {
     }
 
     fn cluster(&mut self, hostname: &str) -> Result<Cluster, Refusal> {
-        let replicas = *self.keys.replicas.get_or_insert(3);
+        let members = self.members()?;
+        let adopts_size = self.keys.replicas.is_none() && !members.is_empty();
+        let replicas = match u32::try_from(members.len()) {
+            Ok(count) if adopts_size => count,
+            _ => *self.keys.replicas.get_or_insert(3),
+        };
         if !(1..=REPLICAS_MAX).contains(&replicas) {
             return Err(self
                 .refuse(
@@ -362,6 +379,8 @@ impl Resolver {
         let servers = self.keys.zk_address.clone().expect("a cluster node has it");
         Ok(Cluster {
             replicas,
+            adopts_size,
+            members,
             weight: *self.keys.weight.get_or_insert(1),
             replication,
             bind_is_default,
@@ -398,6 +417,8 @@ impl Resolver {
                 &keys.tls_truststore_password,
                 &keys.tls_truststore_password_file,
             ),
+            "site_token" => (&keys.site_token, &keys.site_token_file),
+            "site_secondary_token" => (&keys.site_secondary_token, &keys.site_secondary_token_file),
             "secondary_token" => (&self.keys.secondary_token, &self.keys.secondary_token_file),
             _ => (&self.keys.security_token, &self.keys.security_token_file),
         };

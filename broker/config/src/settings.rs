@@ -149,7 +149,11 @@ impl Config {
         let zk_login = |config: &Self| Some(config.cluster.as_ref()?.zk_security.sasl.clone()?.1);
         let sql_password = |config: &Self| config.sql.as_ref()?.database.password.clone();
         let stores = |config: &Self| config.tls.clone().map(|it| it.stores).unwrap_or_default();
+        let site_token = |config: &Self| Some(config.site.as_ref()?.token.clone());
+        let site_secondary = |config: &Self| config.site.as_ref()?.secondary_token.clone();
         match key {
+            "site_token" => site_token(self) != site_token(new),
+            "site_secondary_token" => site_secondary(self) != site_secondary(new),
             "sql_password" => sql_password(self) != sql_password(new),
             "network" => self.network != new.network,
             "secondary_token" => self.secondary_token != new.secondary_token,

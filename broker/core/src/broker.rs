@@ -67,6 +67,7 @@ mod network;
 mod outbound;
 mod quota;
 mod reconfigure;
+mod site;
 mod subscriptions;
 mod transactions;
 mod upgrade;
@@ -74,6 +75,7 @@ mod upgrade;
 #[cfg(test)]
 mod tests;
 
+pub use admin::request::export::unreplicated;
 pub use admin::status::{DestinationStatus, DurableStatus, ManagedDestination, WaitingStatus};
 pub use boot::{Boot, BootError};
 pub use outbound::dead_letter::{DEAD_LETTER_COPY, DEAD_LETTER_HEADERS};

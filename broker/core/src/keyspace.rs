@@ -38,6 +38,9 @@
 //! | `C` | index u64 | a chunk of the current definitions | `definitions.rs` |
 //! | `c` | version u64, index u64 | a chunk of an earlier version | `definitions.rs` |
 //! | `I` | nothing | the broker id, as text | `identity.rs` |
+//! | `K` | nothing | the last write stamp, if the broker has had a standby site | `stamp.rs` |
+//! | `G` | nothing | nothing: a forced promotion awaits its first broker | `site.rs` |
+//! | `Y`, `Z` | see `broker/site` | a site's own records, and its staged snapshot | `site.rs` |
 //! | `V` | nothing | u32: the format of all this, if it is not the first | `format.rs` |
 //!
 //! Records, marks, failures, slots, pages and branches are read completely when a mastership begins;
@@ -63,7 +66,9 @@ pub(crate) mod network;
 pub(crate) mod queue;
 pub(crate) mod restore;
 pub(crate) mod schedule;
+pub mod site;
 pub(crate) mod staged;
+pub(crate) mod stamp;
 pub mod summary;
 pub(crate) mod topic;
 
@@ -173,6 +178,8 @@ pub(crate) fn boot_ranges() -> Vec<(Bytes, Bytes)> {
         // Before what might be misread.
         format::KIND,
         identity::KIND,
+        stamp::KIND,
+        site::PROMOTED_KIND,
         queue::KIND,
         topic::KIND,
         durable::KIND,

@@ -53,12 +53,12 @@ pub use api::refusal::Refusal;
 pub use api::schedule::{Repeat, Schedule};
 #[doc(hidden)]
 pub use api::{command::DurableRequest, effect::DurableTerms};
-#[doc(hidden)]
-pub use broker::ManagedDestination;
 pub use broker::{
     Boot, BootError, Broker, DEAD_LETTER_COPY, DEAD_LETTER_HEADERS, DestinationStatus,
     DurableStatus, WaitingStatus,
 };
+#[doc(hidden)]
+pub use broker::{ManagedDestination, unreplicated};
 pub use compatibility::Compatibility;
 #[doc(hidden)]
 pub use keyspace::body::CHUNK_BYTES;
@@ -69,7 +69,7 @@ pub use keyspace::format::RELEASE_0_2 as CHUNKS_FORMAT;
 #[doc(hidden)]
 pub use keyspace::restore::DISCARDED_ON_RESTORE;
 #[doc(hidden)]
-pub use keyspace::summary;
+pub use keyspace::{site, summary};
 #[doc(hidden)]
 pub use limits::identity::AMQP_CONNECTION_PREFIX;
 pub use limits::identity::Identity;
@@ -119,4 +119,6 @@ pub use state::connection::flow::DiskShortage;
 #[doc(hidden)]
 pub use state::discard::{DiscardReason, Discarded};
 pub use state::transaction::branch::BranchStatus;
+#[doc(hidden)]
+pub use util::surrogates::join_surrogates;
 pub use util::time_zone::TimeZone;

@@ -1,8 +1,9 @@
-//! Data structures and time helpers that know nothing about messaging.
+//! Data structures and text and time helpers that know nothing about messaging.
 
 pub(crate) mod crowd;
 pub(crate) mod names;
 pub(crate) mod rest;
 pub(crate) mod ring;
 pub(crate) mod slab;
+pub(crate) mod surrogates;
 pub(crate) mod time_zone;

@@ -130,7 +130,7 @@ async fn serve_socket(shared: Arc<Shared>, stream: TcpStream, address: SocketAdd
             };
             return serve_requests(&shared, stream, remote, socket).await;
         }
-        match shared.context.accept_tls(stream).await {
+        match shared.context.accept_tls(stream, address).await {
             Ok((stream, remote)) => Box::pin(serve_requests(&shared, stream, remote, socket)).await,
             // A health check that only connects.
             Err(error) if error.kind() == std::io::ErrorKind::UnexpectedEof => {}

@@ -14,6 +14,7 @@ mod messages;
 mod mqtt;
 mod network;
 mod pending;
+mod site;
 
 use axum::http::{StatusCode, header};
 use axum::routing::get;
@@ -86,6 +87,7 @@ pub(crate) fn routes() -> Router<App> {
         .merge(clients::routes())
         .merge(mqtt::routes())
         .merge(network::routes())
+        .merge(site::routes())
         .merge(pending::routes());
     let api = OpenApiRouter::with_openapi(Document::openapi()).nest(PREFIX, operations);
     let (router, mut document) = api.split_for_parts();

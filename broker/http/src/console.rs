@@ -26,6 +26,7 @@ mod pending;
 mod policy;
 mod prompt;
 mod send;
+mod sites;
 mod sso;
 mod table;
 mod text;

@@ -41,6 +41,7 @@ fn verdict(passes: bool, health: &HealthResponse) -> (StatusCode, String) {
         return (StatusCode::OK, "ok\n".to_owned());
     }
     let reason = match health.not_ready_reason.as_str() {
+        "" if health.is_leader => "this site does not serve clients",
         "" => "the node is a replica",
         reason => reason,
     };

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use replicamq_core::{Command, ConnectionId, LoadRequest};
 use replicamq_quorum::Epoch;
+use replicamq_site::{Message, Outcome, Refusal, Request};
 
 /// The two clocks: one that never goes back, for intervals, and the calendar,
 /// for timestamps and expiry.
@@ -35,6 +36,9 @@ pub enum Event {
         /// The range holds more.
         more: bool,
     },
+    /// From the other site or an operator.
+    #[doc(hidden)]
+    Site(SiteEvent),
 }
 
 /// What is to be done.
@@ -59,4 +63,36 @@ pub enum Effect {
         /// What, and what to do.
         reason: String,
     },
+    /// For the other site or an operator.
+    #[doc(hidden)]
+    Site(SiteEffect),
+}
+
+/// An event of the link between the sites, or an operator's request. A node has at most one link at a time.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq)]
+pub enum SiteEvent {
+    LinkUp,
+    LinkDown,
+    Received(Box<Message>),
+    /// Gets one [`SiteEffect::Answer`], unless the mastership ends first.
+    Request {
+        token: u64,
+        request: Request,
+    },
+}
+
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq)]
+pub enum SiteEffect {
+    /// Send on the current link, in order.
+    Send(Box<Message>),
+    /// Close the current link, and deliver no more of its messages.
+    DropLink,
+    Answer {
+        token: u64,
+        outcome: Result<Outcome, Refusal>,
+    },
+    /// A line for the log.
+    Note { is_warning: bool, text: String },
 }

@@ -8,4 +8,8 @@ mod event;
 mod node;
 
 pub use event::{Effect, Event, Now};
+#[doc(hidden)]
+pub use event::{SiteEffect, SiteEvent};
+#[doc(hidden)]
+pub use node::SITE_READER;
 pub use node::{Config, Node};

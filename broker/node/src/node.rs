@@ -5,6 +5,7 @@ mod definitions;
 mod disk;
 mod format;
 mod reconfigure;
+mod site;
 #[cfg(test)]
 mod tests;
 
@@ -18,6 +19,8 @@ use replicamq_core::{
 };
 use replicamq_quorum::{Epoch, Message, NodeId, Quorum, Recovered, Role, Sequence, TransferError};
 
+pub use self::site::SITE_READER;
+use self::site::{Drain, SiteHost};
 use crate::boot::{Boot, Step};
 use crate::event::{Effect, Event, Now};
 
@@ -52,7 +55,7 @@ pub struct Config {
 /// What stands between this node and its clients.
 #[derive(Debug)]
 enum Service {
-    /// Not master: no clients.
+    /// Not master, or the site does not serve: no clients.
     Closed,
     /// Master; the broker is being built.
     Booting { epoch: Epoch, boot: Box<Boot> },
@@ -71,6 +74,7 @@ struct Open {
     /// dispatched before it is held again. Few commands are among it: none are
     /// taken from their queue while [`Node::accepts_commands`] says no.
     deferred: VecDeque<Deferred>,
+    drain: Option<Drain>,
 }
 
 #[derive(Debug)]
@@ -95,7 +99,8 @@ pub struct Node {
     config: Config,
     quorum: Quorum,
     service: Service,
-    /// How often this node became master since it started.
+    site: SiteHost,
+    /// Counts masterships and brokers, to tell their loads apart.
     boots: u64,
     /// Reads that the store has yet to answer.
     loads: usize,
@@ -117,6 +122,7 @@ impl Node {
             quorum: Quorum::new(config.quorum.clone(), recovered, now.monotonic_ms),
             config,
             service: Service::Closed,
+            site: SiteHost::default(),
             boots: 0,
             loads: 0,
             cluster_format: None,
@@ -130,6 +136,12 @@ impl Node {
     /// Takes one event. Call [`Node::seal`] after the last of a turn.
     pub fn step(&mut self, event: Event, now: Now, effects: &mut Vec<Effect>) {
         match event {
+            Event::Site(event) => self.site_event(event, effects),
+            Event::Quorum(replicamq_quorum::Event::LogRead { to, after, entries })
+                if to.as_str() == SITE_READER =>
+            {
+                self.site_log_read(after, entries);
+            }
             Event::Quorum(event) => {
                 let tick = matches!(event, replicamq_quorum::Event::Tick);
                 forget_stream(&event, effects);
@@ -143,7 +155,10 @@ impl Node {
                     // Who refuses now is asked again later.
                     drop(self.transfer(Some(&better), now, effects));
                 }
-                if tick && self.may_serve(now) {
+                if tick {
+                    self.tick_site(now, effects);
+                }
+                if tick && self.may_serve(now) && !self.is_draining() {
                     self.with_broker(|broker, out| broker.tick(now.unix_ms, out));
                 }
             }
@@ -161,12 +176,15 @@ impl Node {
         }
         self.catch_up(now);
         self.pass_on(effects);
+        self.drive_site(now, effects);
     }
 
     /// Ends a turn: everything that the broker wants stored becomes one entry,
     /// unless nobody waits for it and it is young and small.
     pub fn seal(&mut self, now: Now, effects: &mut Vec<Effect>) {
+        self.announce_service(now, effects);
         self.seal_batch(now, effects);
+        self.drive_site(now, effects);
         self.quorum
             .send_deferred(now.monotonic_ms, &mut self.quorum_effects);
         effects.extend(self.quorum_effects.drain(..).map(Effect::Quorum));
@@ -233,7 +251,7 @@ impl Node {
         let Service::Open(open) = &self.service else {
             return None;
         };
-        if !open.broker.has_batch() || self.quorum.is_leaving() {
+        if !open.broker.has_batch() || self.quorum.is_leaving() || open.drain.is_some() {
             return None;
         }
         let patience_ms = if open.broker.is_urgent() {
@@ -281,6 +299,9 @@ impl Node {
         let Service::Open(open) = &mut self.service else {
             return;
         };
+        if open.drain.is_some_and(|stage| stage != Drain::Requested) {
+            return;
+        }
         open.sealed_ms = now.monotonic_ms;
         let Some(batch) = open.broker.take_batch() else {
             return;
@@ -298,7 +319,7 @@ impl Node {
     /// their senders feel it.
     #[must_use]
     pub fn accepts_commands(&self, now: Now) -> bool {
-        matches!(self.service, Service::Open(_))
+        matches!(&self.service, Service::Open(open) if open.drain.is_none())
             && self.quorum.accepts()
             && self.quorum.lease_held(now.monotonic_ms)
     }
@@ -417,20 +438,21 @@ impl Node {
             {
                 open.deferred.push_back(Deferred::Committed(*sequence));
             }
+            self.observe_log(&effect);
             let role = match &effect {
                 replicamq_quorum::Effect::Role(role) => Some(role.clone()),
                 _ => None,
             };
             effects.push(Effect::Quorum(effect));
             if let Some(role) = role {
-                self.role_changed(&role, effects);
+                self.role_changed(&role, now, effects);
             }
         }
         self.quorum_effects = moved;
         self.catch_up(now);
     }
 
-    fn role_changed(&mut self, role: &Role, effects: &mut Vec<Effect>) {
+    fn role_changed(&mut self, role: &Role, now: Now, effects: &mut Vec<Effect>) {
         let epoch = match role {
             Role::Master { epoch } => Some(*epoch),
             Role::Electing
@@ -438,17 +460,19 @@ impl Node {
             | Role::Replica { .. }
             | Role::Rising { .. } => None,
         };
+        self.close_broker(effects);
+        self.end_site(effects);
+        if let Some(epoch) = epoch {
+            self.boots += 1;
+            self.begin_site(epoch, now);
+        }
+    }
+
+    fn close_broker(&mut self, effects: &mut Vec<Effect>) {
         if !matches!(self.service, Service::Closed) {
             self.service = Service::Closed;
             self.broker_effects.clear();
             effects.push(Effect::Retire);
-        }
-        if let Some(epoch) = epoch {
-            self.boots += 1;
-            let boot = Box::new(Boot::new(self.config.limits.clone()));
-            let step = boot.next();
-            self.service = Service::Booting { epoch, boot };
-            self.boot_step(Ok(step), effects);
         }
     }
 
@@ -462,7 +486,7 @@ impl Node {
             Ok(Step::Done) if self.awaits_definitions() => return,
             Ok(Step::Done) => match std::mem::replace(&mut self.service, Service::Closed) {
                 Service::Booting { epoch, boot } => boot
-                    .finish(epoch.0, self.config.limits.clone())
+                    .finish(self.site.broker_epoch(), self.config.limits.clone())
                     .map(|broker| (epoch, broker)),
                 Service::Closed | Service::Open(_) => unreachable!("only a boot is done"),
             },
@@ -475,6 +499,7 @@ impl Node {
                     sealed_ms: 0,
                     is_new_cluster: self.is_new_cluster(epoch),
                     deferred: VecDeque::new(),
+                    drain: None,
                 }));
                 self.apply_cluster_format();
                 self.set_disk_shortage(self.disk_shortage);
@@ -486,12 +511,13 @@ impl Node {
         }
     }
 
-    fn loaded(&mut self, mut page: Page, now: Now, effects: &mut Vec<Effect>) {
+    fn loaded(&mut self, page: Page, now: Now, effects: &mut Vec<Effect>) {
         self.loads = self.loads.saturating_sub(1);
         self.quorum.store_owes(self.loads);
-        if page.token >> TOKEN_BITS != self.boots {
+        let page = self.site_loaded(page, effects);
+        let Some(mut page) = page.filter(|page| page.token >> TOKEN_BITS == self.boots) else {
             return;
-        }
+        };
         page.token &= (1 << TOKEN_BITS) - 1;
         match &mut self.service {
             Service::Closed => {}
@@ -575,14 +601,18 @@ impl Node {
     }
 
     /// A read whose answer cannot be mistaken for one to an earlier mastership's.
-    fn load(&mut self, mut request: LoadRequest) -> Effect {
+    fn load(&mut self, request: LoadRequest) -> Effect {
+        self.load_for(self.boots, request)
+    }
+
+    fn load_for(&mut self, owner: u64, mut request: LoadRequest) -> Effect {
         self.loads += 1;
         self.quorum.store_owes(self.loads);
         assert!(
             request.token >> TOKEN_BITS == 0,
             "the broker's tokens are small"
         );
-        request.token |= self.boots << TOKEN_BITS;
+        request.token |= owner << TOKEN_BITS;
         Effect::Load(request)
     }
 }

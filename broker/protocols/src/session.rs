@@ -51,6 +51,8 @@ pub use config::{OpenWireSettings, SessionConfig};
 pub use framing::Framing;
 pub use heartbeat::HeartBeat;
 #[doc(hidden)]
+pub use heartbeat::earliest;
+#[doc(hidden)]
 pub use large::Gap;
 pub(crate) use login::LoginMethods;
 pub use login::{Denied, Login};
@@ -255,6 +257,12 @@ impl Session {
         if let Speaking::Nothing(opening) = &mut self.0 {
             opening.logins.token = true;
         }
+    }
+
+    /// Whether the frame that carries the login may need [`Session::room`], and so takes it from the budget for logins.
+    #[doc(hidden)]
+    pub fn has_large_login(&self) -> bool {
+        self.speaker().is_some_and(Speaker::has_large_login)
     }
 
     /// Whether the memory of [`Session::room`] is still occupied after the commands were handed over.

@@ -28,6 +28,7 @@ mod password;
 mod query;
 mod reload;
 mod server;
+mod site;
 mod source;
 mod tls;
 mod tokens;

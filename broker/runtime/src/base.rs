@@ -1,9 +1,12 @@
 //! Building blocks that the other layers share. Nothing here may use a connection, a port or the node loop.
 
 pub(crate) mod addresses;
+pub(crate) mod deadline;
 pub(crate) mod free_ports;
+pub(crate) mod gated;
 pub(crate) mod identity;
 pub(crate) mod inbox;
+pub(crate) mod incoming;
 pub(crate) mod io_threads;
 pub(crate) mod memory;
 pub(crate) mod mutex;

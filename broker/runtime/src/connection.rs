@@ -26,6 +26,7 @@ mod throttle;
 mod whole;
 
 use std::fmt;
+use std::future::poll_fn;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -33,13 +34,15 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use replicamq_core::{ConnectionId, ConnectorRules, Effect};
-use replicamq_protocols::session::{Flow, Outputs, Session, SessionConfig};
+use replicamq_protocols::session::{Flow, Outputs, Session, SessionConfig, earliest};
 use replicamq_protocols::websocket::{Farewell, Violation, WebSocket};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
+use tokio::task::coop::consume_budget;
 use tokio::time::timeout;
 
 use crate::base::addresses::Addresses;
+use crate::base::deadline::Deadline;
 use crate::base::inbox::{InboxSender, Retired};
 use crate::local::{Effects, LocalConnection, next_id};
 use ahead::Ahead;
@@ -52,7 +55,7 @@ pub(crate) use login::{FAILURE_PAUSE, logins_required};
 pub use pipe::Pipe;
 use refusals::RefusalLog;
 use replicamq_config::Transport;
-use replicamq_transport::clock;
+use replicamq_transport::{clock, proxy};
 use room::{Budget, Room};
 pub(crate) use settings::Settings;
 use start::{Established, Wire};
@@ -101,6 +104,14 @@ impl fmt::Display for Peer {
     }
 }
 
+/// The client of an accepted connection.
+struct Client {
+    connection: ConnectionId,
+    peer: Peer,
+    /// `None` if the broker does not authenticate clients.
+    identity: Option<Identity>,
+}
+
 /// Why a conversation ended.
 #[derive(Debug, thiserror::Error)]
 enum End {
@@ -112,6 +123,8 @@ enum End {
     /// It does not speak WebSocket.
     #[error(transparent)]
     Broken(Violation),
+    #[error(transparent)]
+    Proxy(#[from] proxy::Invalid),
     #[error("client stopped reading and sending heartbeats")]
     Stalled,
     #[error(transparent)]
@@ -157,6 +170,7 @@ struct Conversation<'a> {
     /// The output while a frame with an external body is being written.
     wire: Option<BytesMut>,
     keep_alive: KeepAlive,
+    timer: Deadline,
     refusals: RefusalLog,
     /// What the session made of the last input.
     flow: Flow,
@@ -192,7 +206,12 @@ pub(crate) async fn run(accepted: Accepted, settings: &Settings, inbox: &InboxSe
         transport,
         session: new_session(connection, config, opened_ms),
     });
-    converse(connection, wire, (&peer, identity), settings, inbox).await;
+    let client = Client {
+        connection,
+        peer,
+        identity,
+    };
+    converse(&client, wire, settings, inbox).await;
 }
 
 /// Like [`run`] for a client whose bytes a gateway carries.
@@ -211,35 +230,27 @@ pub(crate) async fn tunnel(
         transport,
         session: new_session(connection, config, clock::monotonic_ms()),
     });
-    converse(
+    let client = Client {
         connection,
-        wire,
-        (&Peer::new(address), identity),
-        settings,
-        inbox,
-    )
-    .await;
+        peer: Peer::new(address),
+        identity,
+    };
+    converse(&client, wire, settings, inbox).await;
 }
 
 fn new_session(connection: ConnectionId, config: Arc<SessionConfig>, opened_ms: u64) -> Session {
     Session::new(config, connection.0.to_string(), opened_ms)
 }
 
-async fn converse(
-    connection: ConnectionId,
-    wire: Box<Wire>,
-    (peer, identity): (&Peer, Option<Identity>),
-    settings: &Settings,
-    inbox: &InboxSender,
-) {
-    let opened = LocalConnection::open(connection, inbox.clone(), settings.lease.clone());
+async fn converse(client: &Client, wire: Box<Wire>, settings: &Settings, inbox: &InboxSender) {
+    let opened = LocalConnection::open(client.connection, inbox.clone(), settings.lease.clone());
     let Ok((local, outbox)) = opened.await else {
         return;
     };
-    let mut conversation =
-        Conversation::new(*{ wire }, (&local, outbox), settings, identity.as_ref());
+    let identity = client.identity.as_ref();
+    let mut conversation = Conversation::new(*{ wire }, (&local, outbox), settings, identity);
     let end = conversation.run_while_authenticated(settings).await;
-    conversation.log_end(&end, peer);
+    conversation.log_end(&end, &client.peer);
     local.close().await;
     let farewell = match end {
         Err(End::Closed) if conversation.session.fault().is_none() => Farewell::Done,
@@ -247,6 +258,7 @@ async fn converse(
         Ok(())
         | Err(
             End::HungUp
+            | End::Proxy(_)
             | End::Stalled
             | End::Socket(_)
             | End::Retired
@@ -267,9 +279,11 @@ impl Conversation<'_> {
             (Some(fault), _) => {
                 tracing::warn!(connection = connection.0, %peer, client_id, "closed a connection: {fault}");
             }
-            (None, Err(end @ (End::Broken(_) | End::BodyMissing))) => {
+            (None, Err(end @ (End::Broken(_) | End::Proxy(_) | End::BodyMissing))) => {
                 tracing::warn!(connection = connection.0, %peer, "closed a connection: {end}");
             }
+            // A load balancer's TCP check ends with a reset.
+            (None, Err(End::Socket(_))) if self.session.protocol().is_empty() => {}
             (None, Err(end @ (End::Stalled | End::Socket(_)))) => {
                 tracing::info!(connection = connection.0, %peer, client_id, "lost a connection: {end}");
             }
@@ -330,6 +344,9 @@ impl Conversation<'_> {
 
     /// Reads what has come, if anything has; does not wait.
     fn read(&mut self) -> Result<(), End> {
+        if !self.stream.may_have_input() {
+            return Ok(());
+        }
         let from = self.input.len();
         let missing = self.session.room().saturating_sub(from);
         let room = if self.room.is_given() && missing > 0 {
@@ -339,6 +356,11 @@ impl Conversation<'_> {
         };
         if let Some(websocket) = &mut self.websocket {
             websocket.resume(&mut self.input);
+        }
+        if self.room.is_given() {
+            buffers::reserve_frame(&mut self.input, room);
+        } else {
+            buffers::borrow_input(&mut self.input);
         }
         let count = self.stream.read(&mut self.input, room)?;
         if let Some(websocket) = &mut self.websocket {
@@ -369,9 +391,7 @@ impl Conversation<'_> {
     /// A large frame is read on only once there is room for all of it.
     fn make_room(&mut self) {
         if self.flow == Flow::Read {
-            let login = self
-                .login_budget
-                .filter(|_| self.session.protocol() == "mqtt");
+            let login = self.login_budget.filter(|_| self.session.has_large_login());
             self.room
                 .fit(self.session.room(), login.unwrap_or(self.budget));
         }
@@ -385,8 +405,13 @@ impl Conversation<'_> {
         loop {
             let (before, from) = (self.input.len(), self.out.write.len());
             let was_detected = !self.session.protocol().is_empty();
+            if !was_detected {
+                proxy::refuse_header(&self.input)?;
+            }
             self.session.allow_chunks(self.local.may_chunk());
-            self.session.set_unix_ms(clock::unix_ms());
+            if before > 0 {
+                self.session.set_unix_ms(clock::unix_ms());
+            }
             let mut flow =
                 self.session
                     .receive(&mut self.input, clock::monotonic_ms(), &mut self.out);
@@ -426,6 +451,10 @@ impl Conversation<'_> {
 
     async fn hand_over(&mut self, bytes: usize) -> Result<(), End> {
         if self.out.commands.is_empty() {
+            return Ok(());
+        }
+        if self.local.try_execute(&mut self.out.commands) {
+            consume_budget().await;
             return Ok(());
         }
         let commands = std::mem::take(&mut self.out.commands);
@@ -469,6 +498,10 @@ impl Conversation<'_> {
         if let Some(group) = self.ahead.pop() {
             return self.encode(group).await;
         }
+        if !self.outbox.is_empty() {
+            let group = self.outbox.recv().await.ok_or(End::Retired)?;
+            return self.encode(group).await;
+        }
         if self.input.is_empty() {
             self.input = BytesMut::new();
         }
@@ -476,11 +509,7 @@ impl Conversation<'_> {
         let read = self.hears();
         let (deadline, is_waiting) = (self.session.deadline(), self.session.is_waiting());
         let stalled_ms = self.withheld.as_ref().map(|it| it.due_ms);
-        let deadline = deadline
-            .into_iter()
-            .chain(stalled_ms)
-            .chain(self.backlog_due_ms())
-            .min();
+        let deadline = earliest([deadline, stalled_ms, self.backlog_due_ms()]);
         let is_waiting = is_waiting || self.awaits_predecessor();
         // Every arm only waits: a channel, a place in a queue, readiness, a timer.
         // Cancelled, none loses anything.
@@ -497,7 +526,7 @@ impl Conversation<'_> {
                 self.tell_addresses();
             }
             heard = heard_of(&mut self.stream, read), if read || is_waiting => heard?,
-            () = clock::until(deadline) => {}
+            () = poll_fn(|context| self.timer.poll(deadline, context)) => {}
         }
         Ok(())
     }

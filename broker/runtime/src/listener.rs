@@ -14,22 +14,23 @@ use std::sync::Arc;
 use futures::FutureExt;
 use replicamq_core::ConnectionId;
 use replicamq_panics::{Scope, contain};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::task::{JoinError, JoinSet};
 
 use crate::base::inbox::InboxSender;
+use crate::base::incoming::{Arrival, Incoming};
 use crate::base::io_threads::Spawner;
 use crate::base::places::Places;
 use crate::base::supervise::note;
-use crate::connection::socket::{ACCEPT_PAUSE, canonical};
+use crate::connection::socket::ACCEPT_PAUSE;
 use crate::connection::{self, Accepted, Settings};
 use crate::gateway::{Context, Listener, PortResources, Serve, Setup};
 use crate::local::next_id;
 use bound::Bound;
 pub(crate) use in_process::InProcess;
 use refused::Refused;
-use replicamq_config::{Endpoint, Language, Transport};
+use replicamq_config::{Endpoint, Language, Proxies, Transport};
 
 /// What is so at one port, whether it is open or not.
 #[derive(Debug, Clone)]
@@ -38,8 +39,10 @@ pub(crate) struct Port {
     pub(crate) transport: Transport,
     /// Whether a port on `0.0.0.0` also accepts IPv6 clients.
     pub(crate) is_dual_stack: bool,
-    /// Clients at a time, beside the bound of all ports together.
-    pub(crate) connections_max: usize,
+    /// The connector's `maximumConnections`, which its second port shares.
+    pub(crate) slots: Places,
+    /// The peers that must send a PROXY header.
+    pub(crate) proxies: Proxies,
     pub(crate) settings: Arc<Settings>,
     pub(crate) spawner: Spawner,
     /// Set if a gateway serves this port.
@@ -107,6 +110,11 @@ impl Reserved {
         Endpoint::at(self.port.transport, self.address)
     }
 
+    /// The trusted proxies for the log, if the port reads the PROXY protocol.
+    pub(crate) fn proxies(&self) -> Option<String> {
+        (!self.port.proxies.is_empty()).then(|| self.port.proxies.to_string())
+    }
+
     pub(crate) fn set_broker_id(&mut self, id: &str) {
         let settings = &mut self.port.settings;
         let changed =
@@ -122,23 +130,25 @@ impl Reserved {
             address,
             error,
         };
+        let incoming = |listener| Incoming::new(listener, port.proxies.clone());
         let mut tasks = JoinSet::new();
         if let Some(setup) = &port.gateway {
             let resources = PortResources {
                 setup: Arc::clone(setup),
                 settings: Arc::clone(&port.settings),
                 spawner: port.spawner.clone(),
-                connections_max: port.connections_max,
+                slots: port.slots.clone(),
             };
             let context = Context::new(resources, places, inbox, &mut tasks);
             tasks.spawn(match setup.serve {
-                Serve::Tcp(serve) => {
-                    serve(Listener(self.socket.listen().map_err(failed)?), context)
-                }
+                Serve::Tcp(serve) => serve(
+                    Listener(self.socket.listen().map(incoming).map_err(failed)?),
+                    context,
+                ),
                 Serve::Udp(serve) => serve(self.socket.receive().map_err(failed)?, context),
             });
         } else {
-            let listener = self.socket.listen().map_err(failed)?;
+            let listener = self.socket.listen().map(incoming).map_err(failed)?;
             tasks.spawn(accept(listener, port.clone(), places, inbox));
         }
         Ok(Open {
@@ -165,18 +175,16 @@ impl Open {
     }
 }
 
-async fn accept(listener: TcpListener, port: Port, places: Places, inbox: InboxSender) {
+async fn accept(mut listener: Incoming, port: Port, places: Places, inbox: InboxSender) {
     let transport = port.transport;
-    let own = Places::of_connector(port.connections_max);
     let mut connections = JoinSet::new();
     let mut refused = Refused::new(port.language, transport);
     loop {
         // Every arm only waits: a cancelled one lost nothing.
         tokio::select! {
             accepted = listener.accept() => match accepted {
-                Ok((stream, address)) => {
-                    let address = canonical(address);
-                    let place = match places.take().and_then(|place| Ok([place, own.take()?])) {
+                Ok(Arrival { stream, address, .. }) => {
+                    let place = match places.take().and_then(|place| Ok([place, port.slots.take()?])) {
                         Ok(place) => place,
                         Err(full) => {
                             refused.refuse(stream, address, full);

@@ -82,6 +82,11 @@ impl LocalConnection {
         self.inbox.commands(self.id, commands, bytes).await
     }
 
+    /// Runs and removes the commands if that needs no waiting. Otherwise the caller has to [submit](Self::submit) them.
+    pub(crate) fn try_execute(&self, commands: &mut Vec<Command>) -> bool {
+        self.inbox.try_execute(self.id, commands)
+    }
+
     /// Whether every node can store a body in chunks.
     pub(crate) fn may_chunk(&self) -> bool {
         self.inbox.may_chunk()

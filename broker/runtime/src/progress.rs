@@ -12,7 +12,7 @@ use crate::client::Connector;
 
 /// Receives a node's progress, on the node's thread. The methods must not block.
 pub trait Observer: Debug + Send + Sync {
-    /// The store is open, and a cluster node has registered with ZooKeeper.
+    /// The store is open, and a cluster node has registered with ZooKeeper or waits there for other members.
     fn ready(&self);
 
     /// A line for operators that describes the node's state.
@@ -33,6 +33,8 @@ pub(crate) struct State {
     pub(crate) listeners: Listeners,
     /// A cluster node has opened its store and begins to join.
     pub(crate) is_opened: bool,
+    /// The node has been the master of a site that serves no clients.
+    pub(crate) was_held_by_site: bool,
     /// Set while the node is master and accepts clients.
     pub(crate) connector: Option<Connector>,
     /// The error, if a full volume has closed the store or kept it from opening at any time.
@@ -69,6 +71,13 @@ impl Progress {
         self.status(reason);
         let reason = Some(reason.to_owned());
         self.state.send_modify(|state| state.volume_full = reason);
+    }
+
+    /// The prefix of the status tells `replicamq start` not to wait for the client ports.
+    pub(crate) fn held_by_site(&self, reason: &str) {
+        self.status(&format!("standby: {reason}"));
+        self.state
+            .send_modify(|state| state.was_held_by_site = true);
     }
 
     pub(crate) fn serving(&self, connector: Option<Connector>) {

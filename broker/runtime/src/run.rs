@@ -25,8 +25,10 @@ mod operators;
 mod ports;
 mod rejoin;
 mod reloads;
+mod site;
 mod size;
 pub(crate) mod start;
+mod ticker;
 mod without_master;
 
 use std::net::SocketAddr;
@@ -74,6 +76,8 @@ struct Process {
     monitor: Arc<Monitor>,
     progress: Progress,
     reloads: Reloads,
+    /// Lent to the node loop while one runs.
+    site_link: Option<replicamq_cluster::SiteLink>,
     /// The life before this one ended because its store was damaged.
     damaged: bool,
 }
@@ -138,6 +142,7 @@ pub(crate) async fn serve(
         admin: admin_address,
     });
     let mut process = Process {
+        site_link: None,
         incarnation,
         addresses,
         lease,

@@ -11,7 +11,9 @@ mod contents;
 mod create;
 mod export;
 mod restore;
+mod site;
 mod stored;
+mod unreplicated;
 
 use std::path::{Path, PathBuf};
 
@@ -25,6 +27,7 @@ use self::contents::Contents;
 pub(crate) use self::export::{definitions, export};
 pub(crate) use self::restore::{RestoreArgs, restore};
 use self::stored::Backup;
+pub(crate) use self::unreplicated::site_export;
 
 const MANIFEST: &str = "manifest.json";
 const PARTIAL_MANIFEST: &str = "manifest.json.partial";

@@ -27,7 +27,8 @@ use crate::daemon::{self, Readiness};
 use crate::source::{Arguments, Source};
 use crate::systemd::Systemd;
 use crate::{
-    backup, cluster, config_command, hash_password, logging, open_files, signals, sql, user,
+    backup, cluster, config_command, hash_password, kubernetes, logging, open_files, signals, site,
+    sql, user,
 };
 
 /// A replicated message broker that keeps its messages when a node fails.
@@ -72,6 +73,8 @@ enum Command {
     Export(archive::ExportArgs),
     Import(archive::ImportArgs),
     Cluster(cluster::ClusterArgs),
+    Site(site::SiteArgs),
+    Kubernetes(kubernetes::KubernetesArgs),
     Backup(backup::BackupArgs),
     Restore(backup::RestoreArgs),
     Sql(sql::SqlArgs),
@@ -159,6 +162,8 @@ pub(crate) fn dispatch() -> anyhow::Result<ExitCode> {
         Command::Export(args) => on_one_thread(backup::export(args)),
         Command::Import(args) => on_one_thread(archive::import(args)),
         Command::Cluster(args) => on_one_thread(cluster::cluster(args)),
+        Command::Site(args) => on_one_thread(site::site(args)),
+        Command::Kubernetes(args) => on_one_thread(kubernetes::kubernetes(args)),
         Command::Network(args) => on_one_thread(network::network(args)),
         Command::Migrate(args) => on_one_thread(migrate::migrate(args)),
         Command::Bench(args) => on_one_thread(bench::bench(args)),

@@ -1,7 +1,7 @@
 //! `replicamq cluster`: what an operator decides about a cluster's nodes.
 #![expect(clippy::doc_markdown, reason = "these comments are what --help prints")]
 
-mod init;
+pub(crate) mod init;
 mod journal;
 mod loss;
 mod resize;
@@ -56,7 +56,7 @@ enum Command {
 }
 
 /// Which cluster.
-#[derive(Debug, Args)]
+#[derive(Debug, Default, Args)]
 struct KeeperArgs {
     /// Take the ZooKeeper settings from a node's configuration file
     #[arg(long, value_name = "FILE", conflicts_with_all = ["zk_address", "zk_path", "zk_password_file"])]

@@ -1,5 +1,6 @@
 //! `replicamq export` and `replicamq import`, their file format, and the client of the import call.
 
+mod existing;
 mod export;
 mod exporter;
 mod file;
@@ -9,6 +10,7 @@ mod import;
 mod importer;
 mod retry;
 mod selection;
+mod site;
 mod summary;
 
 pub use export::{ExportArgs, export, export_from};
@@ -16,3 +18,5 @@ pub(crate) use exporter::Exporter;
 pub use import::{ImportArgs, import};
 pub use importer::Importer;
 pub(crate) use retry::RetryingClient;
+#[doc(hidden)]
+pub use site::{SiteExport, SiteExportArgs};

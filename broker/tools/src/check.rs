@@ -58,6 +58,9 @@ impl Test {
             Self::Ready if health.is_ready => Ok("is ready"),
             Self::Ready => Err(format!("is not ready: {reason}")),
             Self::Master if health.is_master => Ok("is master"),
+            Self::Master if health.is_leader => {
+                Err("does not serve clients: see `replicamq site status`".to_owned())
+            }
             Self::Master if health.is_ready => {
                 Err("is not master: it is a replica or a standby".to_owned())
             }

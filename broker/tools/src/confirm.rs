@@ -19,8 +19,13 @@ pub(crate) struct Confirm {
 impl Confirm {
     /// Fails unless the user agrees to delete `what`. It never asks in a script.
     pub(crate) fn deletion(self, what: &str, access: &Access) -> anyhow::Result<()> {
+        self.action(&format!("Delete {what}"), access)
+    }
+
+    /// The same for any action, which is named in the imperative.
+    pub(crate) fn action(self, action: &str, access: &Access) -> anyhow::Result<()> {
         // The node may come from a saved context, so the question names it.
-        let question = format!("Delete {what} on {}?", access.address.authority());
+        let question = format!("{action} on {}?", access.address.authority());
         let is_interactive = io::stdin().is_terminal() && terminal::watched() && is_shell_job();
         ensure!(
             self.yes || !is_interactive || prompt(&question)?,

@@ -5,6 +5,7 @@ mod load;
 mod mode;
 mod rounds;
 mod summary;
+mod switchover;
 mod target;
 
 use std::num::{NonZeroU32, NonZeroUsize};
@@ -21,6 +22,7 @@ use replicamq_config::{Address, Interval};
 Examples:
   replicamq drill kill-master --rounds 10 --local-dir .demo
   replicamq drill kill-master --signal stop --target compose
+  replicamq drill switchover --config /etc/replicamq/node.toml
   replicamq drill kill-master --help")]
 pub struct DrillArgs {
     #[command(subcommand)]
@@ -29,7 +31,8 @@ pub struct DrillArgs {
 
 #[derive(Debug, Subcommand)]
 enum Drill {
-    KillMaster(KillMasterArgs),
+    KillMaster(Box<KillMasterArgs>),
+    Switchover(Box<switchover::SwitchoverArgs>),
 }
 
 /// Repeatedly kill the master under load, and measure each failover.
@@ -183,7 +186,12 @@ pub async fn drill(args: DrillArgs) -> anyhow::Result<()> {
     match args.drill {
         Drill::KillMaster(args) => {
             tokio::task::LocalSet::new()
-                .run_until(rounds::run(args))
+                .run_until(rounds::run(*args))
+                .await
+        }
+        Drill::Switchover(args) => {
+            tokio::task::LocalSet::new()
+                .run_until(Box::pin(switchover::run(*args)))
                 .await
         }
     }

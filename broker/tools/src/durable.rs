@@ -122,6 +122,7 @@ pub async fn durable(args: DurableArgs) -> anyhow::Result<()> {
 
 async fn list(args: &ListArgs) -> anyhow::Result<Vec<String>> {
     let mut answer = durables(&args.node.access()?).await?;
+    crate::site::require_active(&answer)?;
     if answer.master.is_empty() {
         bail!(
             "cannot list durable subscriptions without a master: {}",

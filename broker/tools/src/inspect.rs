@@ -95,7 +95,7 @@ pub(crate) fn listing<T>(
 }
 
 /// One line for each field that has a value.
-fn fields(fields: &[(&str, String)]) -> Vec<String> {
+pub(crate) fn fields(fields: &[(&str, String)]) -> Vec<String> {
     let shown = fields.iter().filter(|(_, value)| !value.is_empty());
     let width = shown.clone().map(|(name, _)| name.len()).max().unwrap_or(0);
     shown
@@ -121,7 +121,7 @@ pub(crate) fn time(unix_ms: u64) -> String {
 }
 
 /// A duration with its two largest units, as in `3h 12m`.
-fn duration(ms: u64) -> String {
+pub(crate) fn duration(ms: u64) -> String {
     let rounded = if ms < 1_000 { ms } else { ms - ms % 1_000 };
     let text = humantime::format_duration(Duration::from_millis(rounded)).to_string();
     text.split(' ').take(2).collect::<Vec<_>>().join(" ")

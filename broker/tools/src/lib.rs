@@ -16,6 +16,7 @@ pub mod inspect;
 pub mod migrate;
 pub mod queue;
 pub mod reload;
+pub mod site;
 pub mod status;
 pub mod terminal;
 pub mod transactions;

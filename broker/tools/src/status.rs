@@ -15,9 +15,8 @@ use replicamq_transport::tls::Trust;
 use tokio::time::sleep;
 
 pub(crate) use ask::call::{call, call_within};
-pub(crate) use ask::reload;
-pub use ask::{Access, AskError, ask, durables, operate, transactions, transfer};
-pub(crate) use ask::{health, membership};
+pub use ask::{Access, AskError, ask, durables, health, operate, transactions, transfer};
+pub(crate) use ask::{membership, reload};
 pub use events::{Election, Problem};
 pub use peers::NetworkPeer;
 pub use report::{Destination, Report, role_label};

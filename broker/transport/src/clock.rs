@@ -2,9 +2,11 @@
 //!
 //! Everything else is told the time, so that it can be tested and simulated.
 
+use std::future::poll_fn;
 use std::io;
 use std::os::fd::OwnedFd;
 use std::sync::OnceLock;
+use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use rustix::time::{
@@ -27,8 +29,8 @@ pub fn now() -> Instant {
 pub fn monotonic_ns() -> u64 {
     static START: OnceLock<u64> = OnceLock::new();
     let now = clock_gettime(ClockId::Boottime);
-    let now = Duration::try_from(now).expect("it counts from the machine's start");
-    let now_ns = u64::try_from(now.as_nanos()).expect("that is centuries ago");
+    let now_ns = u64::try_from(now.tv_sec * 1_000_000_000 + now.tv_nsec);
+    let now_ns = now_ns.expect("it counts from the machine's start");
     now_ns.saturating_sub(*START.get_or_init(|| now_ns))
 }
 
@@ -74,11 +76,18 @@ impl Alarm {
 
     /// Waits until it rings. Cancelled, it still does.
     pub async fn rings(&self) -> io::Result<()> {
+        poll_fn(|context| self.poll_rings(context)).await
+    }
+
+    /// Polls [`Self::rings`].
+    #[doc(hidden)]
+    pub fn poll_rings(&self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         loop {
-            let mut ready = self.0.readable().await?;
+            let mut ready = ready!(self.0.poll_read_ready(context))?;
             let read = |timer: &AsyncFd<OwnedFd>| Ok(rustix::io::read(timer, &mut [0; 8])?);
             if let Ok(rang) = ready.try_io(read) {
-                return rang.map(drop);
+                ready.clear_ready();
+                return Poll::Ready(rang.map(drop));
             }
         }
     }

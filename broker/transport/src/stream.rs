@@ -24,7 +24,7 @@ impl Stream {
     /// Waits until there is something to read, or the end. Cancelled, it lost nothing.
     pub async fn readable(&mut self) -> io::Result<()> {
         match self {
-            Self::Plain(stream) => stream.readable().await,
+            Self::Plain(stream) => std::future::poll_fn(|it| stream.poll_read_ready(it)).await,
             Self::Tls(stream) => match stream.fill_buf().await {
                 Ok(_) => Ok(()),
                 Err(error) => ended(error).map(drop),
@@ -32,15 +32,23 @@ impl Stream {
         }
     }
 
+    /// False if [`Self::read`] would find nothing. It makes no system call.
+    #[doc(hidden)]
+    pub fn may_have_input(&self) -> bool {
+        match self {
+            Self::Plain(stream) => stream.try_io(Interest::READABLE, || Ok(())).is_ok(),
+            Self::Tls(_) => true,
+        }
+    }
+
     /// Reads what has come, into so much room; does not wait. `None`: nothing has, and no room
     /// was made for it. 0: nothing will.
     pub fn read(&mut self, input: &mut BytesMut, room: usize) -> io::Result<Option<usize>> {
+        if !self.may_have_input() {
+            return Ok(None);
+        }
         match self {
             Self::Plain(stream) => {
-                let Some(ready) = stream.readable().now_or_never() else {
-                    return Ok(None);
-                };
-                ready?;
                 input.reserve(room);
                 // Polled rather than tried: a short read then counts as having read all there is.
                 stream.read_buf(input).now_or_never().transpose()
@@ -64,13 +72,19 @@ impl Stream {
 
     /// Writes what goes at once, and takes that off the front. True: all of it has left.
     pub fn write(&mut self, output: &mut BytesMut) -> io::Result<bool> {
-        while !output.is_empty() {
+        self.write_from(output)
+    }
+
+    /// Like [`Self::write`] for any buffer.
+    #[doc(hidden)]
+    pub fn write_from(&mut self, output: &mut impl Buf) -> io::Result<bool> {
+        while output.has_remaining() {
             let written = match self {
-                Self::Plain(stream) => match stream.try_write(output) {
+                Self::Plain(stream) => match stream.try_write(output.chunk()) {
                     Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(false),
                     written => written?,
                 },
-                Self::Tls(stream) => match stream.write(output).now_or_never() {
+                Self::Tls(stream) => match stream.write(output.chunk()).now_or_never() {
                     None => return Ok(false),
                     Some(written) => written?,
                 },

@@ -109,6 +109,24 @@ impl Host {
         drop(self.resolution.clone().wait_for(Option::is_some).await);
         self.known()
     }
+
+    /// Runs `connect`, and starts it again if a lookup meanwhile finds that the host has moved. The former address of a
+    /// replaced pod or machine is silent, so the first attempt would last until its timeout.
+    pub(crate) async fn dial<F: Future>(&self, connect: impl Fn() -> F) -> F::Output {
+        let mut resolution = self.resolution.clone();
+        let before = resolution.borrow().clone();
+        let Some(Ok(before)) = before else {
+            return connect().await;
+        };
+        let has_moved = |now: &Resolution| matches!(now, Some(Ok(now)) if !now.iter().any(|it| before.contains(it)));
+        let moved = async { resolution.wait_for(has_moved).await.is_ok() };
+        // A cancelled attempt only closes its socket.
+        tokio::select! {
+            biased;
+            result = connect() => result,
+            true = moved => connect().await,
+        }
+    }
 }
 
 /// Makes a host the resolver of an HTTP connector that connects to this host only.
@@ -234,6 +252,22 @@ mod tests {
         assert_eq!(host.addresses().await, Ok(at(2)));
         let (rebuilt, _unanswered) = self::host("moving.test:1");
         assert_eq!(rebuilt.known(), Ok(at(2)));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_dial_leaves_a_silent_address_when_the_host_has_moved() {
+        let (host, mut lookups) = host("replaced.test:1");
+        lookups.recv().await.unwrap().send(Ok(at(1))).unwrap();
+        assert_eq!(host.addresses().await, Ok(at(1)));
+        let dial = host.dial(|| async {
+            let addresses = host.known().unwrap();
+            if addresses == at(1) {
+                sleep(REFRESH_EVERY).await;
+            }
+            addresses
+        });
+        let answer = async { lookups.recv().await.unwrap().send(Ok(at(2))).unwrap() };
+        assert_eq!(tokio::join!(dial, answer).0, at(2));
     }
 
     #[tokio::test(start_paused = true)]

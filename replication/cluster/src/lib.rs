@@ -3,6 +3,7 @@
 //! the quorum says, and tells it what happened.
 
 mod convert;
+mod follow_body;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
 mod host;
@@ -15,6 +16,7 @@ mod pieces;
 mod processes;
 mod quiet;
 mod service;
+mod site;
 mod snapshot;
 mod state;
 mod tls;
@@ -26,13 +28,15 @@ pub use incoming::accept;
 pub use links::{LinkConfig, LinkError, LinkEvent, LinkEvents, Links};
 #[doc(hidden)]
 pub use membership::{
-    AccessDigest, Change, DiskUsage, KeeperCertificates, KeeperSecurity, Registry,
+    AccessDigest, Change, DiskUsage, KeeperCertificates, KeeperSecurity, LossPlan, Registry,
 };
 pub use membership::{
     ClusterView, KeeperAccess, MemberInfo, Membership, MembershipConfig, MembershipEvent,
     OperateError, Operator, Past, Place, RefusedMembership, Standing,
 };
 pub use processes::Named;
+#[doc(hidden)]
+pub use site::{SiteLink, SiteLinkConfig, SiteLinkEvent, SitePeer};
 pub use snapshot::{
     Checkpoint, CheckpointSource, SnapshotError, SnapshotFile, SnapshotManifest, Snapshots,
 };

@@ -8,15 +8,17 @@ use std::io;
 use std::net::SocketAddr;
 use std::num::NonZeroU64;
 use std::sync::{Arc, Mutex};
+use std::task::{Context, Poll};
 
 use futures::StreamExt;
-use futures::future::{pending, ready};
+use futures::future::{pending, poll_fn, ready};
+use futures::task::AtomicWaker;
 use replicamq_proto::replication::v1 as wire;
 use replicamq_quorum::{AskAnswer, Epoch, Hello, Message, NodeId, PromiseAnswer};
 use tokio::net::TcpListener;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc::error::TrySendError;
-use tokio::sync::{Notify, Semaphore, mpsc, oneshot, watch};
+use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use tokio::task::{JoinError, JoinSet};
 use tonic::metadata::MetadataValue;
 use tonic::service::Routes;
@@ -173,7 +175,7 @@ impl Links {
             config,
             token,
             items: sender,
-            dropped: Notify::new(),
+            dropped: AtomicWaker::new(),
             runtime: Handle::current(),
             tasks: Mutex::new(JoinSet::new()),
             panic: Mutex::new(None),
@@ -402,7 +404,7 @@ impl Links {
         }
         state.forget(to, generation);
         state.dropped.push(to.clone());
-        self.shared.dropped.notify_one();
+        self.shared.dropped.wake();
     }
 }
 
@@ -419,20 +421,22 @@ impl LinkEvents {
     /// The next event; `None` never comes while the [`Links`] live. May be
     /// cancelled: nothing is taken before it is returned.
     pub async fn recv(&mut self) -> Option<LinkEvent> {
+        poll_fn(|context| self.poll_recv(context)).await
+    }
+
+    /// Polls [`Self::recv`].
+    #[doc(hidden)]
+    pub fn poll_recv(&mut self, context: &mut Context<'_>) -> Poll<Option<LinkEvent>> {
+        self.shared.dropped.register(context.waker());
         loop {
             if let Some(event) = self.pending() {
-                return Some(event);
+                return Poll::Ready(Some(event));
             }
-            tokio::select! {
-                // Wakes only to look at the list again: losing it loses nothing,
-                // since the list is looked at first in every round.
-                () = self.shared.dropped.notified() => {}
-                // Taking from a channel either happens or does not.
-                item = self.items.recv() => {
-                    if let Some(event) = self.admit(item?) {
-                        return Some(event);
-                    }
-                }
+            let Some(item) = std::task::ready!(self.items.poll_recv(context)) else {
+                return Poll::Ready(None);
+            };
+            if let Some(event) = self.admit(item) {
+                return Poll::Ready(Some(event));
             }
         }
     }

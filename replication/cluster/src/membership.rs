@@ -15,6 +15,7 @@ mod past;
 mod registry;
 mod relay;
 mod resizing;
+mod roll_call;
 mod run;
 mod security;
 mod servers;
@@ -32,7 +33,7 @@ use crate::limits::STOP_TIMEOUT;
 use crate::processes::Named;
 #[cfg(any(test, fuzzing))]
 pub(crate) use fuzz::fuzz_znodes;
-pub use operate::{Change, ClusterView, KeeperAccess, OperateError, Operator, Place};
+pub use operate::{Change, ClusterView, KeeperAccess, LossPlan, OperateError, Operator, Place};
 pub use past::Past;
 pub use registry::Registry;
 use run::{Commands, Runner};
@@ -46,6 +47,7 @@ const PUBLICATIONS_MAX: usize = 1;
 
 /// How to reach ZooKeeper, and what to tell it about this node.
 #[derive(Clone)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub struct MembershipConfig {
     /// `host:port,host:port`, with a path behind it if the servers are shared.
     pub address: String,
@@ -60,9 +62,18 @@ pub struct MembershipConfig {
     pub session_timeout: Duration,
     /// How many nodes may vote.
     pub replicas: usize,
+    /// `replicas` is only the size of a new cluster; the size that ZooKeeper records overrides it.
+    #[doc(hidden)]
+    pub adopts_size: bool,
     /// The last voter set in this node's log, which overrides `replicas`.
     #[doc(hidden)]
     pub voters: Option<VoterSet>,
+    /// The nodes that must all be empty before this one founds a cluster. Without any, it founds one at once.
+    #[doc(hidden)]
+    pub members: Vec<NodeId>,
+    /// The directory had no entries when it was opened, not even in damaged files.
+    #[doc(hidden)]
+    pub is_empty: bool,
     /// This node.
     pub node: NodeId,
     /// Made anew by every process.
@@ -249,6 +260,15 @@ pub enum MembershipEvent {
         /// Whether it is ours.
         won: bool,
     },
+    /// This node can neither found nor join a cluster yet, for this reason. Comes only before `Joined`.
+    #[doc(hidden)]
+    Waiting(String),
+    /// The recorded size, which replaces `replicas`. Comes only before `Joined`.
+    #[doc(hidden)]
+    Size(usize),
+    /// An operator has decided that this empty store counts as in sync.
+    #[doc(hidden)]
+    LossAccepted,
     /// This node cannot be part of the cluster. Nothing follows.
     Refused(RefusedMembership),
 }

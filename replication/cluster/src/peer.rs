@@ -49,11 +49,11 @@ pub(crate) fn connector(
     tls: Option<LinkTls>,
 ) -> impl Service<Uri, Response = TokioIo<Outgoing>, Error = io::Error, Future = Connecting> + use<>
 {
-    let mut connector = HttpConnector::new_with_resolver(host);
+    let mut connector = HttpConnector::new_with_resolver(host.clone());
     connector.set_nodelay(true);
     connector.set_connect_timeout(Some(CONNECT_TIMEOUT));
     tower::service_fn(move |uri: Uri| {
-        let (connector, tls) = (connector.clone(), tls.clone());
+        let (connector, tls, host) = (connector.clone(), tls.clone(), host.clone());
         let authority = uri.authority().map(ToString::to_string).unwrap_or_default();
         let open = move || {
             let opened = connector.clone().oneshot(uri.clone());
@@ -62,6 +62,7 @@ pub(crate) fn connector(
                 .boxed()
         };
         async move {
+            let open = || host.dial(&open).boxed();
             let stream = match tls {
                 Some(tls) => tls.connect(&authority, open).await?,
                 None => Either::Left(open().await?),
@@ -181,7 +182,7 @@ fn report(shared: &Shared, node: &NodeId, status: &Status) {
 
 /// Something else than replication answers at a node's address: another of its ports, most
 /// likely. tonic gives what is no HTTP/2 no code of its own.
-fn is_other_port(status: &Status) -> bool {
+pub(crate) fn is_other_port(status: &Status) -> bool {
     let mut error: Option<&dyn std::error::Error> = Some(status);
     while let Some(inner) = error {
         if inner.to_string().contains("frame with invalid size") {

@@ -12,14 +12,18 @@ use replicamq_proto::replication::v1::replication_server::{Replication, Replicat
 use replicamq_quorum::{AskAnswer, Epoch, Hello, Message, NodeId, PromiseAnswer};
 use tokio::sync::oneshot;
 use tokio_stream::wrappers::ReceiverStream;
+use tonic::body::Body;
 use tonic::service::interceptor::InterceptedService;
+use tonic::service::{LayerExt, Layered};
 use tonic::{Request, Response, Status, Streaming};
+use tower::util::{MapResponse, MapResponseLayer};
 
 use crate::convert::{self, Malformed};
+use crate::follow_body;
 use crate::limits::{
     ASK_TIMEOUT, CHUNK_MESSAGE_BYTES_MAX, HELLO_TIMEOUT, PROMISE_TIMEOUT, REQUEST_BYTES_MAX,
 };
-use crate::pieces::{self, Outbound, Sink};
+use crate::pieces::{self, Sink};
 use crate::quiet::NOT_A_MEMBER;
 use crate::snapshot::SnapshotSender;
 use crate::state::{Item, Opened, Said, Shared, replaced};
@@ -32,12 +36,15 @@ pub(crate) struct Service {
     snapshots: SnapshotSender,
 }
 
+type Server = ReplicationServer<Service>;
+type Install = fn(hyper::Response<Body>) -> hyper::Response<Body>;
+
 /// The service with its limits and its guard.
 pub(crate) fn service(
     shared: Arc<Shared>,
     snapshots: SnapshotSender,
     secondary: Token,
-) -> InterceptedService<ReplicationServer<Service>, TokenCheck> {
+) -> InterceptedService<Layered<MapResponse<Server, Install>, Server>, TokenCheck> {
     let check = TokenCheck::replication(shared.token.clone())
         .with_secondary(secondary)
         .requiring_tls(shared.config.requires_tls());
@@ -45,7 +52,8 @@ pub(crate) fn service(
     let server = ReplicationServer::new(Service { shared, snapshots })
         .max_decoding_message_size(REQUEST_BYTES_MAX)
         .max_encoding_message_size(message_bytes_max);
-    InterceptedService::new(server, check)
+    let layer = MapResponseLayer::new(follow_body::install as Install);
+    InterceptedService::new(layer.named_layer(server), check)
 }
 
 impl Service {
@@ -212,7 +220,7 @@ fn invalid(malformed: Malformed) -> Status {
 
 #[tonic::async_trait]
 impl Replication for Service {
-    type FollowStream = Outbound;
+    type FollowStream = follow_body::Placeholder;
     type SnapshotStream = ReceiverStream<Result<wire::SnapshotChunk, Status>>;
 
     async fn ask(
@@ -262,7 +270,7 @@ impl Replication for Service {
             sink,
         };
         self.open(&node, incarnation, streams)?;
-        Ok(Response::new(outbound))
+        Ok(follow_body::response(outbound))
     }
 
     async fn snapshot(

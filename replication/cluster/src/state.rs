@@ -7,10 +7,11 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 
+use futures::task::AtomicWaker;
 use replicamq_proto::replication::v1 as wire;
 use replicamq_quorum::{AskAnswer, Epoch, Message, NodeId, PromiseAnswer};
 use tokio::runtime::Handle;
-use tokio::sync::{Notify, Semaphore, mpsc, oneshot, watch};
+use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use tokio::task::{AbortHandle, JoinError, JoinSet};
 use tonic::Status;
 use tonic::transport::Channel;
@@ -67,7 +68,7 @@ pub(crate) struct Shared {
     pub(crate) token: Token,
     pub(crate) items: mpsc::Sender<Item>,
     /// Wakes the loop when a stream was dropped because it was full.
-    pub(crate) dropped: Notify,
+    pub(crate) dropped: AtomicWaker,
     pub(crate) runtime: Handle,
     pub(crate) tasks: Mutex<JoinSet<()>>,
     pub(crate) panic: Mutex<Option<JoinError>>,

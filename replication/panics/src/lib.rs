@@ -2,7 +2,7 @@
 //!
 //! Sessions share a thread with the node loop, so the scope is set for each call or poll and not for a thread. A task
 //! that is spawned inside a scope does not inherit it. The broker's state machines, the log and the store must never
-//! run inside a scope.
+//! run inside a scope; a session calls them through [`uncontained`].
 
 #[cfg(test)]
 mod tests;
@@ -155,6 +155,15 @@ pub fn catch<T>(scope: Scope, work: impl FnOnce() -> T) -> Result<T, Panicked> {
         _ => {}
     }
     outcome.map_err(|_| Panicked)
+}
+
+/// Runs `work` outside the caller's scope, so that the hook aborts on its panic. In a program without the hook, the caller
+/// must pass the returned panic to the owner of the state that `work` was changing.
+pub fn uncontained<T>(work: impl FnOnce() -> T) -> std::thread::Result<T> {
+    let outer = CURRENT.take();
+    let outcome = panic::catch_unwind(AssertUnwindSafe(work));
+    CURRENT.set(outer);
+    outcome
 }
 
 /// Logs and counts a panic that a library has caught itself. In a program with the hook, [`catch`] does that instead.

@@ -8,6 +8,9 @@ use std::thread;
 
 use super::*;
 
+const CHILD: &str = "PANIC_HOOK_TEST";
+const SIGABRT: i32 = 6;
+
 fn poll_once<F: Future>(future: Pin<&mut F>) -> Poll<F::Output> {
     future.poll(&mut Context::from_waker(Waker::noop()))
 }
@@ -49,8 +52,6 @@ fn a_panic_that_is_resumed_from_another_thread_is_counted_once() {
 
 #[test]
 fn the_hook_aborts_only_outside_a_scope() {
-    const CHILD: &str = "PANIC_HOOK_TEST";
-    const SIGABRT: i32 = 6;
     if std::env::var_os(CHILD).is_some() {
         abort_unless_contained();
         catch(Scope::Admin, fail).unwrap_err();
@@ -61,13 +62,32 @@ fn the_hook_aborts_only_outside_a_scope() {
         assert!(poll_once(session.as_mut()).is_pending());
         panic!("fatal after {} contained", Scope::Admin.count());
     }
+    assert_child_aborts("the_hook_aborts", "fatal after 3 contained");
+}
+
+#[test]
+fn an_uncontained_panic_aborts_inside_a_scope() {
+    if std::env::var_os(CHILD).is_some() {
+        abort_unless_contained();
+        catch(Scope::Admin, || uncontained(|| ()).map(|()| fail())).unwrap_err();
+        drop(catch(Scope::Admin, || {
+            uncontained(|| panic!("in the core"))
+        }));
+        return;
+    }
+    assert_child_aborts("an_uncontained_panic", "in the core");
+}
+
+/// Runs a test in a child process.
+fn assert_child_aborts(test: &str, message: &str) {
     let output = Command::new("sh")
-        .args(["-c", "ulimit -c 0; exec \"$0\" --nocapture the_hook_aborts"])
+        .args(["-c", "ulimit -c 0; exec \"$0\" --nocapture $1"])
         .arg(std::env::current_exe().unwrap())
+        .arg(test)
         .env(CHILD, "1")
         .output()
         .unwrap();
     let stderr = String::from_utf8_lossy(&output.stderr);
-    assert!(stderr.contains("fatal after 3 contained"), "{stderr}");
+    assert!(stderr.contains(message), "{stderr}");
     assert_eq!(output.status.signal(), Some(SIGABRT));
 }

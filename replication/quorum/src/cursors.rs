@@ -259,6 +259,13 @@ impl Quorum {
         )
     }
 
+    /// Which epoch wrote each entry of this node's log.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn history(&self) -> &EpochHistory {
+        &self.log.history
+    }
+
     /// The last entry that is both synced here and known to be committed: whatever
     /// happens, this node's log will reach at least so far.
     #[must_use]

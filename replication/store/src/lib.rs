@@ -60,6 +60,8 @@ pub use readable::copy_readable;
 pub use replicamq_log::{BATCH_BYTES_MAX, DiskError, Fill, LogError};
 #[doc(hidden)]
 pub use restore::{Restore, RestoreError};
+#[doc(hidden)]
+pub use salvage::add_to_salvaged;
 pub use salvage::{check_tables, salvage};
 #[doc(hidden)]
 pub use space::{Pressure, SpaceReport, release_space};

@@ -9,6 +9,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use replicamq_log::{Context, DiskError};
+use replicamq_quorum::Epoch;
 use thiserror::Error;
 
 use crate::directory::{self, GENERATION, Locked, STAGING, staging_directory};
@@ -45,6 +46,7 @@ pub enum RestoreError {
 pub struct Restore {
     locked: Locked,
     options: Options,
+    promised: Epoch,
 }
 
 impl Restore {
@@ -69,7 +71,16 @@ impl Restore {
         File::create(&marker).context("create", &marker)?;
         files::sync_directory(path)?;
         files::create_directories(&staging_directory(path))?;
-        Ok(Self { locked, options })
+        Ok(Self {
+            locked,
+            options,
+            promised: Epoch(0),
+        })
+    }
+
+    /// Makes the first master of the store take an epoch above `epoch`, and not only above that of the checkpoint.
+    pub fn continue_after(&mut self, epoch: Epoch) {
+        self.promised = epoch;
     }
 
     /// The directory into which the caller puts the checkpoint's files.
@@ -88,7 +99,9 @@ impl Restore {
         })?;
         let directory = self.locked.open(&self.options)?.directory;
         directory.set_cluster(cluster)?;
-        directory.notes().store_promise(floor.applied.epoch)?;
+        directory
+            .notes()
+            .store_promise(floor.applied.epoch.max(self.promised))?;
         directory.install(&staging, floor, None)?;
         directory.mark_filled()?;
         files::remove(&path.join(MARKER))?;

@@ -62,6 +62,13 @@ pub fn salvage(options: &Options) -> Result<PathBuf, OpenError> {
     Ok(path.join(LOST))
 }
 
+/// Durably adds a key without a value to tables that were just salvaged.
+pub fn add_to_salvaged(options: &Options, key: &[u8]) -> Result<(), OpenError> {
+    let directory = Locked::take(&options.directory)?.open(options)?.directory;
+    Table::add_key(&directory.table_path(), options, key)
+        .map_err(|error| store_error(&directory, error))
+}
+
 /// The store that a start put aside, if it has only an empty one in its place.
 fn last_in_use(directory: &Path, current: PathBuf) -> Result<PathBuf, OpenError> {
     let aside = directory.join(ASIDE).join(STORE);

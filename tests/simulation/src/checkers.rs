@@ -13,6 +13,7 @@ mod matching;
 mod network;
 mod one_master;
 mod promises;
+mod site;
 mod voters;
 
 use replicamq_core::{Delivery, Receipt};
@@ -21,6 +22,7 @@ use replicamq_quorum::{
 };
 
 use crate::node::{Node, Process};
+use crate::sites::history::History;
 use ledger::{Feed, Ledger};
 
 /// A promise that was broken.
@@ -55,6 +57,8 @@ pub struct Checkers {
     pub ledger: Ledger,
     /// In a network, while this group runs. It judges the ledger's records in place of the ledger.
     custody: Option<Box<custody::Custody>>,
+    /// Set if the cluster is one of two sites.
+    pub(crate) site: Option<History>,
 }
 
 impl Checkers {
@@ -73,6 +77,7 @@ impl Checkers {
             committed_voters: None,
             ledger: Ledger::new(durables),
             custody: None,
+            site: None,
         }
     }
 
@@ -228,6 +233,9 @@ impl Checkers {
             before
         };
         for sequence in (told.0 + 1..=self.committed_once.last().0).map(Sequence) {
+            if !self.record_site_entry(machine, sequence) {
+                continue;
+            }
             let ops = self.committed_once.ops(sequence);
             let verdict = match &mut self.custody {
                 Some(custody) => custody.committed(&self.ledger, sequence, ops),
@@ -330,6 +338,7 @@ impl Checkers {
     pub fn stepped(&mut self, node: usize, machine: &Node, sync: SyncMode) {
         let verdict = self.cursors.stepped(node, machine, sync);
         self.note(verdict);
+        self.check_site_ports(node, machine);
     }
 
     /// In a cluster where death is noticed by silence alone: who holds a lease now.

@@ -170,6 +170,22 @@ impl World {
         self.after(at, Happening::Wakes { client, alarm: 0 });
     }
 
+    /// Removes all clients. Nothing passes on their connections any more.
+    pub(crate) fn dismiss_clients(&mut self) -> Vec<Client> {
+        self.clients.links.clear();
+        std::mem::take(&mut self.clients.list)
+    }
+
+    /// Replaces all clients with those of another site, which reconnect here.
+    pub(crate) fn adopt_clients(&mut self, clients: Vec<Client>) {
+        self.dismiss_clients();
+        self.clients.list = clients;
+        for client in 0..self.clients.list.len() {
+            self.clients.list[client].link = None;
+            self.set_alarm(client, 0);
+        }
+    }
+
     fn set_alarm(&mut self, client: usize, us: u64) {
         let one = &mut self.clients.list[client];
         one.alarm += 1;
@@ -179,7 +195,12 @@ impl World {
 
     /// A client looks for a node, or goes on with its work.
     fn client_wakes(&mut self, client: usize, alarm: u64) {
-        if self.clients.list[client].alarm != alarm {
+        if self
+            .clients
+            .list
+            .get(client)
+            .is_none_or(|one| one.alarm != alarm)
+        {
             return;
         }
         let one = &self.clients.list[client];

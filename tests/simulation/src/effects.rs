@@ -54,7 +54,13 @@ impl World {
                     return;
                 };
                 let at = self.now_us + self.plan.write.draw(&mut self.random) + 20;
-                self.set_read_trap(node, &to, &entries);
+                if to.as_str() == replicamq_node::SITE_READER {
+                    // The node relies on the order of these responses.
+                    let process = self.nodes[node].process_mut();
+                    process.read_until_us = process.read_until_us.max(at);
+                } else {
+                    self.set_read_trap(node, &to, &entries);
+                }
                 let event = Event::LogRead { to, after, entries };
                 let at = at.max(self.nodes[node].process_mut().read_until_us);
                 self.at(at, Happening::Report { node, life, event });
@@ -82,6 +88,7 @@ impl World {
 
     fn append(&mut self, node: usize, entries: Vec<Entry>) {
         self.checkers.appends(node, &self.nodes[node], &entries);
+        self.site_appends(node, &entries);
         for set in entries.iter().filter_map(VoterSet::of) {
             self.appends_voters(node, set);
         }

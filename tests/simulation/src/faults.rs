@@ -59,7 +59,7 @@ fn kind(effect: &NodeEffect) -> Option<u64> {
         NodeEffect::Retire => return Some(15),
         NodeEffect::Client(_) => return Some(16),
         NodeEffect::Load(_) => return Some(17),
-        NodeEffect::Unreadable { .. } => return None,
+        NodeEffect::Unreadable { .. } | NodeEffect::Site(_) => return None,
     };
     Some(match effect {
         Effect::Append(_) => 0,

@@ -28,6 +28,7 @@ pub mod resize;
 pub mod rot;
 pub mod service;
 pub mod simulation;
+pub mod sites;
 pub mod store;
 pub mod terminal;
 pub mod trace;

@@ -21,7 +21,9 @@ impl World {
             Effect::Serve { epoch } => {
                 self.nodes[node].process_mut().serves = Some(epoch);
                 self.checkers.serves(epoch);
+                self.site_serves(node, epoch);
             }
+            Effect::Site(effect) => self.site_effect(node, effect),
             Effect::Retire => self.retire(node),
             Effect::Unreadable { reason } => {
                 let text = format!("{}: {reason}", self.nodes[node].name);

@@ -7,6 +7,7 @@ use crate::bridges::Network;
 use crate::checkers::Violation;
 use crate::plan::{Fault, Plan};
 use crate::random::Random;
+use crate::sites::Sites;
 use crate::world::{Figures, World};
 
 /// How a run ended.
@@ -54,6 +55,14 @@ pub fn simulate_network(seed: u64, text: bool) -> Outcome {
     let mut network = Network::new(seed, text);
     let ended = catch_unwind(AssertUnwindSafe(|| network.run()));
     outcome(seed, network.into_world(), ended)
+}
+
+/// Runs a seed as a primary site and its standby site.
+#[must_use]
+pub fn simulate_sites(seed: u64, text: bool) -> Outcome {
+    let mut sites = Sites::new(seed, text);
+    let ended = catch_unwind(AssertUnwindSafe(|| sites.run()));
+    outcome(seed, sites.into_world(), ended)
 }
 
 fn run(seed: u64, mut world: World) -> Outcome {
@@ -110,6 +119,12 @@ pub const RESIZING: Suite = Suite {
 pub const NETWORK: Suite = Suite {
     simulate: simulate_network,
     target: "sim-network",
+};
+
+/// A primary site and its standby site.
+pub const SITES: Suite = Suite {
+    simulate: simulate_sites,
+    target: "sim-sites",
 };
 
 impl Suite {

@@ -32,6 +32,7 @@ impl World {
     pub fn committed(&mut self, node: usize, sequence: Sequence) {
         self.checkers
             .commits(&self.nodes, node, sequence, self.plan.sync);
+        self.site_commits(node);
     }
 
     /// A node answers a client: if its message is safe there, an outage may be over.
@@ -53,8 +54,8 @@ impl World {
         let (Phase::Healing { since_us } | Phase::Joining { since_us }) = self.phase else {
             return;
         };
-        // A network judges the progress of all its groups together.
-        if self.checkers.is_in_network() {
+        // A network judges the progress of all its groups together, and so does a pair of sites.
+        if self.checkers.is_in_network() || self.site.is_some() {
             return;
         }
         let waited_us = self.now_us - since_us;

@@ -21,6 +21,8 @@ use crate::node::{Applier, Clock, Node, Process, Writer};
 use crate::plan::{FAULTS, Plan};
 use crate::random::Random;
 use crate::resize::ResizeFigures;
+use crate::sites::host::Host;
+use crate::sites::steps::SiteFigures;
 use crate::trace::Trace;
 use crate::traps::Trap;
 
@@ -217,6 +219,8 @@ pub struct Figures {
     pub bridges: BridgeFigures,
     /// Counts of the changes of size.
     pub resizes: ResizeFigures,
+    /// What two sites did.
+    pub sites: SiteFigures,
 }
 
 impl Figures {
@@ -236,6 +240,7 @@ impl Figures {
         self.outage_us_max = self.outage_us_max.max(other.outage_us_max);
         self.bridges += other.bridges;
         self.resizes += other.resizes;
+        self.sites += other.sites;
     }
 }
 
@@ -261,6 +266,8 @@ pub struct World {
     pub clients: Clients,
     /// The connections of its bridges, in a network.
     pub gateway: Gateway,
+    /// Set if the cluster is one of two sites.
+    pub(crate) site: Option<Host>,
     /// Who looks.
     pub checkers: Checkers,
     /// What happened.
@@ -316,14 +323,19 @@ impl World {
     /// The cluster of this plan.
     #[must_use]
     pub fn with_plan(plan: Plan, random: Random, text: bool) -> Self {
+        Self::starting_at(0, plan, random, text)
+    }
+
+    pub(crate) fn starting_at(now_us: u64, plan: Plan, random: Random, text: bool) -> Self {
         let mut world = Self {
             network: Network::new(plan.machines()),
             keeper: KeeperService::new(plan.machines()),
             clients: Clients::default(),
             gateway: Gateway::default(),
+            site: None,
             checkers: Checkers::new(plan.machines(), plan.clients.durables, plan.may_part()),
             trace: Trace::new(text),
-            now_us: 0,
+            now_us,
             queue: BinaryHeap::new(),
             waiting: Vec::new(),
             vacant: Vec::new(),
@@ -575,6 +587,7 @@ impl World {
             install: 0,
         };
         self.nodes[node].process = Some(process);
+        self.configure_site(node);
         self.checkers.started(node, &self.nodes[node]);
         let at = self.random.between(self.plan.tick_us);
         self.after(at, Happening::Tick { node, life });

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use java_properties::{LineContent, PropertiesIter};
+use replicamq_core::join_surrogates;
 
 use super::Context;
 use super::security::Decryptor;
@@ -235,7 +236,7 @@ impl Properties {
 pub(crate) fn parse_properties(text: &str) -> Result<BTreeMap<String, String>, usize> {
     let lines: Vec<&str> = text_lines(text).collect();
     // The byte order mark makes the library decode UTF-8.
-    let marked = format!("{BOM}{text}");
+    let marked = format!("{BOM}{}", join_surrogates(text));
     let mut properties = BTreeMap::new();
     for line in PropertiesIter::new(marked.as_bytes()) {
         match line.map(java_properties::Line::consume_content) {

@@ -26,7 +26,7 @@ pub(crate) fn suits_version(suite: &str, version: Option<TlsVersion>) -> bool {
 }
 
 /// A comma separates connectors, so lists inside a connector are written with `+`.
-pub(super) const SEPARATORS: [char; 2] = ['+', ','];
+pub(crate) const SEPARATORS: [char; 2] = ['+', ','];
 
 /// A non-empty selection of names.
 #[doc(hidden)]

@@ -131,6 +131,6 @@ fn cipher_suites(name: &str, value: &str) -> Result<NameSet, String> {
     in_option(name, NameSet::parse(value, &CIPHER_SUITES))
 }
 
-fn in_option<T>(name: &str, parsed: Result<T, String>) -> Result<T, String> {
+pub(super) fn in_option<T>(name: &str, parsed: Result<T, String>) -> Result<T, String> {
     parsed.map_err(|problem| format!("in the option {name}, {problem}"))
 }

@@ -3,8 +3,8 @@
 use replicamq_core::{AdvisorySet, EvictionStrategy};
 
 use super::network::reads_back;
-use crate::connector::ClientConnector;
 use crate::connector::overrides::Overrides;
+use crate::connector::{ClientConnector, PROXIES};
 
 /// An address that allows every option.
 const ADDRESS: &str = "ssl://0.0.0.0:1";
@@ -15,7 +15,7 @@ pub fn option_values(data: &[u8]) {
     reads_back::<AdvisorySet>(&text);
     reads_back::<EvictionStrategy>(&text);
     reads_back::<ClientConnector>(&format!("{ADDRESS}?{text}"));
-    for name in Overrides::NAMES {
+    for name in Overrides::NAMES.iter().chain([&PROXIES]) {
         reads_back::<ClientConnector>(&format!("{ADDRESS}?{name}={text}"));
     }
 }
@@ -32,6 +32,7 @@ mod tests {
 
     const WORDS: &str = "auto FULL NoConsumer oldest lowest_priority unique: true FALSE 0 -1 1.005 2000 NaN 1e2 \
         18446744073709551615 5000+0 mqtt default TLS_AES_128_GCM_SHA256 é dualStack=true \
+        none 10.0.0.5 10.0.0.0/8 fd00:: ::ffff:10.0.0.0 /0 /104 /129 \
         transport.subscriptionStrategy=mqtt-virtual-topic-subscriptions";
     const SEPARATORS: [&str; 7] = ["", " ", ",", "+", "&", "=", "\0"];
 

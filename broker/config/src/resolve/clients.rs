@@ -165,6 +165,7 @@ impl Resolver {
             discovery: options.discovery,
             needs_certificate: options.needs_certificate,
             protocols: options.protocols,
+            proxy: None,
             listen: Listen {
                 bind: endpoint.address,
                 advertised: told.address,
@@ -200,7 +201,8 @@ impl Resolver {
             port.transport.is_tls() || has_identity && port.language == Language::Xmpp
         };
         let secure = ports.iter().find(uses_tls);
-        let has_other_use = admin_tls || keys.replication_tls_ca.is_some();
+        let has_other_use =
+            admin_tls || keys.replication_tls_ca.is_some() || keys.site_tls_ca.is_some();
         let useless = [
             (
                 "tls_certificate",

@@ -52,13 +52,13 @@ pub(crate) fn zk_security(keys: Keys) -> Result<ZkSecurity, Refusal> {
 }
 
 impl Resolver {
-    fn lacks(&self, key: &str, missing: &str, meaning: &str) -> Refusal {
+    pub(super) fn lacks(&self, key: &str, missing: &str, meaning: &str) -> Refusal {
         self.refuse(key, format!("{key} requires {missing}, which is not set"))
             .cure(&format!("set {missing} to {meaning}, or remove {key}"))
     }
 
     /// The files of `PREFIX_certificate` and `PREFIX_key`, which are set together or not at all.
-    fn key_pair(
+    pub(super) fn key_pair(
         &self,
         prefix: &str,
         files: (Option<PathBuf>, Option<PathBuf>),

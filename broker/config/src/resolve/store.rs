@@ -30,7 +30,11 @@ impl Resolver {
     }
 
     /// Refuses `key`, which is set, unless the store is the one that it belongs to.
-    fn check_store_key(&self, key: Option<&str>, owner: StoreKind) -> Result<(), Refusal> {
+    pub(super) fn check_store_key(
+        &self,
+        key: Option<&str>,
+        owner: StoreKind,
+    ) -> Result<(), Refusal> {
         let store = self.keys.store.unwrap_or_default();
         let Some(key) = key.filter(|_| store != owner) else {
             return Ok(());

@@ -9,6 +9,7 @@
     reason = "it measures times, and tells them"
 )]
 
+mod topic_selectors;
 mod world;
 
 use std::collections::BTreeMap;
@@ -28,7 +29,7 @@ const THINGS: usize = 10_000;
 fn main() {
     let words: Vec<String> = std::env::args().skip(1).collect();
     let words: Vec<&String> = words.iter().filter(|word| !word.starts_with('-')).collect();
-    let tables: [(&str, fn()); 9] = [
+    let tables: [(&str, fn()); 10] = [
         ("queues, each with a consumer", queues),
         ("consumers of one queue", consumers),
         (
@@ -37,6 +38,10 @@ fn main() {
         ),
         ("consumers of one queue, each with a selector", selectors),
         ("subscribers of a topic, for each copy", subscribers),
+        (
+            "subscriptions of a topic, each with a selector",
+            topic_selectors::table,
+        ),
         ("a consumer comes and goes beside others", come_and_go),
         ("a tick, with so many queues", ticks),
         ("the start of a master, for each queue", boot),

@@ -73,17 +73,26 @@ impl World {
         destination: &str,
         selector: Option<String>,
     ) -> (ConnectionId, Command) {
+        self.subscribe_with(destination, |subscribe| subscribe.selector = selector)
+    }
+
+    /// Like [`Self::subscribe`], with any options.
+    pub(crate) fn subscribe_with(
+        &mut self,
+        destination: &str,
+        change: impl FnOnce(&mut Subscribe),
+    ) -> (ConnectionId, Command) {
         if self.subscriptions.is_multiple_of(CONNECTION_SUBSCRIPTIONS) {
             self.add_connection();
         }
         self.subscriptions += 1;
         let subscription = SubscriptionId(self.subscriptions);
         let connection = ConnectionId(self.connections);
-        let subscribe = Subscribe {
+        let mut subscribe = Subscribe {
             credit: 10,
-            selector,
             ..Subscribe::plain(subscription, destination)
         };
+        change(&mut subscribe);
         self.step(connection, Command::Subscribe(Box::new(subscribe)));
         let end = Command::Unsubscribe {
             subscription,

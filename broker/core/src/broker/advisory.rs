@@ -442,7 +442,7 @@ impl Broker {
             Some(Target::Topic(topic)) => &self.topics[topic],
             None => return 0,
         };
-        let feeds = topic.awake.iter().chain(&topic.shared);
+        let feeds = topic.awake.iter().chain(topic.shared.iter());
         let consumers = feeds.map(|feed| self.feeds[*feed].consumers.len());
         topic.subscribers.len() + consumers.sum::<usize>()
     }

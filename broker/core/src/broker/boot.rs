@@ -29,6 +29,7 @@ use crate::broker::outbound::slow::SlowConsumers;
 use crate::broker::outbound::spill::Spills;
 use crate::broker::outbound::sweep::Sweeps;
 use crate::broker::quota::QuotaUsage;
+use crate::broker::site::StoredSite;
 use crate::broker::subscriptions::durable::DurableSubscriptions;
 use crate::broker::subscriptions::several::Listeners;
 use crate::broker::subscriptions::share::SharedSubscriptions;
@@ -40,7 +41,7 @@ use crate::compatibility::Compatibility;
 use crate::keyspace::message::Log;
 use crate::keyspace::{
     Damage, body, branch, collection, definitions, duplicate, durable, failure, format, identity,
-    import, mark, mqtt, network, queue, schedule, staged, topic,
+    import, mark, mqtt, network, queue, schedule, site, staged, stamp, topic,
 };
 use crate::limits::Limits;
 use crate::policy::Policy;
@@ -186,6 +187,7 @@ struct Records {
     mqtt: StoredMqtt,
     imports: Imports,
     definitions: Definitions,
+    site: StoredSite,
 }
 
 /// By their feeds and sequences.
@@ -240,6 +242,7 @@ impl Records {
             Some(definitions::REVISION_KIND | definitions::CURRENT_KIND) => {
                 self.definitions.restore(key, value)?;
             }
+            Some(stamp::KIND | site::PROMOTED_KIND) => self.site.add(key, &value)?,
             Some(import::KIND) => self.imports.restore(import::parse(key, value)?),
             _ => return Err(Damage::Key),
         }
@@ -334,6 +337,7 @@ impl Broker {
         }
         self.restore_mqtt(records.mqtt)
             .map_err(|key| damaged(&key, &Damage::Value))?;
+        self.restore_site(records.site);
         self.restore_branches(records.branches, records.staged)?;
         self.restore_failures(records.failures);
         self.restore_network(records.network);
@@ -498,7 +502,7 @@ impl Broker {
             collection,
             marks,
             volatile_depth: 0,
-            selector,
+            selector: selector.clone(),
         };
         let (is_selective, is_named) = (durable.is_selective(), self.names_topic(&durable));
         if collection.is_none() {
@@ -524,10 +528,16 @@ impl Broker {
         topic.holders += usize::from(is_named);
         topic.durables.insert(key, lowest);
         if is_selective {
-            topic.durables.set_selective(key);
+            topic.durables.set_selective(key, selector.as_ref());
+        } else {
+            topic.durables.set_unselective(key);
         }
         if is_selective && lowest == next {
-            topic.awake.push(key);
+            topic.awake.push(key, selector.as_ref());
+            if topic.seen < next {
+                // Uncommitted messages from before its creation must not count as skipped.
+                topic.awake.pin(key);
+            }
         }
         if listened {
             self.durables.listened.push(key);
@@ -583,67 +593,4 @@ fn after_last<T>(records: &BTreeMap<u32, T>) -> u32 {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn what_a_later_build_stored_is_refused_in_words() {
-        let pair = |format: u32| {
-            let value = Bytes::copy_from_slice(&format.to_be_bytes());
-            vec![(Bytes::from_static(&[format::KIND]), value)]
-        };
-        let boot = |format| Boot::new(Limits::default()).add(pair(format));
-        assert_eq!(boot(format::FORMAT), Ok(()));
-        let refused = boot(format::FORMAT + 1).unwrap_err().to_string();
-        assert!(
-            refused.contains("run the version that wrote it"),
-            "{refused}"
-        );
-    }
-
-    fn begun(pairs: &[(&[u8], Vec<u8>)]) -> Result<Broker, BootError> {
-        let owned = |(key, value): &(&[u8], Vec<u8>)| {
-            (Bytes::copy_from_slice(key), Bytes::from(value.clone()))
-        };
-        let pairs: Vec<(Bytes, Bytes)> = pairs.iter().map(owned).collect();
-        let mut boot = Boot::new(Limits::default());
-        boot.add(pairs)?;
-        boot.finish(1)
-    }
-
-    fn page(first: u64, keys: u128) -> ([u8; 9], Vec<u8>) {
-        let page = duplicate::Page::new(first, 1..=keys);
-        (duplicate::Page::key(first), page.value().to_vec())
-    }
-
-    #[test]
-    fn pages_that_share_keys_are_damage() {
-        let (one, held) = page(0, 5);
-        let (two, more) = page(4, 1);
-        let error = begun(&[(&one, held.clone()), (&two, more.clone())]).unwrap_err();
-        assert!(error.to_string().contains("the previous page"), "{error}");
-        let (three, _) = page(5, 1);
-        assert!(begun(&[(&one, held), (&three, more)]).is_ok());
-    }
-
-    #[test]
-    fn a_page_without_keys_is_damage() {
-        let (key, _) = page(5, 1);
-        assert!(begun(&[(&key, Vec::new())]).is_err());
-    }
-
-    #[test]
-    fn a_number_after_which_none_is_left_is_damage() {
-        let (first, keys) = page(u64::MAX - 1, 3);
-        assert!(begun(&[(&first, keys)]).is_err());
-        let slot = duplicate::Slot {
-            counter: u64::MAX,
-            digest: 1,
-        };
-        assert!(begun(&[(&slot.key(), slot.value().to_vec())]).is_err());
-        assert!(begun(&[(&queue::key(u32::MAX), Vec::new())]).is_err());
-        assert!(begun(&[(&queue::key(u32::MAX - 1), Vec::new())]).is_ok());
-        // That of a temporary topic, as earlier builds wrote it.
-        assert!(begun(&[(&topic::key(u32::MAX), Vec::new())]).is_ok());
-    }
-}
+mod tests;

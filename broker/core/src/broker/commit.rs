@@ -6,7 +6,7 @@ use prost::Message as _;
 use crate::api::effect::Effect;
 use crate::broker::{Broker, LoadFor};
 use crate::keyspace::message::{Log, parse_value};
-use crate::keyspace::{durable, format, mark, queue, topic};
+use crate::keyspace::{durable, format, mark, queue, stamp, topic};
 use crate::state::body::Bodies;
 use crate::state::outbox::Touched;
 use crate::state::queue::backlog::Loaded;
@@ -34,6 +34,7 @@ impl Broker {
         self.outbox.dirty_topics = topics;
         self.put_totals();
         self.put_accepted();
+        self.close_stamp();
         self.outbox.take()
     }
 
@@ -155,12 +156,15 @@ impl Broker {
     pub fn loaded(
         &mut self,
         token: u64,
-        pairs: Vec<(Bytes, Bytes)>,
+        mut pairs: Vec<(Bytes, Bytes)>,
         more: bool,
         now_ms: u64,
         effects: &mut Vec<Effect>,
     ) {
         self.now_ms = now_ms;
+        for (key, value) in &mut pairs {
+            stamp::strip(key, value);
+        }
         match self.loads.pending.remove(&token) {
             // Who asked is gone.
             None => {}
@@ -203,6 +207,7 @@ impl Broker {
     ) {
         let is_batch_full = self.is_batch_full();
         let feed = &mut self.feeds[key];
+        feed.pass_skipped(key, &self.topics);
         let mut loaded = read(feed, pairs, &self.outbox.encoder.bodies);
         feed.suspend_sent_expiry(&mut loaded, self.limits.compatibility);
         let end = loaded.last().map(|(sequence, ..)| *sequence + 1);
@@ -247,6 +252,7 @@ impl Broker {
             return;
         };
         feed.dirty = false;
+        feed.pass_skipped(key, &self.topics);
         feed.pass_delivered();
         let lowest = feed.backlog.lowest(feed.next);
         let dispatched = feed.watermark_wanted(self.limits.dispatched_step);
@@ -336,9 +342,9 @@ impl Broker {
 
     /// Up to where every durable subscription of a topic is done with it; none if there are none.
     pub(super) fn slowest(&mut self, key: Key<Topic>) -> Option<u64> {
-        let feeds = &self.feeds;
-        let cursor = |key: Key<Feed>| feeds[key].backlog.lowest(feeds[key].next);
-        self.topics[key].durables.slowest(cursor)
+        let (topic, feeds) = (&mut self.topics[key], &self.feeds);
+        let cursor = |key: Key<Feed>| feeds[key].cursor(key, &topic.awake, topic.seen);
+        topic.durables.slowest(topic.seen, cursor)
     }
 
     /// Deletes what every durable subscription of a topic is done with.

@@ -37,10 +37,11 @@ impl Broker {
     /// An id for a message or a connection of this mastership. It has a part of the broker id, so that
     /// it differs from those of the other brokers in a network.
     pub(super) fn unique_id(&self, number: u64) -> String {
-        let epoch = self.epoch;
+        let (mut epoch, mut digits) = (itoa::Buffer::new(), itoa::Buffer::new());
+        let (epoch, number) = (epoch.format(self.epoch), digits.format(number));
         match self.broker_id().and_then(|id| id.split('-').nth(1)) {
-            Some(broker) => format!("{ID_PREFIX}{broker}-{epoch}-{number}"),
-            None => format!("{ID_PREFIX}{epoch}-{number}"),
+            Some(broker) => [ID_PREFIX, broker, "-", epoch, "-", number].concat(),
+            None => [ID_PREFIX, epoch, "-", number].concat(),
         }
     }
 

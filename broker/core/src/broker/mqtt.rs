@@ -25,6 +25,7 @@ use crate::state::connection::Connection;
 use crate::state::outbox::Safe;
 use crate::util::slab::Key;
 
+pub(in crate::broker) use archive::exported as exported_session;
 pub(in crate::broker) use publish::clear_packet_id;
 pub(in crate::broker) use restore::StoredMqtt;
 pub(in crate::broker) use retained::retained_format;

@@ -49,6 +49,7 @@ pub fn boot(data: &[u8]) {
     let Ok(broker) = begin(EPOCH, &limits, &store) else {
         return;
     };
+    search(&limits, &store, &data[..data.len() % 8]);
     let mut world = World {
         broker,
         store,
@@ -72,6 +73,17 @@ pub fn boot(data: &[u8]) {
     world.commit();
     let after = begin(EPOCH + 1, &limits, &world.store);
     assert!(after.is_ok(), "it does not read what it wrote: {after:?}");
+}
+
+/// The search of `site export` may refuse a record, but never panics.
+fn search(limits: &Limits, store: &Store, fork_point: &[u8]) {
+    let broker = begin(EPOCH, limits, store).expect("it began before");
+    let mut search = crate::unreplicated::Unreplicated::new(broker, fork_point);
+    while let Some((from, to)) = search.next_range() {
+        for (key, value) in store.range(from..to) {
+            drop(search.visit(key, value));
+        }
+    }
 }
 
 fn begin(epoch: u64, limits: &Limits, store: &Store) -> Result<Broker, BootError> {

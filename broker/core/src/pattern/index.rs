@@ -68,18 +68,19 @@ impl<T: Copy + Ord> PatternIndex<T> {
         if self.is_empty() {
             return Vec::new();
         }
-        let mut found = self.open.clone();
-        let mut reached = vec![self];
-        for part in name.split('.') {
-            let parts = [part, PART];
-            reached = reached
-                .into_iter()
-                .flat_map(|at| parts.iter().filter_map(|part| at.next.get(*part)))
-                .map(|next| &**next)
-                .collect();
-            found.extend(reached.iter().flat_map(|at| &at.open));
+        let (mut found, mut branches) = (Vec::new(), Vec::new());
+        let mut next = Some((self, name.split('.')));
+        while let Some((at, mut parts)) = next.take().or_else(|| branches.pop()) {
+            found.extend(&at.open);
+            let Some(part) = parts.next() else {
+                found.extend(&at.closed);
+                continue;
+            };
+            let any = at.next.get(PART).filter(|_| part != PART);
+            for child in at.next.get(part).into_iter().chain(any) {
+                branches.extend(next.replace((&**child, parts.clone())));
+            }
         }
-        found.extend(reached.iter().flat_map(|at| &at.closed));
         found.sort_unstable();
         found.dedup();
         found

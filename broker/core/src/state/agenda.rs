@@ -107,6 +107,11 @@ impl Agenda {
         }
     }
 
+    /// Also true while the next due time is unknown.
+    pub(crate) fn has_due(&self, time_ms: u64) -> bool {
+        self.next_ms.is_none_or(|next_ms| next_ms <= time_ms)
+    }
+
     /// A batch puts a message in.
     pub(crate) fn put(&mut self, due_ms: u64, bytes: u64, batch: u64) {
         self.dirty = true;

@@ -8,6 +8,7 @@ use prost::{Message, encode_length_delimiter, length_delimiter_len};
 use replicamq_proto::store::v1::Message as Stored;
 
 use crate::keyspace::body::reference_key;
+use crate::keyspace::stamp;
 use crate::state::body::{self, Bodies};
 
 /// Every field used here has a number below 16 and, but for one, is length-delimited.
@@ -28,6 +29,8 @@ const RANGE_TO: u8 = tag(2);
 
 const CAPACITY_MIN: usize = 1 << 10;
 const CAPACITY_MAX: usize = 1 << 20;
+/// The buffer grows by this fraction more than an operation needs.
+const SLACK_DIVISOR: usize = 64;
 
 /// One batch in the making.
 #[derive(Debug, Default)]
@@ -38,6 +41,10 @@ pub(crate) struct BatchEncoder {
     last_bytes: usize,
     /// Kept here because every deletion, also of a range, must release the bodies of the deleted messages.
     pub(crate) bodies: Bodies,
+    /// The next stamp record to be written, if messages get write stamps.
+    pub(crate) stamps: Option<stamp::Record>,
+    /// Whether a value has the stamp of that record.
+    pub(crate) has_stamped: bool,
 }
 
 impl BatchEncoder {
@@ -131,6 +138,9 @@ impl BatchEncoder {
 
     /// Leaves the buffer where the value's bytes follow, and so many more.
     fn begin_put(&mut self, key: &[u8], value_bytes: usize, more: usize) {
+        let stamps = self.stamps.as_ref().filter(|_| stamp::applies_to(key));
+        let stamp = stamps.map(|record| record.stamp);
+        let value_bytes = value_bytes + stamp.map_or(0, |_| stamp::PREFIX_BYTES);
         // An empty value is left out, as prost does.
         let value_field = if value_bytes == 0 {
             0
@@ -144,6 +154,11 @@ impl BatchEncoder {
         if value_bytes > 0 {
             self.header(PUT_VALUE, value_bytes);
         }
+        if let Some(stamp) = stamp {
+            self.has_stamped = true;
+            self.buffer.put_slice(&stamp::TAG);
+            self.buffer.put_u64_le(stamp);
+        }
     }
 
     fn begin_op(&mut self, op_bytes: usize) {
@@ -153,7 +168,11 @@ impl BatchEncoder {
             let guess = guess.clamp(CAPACITY_MIN, CAPACITY_MAX);
             self.buffer.reserve(guess);
         }
-        self.buffer.reserve(field_bytes(op_bytes));
+        if self.buffer.capacity() - self.buffer.len() < field_bytes(op_bytes) {
+            // Small records follow a large body, which growing again would copy.
+            self.buffer
+                .reserve(field_bytes(op_bytes) + op_bytes / SLACK_DIVISOR);
+        }
         self.header(BATCH_OPS, op_bytes);
     }
 

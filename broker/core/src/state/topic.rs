@@ -2,9 +2,11 @@
 //! wait to be committed before anybody sees them.
 
 pub(crate) mod collection;
+mod cursor;
 pub(crate) mod durables;
 mod recipient;
 pub(crate) mod recovery;
+pub(crate) mod roster;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -21,8 +23,8 @@ use crate::state::queue::feed::Feed;
 use crate::state::statistics::{Counters, Oldest};
 use crate::state::topic::durables::Durables;
 use crate::state::topic::recovery::Recovery;
+use crate::state::topic::roster::Roster;
 use crate::state::usage::Usage;
-use crate::util::crowd::Crowd;
 use crate::util::rest::Rest;
 use crate::util::slab::Key;
 
@@ -55,13 +57,14 @@ pub(crate) struct Topic {
     pub(crate) policy: Arc<Policy>,
     /// As it is to be stored; always right.
     pub(crate) record: topic::Record,
-    pub(crate) subscribers: Crowd<Subscription>,
+    pub(crate) subscribers: Roster<Subscription>,
     pub(crate) durables: Durables,
     /// Those of them that look at each message as it comes: they have a consumer, or do not want
     /// everything and have nothing yet. The others find what they missed in the store.
-    pub(crate) awake: Crowd<Feed>,
+    /// The feeds of indexed members lag behind `seen`: see `topic/cursor.rs`.
+    pub(crate) awake: Roster<Feed>,
     /// Subscriptions that several consumers share, and that are not durable.
-    pub(crate) shared: Crowd<Feed>,
+    pub(crate) shared: Roster<Feed>,
     /// For consumers who come late and ask for it.
     pub(crate) recovery: Recovery,
     /// With the batch that each waits for, rising.
@@ -109,10 +112,10 @@ impl Topic {
             seen: record.next_sequence,
             policy,
             record,
-            subscribers: Crowd::new(),
+            subscribers: Roster::default(),
             durables: Durables::default(),
-            awake: Crowd::new(),
-            shared: Crowd::new(),
+            awake: Roster::default(),
+            shared: Roster::default(),
             recovery: Recovery::default(),
             uncommitted: VecDeque::new(),
             unstored_bytes: 0,

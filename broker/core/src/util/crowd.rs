@@ -40,6 +40,10 @@ impl<T> Crowd<T> {
         self.keys.get(place).copied()
     }
 
+    pub(crate) fn position(&self, key: Key<T>) -> Option<usize> {
+        self.places.get(&key).copied()
+    }
+
     pub(crate) fn contains(&self, key: Key<T>) -> bool {
         self.places.contains_key(&key)
     }

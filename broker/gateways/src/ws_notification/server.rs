@@ -57,8 +57,10 @@ impl Port {
         };
         let endpoint = |remote| Endpoint::new(context.clone(), remote, refusal);
         let served = if context.port().transport == Transport::Https {
-            match context.accept_tls(stream).await {
+            match context.accept_tls(stream, address).await {
                 Ok((stream, remote)) => Box::pin(serve(context, stream, endpoint(remote))).await,
+                // A health check that only connects.
+                Err(error) if error.kind() == std::io::ErrorKind::UnexpectedEof => return,
                 Err(error) => {
                     return tracing::warn!(peer = %address, "the TLS handshake failed: {error}");
                 }

@@ -59,12 +59,15 @@ impl<'a> Client<'a> {
         if !self.context.port().transport.is_tls() && !self.await_starttls(&mut stream).await {
             return;
         }
-        let handshake = timeout_at(self.deadline, self.context.accept_tls(stream)).await;
+        let handshake = self.context.accept_tls(stream, self.remote.address);
+        let handshake = timeout_at(self.deadline, handshake).await;
         match handshake.unwrap_or_else(|elapsed| Err(elapsed.into())) {
             Ok((stream, remote)) => {
                 self.remote = remote;
                 self.converse(Box::new(stream)).await;
             }
+            // A health check that only connects.
+            Err(error) if error.kind() == std::io::ErrorKind::UnexpectedEof => {}
             Err(error) => {
                 let peer = self.remote.address;
                 tracing::warn!(%peer, "rejected an XMPP connection: the TLS handshake failed: {error}");
@@ -77,7 +80,7 @@ impl<'a> Client<'a> {
         let end = StreamError::new("resource-constraint", reason).into();
         if !self.context.port().transport.is_tls() {
             self.refuse_on(stream, &end).await;
-        } else if let Ok((stream, _)) = self.context.accept_tls(stream).await {
+        } else if let Ok((stream, _)) = self.context.accept_tls(stream, self.remote.address).await {
             self.refuse_on(Box::new(stream), &end).await;
         }
     }

@@ -7,7 +7,7 @@ use replicamq_proto::admin::v1 as wire;
 use super::chart::{Chart, charts};
 use super::link::Link;
 use super::page::{Page, Section};
-use super::{Context, format, text};
+use super::{Context, format, sites, text};
 use crate::error::HttpError;
 use crate::store;
 

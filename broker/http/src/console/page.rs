@@ -118,6 +118,9 @@ impl Page {
             StatusCode::NOT_FOUND => "Not found",
             StatusCode::FORBIDDEN => "Not permitted",
             StatusCode::SERVICE_UNAVAILABLE => "The broker is not available",
+            StatusCode::CONFLICT if may_retry && cx.admin.is_passive_site() => {
+                "Not available at this site"
+            }
             _ => "The request failed",
         };
         let is_retried = may_retry && error.status == StatusCode::SERVICE_UNAVAILABLE;

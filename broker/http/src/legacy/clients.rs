@@ -286,6 +286,10 @@ pub(super) async fn connect(admin: &AdminHandle) -> Result<Connection, HttpError
     match admin.connect(None).await {
         Err(Error::NotMaster) => {
             let message = match admin.master_hint().await {
+                _ if admin.is_passive_site() => {
+                    "this site does not serve clients: send the request to the primary site"
+                        .to_owned()
+                }
                 Some(master) => {
                     format!("this node is not the master: send the request to {master}")
                 }

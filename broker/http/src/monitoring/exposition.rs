@@ -3,6 +3,7 @@
 //! A node reports only itself. The master adds the broker and the replication links, so sums over nodes are correct.
 
 mod network;
+mod site;
 #[cfg(test)]
 mod tests;
 
@@ -190,6 +191,11 @@ impl Collector for Scrape {
         out.node(status)?;
         if let Some(totals) = &node.totals {
             out.master(status, totals)?;
+        } else if node.health.is_leader {
+            out.members(status)?;
+        }
+        if let Some(site) = &status.site {
+            out.site(site, node.health.is_leader)?;
         }
         let rows = self.destinations.iter();
         let rows = rows.map(|one| ([("kind", &*one.kind), ("destination", &*one.name)], one));
@@ -284,7 +290,7 @@ impl Writer<'_> {
         Ok(())
     }
 
-    fn master(&mut self, status: &StatusResponse, totals: &BrokerTotals) -> fmt::Result {
+    fn members(&mut self, status: &StatusResponse) -> fmt::Result {
         let in_sync = status.members.iter().filter(|one| one.is_in_sync).count();
         let help = "Nodes that are in sync, including the master.";
         self.gauge("nodes_in_sync", help, Count(in_sync as u64))?;
@@ -296,6 +302,11 @@ impl Writer<'_> {
             let replicas = replicas.map(|one| ([("replica", &*one.node)], one));
             self.table(REPLICA, &replicas.collect::<Vec<_>>())?;
         }
+        Ok(())
+    }
+
+    fn master(&mut self, status: &StatusResponse, totals: &BrokerTotals) -> fmt::Result {
+        self.members(status)?;
         let durables = status.durables.iter();
         let durables = durables.map(|one| {
             (

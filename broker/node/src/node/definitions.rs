@@ -16,7 +16,7 @@ impl Node {
         match &self.service {
             Service::Open(open) => Some(open.broker.definitions()),
             Service::Booting { boot, .. } => boot.definitions(),
-            Service::Closed => None,
+            Service::Closed => self.site.definitions(),
         }
     }
 

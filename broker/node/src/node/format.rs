@@ -1,6 +1,7 @@
 //! Passes the keyspace format that the cluster can read to each broker that this node builds.
 
 use replicamq_quorum::Epoch;
+use replicamq_site::Site;
 
 use super::{Node, Service};
 
@@ -24,12 +25,26 @@ impl Node {
     }
 
     pub(super) fn apply_cluster_format(&mut self) {
-        let (Some(format), Service::Open(open)) = (self.cluster_format, &mut self.service) else {
+        let peer_format = self.site().and_then(Site::peer_format);
+        let Service::Open(open) = &mut self.service else {
             return;
         };
-        open.broker.set_cluster_format(format);
-        if open.is_new_cluster {
-            open.broker.adopt_format_if_empty();
+        let is_paired = self.site.needs_write_stamps();
+        if let Some(format) = self.cluster_format {
+            let format = peer_format.map_or(format, |peer| peer.min(format));
+            // The site's first record may have raised the store's format after the broker read it.
+            let stored = if is_paired {
+                replicamq_core::site::FORMAT
+            } else {
+                0
+            };
+            open.broker.set_cluster_format(format.max(stored));
+            if open.is_new_cluster {
+                open.broker.adopt_format_if_empty();
+            }
+        }
+        if is_paired {
+            open.broker.stamp_writes();
         }
     }
 

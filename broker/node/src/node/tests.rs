@@ -103,6 +103,12 @@ impl Master {
         master.echo();
         let sequence = Sequence(1);
         let effects = master.quorum(QuorumEvent::Applied { sequence });
+        // The store has no site records.
+        let effects = master.step(Event::Loaded {
+            token: load(&effects),
+            pairs: Vec::new(),
+            more: false,
+        });
         (master, effects)
     }
 

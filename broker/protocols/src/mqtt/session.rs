@@ -31,7 +31,7 @@ use super::wire::{Reader, Version, kind};
 use super::write::{PINGRESP, Writer};
 use crate::session::{
     Body, Conversion, Denied, Flow, Gap, HeartBeat, Intake, Login, Outputs, Pulse, Refusals,
-    SessionConfig, Speaker,
+    SessionConfig, Speaker, earliest,
 };
 
 /// A client is read no further once it has published this much behind a blocked publication. The core does not
@@ -294,6 +294,11 @@ impl Speaker for Session {
         "mqtt"
     }
 
+    /// CONNECT includes the will message.
+    fn has_large_login(&self) -> bool {
+        true
+    }
+
     fn receive(&mut self, input: &mut BytesMut, now_ms: u64, out: &mut Outputs) -> Flow {
         if self.intake.begin(input.len()) {
             self.pulse.received(now_ms);
@@ -404,7 +409,7 @@ impl Speaker for Session {
             Phase::Connected => [self.ping_due_ms, self.silent_at_ms(), self.large_due_ms()],
             Phase::Connecting | Phase::Leaving | Phase::Left | Phase::Closing => return None,
         };
-        due.into_iter().flatten().min()
+        earliest(due)
     }
 
     fn tick(&mut self, now_ms: u64, write: &mut BytesMut) {

@@ -114,6 +114,11 @@ impl Decoder {
     /// The next whole frame, taken from the front of the input. After a violation the stream cannot be
     /// read any further.
     pub fn decode(&mut self, input: &mut BytesMut) -> Result<Option<Structure>, Violation> {
+        // The end of every read comes here. The general path moves a large result several times.
+        if input.is_empty() && !self.is_whole && self.shortened.is_none() {
+            (self.missing, self.chunked_bytes, self.wanted) = (None, 0, 0);
+            return Ok(None);
+        }
         let decoded = self.next(input);
         if !matches!(decoded, Ok(None)) {
             self.is_whole = false;

@@ -185,23 +185,33 @@ impl From<&str> for ProducerId {
 
 impl fmt::Display for MessageId {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut text = String::new();
+        self.append_to(&mut text);
+        formatter.write_str(&text)
+    }
+}
+
+impl MessageId {
+    /// Appends the displayed form. Every send needs it, and `write!` takes several times as long.
+    pub(super) fn append_to(&self, text: &mut String) {
         if !self.text_view.is_empty() {
-            return formatter.write_str(&self.text_view);
+            return text.push_str(&self.text_view);
         }
-        let sequence = self.producer_sequence_id;
-        match &self.producer_id {
-            Some(id) if (id.session_id, id.value) == (FOREIGN, FOREIGN) => {
-                // From a client of a version without `text_view`.
-                formatter.write_str(&id.connection_id)?;
-                if sequence == 0 {
-                    Ok(())
-                } else {
-                    write!(formatter, "{sequence}")
+        let (mut digits, sequence) = (itoa::Buffer::new(), self.producer_sequence_id);
+        if let Some(id) = &self.producer_id {
+            text.push_str(&id.connection_id);
+            // A foreign id comes from a client of a version without `text_view`.
+            if (id.session_id, id.value) != (FOREIGN, FOREIGN) {
+                text.push(':');
+                for number in [id.session_id, id.value] {
+                    text.push_str(digits.format(number));
+                    text.push(':');
                 }
+            } else if sequence == 0 {
+                return;
             }
-            Some(id) => write!(formatter, "{id}:{sequence}"),
-            None => write!(formatter, "{sequence}"),
         }
+        text.push_str(digits.format(sequence));
     }
 }
 

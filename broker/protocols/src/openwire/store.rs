@@ -1,8 +1,6 @@
 //! A message that a client sends becomes one that is stored: its fields as headers, content and properties
 //! as they came.
 
-use std::fmt::Write;
-
 use bytes::{BufMut, Bytes, BytesMut};
 use replicamq_core::header::USER_ID;
 use replicamq_core::{Malformed, PrimitiveMap, Schedule, Text};
@@ -136,7 +134,7 @@ fn text_of(id: &MessageId) -> String {
     let connection = producer.map_or("", |producer| &producer.connection_id);
     let bytes = connection.len() + id.text_view.len() + NUMBERS_BYTES;
     let mut text = String::with_capacity(bytes);
-    write!(text, "{id}").expect("a text takes all");
+    id.append_to(&mut text);
     text
 }
 

@@ -45,8 +45,9 @@ pub(super) fn is_ascii(text: &str) -> bool {
 
 /// Appends a text.
 pub(crate) fn encode(text: &str, out: &mut BytesMut) {
-    let is_same = |byte: &u8| (1..0xf0).contains(byte);
-    if text.as_bytes().iter().all(is_same) {
+    // Without an early exit, the compiler vectorizes the scan.
+    let is_same = |so_far: bool, byte: u8| so_far & (1..0xf0).contains(&byte);
+    if text.bytes().fold(true, is_same) {
         out.put_slice(text.as_bytes());
         return;
     }

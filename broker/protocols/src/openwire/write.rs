@@ -83,40 +83,46 @@ impl Writer<'_> {
         (since..=until).contains(&self.format.version)
     }
 
+    /// `BufMut`'s methods call `memcpy` even for one byte.
+    #[inline]
+    fn put<const N: usize>(&mut self, bytes: [u8; N]) {
+        self.out.extend_from_slice(&bytes);
+    }
+
     pub(super) fn bool(&mut self, value: bool) {
         if self.format.tight {
             self.bits.push(value);
         } else {
-            self.out.put_u8(value.into());
+            self.put([value.into()]);
         }
     }
 
     pub(super) fn byte(&mut self, value: i8) {
-        self.out.put_i8(value);
+        self.put(value.to_be_bytes());
     }
 
     pub(super) fn int(&mut self, value: i32) {
-        self.out.put_i32(value);
+        self.put(value.to_be_bytes());
     }
 
     pub(super) fn long(&mut self, value: i64) {
         if !self.format.tight {
-            self.out.put_i64(value);
+            self.put(value.to_be_bytes());
             return;
         }
         let short = u16::try_from(value);
         let (high, low) = match (short, u32::try_from(value)) {
             (Ok(0), _) => (false, false),
             (Ok(short), _) => {
-                self.out.put_u16(short);
+                self.put(short.to_be_bytes());
                 (false, true)
             }
             (_, Ok(middle)) => {
-                self.out.put_u32(middle);
+                self.put(middle.to_be_bytes());
                 (true, false)
             }
             _ => {
-                self.out.put_i64(value);
+                self.put(value.to_be_bytes());
                 (true, true)
             }
         };
@@ -157,7 +163,7 @@ impl Writer<'_> {
         self.bool(bytes.is_some());
         if let Some(bytes) = bytes {
             let length = i32::try_from(bytes.len()).expect("no frame is so large");
-            self.out.put_i32(length);
+            self.put(length.to_be_bytes());
             self.out.put_slice(bytes);
         }
     }
@@ -179,7 +185,7 @@ impl Writer<'_> {
         if is_text {
             self.out.put_u32(length.saturating_add(4));
         }
-        self.out.put_u32(length);
+        self.put(length.to_be_bytes());
         self.external = Some((self.out.len(), length as usize));
     }
 
@@ -191,7 +197,7 @@ impl Writer<'_> {
         self.bool(value.is_some());
         if let Some(value) = value {
             let code = value.code();
-            self.out.put_u8(code);
+            self.put([code]);
             if self.format.tight && may_be_marshalled(code) {
                 self.bits.push(false);
             }
@@ -207,7 +213,7 @@ impl Writer<'_> {
         self.bool(values.is_some());
         if let Some(values) = values {
             let count = i16::try_from(values.len()).unwrap_or(i16::MAX);
-            self.out.put_i16(count);
+            self.put(count.to_be_bytes());
             for value in values.iter().take(count.unsigned_abs().into()) {
                 self.nested(value.as_ref());
             }
@@ -219,11 +225,18 @@ impl Writer<'_> {
             self.nested(value);
             return;
         };
+        if value.is_none()
+            && let Some(place) = sent.find(&[])
+        {
+            self.bool(false);
+            self.put(place.to_be_bytes());
+            return;
+        }
         let plain = sent.plain(value);
         if let Some(place) = sent.find(&plain) {
             sent.reuse(plain);
             self.bool(false);
-            self.out.put_u16(place);
+            self.put(place.to_be_bytes());
             return;
         }
         self.bool(true);
@@ -256,7 +269,7 @@ impl Writer<'_> {
                 return;
             }
             let count = i16::try_from(error.trace.len()).unwrap_or(i16::MAX);
-            self.out.put_i16(count);
+            self.put(count.to_be_bytes());
             for call in error.trace.iter().take(count.unsigned_abs().into()) {
                 self.text(call.class.as_deref());
                 self.text(call.method.as_deref());

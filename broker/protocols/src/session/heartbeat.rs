@@ -1,5 +1,16 @@
 //! Signs of life in both directions, without a clock.
 
+/// The earliest of some deadlines. Sessions compute it twice for each message, and `flatten().min()` is much slower.
+#[doc(hidden)]
+#[inline]
+pub fn earliest<const N: usize>(times_ms: [Option<u64>; N]) -> Option<u64> {
+    let earlier = |first: Option<u64>, next: &Option<u64>| match (first, *next) {
+        (Some(first), Some(next)) => Some(first.min(next)),
+        (first, next) => first.or(next),
+    };
+    times_ms.iter().fold(None, earlier)
+}
+
 /// What one end offers in its `heart-beat` header.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct HeartBeat {

@@ -43,6 +43,10 @@ pub(crate) trait Speaker: Debug + Send + Sync {
         None
     }
 
+    fn has_large_login(&self) -> bool {
+        false
+    }
+
     fn keeps_room(&self) -> bool {
         false
     }

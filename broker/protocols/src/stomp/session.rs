@@ -26,6 +26,7 @@ use super::{Decoder, Frame, HeartBeat, Limits, Verb, Version};
 use crate::plain::Body;
 use crate::session::{
     Flow, Gap, Intake, Login, Outputs, Pulse, Refusals, SessionConfig, UNCONNECTED_BYTES_MAX,
+    earliest,
 };
 use crate::transform::{Conversion, is_laborious};
 
@@ -416,7 +417,7 @@ impl Session {
             }
             Phase::Connecting | Phase::Closing => return None,
         };
-        due.into_iter().flatten().min()
+        earliest(due)
     }
 
     pub(crate) fn keep_alive_interval_ms(&self) -> Option<u64> {

@@ -35,6 +35,7 @@ macro_rules! service {
             @plain $($name $request $response)+
             status StatusRequest StatusResponse
             transfer TransferRequest TransferResponse
+            change_site ChangeSiteRequest ChangeSiteResponse
             operate OperateRequest OperateResponse
             transactions TransactionsRequest TransactionsResponse
             health HealthRequest HealthResponse

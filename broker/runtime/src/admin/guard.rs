@@ -105,11 +105,7 @@ impl Guard {
 
     /// Gives `admin` a password if the port would otherwise have no login beyond loopback. It blocks.
     pub(super) fn generate_password(&self, config: &Config) {
-        let is_exposed = config
-            .admin
-            .as_ref()
-            .is_some_and(|admin| !admin.bind.is_loopback());
-        if is_exposed && self.is_unconfigured() {
+        if config.is_admin_exposed() && self.is_unconfigured() {
             self.generated
                 .get_or_init(|| password::load_or_generate(config));
         }

@@ -42,6 +42,8 @@ pub struct ClusterStatus {
     pub epoch: u64,
     /// All nodes, including this one.
     pub members: Vec<MemberStatus>,
+    /// With a second site: `primary`, `demoted`, `standby` or `superseded`. Only the primary's master serves clients.
+    pub site_role: Option<String>,
 }
 
 /// One node of a cluster.
@@ -123,6 +125,7 @@ impl Admin {
             node: status.node,
             master: Some(status.master).filter(|master| !master.is_empty()),
             epoch: status.epoch,
+            site_role: Some(status.site_role).filter(|role| !role.is_empty()),
             members: status.members.into_iter().map(member).collect(),
         })
     }

@@ -11,6 +11,7 @@ mod network_problems;
 mod peer_rates;
 mod problems;
 mod quotas;
+mod site_problems;
 mod vitals;
 
 use std::sync::atomic::AtomicU64;

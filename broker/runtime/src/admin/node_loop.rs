@@ -3,6 +3,7 @@
 use replicamq_core::admin::{Request, Response};
 use replicamq_node::Node;
 use replicamq_quorum::NodeId;
+use replicamq_site::{Outcome, Refusal};
 use replicamq_storage::Storage;
 use tokio::sync::oneshot;
 
@@ -20,6 +21,21 @@ pub(crate) trait NodeLoop {
 
     /// Fails unless this node serves clients.
     fn require_master(&self) -> Result<(), AdminError>;
+
+    /// Like [`Self::require_master`], but also passes on the master of a site that serves no clients.
+    fn require_leader(&self) -> Result<(), AdminError>;
+
+    /// `None` unless this node is the master of a site.
+    fn site_status(&self) -> Option<replicamq_site::Status>;
+
+    /// Begins a request to the site. The answer is dropped if this node steps down first.
+    fn site_request(
+        &mut self,
+        request: replicamq_site::Request,
+    ) -> oneshot::Receiver<Result<Outcome, Refusal>>;
+
+    /// Why there is no link to the other site.
+    fn site_link_error(&self) -> Option<String>;
 
     /// The id of the definitions that the master advertises, if another node is master.
     fn master_definitions(&self) -> Option<&str>;

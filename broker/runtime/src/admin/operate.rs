@@ -35,16 +35,7 @@ impl AdminHandle {
         request: wire::OperateRequest,
     ) -> Result<wire::OperateResponse, AdminError> {
         let admin = self.clone();
-        #[expect(
-            clippy::disallowed_methods,
-            reason = "the task outlives a request that times out"
-        )]
-        let task = tokio::spawn(contain(Scope::Admin, async move {
-            admin.all_steps(request).await
-        }));
-        let stopped = |_| AdminError::Unavailable("this node is stopping".to_owned());
-        let outcome = task.await.map_err(stopped)?;
-        outcome.map_err(|panicked| AdminError::Unavailable(panicked.to_string()))?
+        to_completion(async move { admin.all_steps(request).await }).await
     }
 
     async fn all_steps(
@@ -88,6 +79,20 @@ impl AdminHandle {
             progress => progress.map(response),
         }
     }
+}
+
+/// Runs `work` to its end, even if the returned future is dropped.
+pub(super) async fn to_completion<T: Send + 'static>(
+    work: impl Future<Output = Result<T, AdminError>> + Send + 'static,
+) -> Result<T, AdminError> {
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "the task outlives a request that times out"
+    )]
+    let task = tokio::spawn(contain(Scope::Admin, work));
+    let stopped = |_| AdminError::Unavailable("this node is stopping".to_owned());
+    let outcome = task.await.map_err(stopped)?;
+    outcome.map_err(|panicked| AdminError::Unavailable(panicked.to_string()))?
 }
 
 /// The role that an operation needs, and its name in the audit log.

@@ -28,6 +28,7 @@ impl AdminHandle {
         self.require_role()?;
         let Answer { mut status, master } = self.ask(Asked::Status).await?;
         self.add_process_fields(&mut status);
+        self.add_site(&mut status).await;
         let totals = self.own_totals(&wire::TotalsRequest {}).await.ok();
         let network = self.own_network(&wire::NetworkRequest {}).await.ok();
         status.network = network.filter(|one| !one.peers.is_empty() || !one.addresses.is_empty());
@@ -261,6 +262,8 @@ fn complete(status: &mut wire::StatusResponse, told: wire::StatusResponse) {
     status.waiting = told.waiting;
     status.discarded = told.discarded;
     status.network = told.network;
+    status.site_role = told.site_role;
+    status.site = told.site;
     status.writable_format = told.writable_format;
     // The node that we hear knows best whether it serves clients.
     status.master = told.master;

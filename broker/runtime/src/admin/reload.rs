@@ -33,6 +33,7 @@ pub(super) struct Reloader {
     /// Held from reading the files or the definitions until they are applied.
     pub(super) turn: Mutex<()>,
     pub(super) elected: Arc<Notify>,
+    pub(super) is_idle: watch::Sender<bool>,
     effective: watch::Sender<Effective>,
     digest: watch::Sender<Option<AccessDigest>>,
 }
@@ -43,6 +44,7 @@ impl Reloader {
             source,
             turn: Mutex::default(),
             elected: Arc::default(),
+            is_idle: watch::Sender::new(false),
             effective: watch::Sender::new(effective),
             digest: watch::Sender::new(None),
         }
@@ -64,6 +66,8 @@ pub(crate) struct Reloads {
     pub(crate) effective: watch::Receiver<Effective>,
     /// Notified when a new master waits for the definitions in its store.
     pub(crate) elected: Arc<Notify>,
+    /// Set by the node loop while neither its store nor the members of its cluster change.
+    pub(crate) is_idle: watch::Sender<bool>,
     pub(crate) digest: watch::Receiver<Option<AccessDigest>>,
 }
 
@@ -124,6 +128,7 @@ impl AdminHandle {
         Reloads {
             effective,
             elected: Arc::clone(&reloader.elected),
+            is_idle: reloader.is_idle.clone(),
             digest,
         }
     }

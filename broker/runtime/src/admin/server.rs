@@ -12,7 +12,7 @@ use axum::Router;
 use axum::body::Body;
 use axum::http::{Request, Version, header};
 use futures::FutureExt;
-use hyper::body::Incoming;
+use futures::future::join_all;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
@@ -28,6 +28,7 @@ use tower::ServiceExt;
 use super::budget::Budget;
 use super::containment::{ContainingExecutor, respond};
 use super::{AdminHandle, grpc, tls};
+use crate::base::incoming::{Arrival, Incoming, listen_addresses};
 use crate::base::supervise::supervise;
 use crate::http::{Responses, Socket, Watched, watch};
 
@@ -65,6 +66,8 @@ pub struct PeerInfo {
     pub address: SocketAddr,
     /// Whether the connection uses TLS.
     pub is_tls: bool,
+    /// Whether the connection began with a PROXY header.
+    pub(super) is_proxied: bool,
     is_admitted: Arc<AtomicBool>,
 }
 
@@ -96,12 +99,17 @@ pub(crate) fn listen(
     http: Option<HttpRoutes>,
     tls: Option<Arc<Acceptor>>,
 ) -> anyhow::Result<impl Future<Output = ()> + Send> {
-    let listener = std::net::TcpListener::bind(address).with_context(|| {
-        format!(
-            "listen on {address} for admin requests; choose another address with the key `admin`"
-        )
-    })?;
-    listener.set_nonblocking(true)?;
+    let mut listeners = Vec::new();
+    for (address, proxies) in listen_addresses(address, admin.config().admin_proxy.as_ref()) {
+        let listener = std::net::TcpListener::bind(address).with_context(|| {
+            format!("listen on {address} for admin requests; choose another address with the key `admin`")
+        })?;
+        listener.set_nonblocking(true)?;
+        if !proxies.is_empty() {
+            tracing::info!(%address, %proxies, "listening for admin requests through proxies");
+        }
+        listeners.push((listener, proxies));
+    }
     let (stop, stopped) = oneshot::channel::<()>();
     let (alive, ended) = oneshot::channel::<()>();
     let run = move || {
@@ -110,12 +118,15 @@ pub(crate) fn listen(
         let runtime = builder.enable_all().thread_name("replicamq-pool").build();
         let runtime = runtime.expect("start the admin port's runtime");
         runtime.block_on(async {
-            let listener = TcpListener::from_std(listener).expect("register the admin port");
+            let listeners = listeners.into_iter().map(|(listener, proxies)| {
+                let listener = TcpListener::from_std(listener).expect("register the admin port");
+                Incoming::new(listener, proxies)
+            });
             tokio::select! {
                 _ = stopped => {}
                 () = admin.shared.steps.watch() => {}
                 () = supervise(Scope::Admin, || admin.keep_history()) => {}
-                () = accept(listener, &admin, http, tls) => {}
+                () = serve_ports(listeners.collect(), &admin, http, tls) => {}
             }
         });
         runtime.shutdown_background();
@@ -139,8 +150,8 @@ struct Services {
     budget: Arc<Budget>,
 }
 
-async fn accept(
-    listener: TcpListener,
+async fn serve_ports(
+    listeners: Vec<Incoming>,
     admin: &AdminHandle,
     http: Option<HttpRoutes>,
     tls: Option<Arc<Acceptor>>,
@@ -155,6 +166,18 @@ async fn accept(
         budget: Budget::new(admin.config().limits.connection_bytes_max),
     };
     let limit = admin.config().admin_access.connections_max;
+    let accepting = |listener| accept(listener, &services, limit, tls.as_ref());
+    join_all(listeners.into_iter().map(accepting)).await;
+}
+
+/// Each port has `limit` slots, so that the clients of a proxy cannot lock out probes and other nodes.
+async fn accept(
+    mut listener: Incoming,
+    services: &Services,
+    limit: usize,
+    tls: Option<&Arc<Acceptor>>,
+) {
+    let mut tasks = JoinSet::new();
     let slots = Arc::new(Semaphore::new(limit));
     let mut warned: Option<Instant> = None;
     let mut warn = |problem: &str| {
@@ -164,7 +187,11 @@ async fn accept(
         }
     };
     loop {
-        let (stream, address) = match listener.accept().await {
+        let Arrival {
+            stream,
+            address,
+            is_proxied,
+        } = match listener.accept().await {
             Ok(accepted) => accepted,
             Err(error) => {
                 warn(&format!("cannot accept an admin connection: {error}"));
@@ -177,11 +204,12 @@ async fn accept(
             continue;
         };
         let peer = PeerInfo {
-            address: SocketAddr::new(address.ip().to_canonical(), address.port()),
+            address,
+            is_proxied,
             is_tls: tls.is_some(),
             is_admitted: Arc::default(),
         };
-        let (services, tls) = (services.clone(), tls.clone());
+        let (services, tls) = (services.clone(), tls.cloned());
         while tasks.try_join_next().is_some() {}
         let connection = async move {
             if stream.set_nodelay(true).is_ok() {
@@ -222,7 +250,7 @@ async fn serve_requests(
     services: Services,
 ) {
     let is_admitted = Arc::clone(&peer.is_admitted);
-    let service = service_fn(move |request: Request<Incoming>| {
+    let service = service_fn(move |request: Request<hyper::body::Incoming>| {
         let mut request = request.map(Body::new);
         request.extensions_mut().insert(peer.clone());
         let content_type = request.headers().get(header::CONTENT_TYPE);

@@ -10,6 +10,7 @@ use base64::prelude::BASE64_STANDARD;
 use replicamq_config::utf8_or_latin1;
 
 use super::guard::ADMIN;
+use super::server::PeerInfo;
 
 /// Headers that only a proxy adds, besides `X-Forwarded-*`.
 const FORWARDING: [&str; 5] = [
@@ -23,7 +24,7 @@ const FORWARDING: [&str; 5] = [
 /// The source of a request.
 #[derive(Debug, Clone, Copy)]
 pub struct Source {
-    /// The peer of the connection.
+    /// The peer of the connection, or the client in its PROXY header.
     pub address: SocketAddr,
     /// The peer and the `Host` are loopback addresses, and no header shows a proxy.
     pub is_local: bool,
@@ -35,10 +36,14 @@ impl Source {
         let is_forwarded = request.headers.keys().any(|name| {
             name.as_str().starts_with("x-forwarded") || FORWARDING.contains(&name.as_str())
         });
+        let is_proxied = request
+            .extensions
+            .get::<PeerInfo>()
+            .is_some_and(|peer| peer.is_proxied);
         let is_local_host = Host::of(request).is_some_and(|host| host.is_loopback());
         Self {
             address,
-            is_local: address.ip().is_loopback() && is_local_host && !is_forwarded,
+            is_local: address.ip().is_loopback() && is_local_host && !is_forwarded && !is_proxied,
         }
     }
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use java_properties::{LineContent, PropertiesIter};
 use replicamq_config::users::FILE_BYTES_MAX;
 use replicamq_config::{BOM, read_java_text, read_latin1, text_lines, trim_text};
+use replicamq_core::join_surrogates;
 
 use super::sources::{Invalid, NamedFile};
 
@@ -51,7 +52,7 @@ fn parse(
         line.is_some_and(|line| trim_text(line).starts_with(['#', '!']))
     };
     // The byte order mark makes the library decode UTF-8.
-    let marked = format!("{BOM}{text}");
+    let marked = format!("{BOM}{}", join_surrogates(text));
     let mut properties = Properties::new();
     for line in PropertiesIter::new(marked.as_bytes()) {
         let line = match line.map_err(|error| error.line_number().unwrap_or(0)) {

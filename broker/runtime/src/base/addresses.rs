@@ -37,9 +37,9 @@ const AMQP_SCHEMES: [(Transport, &str, &[&str]); 4] = [
 ];
 
 /// The URL of the node's first connector of the best kind, with the scheme that AMQP clients use.
-fn amqp_url(node: &MemberInfo, scheme: &str, connectors: &[&str]) -> Option<String> {
+fn amqp_url(node: &str, scheme: &str, connectors: &[&str]) -> Option<String> {
     let authority = connectors.iter().find_map(|connector| {
-        let mut urls = node.client_addresses.split(',');
+        let mut urls = node.split(',');
         urls.find_map(|url| url.strip_prefix(connector)?.strip_prefix("://"))
     })?;
     Some(format!("{scheme}://{authority}"))
@@ -47,10 +47,15 @@ fn amqp_url(node: &MemberInfo, scheme: &str, connectors: &[&str]) -> Option<Stri
 
 impl Addresses {
     pub(crate) fn of(members: &BTreeMap<NodeId, MemberInfo>) -> Self {
+        let nodes = members.values().map(|it| it.client_addresses.as_str());
+        Self::of_nodes(&nodes.collect::<Vec<_>>())
+    }
+
+    /// Each element has the client addresses of one node, separated by commas.
+    pub(crate) fn of_nodes(nodes: &[&str]) -> Self {
         let with = |transport: Transport| {
             let scheme = format!("{}://", transport.scheme());
-            let all = members.values();
-            let all = all.flat_map(|info| info.client_addresses.split(','));
+            let all = nodes.iter().flat_map(|node| node.split(','));
             let found: Vec<&str> = all.filter(|address| address.starts_with(&scheme)).collect();
             found.join(",")
         };
@@ -59,8 +64,8 @@ impl Addresses {
             tls: with(Transport::Tls),
             tunnels: TUNNELS.map(with),
             amqp: AMQP_SCHEMES.map(|(_, scheme, connectors)| {
-                let urls = members
-                    .values()
+                let urls = nodes
+                    .iter()
                     .filter_map(|node| amqp_url(node, scheme, connectors));
                 urls.collect::<Vec<_>>().join(",")
             }),

@@ -22,6 +22,12 @@ pub(crate) const OUTBOX_GROUPS_MAX: usize = 65_536;
 /// The node loop ticks many times within this interval.
 const STALL_MS: u64 = 500;
 
+/// More commands than this come from a client that does not wait for responses. They are cheaper in a shared turn.
+const DIRECT_COMMANDS_MAX: usize = 4;
+
+/// Runs and removes a connection's commands, if the node loop is waiting on the calling thread. Returns whether it did.
+pub(crate) type Direct = fn(ConnectionId, &mut Vec<Command>) -> bool;
+
 /// What a connection has for the node loop.
 #[derive(Debug)]
 pub(crate) enum Input {
@@ -57,6 +63,7 @@ pub(crate) struct InboxSender {
     /// Reads of chunks do not queue behind sends, so a busy store delays no consumer.
     reads: mpsc::Sender<Input>,
     signals: Arc<Signals>,
+    direct: Direct,
 }
 
 /// State that the node loop publishes to all connections.
@@ -82,6 +89,7 @@ pub(crate) fn inbox() -> (InboxSender, mpsc::Receiver<Input>) {
         bytes: Arc::new(Semaphore::new(bytes_max)),
         bytes_max,
         signals: Arc::default(),
+        direct: |_, _| false,
     };
     (sender, receiver)
 }
@@ -92,10 +100,12 @@ impl InboxSender {
         &mut self,
         bytes_max: usize,
         signals: Arc<Signals>,
+        direct: Direct,
     ) -> mpsc::Receiver<Input> {
         let (reads, receiver) = mpsc::channel(INPUTS_MAX);
         self.bytes = Arc::new(Semaphore::new(bytes_max));
         (self.bytes_max, self.reads, self.signals) = (bytes_max, reads, signals);
+        self.direct = direct;
         receiver
     }
 
@@ -137,6 +147,15 @@ impl InboxSender {
         outbox: mpsc::Sender<Vec<Effect>>,
     ) -> Result<(), Retired> {
         self.send(Input::Opened { connection, outbox }).await
+    }
+
+    /// See [`Direct`].
+    pub(crate) fn try_execute(
+        &self,
+        connection: ConnectionId,
+        commands: &mut Vec<Command>,
+    ) -> bool {
+        commands.len() <= DIRECT_COMMANDS_MAX && (self.direct)(connection, commands)
     }
 
     /// Waits while too much is waiting: the connection stops reading meanwhile.

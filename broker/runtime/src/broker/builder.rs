@@ -127,7 +127,7 @@ impl Builder {
     ///
     /// A standalone broker accepts clients when this returns. A cluster node has opened its store, and joins its cluster
     /// in the background, and a broker on a shared directory or a database has tried its lock once: see
-    /// [`Broker::wait_until_master`].
+    /// [`Broker::wait_until_master`]. A standalone broker whose site serves no clients has read its role.
     ///
     /// # Errors
     /// [`Error::Config`] for an invalid setting, and [`Error::Failed`] if a port or the store cannot be opened.
@@ -159,7 +159,9 @@ impl Builder {
             Arc::new(self.sources),
         )?;
         if is_standalone {
-            broker.started(|state| state.connector.is_some()).await
+            broker
+                .started(|state| state.connector.is_some() || state.was_held_by_site)
+                .await
         } else {
             broker.started(|state| state.is_opened).await
         }

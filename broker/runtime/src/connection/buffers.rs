@@ -1,8 +1,10 @@
-//! Keeps an idle connection free of buffers. The connections of a thread share one spare buffer for output.
+//! Keeps an idle connection free of buffers. The connections of a thread share one spare buffer for each direction.
 
 use std::cell::Cell;
 
 use bytes::BytesMut;
+
+use super::READ_BYTES;
 
 /// Input up to this length is moved out of the read buffer. A session keeps slices of its input, such as a message's
 /// body, and each would otherwise keep the entire buffer allocated.
@@ -12,13 +14,34 @@ const SMALL_INPUT_BYTES: usize = 4 << 10;
 const OUTPUT_KEEP_BYTES: usize = 256 << 10;
 
 thread_local! {
+    static SPARE_INPUT: Cell<BytesMut> = Cell::new(BytesMut::new());
     static SPARE_OUTPUT: Cell<BytesMut> = Cell::new(BytesMut::new());
+}
+
+/// Gives a connection without unread input the spare read buffer, until [`fit_input`].
+pub(super) fn borrow_input(input: &mut BytesMut) {
+    if input.is_empty() {
+        *input = SPARE_INPUT.take();
+    }
+}
+
+/// Makes space for the rest of a large frame or chunk. A session asks for a little more once it has parsed the headers,
+/// and growing again would copy the body.
+pub(super) fn reserve_frame(input: &mut BytesMut, missing_bytes: usize) {
+    if input.capacity() - input.len() < missing_bytes {
+        input.reserve(missing_bytes + SMALL_INPUT_BYTES);
+    }
 }
 
 /// Replaces a mostly empty read buffer with one that fits its contents.
 pub(super) fn fit_input(input: &mut BytesMut) {
     if input.len() <= SMALL_INPUT_BYTES && input.capacity() > SMALL_INPUT_BYTES {
-        *input = BytesMut::from(&input[..]);
+        let fitted = BytesMut::from(&input[..]);
+        let mut buffer = std::mem::replace(input, fitted);
+        if buffer.capacity() == READ_BYTES {
+            buffer.clear();
+            SPARE_INPUT.set(buffer);
+        }
     }
 }
 
@@ -81,5 +104,8 @@ mod tests {
         input.extend_from_slice(b"frame");
         fit_input(&mut input);
         assert_eq!((&input[..], input.capacity()), (&b"frame"[..], 5));
+        let mut next = BytesMut::new();
+        borrow_input(&mut next);
+        assert_eq!((next.len(), next.capacity()), (0, READ_BYTES));
     }
 }

@@ -35,6 +35,13 @@ impl Carrier {
         Ok(())
     }
 
+    pub(super) fn may_have_input(&self) -> bool {
+        match self {
+            Self::Socket(stream) => stream.may_have_input(),
+            Self::Tunnel(_) => true,
+        }
+    }
+
     pub(super) fn read(&mut self, input: &mut BytesMut, bytes: usize) -> io::Result<Option<usize>> {
         match self {
             Self::Socket(stream) => stream.read(input, bytes),

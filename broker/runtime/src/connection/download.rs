@@ -24,6 +24,8 @@ const CHUNK_MS_MAX: u64 = 250;
 struct Progress {
     transcoder: Transcoder,
     framing: Option<Framing>,
+    /// Whether the client gets the chunks as they are stored.
+    is_verbatim: bool,
 }
 
 impl Conversation<'_> {
@@ -50,6 +52,7 @@ impl Conversation<'_> {
         let first = framing.as_mut().map_or(0, |it| it.seek(gap.conversion));
         let mut progress = Progress {
             transcoder: Transcoder::new(gap.conversion),
+            is_verbatim: gap.conversion == replicamq_core::Conversion::None && framing.is_none(),
             framing,
         };
         for index in first..chunks(body) {
@@ -76,6 +79,12 @@ impl Conversation<'_> {
         loop {
             let memory = self.keeping_alive(self.budget.chunk()).await?;
             let chunk = self.read_chunk(body, index).await?;
+            if before.is_verbatim {
+                sent += self.write_borrowed(&chunk[sent..])?;
+                if sent == chunk.len() {
+                    return Ok(before.clone());
+                }
+            }
             let mut after = before.clone();
             let mut wire = BytesMut::with_capacity(chunk.len());
             let is_last = index + 1 == chunks(body);

@@ -19,7 +19,7 @@ use tokio_rustls::TlsStream;
 use super::{Accepted, Peer, READ_BYTES, Settings, reject, socket};
 use replicamq_config::Transport;
 use replicamq_transport::stream::Stream;
-use replicamq_transport::tls;
+use replicamq_transport::{proxy, tls};
 
 /// For clients that do not speak TLS.
 const TLS_WANTED: &str = "this port speaks TLS: connect with ssl:// in place of tcp://, with wss:// in place of ws://, or to a port without TLS";
@@ -49,6 +49,8 @@ pub(super) enum Rejected {
     #[error("WebSocket: {0}")]
     WebSocket(#[from] Refusal),
     #[error(transparent)]
+    Proxy(#[from] proxy::Invalid),
+    #[error(transparent)]
     Socket(#[from] io::Error),
 }
 
@@ -71,10 +73,17 @@ pub(super) async fn enter(accepted: Accepted, settings: &Settings) -> Result<Ent
 }
 
 async fn handshakes(accepted: Accepted, settings: &Settings) -> Result<Entered, Rejected> {
+    let mut first = [0; DETECT_BYTES_MAX];
+    // A load balancer's TCP check ends with a reset.
+    let Ok(count @ 1..) = accepted.stream.peek(&mut first).await else {
+        return Err(Rejected::HungUp);
+    };
+    let first = &first[..count];
+    proxy::refuse_header(first)?;
     let mut peer = Peer::new(accepted.address);
     let mut stream = match (&settings.tls, accepted.transport.is_tls()) {
         (Some(acceptor), true) => {
-            let socket = expect_tls(accepted.stream).await?;
+            let socket = expect_tls(accepted.stream, first).await?;
             let stream = acceptor.accept(socket, accepted.transport).await;
             let stream = stream.map_err(|error| Rejected::Tls(tls::reason(&error)))?;
             peer.certificate = tls::subject(&stream);
@@ -101,11 +110,8 @@ async fn handshakes(accepted: Accepted, settings: &Settings) -> Result<Entered, 
 }
 
 /// Whoever speaks something else is told so without TLS, which it would not understand.
-async fn expect_tls(mut socket: TcpStream) -> Result<TcpStream, Rejected> {
-    let mut first = [0; DETECT_BYTES_MAX];
-    let count = socket.peek(&mut first).await?;
-    let found = match detect(&first[..count]) {
-        _ if count == 0 => return Err(Rejected::HungUp),
+async fn expect_tls(mut socket: TcpStream, first: &[u8]) -> Result<TcpStream, Rejected> {
+    let found = match detect(first) {
         // The handshake itself tells what is wrong with others.
         Detected::Protocol(Protocol::Tls) | Detected::NeedMore | Detected::Unknown => {
             return Ok(socket);

@@ -10,7 +10,7 @@ use std::pin::pin;
 
 use bytes::BytesMut;
 
-use super::{Conversation, End};
+use super::{Carrier, Conversation, End};
 use replicamq_transport::clock;
 
 const STOMP_HEARTBEAT: &[u8] = b"\n";
@@ -43,6 +43,19 @@ impl Conversation<'_> {
         }
         self.schedule_keep_alive();
         Ok(is_complete)
+    }
+
+    /// Writes the next part of a frame without copying it, as far as that needs no waiting. Returns the bytes written.
+    pub(super) fn write_borrowed(&mut self, part: &[u8]) -> io::Result<usize> {
+        let mut rest = part;
+        if self.output().is_empty()
+            && self.local.holds_lease()
+            && let Carrier::Socket(stream) = &mut self.stream
+        {
+            stream.write_from(&mut rest)?;
+            self.schedule_keep_alive();
+        }
+        Ok(part.len() - rest.len())
     }
 
     /// Awaits `work` and sends heartbeats meanwhile. The front of the output may change, so positions in

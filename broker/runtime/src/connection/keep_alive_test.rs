@@ -66,7 +66,9 @@ async fn heartbeats_stop_while_the_nodes_thread_hangs_without_a_lease() {
     let settings = with_heartbeats().with_lease(held);
     let mut port = Port::with(Arc::new(settings), Transport::Tcp).await;
     let signals = Arc::new(Signals::default());
-    let _reads = port.sender.configure(1 << 20, Arc::clone(&signals));
+    let _reads = port
+        .sender
+        .configure(1 << 20, Arc::clone(&signals), |_, _| false);
     let (mut client, _known) = subscriber(&mut port).await;
     signals.turn_ms.store(1, Ordering::Relaxed);
     lease.send_replace(0);

@@ -5,12 +5,14 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::FutureExt;
 use replicamq_core::{Command, Peer, Principal};
 use replicamq_protocols::session::{Denied, Login};
 use tokio::sync::watch;
 
 use super::{Conversation, End, Settings};
 use crate::auth::{Authenticator, Credentials, Grant, LoginError, without_token};
+use crate::base::gated::gated;
 use crate::local::LocalConnection;
 
 /// Most failures are answered from memory. The pause keeps a client that retries at once from flooding the log.
@@ -125,14 +127,12 @@ impl Conversation<'_> {
         if identity.is_some_and(|it| it.authenticator.has_issuers()) {
             self.session.accept_tokens();
         }
-        let mut revoked = identity.map(|identity| Box::pin(identity.watch(local, from)));
-        let revoked = async {
-            if let Some(revoked) = &mut revoked {
-                return revoked.await;
-            }
-            Box::pin(logins_required(settings.authenticator(), from)).await;
-            End::Revoked
-        };
+        let revoked = gated(match identity {
+            Some(identity) => identity.watch(local, from).boxed(),
+            None => logins_required(settings.authenticator(), from)
+                .map(|()| End::Revoked)
+                .boxed(),
+        });
         // A cancelled conversation writes nothing more: its socket is closed.
         tokio::select! {
             biased;
@@ -146,7 +146,7 @@ impl Conversation<'_> {
         if let Some(Login { user, password }) = self.session.login()
             && let Some(identity) = self.identity
         {
-            let login = Box::pin(identity.log_in(Credentials {
+            let login = FutureExt::boxed(identity.log_in(Credentials {
                 user,
                 password,
                 certificate: self.stream.certificate(),

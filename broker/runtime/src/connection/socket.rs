@@ -1,7 +1,6 @@
 //! How a client's socket is set up, and how it is left.
 
 use std::io;
-use std::net::SocketAddr;
 use std::time::Duration;
 
 use socket2::{SockRef, TcpKeepalive};
@@ -29,12 +28,6 @@ const FAREWELL_MAX: Duration = Duration::from_secs(10);
 /// … and how much it may send meanwhile: more than the largest frame that it began before
 /// it was told to stop.
 const FAREWELL_BYTES_MAX: u64 = 64 << 20;
-
-/// A dual-stack socket reports an IPv4 peer with an IPv4-mapped address. This returns the IPv4 address.
-pub(crate) fn canonical(mut peer: SocketAddr) -> SocketAddr {
-    peer.set_ip(peer.ip().to_canonical());
-    peer
-}
 
 /// A client that vanishes without a word keeps its messages no longer than it must, whether
 /// or not it agreed to heart-beats.

@@ -9,6 +9,7 @@ use replicamq_protocols::session::{Flow, Outputs, Session};
 use replicamq_protocols::websocket::WebSocket;
 
 use super::{Ahead, Carrier, Conversation, Identity, KeepAlive, RefusalLog, Room, Settings};
+use crate::base::deadline::Deadline;
 use crate::local::{Effects, LocalConnection};
 
 /// Called when a dialed bridge has been established.
@@ -54,6 +55,7 @@ impl<'a> Conversation<'a> {
             out: Outputs::default(),
             wire: None,
             keep_alive: KeepAlive::default(),
+            timer: Deadline::default(),
             refusals: RefusalLog::new(local.id(), wire.address),
             flow: Flow::Read,
             is_bridge: false,

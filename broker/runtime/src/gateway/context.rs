@@ -2,6 +2,7 @@
 
 use std::any::Any;
 use std::io;
+use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -11,8 +12,8 @@ use replicamq_config::{ClientPort, Config, Language};
 use replicamq_core::{ClientKind, Peer, Principal};
 use replicamq_panics::{Scope, contain};
 use replicamq_proto::archive::v1::{Target, TargetKind};
-use replicamq_protocols::detect::TLS_FIRST_BYTE;
-use replicamq_transport::clock;
+use replicamq_protocols::detect::{DETECT_BYTES_MAX, TLS_FIRST_BYTE};
+use replicamq_transport::{clock, proxy};
 use tokio::net::TcpStream;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinSet;
@@ -47,7 +48,7 @@ pub(crate) struct PortResources {
     pub(crate) settings: Arc<Settings>,
     pub(crate) spawner: Spawner,
     /// The connector's `maximumConnections`.
-    pub(crate) connections_max: usize,
+    pub(crate) slots: Places,
 }
 
 /// A durable subscription, from [`Context::durables_of`].
@@ -108,7 +109,7 @@ impl Context {
             settings: port.settings,
             spawner: port.spawner,
             inbox,
-            slots: [slots, Places::of_connector(port.connections_max)],
+            slots: [slots, port.slots],
         }))
     }
 
@@ -151,17 +152,22 @@ impl Context {
         self.0.settings.tls().is_some()
     }
 
-    /// Performs the TLS handshake, within [`Self::connect_timeout`].
+    /// Performs the TLS handshake, within [`Self::connect_timeout`], with the client whose `address` the listener reported.
+    ///
+    /// The error is `UnexpectedEof` if the client disconnects without sending anything, as a health check does.
     pub async fn accept_tls(
         &self,
         stream: TcpStream,
+        address: SocketAddr,
     ) -> io::Result<(TlsStream<TcpStream>, Remote)> {
-        let address = connection::socket::canonical(stream.peer_addr()?);
         let acceptor = self.0.settings.tls().ok_or(io::ErrorKind::Unsupported)?;
         let handshake = Box::pin(async {
-            let mut first = [TLS_FIRST_BYTE];
-            stream.peek(&mut first).await?;
-            if first != [TLS_FIRST_BYTE] {
+            let mut first = [0; DETECT_BYTES_MAX];
+            let Ok(count @ 1..) = stream.peek(&mut first).await else {
+                return Err(io::ErrorKind::UnexpectedEof.into());
+            };
+            proxy::refuse_header(&first[..count]).map_err(io::Error::other)?;
+            if first[0] != TLS_FIRST_BYTE {
                 let reason = "this port speaks TLS, but the client does not: check the port and the scheme of its URL";
                 return Err(io::Error::new(io::ErrorKind::InvalidData, reason));
             }

@@ -2,23 +2,24 @@
 
 use std::net::SocketAddr;
 
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 
 use super::Context;
+use crate::base::incoming::{Arrival, Incoming};
 use crate::base::supervise::note;
 use crate::connection::socket::{self, ACCEPT_PAUSE};
 
 /// An open TCP port.
 #[derive(Debug)]
-pub struct Listener(pub(crate) TcpListener);
+pub struct Listener(pub(crate) Incoming);
 
 impl Listener {
     /// Runs `serve` as a task for each client. It never returns, and dropping it ends all tasks.
     ///
     /// Clients are not counted here: `serve` calls [`Context::admit`], and refuses in its own protocol.
     pub async fn serve<F>(
-        self,
+        mut self,
         context: &Context,
         serve: impl Fn(TcpStream, SocketAddr) -> F + Clone + Send + 'static,
     ) where
@@ -34,11 +35,14 @@ impl Listener {
                     continue;
                 }
             };
-            let Ok((stream, address)) = accepted.inspect_err(|error| {
+            let Ok(Arrival {
+                stream, address, ..
+            }) = accepted.inspect_err(|error| {
                 tracing::warn!(
                     "cannot accept a client: {error}; raise LimitNOFILE or lower connections_max"
                 );
-            }) else {
+            })
+            else {
                 tokio::time::sleep(ACCEPT_PAUSE).await;
                 continue;
             };
@@ -47,7 +51,7 @@ impl Listener {
             let serve = serve.clone();
             context.spawn(&mut clients, move || async move {
                 match stream.and_then(TcpStream::from_std) {
-                    Ok(stream) => serve(stream, socket::canonical(address)).await,
+                    Ok(stream) => serve(stream, address).await,
                     Err(error) => tracing::debug!(peer = %address, "lost a connection: {error}"),
                 }
             });

@@ -245,6 +245,16 @@ impl Board {
         }
     }
 
+    /// Like [`Self::answer_waiting`], for a node that has reached ZooKeeper and waits for other members.
+    pub(crate) fn answer_founding(&self, asked: Asked, reason: &str) {
+        let Asked::Status(reply) = asked else {
+            return self.answer_waiting(asked, reason);
+        };
+        let mut answer = self.waiting(reason);
+        answer.status.zookeeper = ZooKeeperState::Connected.to_string();
+        drop(reply.send(Ok(answer)));
+    }
+
     /// Answers while the store is closed for lack of space.
     pub(crate) fn answer_volume_full(&self, asked: Asked, reason: &str, config: &Config) {
         let Asked::Status(reply) = asked else {

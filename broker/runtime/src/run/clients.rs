@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use replicamq_core::{ConnectionId, Effect};
@@ -15,6 +16,7 @@ use crate::base::rates::Rates;
 use crate::listener::{InProcess, ListenError, Open, Reserved};
 use crate::network::Connectors;
 use crate::network::board::DialStatus;
+use crate::run::engine::direct;
 use crate::run::moderation::Moderation;
 
 /// The client ports in their two states, and the connections behind them.
@@ -101,13 +103,18 @@ impl Clients {
             }
         };
         let (mut sender, inputs) = inbox();
-        let reads = sender.configure(self.inbox_bytes_max, Arc::clone(&self.signals));
+        let reads = sender.configure(
+            self.inbox_bytes_max,
+            Arc::clone(&self.signals),
+            direct::execute,
+        );
         let places = Places::of_broker(self.connections_max);
         let mut ports = Vec::new();
         for port in reserved {
             let (language, address) = (port.language(), port.endpoint());
+            let proxies = port.proxies();
             ports.push(port.open(places.clone(), sender.clone())?);
-            tracing::info!(%address, "listening for {language} clients");
+            tracing::info!(%address, proxies, "listening for {language} clients");
         }
         self.connectors.open(&sender);
         self.in_process.open(places, sender);
@@ -160,16 +167,31 @@ impl Clients {
     }
 
     /// The next thing a client wants, or only the next read of a chunk; never while the port is closed.
-    pub(crate) async fn next(&mut self, accepts_commands: bool) -> Input {
+    pub(crate) fn poll_next(
+        &mut self,
+        accepts_commands: bool,
+        context: &mut Context<'_>,
+    ) -> Poll<Input> {
         if let Ports::Open { inputs, reads, .. } = &mut self.ports {
-            tokio::select! {
-                biased;
-                Some(read) = reads.recv() => return read,
-                Some(input) = inputs.recv(), if accepts_commands => return input,
-                else => {}
+            if let Poll::Ready(Some(read)) = reads.poll_recv(context) {
+                return Poll::Ready(read);
+            }
+            if accepts_commands && let Poll::Ready(Some(input)) = inputs.poll_recv(context) {
+                return Poll::Ready(input);
             }
         }
-        std::future::pending().await
+        Poll::Pending
+    }
+
+    pub(crate) fn has_input(&self) -> bool {
+        matches!(&self.ports, Ports::Open { inputs, .. } if !inputs.is_empty())
+    }
+
+    /// Whether the connection is one of these clients, and its next command would overtake no queued input.
+    pub(crate) fn is_next(&self, connection: ConnectionId) -> bool {
+        // The capacity also counts input behind a slot that another thread is still writing.
+        matches!(&self.ports, Ports::Open { inputs, .. } if inputs.capacity() == inputs.max_capacity())
+            && self.outboxes.contains_key(&connection)
     }
 
     /// The error of an accept loop or a network connector that has panicked.

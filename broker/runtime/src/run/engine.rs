@@ -4,13 +4,19 @@
 //! together is stored together: one entry, one sync. Nothing is decided here.
 
 mod client_io;
+pub(super) mod direct;
+mod tick;
+mod wakeup;
 
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::path::PathBuf;
+use std::pin::pin;
+use std::task::Poll;
 use std::time::Duration;
 
 use anyhow::Context;
+use futures::FutureExt;
 use replicamq_cluster::{SnapshotError, SnapshotManifest};
 use replicamq_core::{CHUNKS_FORMAT, DestinationKind};
 use replicamq_node::{Effect, Event, Node, Now};
@@ -21,11 +27,12 @@ use replicamq_storage::{Event as StorageEvent, Fault, Replica, Storage};
 use replicamq_transport::clock;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
-use tokio::task::coop::cooperative;
-use tokio::time::{Interval, timeout};
+use tokio::time::timeout;
 
 use crate::admin::{self, Asked, Decisions, Reloads, Reply};
 use crate::base::addresses::Addresses;
+use crate::base::deadline::Deadline;
+use crate::base::gated::gated;
 use crate::base::repeats::Repeats;
 use crate::progress::Progress;
 use crate::run::attempts::Attempts;
@@ -38,7 +45,11 @@ use crate::run::group::{LockLost, Seat};
 use crate::run::group_commit::GroupCommit;
 use crate::run::network::{Happened, Network};
 use crate::run::observe::Probe;
-use crate::run::without_master::{self, Reminder};
+use crate::run::site::SiteIo;
+use crate::run::ticker::Ticker;
+use crate::run::without_master::Reminder;
+use direct::Runner;
+use wakeup::Wakeup;
 
 /// Events of one kind that one turn takes; the other kinds wait no longer than that.
 const TURN_EVENTS_MAX: usize = 512;
@@ -61,6 +72,8 @@ pub(crate) enum Ended {
     Damaged,
     /// The store's cluster has yielded to nodes with data; the error applies if the store was used.
     Superseded(anyhow::Error),
+    /// The empty store was marked as in sync, which applies when it is opened again.
+    LossAccepted,
     /// A checkpoint is ready to be put in place of the store.
     Install {
         staging: PathBuf,
@@ -77,6 +90,7 @@ pub(crate) struct Engine {
     pub(crate) node: Node,
     pub(crate) storage: Box<dyn Storage>,
     pub(crate) network: Network,
+    pub(super) site: SiteIo,
     /// Set if the store has a lock for which brokers compete.
     pub(super) seat: Option<Seat>,
     pub(crate) clients: Clients,
@@ -89,7 +103,8 @@ pub(crate) struct Engine {
     /// For the connections: they write what was decided before.
     pub(super) lease: watch::Sender<u64>,
     pub(crate) decisions: Decisions,
-    pub(crate) tick: Duration,
+    pub(super) ticker: Ticker,
+    pub(super) seal_timer: Deadline,
     /// At most one: the fetch of a checkpoint, or the pause before the next attempt.
     pub(crate) fetching: JoinSet<Fetched>,
     /// Removes what an abandoned fetch left.
@@ -112,58 +127,71 @@ pub(crate) struct Engine {
     pub(crate) effects: Vec<Effect>,
 }
 
-impl Engine {
+impl Runner {
     /// Runs until the node is told to stop, must be refilled, or cannot go on.
-    pub(crate) async fn run(
+    pub(super) async fn run(
         &mut self,
         stop: &mut watch::Receiver<bool>,
         asked: &mut mpsc::Receiver<Asked>,
     ) -> anyhow::Result<Ended> {
-        self.update_format(&BTreeMap::new());
+        self.engine().update_format(&BTreeMap::new());
         let began_ms = clock::monotonic_ms();
-        let mut ticks = tokio::time::interval(self.tick);
-        ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let stop = pin!(stopped(stop));
+        let mut stop = gated(stop);
         loop {
-            self.check_disk();
-            let accepts = self.node.accepts_commands(now());
-            let holds = self.group_commit.is_holding();
-            let seal_due_ms = self.node.seal_due_ms().filter(|_| !holds);
-            // Every arm waits on a channel, a timer or a set of tasks, none of
-            // which loses anything when its arm is cancelled.
-            tokio::select! {
-                biased;
-                () = stopped(stop) => {
-                    self.finish(&mut ticks).await?;
-                    return Ok(Ended::Stopped);
+            let wakeup = self.wait(|engine, context| match stop.poll_unpin(context) {
+                Poll::Ready(()) => Poll::Ready(Wakeup::Stop),
+                Poll::Pending => engine.poll_all(asked, context),
+            });
+            let wakeup = wakeup.await;
+            let engine = self.engine();
+            engine.check_disk();
+            if let Some(wakeup) = wakeup
+                && let Some(ended) = engine.on_wakeup(wakeup)?
+            {
+                if matches!(ended, Ended::Stopped) {
+                    engine.finish().await?;
                 }
-                event = next_event(&mut *self.storage) => self.on_store(event)?,
-                happened = self.network.next() => self.on_network(happened)?,
-                _ = ticks.tick() => {
-                    self.on_tick();
-                    self.check_lease(began_ms)?;
-                    self.end_if_fatal()?;
-                    self.end_if_panicked()?;
-                }
-                input = self.clients.next(accepts) => self.on_input(input),
-                Some(asked) = asked.recv() => self.on_asked(asked),
-                Some(fetched) = self.fetching.join_next() => {
-                    if let Some(ended) = self.on_fetched(fetched.context("download a snapshot")?) {
-                        return Ok(ended);
-                    }
-                }
-                // Sealed below.
-                held = self.group_commit.held(), if holds => held?,
-                () = clock::until(seal_due_ms) => {}
+                return Ok(ended);
             }
-            self.drain()?;
-            self.seal()?;
-            self.carry_out().await?;
+            engine.drain()?;
+            if engine.tick_if_due()? {
+                engine.check_lease(began_ms)?;
+                engine.end_if_fatal()?;
+                engine.end_if_panicked()?;
+            }
+            engine.seal()?;
+            engine.carry_out().await?;
         }
+    }
+}
+
+impl Engine {
+    fn on_wakeup(&mut self, wakeup: Wakeup) -> anyhow::Result<Option<Ended>> {
+        match wakeup {
+            Wakeup::Stop => return Ok(Some(Ended::Stopped)),
+            Wakeup::Store(event) => self.on_store(event)?,
+            Wakeup::Network(happened) => self.on_network(happened)?,
+            Wakeup::Site(event) => self.on_site(event),
+            Wakeup::Client(input) => self.on_input(input, now()),
+            Wakeup::Admin(asked) => self.on_asked(asked),
+            Wakeup::Fetched(fetched) => {
+                return Ok(self.on_fetched(fetched.context("download a snapshot")?));
+            }
+            Wakeup::Timer(expired) => {
+                expired?;
+                // Only a missing heartbeat lets an idle replica's timer expire. It must notice a failure promptly.
+                if self.ticker.is_idle() && self.follows() {
+                    self.ticker.note_activity();
+                }
+            }
+        }
+        Ok(None)
     }
 
     /// Stores what was to ride with a later batch. Clients were not promised that it is
     /// safe, but they would get again what they are done with.
-    async fn finish(&mut self, ticks: &mut Interval) -> anyhow::Result<()> {
+    async fn finish(&mut self) -> anyhow::Result<()> {
         self.drain()?;
         let finished = async {
             // Its successor tells that it has everything by taking its place.
@@ -171,20 +199,22 @@ impl Engine {
             let begun = self.node.transfer(to.as_ref(), now(), &mut self.effects);
             let hands_over = matches!(begun, Ok(_) | Err(TransferError::UnderWay(_)));
             self.carry_out().await?;
-            while self.node.has_uncommitted() || (hands_over && !self.follows()) {
-                // Every arm waits as in `run`.
-                tokio::select! {
-                    biased;
-                    event = next_event(&mut *self.storage) => self.on_store(event)?,
-                    happened = self.network.next() => self.on_network(happened)?,
-                    _ = ticks.tick() => self.on_tick(),
-                }
+            while self.node.has_uncommitted()
+                || (hands_over && !self.follows())
+                || self.has_unshipped()
+            {
+                let wakeup = poll_fn(|context| self.poll_replication(context)).await;
+                self.on_wakeup(wakeup)?;
+                self.ticker.note_activity();
+                self.tick_if_due()?;
                 self.carry_out().await?;
             }
             anyhow::Ok(())
         };
         if let Ok(done) = timeout(FINISH_MAX, finished).await {
             done?;
+        } else if self.has_unshipped() {
+            tracing::warn!("stopping before the standby site has confirmed the last changes");
         } else if self.seat.is_some() {
             tracing::warn!("stopping before the store has confirmed the last changes");
         } else {
@@ -229,12 +259,17 @@ impl Engine {
         }
         // The writes that were just reported may have used up the space.
         self.check_disk();
+        self.drain_site();
         for _ in 0..TURN_EVENTS_MAX {
-            if !self.node.accepts_commands(now()) {
+            if !self.clients.has_input() {
+                break;
+            }
+            let now = now();
+            if !self.node.accepts_commands(now) {
                 break;
             }
             match self.clients.try_next() {
-                Some(input) => self.on_input(input),
+                Some(input) => self.on_input(input, now),
                 None => break,
             }
         }
@@ -269,36 +304,6 @@ impl Engine {
         });
     }
 
-    fn on_tick(&mut self) {
-        self.apply_reloads();
-        self.on_quorum(QuorumEvent::Tick);
-        self.follow_size();
-        self.advertise();
-        self.tend_group();
-        self.observe_state();
-        self.tend_disk();
-        self.client_audit.summarize(clock::monotonic_ms());
-        self.discards
-            .update(self.node.discarded(), clock::monotonic_ms());
-        let quorum = self.node.quorum();
-        let now_ms = clock::monotonic_ms();
-        let without = self.board.serving_master(quorum).is_none();
-        if let Some(passed) = self.reminder.due(without, now_ms) {
-            if let Some(group) = self.board.group() {
-                tracing::warn!(
-                    "no master for {} s: {}",
-                    passed.as_secs(),
-                    group.no_master()
-                );
-            } else if self.is_standalone() {
-                tracing::warn!("still recovering the store after {} s", passed.as_secs());
-            } else {
-                let reason = without_master::reason(quorum);
-                tracing::warn!("no master for {} s: {reason}", passed.as_secs());
-            }
-        }
-    }
-
     fn advertise(&self) {
         self.network.advertise(self.role_name(), self.node.quorum());
     }
@@ -309,6 +314,7 @@ impl Engine {
     }
 
     fn on_store(&mut self, event: StorageEvent) -> anyhow::Result<()> {
+        self.ticker.note_activity();
         match event {
             StorageEvent::Log(event) => self.on_quorum(event),
             StorageEvent::Loaded { token, pairs, more } => {
@@ -341,6 +347,9 @@ impl Engine {
     }
 
     fn on_network(&mut self, happened: Happened) -> anyhow::Result<()> {
+        if !matches!(happened, Happened::Quorum(QuorumEvent::Received { .. })) {
+            self.ticker.note_activity();
+        }
         match happened {
             Happened::Quorum(event) => {
                 if matches!(event, QuorumEvent::KeeperLost) {
@@ -353,12 +362,11 @@ impl Engine {
             Happened::Members(members) => {
                 self.update_format(&members);
                 self.update_member_disks(&members);
-                if let Some(told) = &self.addresses {
-                    Addresses::of(&members).tell(told);
-                }
+                self.update_addresses(&members);
                 self.board.members(members);
             }
             Happened::Replaced => self.on_replaced()?,
+            Happened::LossAccepted => self.on_loss_accepted()?,
             Happened::Refused(reason) => return Err(reason.into()),
         }
         Ok(())
@@ -424,9 +432,11 @@ impl Engine {
                     self.for_quorum(effect)?;
                 }
                 Effect::Client(effect) => self.for_client(effect),
+                Effect::Site(effect) => self.for_site(effect),
                 Effect::Load(request) => self.storage.load(request),
                 Effect::Serve { epoch } => {
                     self.log_serving(epoch);
+                    self.tend_site();
                     self.tend_group();
                     self.clients.identify(self.node.broker_id());
                     self.clients.rates().set_quotas(self.node.quotas());
@@ -481,6 +491,8 @@ impl Engine {
                     tracing::warn!("the lease has lapsed; client requests are paused");
                 } else if self.is_standalone() {
                     tracing::debug!(held, "lease changed");
+                } else if held && self.site.is_configured() {
+                    tracing::info!("quorum established");
                 } else if held {
                     tracing::info!("quorum established; serving client requests");
                 } else {
@@ -534,6 +546,7 @@ impl Engine {
         }
         self.progress.status(&text);
         self.board.role(role);
+        self.follow_mastership();
         self.advertise();
     }
 
@@ -569,11 +582,6 @@ impl Engine {
     fn role_name(&self) -> &'static str {
         admin::role_name(&self.node)
     }
-}
-
-/// Yields now and then, because a store that completes requests at once would otherwise starve the sockets.
-fn next_event(storage: &mut dyn Storage) -> impl Future<Output = StorageEvent> {
-    cooperative(poll_fn(|context| storage.poll_event(context)))
 }
 
 /// Ends when the process is to end.

@@ -4,6 +4,7 @@
 //! producers would fall into groups that wait for each other's entries.
 
 use std::io;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use replicamq_transport::clock::Alarm;
@@ -52,9 +53,9 @@ impl GroupCommit {
         self.until_ns.is_some()
     }
 
-    /// Waits until it has held something back for long enough.
-    pub(crate) async fn held(&self) -> io::Result<()> {
-        self.alarm.rings().await
+    /// Ready when it has held something back for long enough.
+    pub(crate) fn poll_held(&self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.alarm.poll_rings(context)
     }
 }
 
@@ -174,7 +175,8 @@ mod tests {
         assert!(holds(5, 1));
         let set_ns = clock::monotonic_ns();
         assert!(holds(2, COMMIT_NS));
-        group_commit.held().await.expect("the timer rings");
+        let held = std::future::poll_fn(|context| group_commit.poll_held(context));
+        held.await.expect("the timer rings");
         assert!(clock::monotonic_ns() - set_ns >= COMMIT_NS);
     }
 

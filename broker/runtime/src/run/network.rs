@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::{Path, PathBuf};
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use anyhow::Context as _;
@@ -28,6 +29,8 @@ pub(crate) enum Happened {
     Members(BTreeMap<NodeId, MemberInfo>),
     /// Another process had this node's place, and went on without it.
     Replaced,
+    /// An operator lets this empty node vote.
+    LossAccepted,
     /// This node may not take part; it must stop.
     Refused(RefusedMembership),
 }
@@ -86,13 +89,10 @@ impl Network {
         }
     }
 
-    pub(crate) async fn next(&mut self) -> Happened {
+    pub(crate) fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Happened> {
         match self {
-            Self::Standalone { events } => match events.pop_front() {
-                Some(event) => Happened::Quorum(event),
-                None => std::future::pending().await,
-            },
-            Self::Cluster(cluster) => cluster.next().await,
+            Self::Standalone { .. } => self.try_next().map_or(Poll::Pending, Poll::Ready),
+            Self::Cluster(cluster) => cluster.poll_next(context),
         }
     }
 
@@ -242,21 +242,19 @@ impl Network {
 }
 
 impl ClusterNetwork {
-    async fn next(&mut self) -> Happened {
+    /// Membership comes first, because busy links would starve it.
+    fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Happened> {
         if let Some(happened) = self.next.take() {
-            return happened;
+            return Poll::Ready(happened);
         }
-        loop {
-            // Both arms only wait on a channel.
-            tokio::select! {
-                Some(event) = self.link_events.recv() => return link_happened(event),
-                Some(event) = self.membership_events.recv() => {
-                    if let Some(happened) = self.membership_happened(event) {
-                        return happened;
-                    }
-                }
-                else => std::future::pending::<()>().await,
+        while let Poll::Ready(Some(event)) = self.membership_events.poll_recv(context) {
+            if let Some(happened) = self.membership_happened(event) {
+                return Poll::Ready(happened);
             }
+        }
+        match self.link_events.poll_recv(context) {
+            Poll::Ready(Some(event)) => Poll::Ready(link_happened(event)),
+            Poll::Ready(None) | Poll::Pending => Poll::Pending,
         }
     }
 
@@ -298,6 +296,8 @@ impl ClusterNetwork {
             MembershipEvent::Claimed { epoch, won } => {
                 Some(Happened::Quorum(QuorumEvent::Claimed { epoch, won }))
             }
+            MembershipEvent::Waiting(_) | MembershipEvent::Size(_) => None,
+            MembershipEvent::LossAccepted => Some(Happened::LossAccepted),
             MembershipEvent::Refused(refused) => Some(Happened::Refused(refused)),
         }
     }

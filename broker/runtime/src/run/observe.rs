@@ -121,6 +121,7 @@ impl Engine {
             Role::Rising { .. } => Readiness::Recovering,
             _ if master.is_none() => Readiness::NoMaster,
             Role::Master { .. } if !quorum.lease_held(now.monotonic_ms) => Readiness::NoMaster,
+            Role::Master { .. } if self.node.is_held_by_site(now) => Readiness::StandbyMaster,
             Role::Master { .. } if self.require_master().is_ok() => Readiness::Master,
             Role::Master { .. } => Readiness::Recovering,
             _ => {
@@ -134,6 +135,7 @@ impl Engine {
         };
         let monitor = &self.probe.monitor;
         monitor.vitals().report(readiness, now.monotonic_ms);
+        monitor.vitals().set_site_role(self.node.site_role());
         let denials = std::mem::take(&mut self.client_audit.denials);
         monitor.client_denials.fetch_add(denials, Ordering::Relaxed);
         monitor.quotas.take_from(self.clients.rates());

@@ -4,13 +4,14 @@ use replicamq_core::admin::{Request, Response};
 use replicamq_core::{Operation, Progress};
 use replicamq_node::Node;
 use replicamq_proto::admin::v1::TransferResponse;
-use replicamq_quorum::{NodeId, TransferError};
+use replicamq_quorum::{NodeId, Role, TransferError};
 use replicamq_storage::Storage;
 use tokio::sync::oneshot;
 
 use crate::admin::{AdminError, Asked, NodeLoop, Reply};
 use crate::network::board::DialStatus;
 use crate::run::engine::{Engine, now};
+use crate::run::site;
 
 impl Engine {
     /// An asker that went away needs no answer.
@@ -33,6 +34,9 @@ impl Engine {
                 answer,
             } => drop(answer.send(self.hand_over(to, dry_run, force))),
             Asked::Operate { operation, answer } => self.operate(operation, answer),
+            Asked::Transactions { .. } if self.node.is_held_by_site(now()) => {
+                asked.fail(self.not_serving());
+            }
             Asked::Transactions { decided, answer } => {
                 let (node, effects) = (&mut self.node, &mut self.effects);
                 self.decisions
@@ -51,7 +55,7 @@ impl Engine {
         if self.node.operate(operation, now(), &mut self.effects) {
             self.operators.insert(self.last_operator, answer);
         } else {
-            drop(answer.send(Err(AdminError::no_master())));
+            drop(answer.send(Err(self.not_serving())));
         }
     }
 
@@ -107,8 +111,30 @@ impl NodeLoop for Engine {
         match self.board.master() {
             Some(master) => Err(AdminError::NotMaster(master)),
             None if self.is_serving() => Ok(()),
-            None => Err(AdminError::no_master()),
+            None => Err(self.not_serving()),
         }
+    }
+
+    fn require_leader(&self) -> Result<(), AdminError> {
+        match self.node.quorum().role() {
+            Role::Master { .. } if self.node.site().is_some() => Ok(()),
+            _ => self.require_master(),
+        }
+    }
+
+    fn site_status(&self) -> Option<replicamq_site::Status> {
+        self.node.site_status(now())
+    }
+
+    fn site_request(
+        &mut self,
+        request: replicamq_site::Request,
+    ) -> oneshot::Receiver<site::Answer> {
+        self.begin_site_request(request)
+    }
+
+    fn site_link_error(&self) -> Option<String> {
+        self.site.link_error()
     }
 
     fn master_definitions(&self) -> Option<&str> {
@@ -129,7 +155,7 @@ impl NodeLoop for Engine {
         if self.node.request(token, request, now(), &mut self.effects) {
             self.requests.insert(token, answer);
         } else {
-            drop(answer.send(Err(AdminError::no_master())));
+            drop(answer.send(Err(self.not_serving())));
         }
         pending
     }

@@ -14,8 +14,10 @@ use crate::auth::Authenticator;
 use crate::base::addresses::Addresses;
 use crate::base::free_ports::resolve;
 use crate::base::identity::broker_name;
+use crate::base::incoming::listen_addresses;
 use crate::base::io_threads::IoThreads;
 use crate::base::memory::Shares;
+use crate::base::places::Places;
 use crate::connection::Settings;
 use crate::gateway::{Gateways, Setup};
 use crate::listener::{Port, Reserved};
@@ -53,7 +55,7 @@ pub(super) async fn reserve(
         .with_lease(lease);
     let mut reserved = Vec::new();
     for port in &config.clients {
-        let address = resolve(&port.listen.bind).await?;
+        let own = resolve(&port.listen.bind).await?;
         let setup = |serve| Setup {
             serve,
             port: port.clone(),
@@ -64,20 +66,25 @@ pub(super) async fn reserve(
             state: Arc::clone(&gateway_state),
         };
         let serve = gateways.for_port(port).map_err(anyhow::Error::msg)?;
-        let port = Port {
-            gateway: serve.map(setup).map(Arc::new),
-            language: port.language,
-            transport: port.transport,
-            connections_max: port.connections_max,
-            is_dual_stack: port.protocols.overrides.dual_stack == Some(true),
-            settings: Arc::new(overrides::apply(
-                &configured(port, &settings),
-                port,
-                config,
-            )?),
-            spawner: threads.spawner(),
-        };
-        reserved.push(Reserved::new(address, port)?);
+        let slots = Places::of_connector(port.connections_max);
+        for (address, proxies) in listen_addresses(own, port.proxy.as_ref()) {
+            let mut settings = overrides::apply(&configured(port, &settings), port, config)?;
+            if address != own {
+                // Clients of the second port would bypass the proxy, or try addresses that they cannot reach.
+                settings = settings.with_addresses(watch::channel(Addresses::default()).1);
+            }
+            let port = Port {
+                gateway: serve.map(setup).map(Arc::new),
+                language: port.language,
+                transport: port.transport,
+                slots: slots.clone(),
+                proxies,
+                is_dual_stack: port.protocols.overrides.dual_stack == Some(true),
+                settings: Arc::new(settings),
+                spawner: threads.spawner(),
+            };
+            reserved.push(Reserved::new(address, port)?);
+        }
     }
     let mut ports = config.clients.iter();
     let openwire = ports.find(|port| port.language == Language::OpenWire && !port.needs_gateway());
@@ -92,7 +99,7 @@ fn configured(port: &ClientPort, settings: &Settings) -> Settings {
     settings.with_session(|session| {
         session.stomp.limits.body_bytes_max = port.frame_bytes_max;
         session.openwire.frame_bytes_max = port.frame_bytes_max;
-        let (amqp, mqtt, options) = (&mut session.amqp, &mut session.mqtt, port.protocols);
+        let (amqp, mqtt, options) = (&mut session.amqp, &mut session.mqtt, &port.protocols);
         amqp.message_bytes_max = port.frame_bytes_max;
         amqp.frame_bytes_max = options.amqp_frame_bytes_max.unwrap_or(amqp.frame_bytes_max);
         amqp.idle_timeout_ms = options.amqp_idle_timeout_ms.unwrap_or(amqp.idle_timeout_ms);

@@ -28,6 +28,7 @@ use super::client_audit::ClientAudit;
 use super::clients::Clients;
 use super::discards::DiscardLog;
 use super::disk::DiskWatch;
+use super::engine::direct::Runner;
 use super::engine::{Ended, Engine, now};
 use super::group::{Group, LockLost, Seat};
 use super::group_commit::GroupCommit;
@@ -35,16 +36,16 @@ use super::machine::{disk_bytes, memory_bytes};
 use super::network::Network;
 use super::observe::Probe;
 use super::rejoin::superseded;
+use super::site::SiteIo;
+use super::ticker::Ticker;
 use super::without_master::Reminder;
 use crate::admin::Decisions;
+use crate::base::deadline::Deadline;
 use crate::base::identity::{identity, time_zone};
 use crate::base::memory::Shares;
 use crate::base::repeats::Repeats;
 use crate::listener::{InProcess, Reserved};
 use crate::network::Connectors;
-
-/// The node does what is due at least so often: a scheduled message comes no later than that.
-const TICK_MAX: Duration = Duration::from_millis(25);
 
 /// A standby that is told to stop waits so long for its last attempt to take the lock.
 const LAST_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
@@ -152,10 +153,15 @@ impl Process {
             },
         };
         self.progress.ready();
-        let (mut engine, closing) = self.engine(backend, board, ports, None)?;
-        let ended = engine.run(&mut self.stop, &mut self.asked).await;
+        let (mut runner, closing) = self.engine(backend, board, ports, None)?;
+        runner
+            .engine()
+            .attach_site(&self.config, self.site_link.take());
+        let ended = runner.run(&mut self.stop, &mut self.asked).await;
+        let engine = runner.engine();
+        self.site_link = engine.site.release();
         let repairable = self.config.cluster.is_some() && engine.node.quorum().is_filled();
-        let (retired, closed) = take_down(engine, closing).await;
+        let (retired, closed) = take_down(runner, closing).await;
         closed.await?;
         let retired = retired.map(|retired| *ports = retired);
         let ended = outcome(ended, repairable)?;
@@ -169,13 +175,13 @@ impl Process {
                 let board = self.board(&NodeId::new(&self.config.node));
                 self.progress.ready();
                 let seat = Some(group.seat(true));
-                let (mut engine, closing) = self.engine(backend, board, ports, seat)?;
-                let ended = engine.run(&mut self.stop, &mut self.asked).await;
+                let (mut runner, closing) = self.engine(backend, board, ports, seat)?;
+                let ended = runner.run(&mut self.stop, &mut self.asked).await;
                 let lost = ended.map_err(anyhow::Error::downcast::<LockLost>);
                 if let Err(Ok(reason)) = &lost {
                     tracing::warn!("no longer master: {reason}; closing the client connections");
                 }
-                let (retired, closed) = take_down(engine, closing).await;
+                let (retired, closed) = take_down(runner, closing).await;
                 group.close(closed);
                 let retired = retired.map(|retired| *ports = retired);
                 match lost {
@@ -204,18 +210,18 @@ impl Process {
             ..Backend::standalone(Memory::default(), &node)
         };
         let seat = Some(group.seat(false));
-        let (mut engine, closing) = self.engine(idle, self.board(&node), ports, seat)?;
+        let (mut runner, closing) = self.engine(idle, self.board(&node), ports, seat)?;
         // A standby's loop has no clients and no entries, so it can be cancelled anywhere.
         let mut acquire = pin!(group.acquire(self.stop.clone()));
         let acquired = tokio::select! {
-            ended = engine.run(&mut self.stop, &mut self.asked) => {
+            ended = runner.run(&mut self.stop, &mut self.asked) => {
                 // An attempt in progress may have taken the lease, which only closing the store releases.
                 ended?;
                 timeout(LAST_ATTEMPT_TIMEOUT, acquire).await.unwrap_or(Ok(None))
             }
             backend = &mut acquire => backend,
         };
-        *ports = take_down(engine, closing).await.0?;
+        *ports = take_down(runner, closing).await.0?;
         acquired
     }
 
@@ -225,7 +231,7 @@ impl Process {
         board: Board,
         ports: &mut Vec<Reserved>,
         seat: Option<Seat>,
-    ) -> anyhow::Result<(Engine, Closing)> {
+    ) -> anyhow::Result<(Runner, Closing)> {
         let node_config = self.node_config(board.node().clone(), &backend)?;
         let mut node = Node::new(node_config, &backend.recovered, now());
         if seat.is_some() {
@@ -236,6 +242,7 @@ impl Process {
             seat,
             storage: backend.storage,
             network: backend.network,
+            site: SiteIo::default(),
             clients: self.clients(std::mem::take(ports)),
             group_commit: GroupCommit::new().context("create a timer")?,
             board,
@@ -244,7 +251,8 @@ impl Process {
             addresses: self.addresses.clone(),
             lease: self.lease.clone(),
             decisions: Decisions::default(),
-            tick: TICK_MAX.min(self.config.intervals.heartbeat / 2),
+            ticker: Ticker::new(&self.config.intervals).context("create a timer")?,
+            seal_timer: Deadline::default(),
             fetching: JoinSet::new(),
             clearing: JoinSet::new(),
             attempts: Attempts::default(),
@@ -263,7 +271,7 @@ impl Process {
         };
         engine.apply_reloads();
         engine.tend_group();
-        Ok((engine, [backend.released, backend.closed]))
+        Ok((Runner::new(engine), [backend.released, backend.closed]))
     }
 
     pub(super) fn board(&self, node: &NodeId) -> Board {
@@ -310,12 +318,13 @@ impl Process {
 
 /// Closes the clients and leaves the cluster. Returns the client ports, and the future that closes the store.
 async fn take_down(
-    mut engine: Engine,
+    runner: Runner,
     [released, closed]: Closing,
 ) -> (
     anyhow::Result<Vec<Reserved>>,
     impl Future<Output = anyhow::Result<()>> + Send + 'static,
 ) {
+    let mut engine = runner.into_engine();
     drop(engine.probe);
     let retired = engine.clients.retire().await.map_err(Into::into);
     engine.fetching.shutdown().await;

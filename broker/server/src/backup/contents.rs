@@ -13,8 +13,11 @@ use replicamq_tools::backup::Manifest;
 use replicamq_tools::terminal;
 use serde_json::json;
 
+use super::site::SiteRecords;
+
 #[derive(Debug)]
 pub(super) struct Contents {
+    pub(super) site: SiteRecords,
     broker_id: Option<String>,
     totals: Totals,
     destinations: Vec<DestinationStatus>,
@@ -30,18 +33,10 @@ impl Contents {
             "the store ends at {}, but the manifest says {expected}",
             checkpoint.applied
         );
-        let mut boot = Boot::new(Limits::default());
-        for (from, to) in Broker::boot_ranges() {
-            let mut added = Ok(());
-            checkpoint.scan((&from, &to), |key, value| {
-                let pair = (Bytes::copy_from_slice(key), Bytes::copy_from_slice(value));
-                added = boot.add(vec![pair]);
-                added.is_ok()
-            })?;
-            added?;
-        }
-        let broker = boot.finish(manifest.epoch)?;
+        let site = SiteRecords::read(&checkpoint)?;
+        let broker = boot(&checkpoint)?;
         Ok(Self {
+            site,
             broker_id: broker.broker_id().map(str::to_owned),
             totals: broker.totals(),
             destinations: broker.destinations(),
@@ -64,6 +59,21 @@ impl Contents {
             "destinations": self.destinations.iter().map(entry).collect::<Vec<_>>(),
         })
     }
+}
+
+/// Builds a broker that is only inspected.
+pub(super) fn boot(checkpoint: &VerifiedCheckpoint) -> anyhow::Result<Broker> {
+    let mut boot = Boot::new(Limits::default());
+    for (from, to) in Broker::boot_ranges() {
+        let mut added = Ok(());
+        checkpoint.scan((&from, &to), |key, value| {
+            let pair = (Bytes::copy_from_slice(key), Bytes::copy_from_slice(value));
+            added = boot.add(vec![pair]);
+            added.is_ok()
+        })?;
+        added?;
+    }
+    Ok(boot.finish(checkpoint.applied.epoch.0)?)
 }
 
 fn address(destination: &DestinationStatus) -> String {

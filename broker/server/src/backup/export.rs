@@ -9,7 +9,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use anyhow::{Context, bail};
-use replicamq::host::{self, ALONE};
+use replicamq::host;
 use replicamq_config::{self as config, Embedded};
 use replicamq_store::Restore;
 use replicamq_tools::archive::{self, ExportArgs};
@@ -49,11 +49,11 @@ async fn serve(
     export: impl AsyncFnOnce(&Access) -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
     let backup = Backup::open(&config::expanded(directory)?)?;
-    backup.verify()?;
+    let contents = backup.verify()?;
     let told_to_stop = signals::until_told_to_stop()?;
     let work = tempfile::Builder::new().prefix("replicamq-").tempdir();
     let work = work.context("create a temporary directory; set TMPDIR to choose its place")?;
-    link(&backup, work.path())?;
+    contents.site.finish(link(&backup, work.path())?, &[])?;
     let token = format!("{:032x}", rand::random::<u128>());
     let broker = host::start_frozen(settings(work.path(), &token)).await;
     let broker = broker.context("open the backup")?;
@@ -71,7 +71,7 @@ async fn serve(
     }
 }
 
-fn link(backup: &Backup, directory: &Path) -> anyhow::Result<()> {
+fn link(backup: &Backup, directory: &Path) -> anyhow::Result<Restore> {
     let restore = Restore::begin(directory, NODE)?;
     for file in &backup.manifest.files {
         let path = restore.staging().join(&file.name);
@@ -82,7 +82,7 @@ fn link(backup: &Backup, directory: &Path) -> anyhow::Result<()> {
             backup.copy(file, File::create_new(&path).with_context(creating)?)?;
         }
     }
-    Ok(restore.finish(ALONE, &[])?)
+    Ok(restore)
 }
 
 fn settings(directory: &Path, token: &str) -> Embedded {

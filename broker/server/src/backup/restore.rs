@@ -5,7 +5,6 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
 use clap::Args;
-use replicamq::host::ALONE;
 use replicamq_config::{self as config, Config, StoreKind};
 use replicamq_core::DISCARDED_ON_RESTORE;
 use replicamq_store::Restore;
@@ -65,7 +64,7 @@ pub(crate) fn restore(args: &RestoreArgs) -> anyhow::Result<()> {
         backup.copy(file, to)?;
     }
     let contents = backup.contents(&staging)?;
-    restore.finish(ALONE, &DISCARDED_ON_RESTORE)?;
+    contents.site.finish(restore, &DISCARDED_ON_RESTORE)?;
 
     let heading = format!("Restored {} for node {node}.", directory.display());
     let mut lines = super::report(heading, &backup.manifest, &contents);

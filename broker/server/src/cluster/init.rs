@@ -1,11 +1,12 @@
 //! `replicamq cluster init`: writes the files of each node of a new cluster. It never changes an existing file.
 
 mod activemq;
-mod authority;
+pub(crate) mod authority;
 mod common;
 mod connectors;
 mod files;
 mod plan;
+pub(crate) mod sites;
 
 use std::fs::{self, DirBuilder};
 use std::os::unix::fs::DirBuilderExt;
@@ -118,6 +119,11 @@ pub(super) fn init(args: &InitArgs) -> anyhow::Result<()> {
     }
     if !new.is_empty() {
         write_nodes(&plan, &new, output)?;
+    }
+    if !old.is_empty() && !new.is_empty() {
+        terminal::remark(
+            "Add the new nodes to `members` in the files of the existing nodes, which need no restart.",
+        );
     }
     if !plan.common.has_definitions() && !new.is_empty() {
         terminal::remark(

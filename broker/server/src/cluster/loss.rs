@@ -1,5 +1,7 @@
 //! `replicamq cluster accept-loss`: the last resort, when no quorum of whole nodes is left.
 
+mod online;
+
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -8,10 +10,11 @@ use clap::Args;
 use replicamq_cluster::{Operator, Past};
 use replicamq_quorum::{NodeId, majority};
 use replicamq_store::{
-    Fill, OpenError, Options, Seen, Store, check_tables, copy_readable, look, owner, salvage,
+    Fill, OpenError, Options, Seen, Store, add_to_salvaged, check_tables, copy_readable, look,
+    owner, salvage,
 };
 
-use super::{KEEPER_TIMEOUT, print};
+use super::{KEEPER_TIMEOUT, KeeperArgs, print};
 use replicamq::host::{ALONE, keeper_access};
 use replicamq_config::{self as config, Cluster, Config};
 
@@ -21,7 +24,10 @@ use replicamq_config::{self as config, Cluster, Config};
 /// have lost data that no master can be elected, and none of them can be repaired, this command declares a node's
 /// remaining data to be complete. Messages that existed only in the lost data are lost permanently.
 ///
-/// First stop all nodes and inspect each with --dry-run. Accept the loss on the node with the most recent log, and on
+/// If the lost directories are empty, start all nodes and run the command once with --online, on any machine. The cluster
+/// continues with the most recent log among the nodes that are in sync.
+///
+/// Otherwise stop all nodes and inspect each with --dry-run. Accept the loss on the node with the most recent log, and on
 /// enough other nodes to form a quorum. The rest resynchronize from the new master. A standalone broker needs no other
 /// node.
 ///
@@ -36,19 +42,24 @@ use replicamq_config::{self as config, Cluster, Config};
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
+  replicamq cluster accept-loss --config /etc/replicamq/node.toml --online --dry-run
   replicamq cluster accept-loss --config /etc/replicamq/node.toml --dry-run
   replicamq cluster accept-loss --config /etc/replicamq/node.toml
   replicamq cluster accept-loss --config /etc/replicamq/node.toml --salvage
   replicamq cluster accept-loss --directory /var/lib/replicamq      # a standalone broker")]
 pub(super) struct AcceptLossArgs {
-    /// The node's configuration file; the node must be stopped
-    #[arg(long, value_name = "FILE", required_unless_present = "directory")]
+    /// The node's configuration file; the node must be stopped, except with --online
+    #[arg(long, value_name = "FILE", required_unless_present_any = ["directory", "online"])]
     config: Option<PathBuf>,
 
     /// The data directory of a standalone broker without a configuration file; with --config, the node's data
     /// directory if the file does not set it
     #[arg(long, value_name = "DIR")]
     directory: Option<PathBuf>,
+
+    /// Give running, empty nodes the votes that a quorum lacks; ZooKeeper's settings come from --config or the environment
+    #[arg(long, conflicts_with_all = ["directory", "salvage"])]
+    online: bool,
 
     /// Keep the readable data of damaged tables or a damaged disk, and drop the rest
     #[arg(long, conflicts_with = "dry_run")]
@@ -60,6 +71,13 @@ pub(super) struct AcceptLossArgs {
 }
 
 pub(super) async fn accept_loss(args: &AcceptLossArgs) -> anyhow::Result<()> {
+    if args.online {
+        let keeper = KeeperArgs {
+            config: args.config.clone(),
+            ..KeeperArgs::default()
+        };
+        return online::accept(keeper.access()?, args.dry_run).await;
+    }
     let config = node_config(args)?;
     if config.store == config::StoreKind::Memory {
         bail!("this configuration uses the memory store, which has no data to recover");
@@ -204,6 +222,12 @@ fn make_do(args: &AcceptLossArgs, options: &Options) -> anyhow::Result<()> {
         );
     }
     let lost = salvage(options)?;
+    let marker = [
+        replicamq_core::site::SALVAGED_PREFIX,
+        &rand::random::<[u8; 8]>(),
+    ]
+    .concat();
+    add_to_salvaged(options, &marker)?;
     print(&[format!(
         "Salvaged. Any partly unreadable files were moved to {}; keep them until you have checked that no message is missing.",
         lost.display()

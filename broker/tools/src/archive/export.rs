@@ -9,6 +9,7 @@ use anyhow::{Context, bail};
 use clap::Args;
 use replicamq_proto::archive::v1::{Entry, FileHeader, ListTargetsResponse, Target, TargetKind};
 use replicamq_transport::clock;
+use tempfile::NamedTempFile;
 
 use super::exporter::Exporter;
 use super::file::{Item, Reader, VERSION, VERSION_WITHOUT_MQTT, Writer};
@@ -96,27 +97,45 @@ async fn export_to_file(export: Export, path: &Path, force: bool) -> anyhow::Res
     }
     let path = std::path::absolute(path)?;
     let directory = path.parent().unwrap_or(&path);
+    let partial = create_partial(directory)?;
+    let summary = tokio::select! {
+        summary = export.run(partial.as_file(), directory) => summary?,
+        _ = tokio::signal::ctrl_c() => bail!("interrupted: nothing was written"),
+    };
+    persist(partial, &path, force)?;
+    Ok(summary)
+}
+
+pub(super) fn create_partial(directory: &Path) -> anyhow::Result<NamedTempFile> {
     let mut builder = tempfile::Builder::new();
     let partial = builder
         .prefix("export-")
         .suffix(".partial")
         .tempfile_in(directory);
-    let partial = partial.with_context(|| format!("create a file in {}", directory.display()))?;
-    let summary = tokio::select! {
-        summary = export.run(partial.as_file(), directory) => summary?,
-        _ = tokio::signal::ctrl_c() => bail!("interrupted: nothing was written"),
-    };
+    partial.with_context(|| format!("create a file in {}", directory.display()))
+}
+
+/// Syncs a complete file and gives it its absolute `path`.
+pub(super) fn persist(partial: NamedTempFile, path: &Path, force: bool) -> anyhow::Result<()> {
     let keep = || {
         partial.as_file().sync_all()?;
         if force {
-            partial.persist(&path)?;
+            partial.persist(path)?;
         } else {
-            partial.persist_noclobber(&path)?;
+            partial.persist_noclobber(path)?;
         }
-        File::open(directory)?.sync_all()
+        File::open(path.parent().unwrap_or(path))?.sync_all()
     };
-    keep().with_context(|| format!("write {}", path.display()))?;
-    Ok(summary)
+    keep().with_context(|| format!("write {}", path.display()))
+}
+
+pub(super) fn new_header() -> FileHeader {
+    FileHeader {
+        id: format!("{:032x}", rand::random::<u128>()),
+        created_ms: clock::unix_ms(),
+        version: env!("CARGO_PKG_VERSION").to_owned(),
+        includes_replicated: false,
+    }
 }
 
 const WRITE: &str = "write the export";
@@ -133,11 +152,7 @@ impl Export {
     /// Jobs are read first, so that one that falls due meanwhile is duplicated rather than lost. They are written
     /// last, so that an import fires none before the subscriptions and backlogs exist.
     async fn run(mut self, output: impl Write, scratch: &Path) -> anyhow::Result<Summary> {
-        let header = FileHeader {
-            id: format!("{:032x}", rand::random::<u128>()),
-            created_ms: clock::unix_ms(),
-            version: env!("CARGO_PKG_VERSION").to_owned(),
-        };
+        let header = new_header();
         let jobs = self.spool_jobs(header.clone(), scratch).await?;
         let broker = self.exporter.targets(None).await?;
         self.summary.warnings = warnings(&broker);

@@ -12,8 +12,11 @@ use replicamq_config::Interval;
 use replicamq_core::{Address, DestinationKind};
 use replicamq_proto::archive::v1::{Entry, Target, TargetKind};
 
+use super::existing::Existing;
+use super::exporter::Exporter;
 use super::file::{Item, Reader};
 use super::importer::{BATCH_BYTES_MAX, BATCH_ENTRIES_MAX, Importer};
+use super::retry::RetryingClient;
 use super::selection::{Selection, SelectionArgs};
 use super::summary::Summary;
 use crate::status::NodeArgs;
@@ -43,6 +46,10 @@ pub struct ImportArgs {
     /// Record the progress under this label; a new label imports the same messages again
     #[arg(long, default_value = "", hide_default_value = true)]
     label: String,
+
+    /// Skip messages that their destination already holds; implied for a site export that has all of a site's messages
+    #[arg(long)]
+    skip_existing: bool,
 
     /// How long to wait for space in a full destination
     #[arg(long, value_name = "TIME", default_value = "10s")]
@@ -81,8 +88,12 @@ async fn run(input: impl Read, args: &ImportArgs) -> anyhow::Result<()> {
         return verify(input, args)?.print(args.json, false);
     }
     let mut input = Input::open(input, args)?;
+    let client = RetryingClient::new(args.node.access()?);
+    let skips_existing = args.skip_existing || input.reader.header.includes_replicated;
     let mut loader = Loader {
-        importer: Importer::new(args.node.access()?, String::new()),
+        exporter: skips_existing.then(|| Exporter::new(client.clone())),
+        existing: Existing::default(),
+        importer: Importer::with_client(client, String::new()),
         summary: Summary::new("imported"),
         target: Target::default(),
         streams: BTreeMap::new(),
@@ -108,6 +119,12 @@ async fn run(input: impl Read, args: &ImportArgs) -> anyhow::Result<()> {
         }
     }
     let mut summary = loader.summary;
+    if input.reader.header.includes_replicated && summary.messages > 0 {
+        summary.warnings.push(format!(
+            "the file has all messages of the other site, so the {} imported may include some that this site has already delivered, moved or deleted",
+            summary.messages
+        ));
+    }
     if summary.already_imported > 0 {
         summary.warnings.push(format!(
             "skipped {} of the file's messages, which an earlier run imported: to import them again, choose a new --label",
@@ -237,6 +254,9 @@ struct Stream {
 /// Collects entries into batches.
 struct Loader {
     importer: Importer,
+    /// Set if existing messages are skipped.
+    exporter: Option<Exporter>,
+    existing: Existing,
     summary: Summary,
     target: Target,
     /// A queue or subscription has one stream. Jobs have one for each destination, so that their positions do not
@@ -269,6 +289,9 @@ impl Loader {
         };
         self.importer.source = source();
         self.summary.begin(&target);
+        if let Some(exporter) = &mut self.exporter {
+            self.existing = Existing::read(exporter, &target).await?;
+        }
         self.target = target;
         if self.target.kind() != TargetKind::Scheduled {
             self.stream(self.target.name.clone()).await?;
@@ -295,11 +318,19 @@ impl Loader {
         })
     }
 
-    async fn add(&mut self, entry: Entry) -> anyhow::Result<()> {
+    async fn add(&mut self, mut entry: Entry) -> anyhow::Result<()> {
         let name = match (self.target.kind(), &entry.message) {
             (TargetKind::Scheduled, Some(message)) => message.destination.clone(),
             _ => self.target.name.clone(),
         };
+        // Entries of earlier runs take their copies too, which would otherwise hide an equal entry later in the file.
+        if self.existing.take(&entry) {
+            // The broker records the position, so a repeated import skips the entry even after its copy is consumed.
+            entry = Entry {
+                is_placeholder: true,
+                ..Entry::default()
+            };
+        }
         let bytes = entry.encoded_len();
         if self.buffered.0 >= BATCH_ENTRIES_MAX || self.buffered.1 + bytes > BATCH_BYTES_MAX {
             self.flush().await?;
@@ -330,7 +361,9 @@ impl Loader {
             self.importer
                 .import_at(&stream.target, first, &batch)
                 .await?;
-            self.summary.count(batch.len() as u64, 0);
+            let present = batch.iter().filter(|entry| entry.message.is_none()).count();
+            self.summary.count((batch.len() - present) as u64, 0);
+            self.summary.count_present(present as u64);
         }
         Ok(())
     }

@@ -23,6 +23,9 @@ pub(super) struct Row {
     /// Entries that an earlier run imported.
     #[serde(skip_serializing_if = "is_zero")]
     already_imported: u64,
+    /// Entries that were skipped because the target held them.
+    #[serde(skip_serializing_if = "is_zero")]
+    already_present: u64,
 }
 
 #[expect(
@@ -49,8 +52,10 @@ impl Row {
 #[derive(Debug, Serialize)]
 pub(super) struct Summary {
     targets: Vec<Row>,
-    messages: u64,
+    pub(super) messages: u64,
     pub(super) already_imported: u64,
+    #[serde(skip_serializing_if = "is_zero")]
+    already_present: u64,
     pub(super) warnings: Vec<String>,
     #[serde(skip)]
     verb: &'static str,
@@ -70,6 +75,7 @@ impl Summary {
             targets: Vec::new(),
             messages: 0,
             already_imported: 0,
+            already_present: 0,
             warnings: Vec::new(),
             verb,
             bar: bar.with_finish(indicatif::ProgressFinish::AndClear),
@@ -108,6 +114,12 @@ impl Summary {
         }
     }
 
+    pub(super) fn count_present(&mut self, messages: u64) {
+        let row = self.targets.last_mut().expect("a target has begun");
+        row.already_present += messages;
+        self.already_present += messages;
+    }
+
     /// The name of the current target.
     pub(super) fn current(&self) -> String {
         self.targets.last().map(Row::label).unwrap_or_default()
@@ -140,18 +152,17 @@ impl Summary {
     }
 
     fn lines(&self) -> Vec<String> {
-        let columns = if self.already_imported == 0 { 2 } else { 3 };
+        let mut headings = vec!["DESTINATION", "MESSAGES"];
+        headings.extend((self.already_imported > 0).then_some("ALREADY IMPORTED"));
+        headings.extend((self.already_present > 0).then_some("ALREADY PRESENT"));
         let cells = |row: &Row| {
-            let counts = [row.messages, row.already_imported].map(|count| count.to_string());
-            [row.label()]
-                .into_iter()
-                .chain(counts)
-                .take(columns)
-                .collect()
+            let mut cells = vec![row.label(), row.messages.to_string()];
+            cells.extend((self.already_imported > 0).then(|| row.already_imported.to_string()));
+            cells.extend((self.already_present > 0).then(|| row.already_present.to_string()));
+            cells
         };
         let rows: Vec<Vec<String>> = self.targets.iter().map(cells).collect();
-        let headings = &["DESTINATION", "MESSAGES", "ALREADY IMPORTED"][..columns];
-        let mut lines = terminal::table(headings, &rows);
+        let mut lines = terminal::table(&headings, &rows);
         lines.push(self.total());
         lines
     }

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use anyhow::Context;
 use replicamq_config::{Config, Endpoint, Transport};
+use replicamq_proto::admin::v1::StatusResponse;
 
 use super::uri::{BrokerUri, Failover};
 use crate::status::{Access, membership};
@@ -19,9 +20,12 @@ pub(super) async fn brokers(config: &Config, path: &Path) -> anyhow::Result<Brok
         )
     })?;
     let mut addresses = Vec::new();
-    if config.cluster.is_some() || config.has_standbys() {
-        match other_addresses(path, own.transport).await {
-            Ok(others) => addresses = others,
+    if config.cluster.is_some() || config.has_standbys() || config.site.is_some() {
+        match own_status(path).await {
+            Ok(status) => {
+                crate::site::require_active(&status)?;
+                addresses = other_addresses(&status, own.transport);
+            }
             Err(error) => {
                 terminal::remark(&format!("warning: cannot find the other nodes: {error:#}"));
             }
@@ -51,13 +55,16 @@ fn own_address(config: &Config) -> Option<Endpoint> {
     })
 }
 
-async fn other_addresses(path: &Path, transport: Transport) -> anyhow::Result<Vec<Endpoint>> {
-    let status = membership(&Access::from_config(path)?).await?;
+async fn own_status(path: &Path) -> anyhow::Result<StatusResponse> {
+    Ok(membership(&Access::from_config(path)?).await?)
+}
+
+fn other_addresses(status: &StatusResponse, transport: Transport) -> Vec<Endpoint> {
     let others = status.members.iter().filter(|one| one.node != status.node);
     let addresses = others.filter_map(|member| {
         let urls = member.client_addresses.split(',');
         urls.filter_map(|url| url.parse::<Endpoint>().ok())
             .find(|one| one.transport == transport)
     });
-    Ok(addresses.collect())
+    addresses.collect()
 }

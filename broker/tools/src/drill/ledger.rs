@@ -159,6 +159,19 @@ impl Ledger {
 }
 
 impl Counts {
+    pub(super) fn require_clean(self) -> anyhow::Result<()> {
+        if self.is_clean() {
+            return Ok(());
+        }
+        anyhow::bail!(
+            "delivery guarantees were violated: {} lost, {} duplicated, {} reordered, {} unknown",
+            self.missing,
+            self.duplicated,
+            self.reordered,
+            self.unknown
+        )
+    }
+
     /// What happened since `before`.
     pub(super) fn since(self, before: Self) -> Self {
         Self {

@@ -235,16 +235,7 @@ impl Rounds<'_> {
             .map_err(terminal::Output)?;
         done?;
         self.load.end().await?;
-        if counts.is_clean() {
-            return Ok(());
-        }
-        bail!(
-            "delivery guarantees were violated: {} lost, {} duplicated, {} reordered, {} unknown",
-            counts.missing,
-            counts.duplicated,
-            counts.reordered,
-            counts.unknown
-        )
+        counts.require_clean()
     }
 }
 

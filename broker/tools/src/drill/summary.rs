@@ -47,9 +47,17 @@ const HEADINGS: [(&str, usize); 13] = [
 
 /// Rows come one by one, so that the widths are fixed.
 fn line(cells: &[String; 13]) -> String {
+    fixed_line(cells, HEADINGS)
+}
+
+/// Aligns each cell to the right in its column, which is a heading and a width.
+pub(super) fn fixed_line<const N: usize>(
+    cells: &[String; N],
+    columns: [(&str, usize); N],
+) -> String {
     let padded = cells
         .iter()
-        .zip(HEADINGS)
+        .zip(columns)
         .map(|(cell, (_, width))| format!("{cell:>width$}"));
     padded.collect::<Vec<_>>().join("  ")
 }
@@ -88,8 +96,13 @@ pub(super) struct Spread {
 }
 
 impl Spread {
+    pub(super) fn line(self, name: &str) -> String {
+        let Self { p50, p99, max } = self;
+        format!("{name:34} p50 {p50:>5} ms  p99 {p99:>5} ms  max {max:>5} ms")
+    }
+
     /// By nearest rank; zero without values.
-    fn of(values: impl Iterator<Item = u64>) -> Self {
+    pub(super) fn of(values: impl Iterator<Item = u64>) -> Self {
         let mut values: Vec<u64> = values.collect();
         values.sort_unstable();
         let rank = |percent: usize| {
@@ -144,12 +157,7 @@ impl Summary {
     }
 
     pub(super) fn lines(&self, mode: Mode) -> Vec<String> {
-        let time = |name: &str, spread: Spread| {
-            format!(
-                "{name:34} p50 {:>5} ms  p99 {:>5} ms  max {:>5} ms",
-                spread.p50, spread.p99, spread.max
-            )
-        };
+        let time = |name: &str, spread: Spread| spread.line(name);
         vec![
             format!("{} rounds", self.rounds),
             time("signal to first acknowledged send", self.acknowledged_ms),

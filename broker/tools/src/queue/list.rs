@@ -30,6 +30,7 @@ pub(super) async fn list(ListArgs { search, common }: &ListArgs) -> anyhow::Resu
     let queues = if search.is_default() {
         // The status also works without a master, and with release 0.1.0.
         let mut status = ask(&access, false).await?;
+        crate::site::require_active(&status)?;
         if !status.incomplete.is_empty() {
             terminal::remark(&format!("incomplete: {}", status.incomplete));
         } else if status.master.is_empty() {

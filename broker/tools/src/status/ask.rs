@@ -124,7 +124,7 @@ pub(crate) async fn membership(access: &Access) -> Result<StatusResponse, AskErr
 }
 
 /// Asks a node for its health. With `local`, it does not find out whether it can be stopped.
-pub(crate) async fn health(access: &Access, local: bool) -> Result<HealthResponse, AskError> {
+pub async fn health(access: &Access, local: bool) -> Result<HealthResponse, AskError> {
     let (mut client, request) = connect(access, HealthRequest { local }).await?;
     match client.health(request).await {
         Err(status) if status.code() == Code::Unimplemented && ask(access, true).await.is_ok() => {

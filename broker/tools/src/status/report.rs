@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use replicamq_config::MemberRole;
 use replicamq_proto::admin::v1::{
-    DestinationStatus, MemberStatus, StatusResponse, WaitingProducer,
+    DestinationStatus, MemberStatus, SiteStatus, StatusResponse, WaitingProducer,
 };
 use serde::{Deserialize, Serialize};
 
@@ -67,6 +67,11 @@ pub struct Report {
     /// The shared directory, or the database's URL without credentials.
     #[serde(default)]
     pub store_location: String,
+    /// Empty without a second site.
+    #[serde(default)]
+    pub site_role: String,
+    #[serde(default)]
+    pub site: Option<SiteStatus>,
 }
 
 /// One node.
@@ -191,6 +196,8 @@ impl From<StatusResponse> for Report {
             network_peers: peers.iter().map(NetworkPeer::from).collect(),
             store: answer.store,
             store_location: answer.store_location,
+            site_role: answer.site_role,
+            site: answer.site,
         }
     }
 }

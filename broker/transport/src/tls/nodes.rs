@@ -70,6 +70,16 @@ pub fn check_links(loaded: &Loaded) -> Result<Vec<String>, Refusal> {
     if let Some(ca) = admin_ca.filter(|ca| replication.is_none_or(|tls| tls.ca != **ca)) {
         check_ca(loaded, "admin_tls_ca", ca)?;
     }
+    if let Some(tls) = loaded
+        .config
+        .site
+        .as_ref()
+        .and_then(|site| site.tls.as_ref())
+    {
+        let keys = ["site_tls_certificate", "site_tls_key", "site_tls_ca"];
+        let files = mutual(&tls.ca, &tls.certificate, &tls.key);
+        warnings.extend(check_files(loaded, &files, keys)?);
+    }
     let Some(cluster) = &loaded.config.cluster else {
         return Ok(warnings);
     };

@@ -5,11 +5,12 @@ use std::fs;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 
+use futures::task::AtomicWaker;
 use replicamq_fuzzing::Input;
 use replicamq_proto::replication::v1 as proto;
 use replicamq_quorum::{Epoch, NodeId};
 use tokio::runtime::Handle;
-use tokio::sync::{Notify, Semaphore, mpsc};
+use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;
 
 use crate::limits::SNAPSHOTS_MAX;
@@ -168,7 +169,7 @@ fn shared() -> Shared {
         },
         token: None,
         items,
-        dropped: Notify::new(),
+        dropped: AtomicWaker::new(),
         runtime: Handle::current(),
         tasks: Mutex::new(JoinSet::new()),
         panic: Mutex::new(None),

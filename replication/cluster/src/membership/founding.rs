@@ -1,6 +1,6 @@
 //! Creates a cluster's path in ZooKeeper, and settles which cluster owns it.
 //!
-//! After ZooKeeper has lost its data, an empty node that starts first founds a new cluster. That
+//! After ZooKeeper has lost its data, an empty node without the key `members` founds a new cluster. That
 //! cluster yields to a node with data, but only until an epoch is claimed in it.
 
 use replicamq_quorum::{Epoch, Position};

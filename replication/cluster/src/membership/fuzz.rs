@@ -4,6 +4,7 @@
 use replicamq_fuzzing::Input;
 use replicamq_quorum::{NodeId, Position};
 
+use super::roll_call::verdict::Declaration;
 use super::znodes::{
     ClusterNode, EpochNode, MEMBER, MemberNode, Paths, Place, Places, VoterNode, rank,
 };
@@ -32,6 +33,7 @@ fn contents(data: &[u8]) {
         assert_eq!(places.resized(&record).resizing(), Some(record));
     }
     drop(json::<VoterNode>(data));
+    drop(json::<Declaration>(data));
     if let Some(member) = json::<MemberNode>(data) {
         assert_eq!(Place::from(member.durable()), member.durable);
     }

@@ -3,7 +3,7 @@
 //! Every step may be repeated: it is after each disconnection, because the
 //! answer to the last attempt may have been lost.
 
-use replicamq_quorum::{Epoch, NodeId};
+use replicamq_quorum::{Epoch, NodeId, Resizing};
 use tokio::time::Instant;
 use zookeeper_client as zk;
 
@@ -26,6 +26,9 @@ struct Found {
 impl Runner {
     pub(super) async fn join(&mut self, session: &mut Session) -> Result<(), Broken> {
         self.member = None;
+        if self.needs_roll_call() {
+            self.roll_call(session).await?;
+        }
         self.prepare(session).await?;
         let cluster = self.cluster(session).await?;
         self.restore_record(session).await?;
@@ -74,7 +77,7 @@ impl Runner {
         standing.is_lacking() && self.is_succeeded && self.is_filled()
     }
 
-    fn acls(&self) -> zk::Acls<'static> {
+    pub(super) fn acls(&self) -> zk::Acls<'static> {
         access_list(self.config.password.as_deref())
     }
 
@@ -83,7 +86,7 @@ impl Runner {
     }
 
     /// Makes what every cluster has.
-    async fn prepare(&mut self, session: &mut Session) -> Result<(), Broken> {
+    pub(super) async fn prepare(&mut self, session: &mut Session) -> Result<(), Broken> {
         let paths = session.paths.clone();
         let client = session.client.clone();
         let options = self.persistent();
@@ -141,6 +144,10 @@ impl Runner {
                     _ => return Ok(found),
                 }
             }
+            if self.needs_roll_call() {
+                // The cluster was deleted after the roll call.
+                return Err(Broken::Rejoin);
+            }
             let data = to_json(&ClusterNode {
                 cluster: ours.clone().unwrap_or_else(random_id),
                 format: FORMAT,
@@ -172,11 +179,7 @@ impl Runner {
             let mut places: Places = parse(&paths.nodes, &data)?;
             let resizing = places.resizing();
             if resizing.is_none() && places.replicas != self.config.replicas {
-                return Err(Broken::Refused(RefusedMembership::Replicas {
-                    path: paths.root,
-                    keeper: places.replicas,
-                    node: self.config.replicas,
-                }));
+                self.adopt_size(places.replicas, &paths.root).await?;
             }
             if let Some((data, stat, _)) = session.during(get(&client, &path, false)).await? {
                 let known = self.recognise(session, &data, stat.version).await?;
@@ -202,6 +205,7 @@ impl Runner {
                 store: fresh.then(|| self.config.store.clone()),
                 replication: self.config.replication_address.clone(),
                 process: None,
+                accepted: false,
                 past: PastRecord::default(),
             };
             let mut writer = client.new_multi_writer();
@@ -222,20 +226,44 @@ impl Runner {
         }
     }
 
+    /// Refuses a node that has a configured size, or already counts quorums by another one.
+    async fn adopt_size(&mut self, recorded: usize, path: &str) -> Result<(), Broken> {
+        if !self.config.adopts_size || self.joined.is_some() || recorded == 0 {
+            return Err(Broken::Refused(RefusedMembership::Replicas {
+                path: path.to_owned(),
+                keeper: recorded,
+                node: self.config.replicas,
+            }));
+        }
+        self.config.replicas = recorded;
+        self.tell(MembershipEvent::Size(recorded)).await;
+        Ok(())
+    }
+
     /// Refuses a node without a registration unless the cluster has a vacancy, or lists the node.
     async fn check_admitted(&self, session: &mut Session, places: &Places) -> Result<(), Broken> {
         let (client, path) = (session.client.clone(), session.paths.nodes.clone());
+        // No election needs a new directory, so it gets no benefit of the doubt from a record that may be outdated.
+        let admits = |record: &Resizing| {
+            record.admits(&self.config.node, self.own_voters().as_ref())
+                && (!self.needs_roll_call() || record.includes(&self.config.node))
+        };
         let voters = match places.resizing() {
-            Some(record) if record.admits(&self.config.node, self.own_voters().as_ref()) => {
-                return Ok(());
-            }
+            Some(record) if admits(&record) => return Ok(()),
             Some(record) => record.voters.nodes.iter().map(NodeId::to_string).collect(),
             None => session.during(client.list_children(&path)).await?,
         };
-        if voters.len() < places.replicas {
-            return Ok(());
+        if voters.len() >= places.replicas {
+            return Err(Broken::Refused(self.stranger(session, voters)));
         }
-        Err(Broken::Refused(self.stranger(session, voters)))
+        if self.needs_roll_call() && !self.config.members.contains(&self.config.node) {
+            return Err(Broken::Refused(RefusedMembership::Config {
+                name: "node",
+                value: self.config.node.to_string(),
+                why: "`members` does not list it, so it would take the place of another node: correct one of the two keys".to_owned(),
+            }));
+        }
+        Ok(())
     }
 
     /// Whether this store was part of the cluster, and is not known to lack what it held.
@@ -436,7 +464,7 @@ impl Runner {
         Ok(found)
     }
 
-    async fn delete(&mut self, session: &mut Session, path: &str) -> Result<(), Broken> {
+    pub(super) async fn delete(&mut self, session: &mut Session, path: &str) -> Result<(), Broken> {
         let client = session.client.clone();
         match session.during(client.delete(path, None)).await {
             Ok(()) | Err(Broken::Error(zk::Error::NoNode)) => Ok(()),
@@ -491,6 +519,6 @@ pub(super) fn parse<'a, T: serde::Deserialize<'a>>(
 }
 
 /// Two clusters never have the same.
-fn random_id() -> String {
+pub(super) fn random_id() -> String {
     format!("{:032x}", rand::random::<u128>())
 }

@@ -1,5 +1,6 @@
 //! What an operator may look at and change in `ZooKeeper`, from outside of the nodes.
 
+mod loss;
 mod request;
 
 use std::collections::BTreeMap;
@@ -9,6 +10,7 @@ use replicamq_proto::reported::MemberRole;
 use replicamq_quorum::{Epoch, NodeId, Resizing, majority};
 use zookeeper_client as zk;
 
+pub use self::loss::LossPlan;
 pub use self::request::Change;
 use super::advice::{explain, remedy};
 use super::run::credentials;
@@ -127,6 +129,10 @@ pub enum OperateError {
     #[doc(hidden)]
     #[error("{0}")]
     Resize(String),
+    /// The loss cannot be accepted while the nodes run.
+    #[doc(hidden)]
+    #[error("{0}")]
+    Loss(String),
     /// Somebody else was faster.
     #[error("the cluster changed during the operation: check its state and try again")]
     Changed,
@@ -500,11 +506,13 @@ mod tests {
             store: Some("first".to_owned()),
             replication: String::new(),
             process: None,
+            accepted: false,
             past: PastRecord::default(),
         };
         let member = |role: &str, store: &str| MemberNode {
             replication_tls: None,
             admin_tls: false,
+            empty: false,
             keyspace_format: None,
             access: None,
             disk: crate::DiskUsage::default(),

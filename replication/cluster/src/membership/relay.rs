@@ -22,6 +22,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{sleep, timeout};
 
 pub(super) use self::tls::{RelayTls, loopback_pair};
+use crate::host::Host;
 use crate::quiet::Quiet;
 
 /// Sixteen times ZooKeeper's default `jute.maxbuffer`.
@@ -43,7 +44,9 @@ const STAT_BYTES: usize = 68;
 
 pub(super) struct Relay {
     listener: TcpListener,
-    server: SocketAddr,
+    host: Host,
+    /// Which of the host's addresses, in sorted order, this relay connects to. They may change during a session.
+    index: usize,
     tls: Option<RelayTls>,
     /// The address that the library connects to.
     pub(super) address: SocketAddr,
@@ -51,18 +54,20 @@ pub(super) struct Relay {
 
 impl Relay {
     /// Fails if the process cannot use the loopback interface.
-    pub(super) async fn bind(server: SocketAddr, tls: Option<RelayTls>) -> io::Result<Self> {
+    pub(super) async fn bind(host: Host, index: usize, tls: Option<RelayTls>) -> io::Result<Self> {
         let mut listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
         // A stopped local server's port is free, and a relay on it would connect to itself.
         // The first listener is still open during the second bind, which therefore gets another port.
-        if listener.local_addr()?.port() == server.port() {
+        let own_port = format!(":{}", listener.local_addr()?.port());
+        if host.authority.ends_with(&own_port) {
             listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
         }
         let address = listener.local_addr()?;
         timeout(LOCAL_TIMEOUT, TcpStream::connect(address)).await??;
         Ok(Self {
             listener,
-            server,
+            host,
+            index,
             tls,
             address,
         })
@@ -80,17 +85,24 @@ impl Relay {
                 },
                 Some(Err(error)) = connections.next() => {
                     if io::Error::kind(&error) == io::ErrorKind::InvalidData && quiet.allows("malformed") {
-                        tracing::warn!("closed the connection to ZooKeeper at {}: {error}", self.server);
+                        tracing::warn!("closed the connection to ZooKeeper at {}: {error}", self.host.authority);
                     }
                 }
             }
         }
     }
 
+    async fn connect(&self) -> io::Result<TcpStream> {
+        let mut addresses = self.host.known().map_err(io::Error::other)?;
+        addresses.sort_unstable();
+        let address = addresses.into_iter().cycle().nth(self.index);
+        TcpStream::connect(address.ok_or(io::ErrorKind::NotFound)?).await
+    }
+
     async fn serve(&self, library: TcpStream) -> io::Result<Infallible> {
         library.set_nodelay(true)?;
         let connect = async {
-            let server = TcpStream::connect(self.server).await?;
+            let server = self.host.dial(|| self.connect()).await?;
             server.set_nodelay(true)?;
             Ok(server)
         };

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use replicamq_panics::{Scope, contain};
-use replicamq_quorum::{Epoch, VoterSet};
+use replicamq_quorum::{Epoch, NodeId, VoterSet};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 use zookeeper_client as zk;
@@ -22,6 +22,9 @@ const BACKOFF: (Duration, Duration) = (Duration::from_millis(100), Duration::fro
 
 /// A node without a master gives its session this long to reconnect before it also tries a new one.
 const RECONNECT_GRACE: Duration = Duration::from_millis(250);
+
+/// A node that waits to be added tries to register this often.
+const ADDITION_POLL: Duration = Duration::from_millis(500);
 
 /// Our position is written at most this often.
 const ADVERTISE_EVERY: Duration = Duration::from_secs(1);
@@ -75,6 +78,8 @@ pub(super) struct Runner {
     pub(super) is_succeeded: bool,
     /// What `ZooKeeper` is told that this store has behind it; never less than before.
     pub(super) past: Past,
+    /// The nodes that were reported as missing from the key `members`.
+    pub(super) unlisted: Vec<NodeId>,
     /// A claim without an answer yet.
     claiming: Option<(Epoch, i32)>,
     /// Whether the node was told that the connection is there.
@@ -150,6 +155,7 @@ impl Runner {
             joined: None,
             is_succeeded: false,
             past: Past::default(),
+            unlisted: Vec::new(),
             claiming: None,
             connected: false,
             member: None,
@@ -238,10 +244,8 @@ impl Runner {
                 }
                 Broken::State(zk::SessionState::AuthFailed) => {
                     if self.quiet.allows("session") {
-                        tracing::warn!(
-                            "the ZooKeeper session ended: {}",
-                            explain(&zk::Error::AuthFailed)
-                        );
+                        let why = explain(&zk::Error::AuthFailed);
+                        tracing::warn!("the ZooKeeper session ended: {why}");
                     }
                     tokio::time::sleep(BACKOFF.1).await;
                     return None;
@@ -253,6 +257,7 @@ impl Runner {
                     tokio::time::sleep(BACKOFF.0).await;
                     return None;
                 }
+                Broken::Refused(why) if self.is_expected(&why) => self.await_addition(&why).await,
                 Broken::Refused(why) if self.is_final(&why, &mut last_refusal) => return Some(why),
                 Broken::Refused(_) => tokio::time::sleep(BACKOFF.0).await,
                 Broken::Rejoin => {
@@ -269,10 +274,8 @@ impl Runner {
                 }
                 Broken::Error(error) => {
                     if self.quiet.allows("operation") {
-                        tracing::warn!(
-                            "a ZooKeeper operation failed, retrying: {}",
-                            explain(&error)
-                        );
+                        let why = explain(&error);
+                        tracing::warn!("a ZooKeeper operation failed, retrying: {why}");
                     }
                     tokio::time::sleep(backoff).await;
                     if is_malformed(&error) {
@@ -282,6 +285,28 @@ impl Runner {
                 }
             }
         }
+    }
+
+    /// Whether the node is starting and `members` lists it, but the cluster does not yet.
+    fn is_expected(&self, refused: &RefusedMembership) -> bool {
+        matches!(refused, RefusedMembership::Stranger { .. })
+            && self.joined.is_none()
+            && self.config.members.contains(&self.config.node)
+    }
+
+    async fn await_addition(&mut self, refused: &RefusedMembership) {
+        self.report_waiting(format!("waiting to be added: {refused}"))
+            .await;
+        tokio::time::sleep(ADDITION_POLL).await;
+    }
+
+    /// Puts the reason why the node has not joined into its log and its status.
+    pub(super) async fn report_waiting(&mut self, reason: String) {
+        if self.quiet.allows(&reason) {
+            tracing::info!("{reason}");
+        }
+        self.connected = true;
+        self.tell(MembershipEvent::Waiting(reason)).await;
     }
 
     /// A refusal stops the node, so a corrupt reply must not cause one. A refusal that rests on the content of a znode
@@ -373,6 +398,8 @@ impl Runner {
         self.commands.adverts.mark_changed();
         self.commands.filled.mark_changed();
         loop {
+            // A timer that is set after the read is never ready at once, so it would lose to every watch that fired meanwhile.
+            let round_began = Instant::now();
             if std::mem::take(&mut changed) {
                 let view = self.read(session, &mut watches).await?;
                 self.connected = true;
@@ -388,7 +415,7 @@ impl Runner {
                 {
                     Some(write_after)
                 }
-                Some(_) | None => Some(Instant::now()),
+                Some(_) | None => Some(round_began),
             };
             tokio::select! {
                 // Watches a value; nothing is lost when it is dropped.
@@ -397,7 +424,7 @@ impl Runner {
                         return Err(Broken::State(state));
                     }
                 }
-                // Takes one watch that fired, or none.
+                // Takes all watches that fired, or none.
                 Some(()) = watches.fired() => changed = true,
                 // Taking from a channel either happens or does not.
                 Some(claim) = self.commands.claims.recv() => {
@@ -488,6 +515,7 @@ impl Runner {
             replication: self.config.replication_address.clone(),
             process: Some(self.config.incarnation.clone()),
             past: self.past.into(),
+            accepted: false,
         };
         let path = session.paths.node(&self.config.node);
         write(session, &path, &to_json(&voter)).await

@@ -31,7 +31,7 @@ const ATTEMPT_EVERY_WHEN_DOWN: Duration = Duration::from_secs(1);
 /// Attempts at one time, far below ZooKeeper's default of 60 connections per client address.
 const ATTEMPTS_MAX: usize = 8;
 
-/// How long a new session waits for first lookups. A session uses only the servers resolved by then.
+/// How long a new session waits for first lookups.
 const LOOKUP_WAIT: Duration = Duration::from_secs(2);
 
 /// A server that is silent for a quarter of the session timeout is left, but not sooner than this.
@@ -81,23 +81,28 @@ impl Servers {
                 (Ok(_), Err(error)) if tls.is_some() => Err(error.to_string()),
                 (known, _) => known,
             };
-            let Ok(known) = known.map_err(|problem| problems.push(problem)) else {
-                continue;
-            };
-            for &server in &known {
+            let known = known.map_err(|problem| problems.push(problem));
+            let known = known.unwrap_or_default();
+            // A server without an address gets a relay too, so that the session can move to it later.
+            for index in 0..known.len().max(1) {
                 let both = acceptor.clone().zip(tls.clone());
                 let relay_tls = both.map(|(acceptor, config)| RelayTls {
                     acceptor,
                     config,
                     authority: host.authority.clone(),
                 });
-                binding.push(Relay::bind(server, relay_tls));
+                binding.push(Relay::bind(host.clone(), index, relay_tls));
+            }
+            for server in known {
                 // The library verifies a certificate against the host that it connects to.
                 direct.push(match tls {
                     Some(_) => host.authority.clone(),
                     None => server.to_string(),
                 });
             }
+        }
+        if direct.is_empty() {
+            return Err(problems.join("; "));
         }
         let bound = join_all(binding).await;
         // A node without a loopback interface still needs its whole ensemble.
@@ -112,27 +117,26 @@ impl Servers {
             let local = relays.iter().map(|relay| relay.address.to_string());
             (local.collect(), relays)
         };
-        if !addresses.is_empty() {
-            let scheme = if tls.is_some() { "tcp+tls://" } else { "" };
-            let addresses = addresses.iter().map(|address| format!("{scheme}{address}"));
-            let addresses = addresses.collect::<Vec<_>>().join(",");
-            let connecting = Box::pin(driver::connect(
-                connector.with_fail_eagerly(),
-                &addresses,
-                relays,
-            ));
-            let problem = match timeout(time_max, contain(Scope::ZooKeeper, connecting)).await {
-                Ok(Ok(Ok(connected))) => return Ok(connected),
-                Ok(Ok(Err(error))) => explain_connect(&error),
-                Ok(Err(panicked)) => panicked.to_string(),
-                Err(_) => "timed out".to_owned(),
-            };
-            let probes = self.hosts.iter().map(|host| async {
-                probe(tls.clone()?, &host.authority, &host.known().ok()?).await
-            });
-            let cause = join_all(probes).await.into_iter().flatten().next();
-            problems.push(cause.unwrap_or(problem));
-        }
+        let scheme = if tls.is_some() { "tcp+tls://" } else { "" };
+        let addresses = addresses.iter().map(|address| format!("{scheme}{address}"));
+        let addresses = addresses.collect::<Vec<_>>().join(",");
+        let connecting = Box::pin(driver::connect(
+            connector.with_fail_eagerly(),
+            &addresses,
+            relays,
+        ));
+        let problem = match timeout(time_max, contain(Scope::ZooKeeper, connecting)).await {
+            Ok(Ok(Ok(connected))) => return Ok(connected),
+            Ok(Ok(Err(error))) => explain_connect(&error),
+            Ok(Err(panicked)) => panicked.to_string(),
+            Err(_) => "timed out".to_owned(),
+        };
+        let probes = self
+            .hosts
+            .iter()
+            .map(|host| async { probe(tls.clone()?, &host.authority, &host.known().ok()?).await });
+        let cause = join_all(probes).await.into_iter().flatten().next();
+        problems.push(cause.unwrap_or(problem));
         Err(problems.join("; "))
     }
 

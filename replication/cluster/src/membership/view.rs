@@ -29,6 +29,10 @@ impl Watches {
     pub(super) async fn fired(&mut self) -> Option<()> {
         let path = self.waiting.next().await?;
         self.armed.remove(&path);
+        // One read covers all that have fired.
+        while let Some(Some(path)) = self.waiting.next().now_or_never() {
+            self.armed.remove(&path);
+        }
         Some(())
     }
 
@@ -68,7 +72,7 @@ pub(super) async fn get(client: &zk::Client, path: &str, watch: bool) -> Result<
     }
 }
 
-async fn list(
+pub(super) async fn list(
     client: &zk::Client,
     path: &str,
     watches: &mut Watches,
@@ -83,7 +87,7 @@ async fn list(
 
 /// The data of several znodes; those that went in the meantime are left out,
 /// and the watch on their parent will say so.
-async fn get_all(
+pub(super) async fn get_all(
     client: &zk::Client,
     paths: &[String],
     watches: &mut Watches,
@@ -185,7 +189,33 @@ impl Runner {
         if !view.members.iter().any(ours) || !view.voters.iter().any(|(id, _)| id == us) {
             return Err(Broken::Rejoin);
         }
+        self.check_members(&view);
+        if self.is_loss_accepted(&view) {
+            self.tell(MembershipEvent::LossAccepted).await;
+        }
         Ok(self.interpret(view, client.session_timeout()))
+    }
+
+    /// Warns once of each registered node that the key `members` does not protect.
+    fn check_members(&mut self, view: &View) {
+        let listed = &self.config.members;
+        for node in view.voters.iter().map(|(name, _)| NodeId::new(name)) {
+            if !listed.is_empty() && !listed.contains(&node) && !self.unlisted.contains(&node) {
+                tracing::warn!(
+                    "`members` does not list {node}: add it to this node's configuration; no restart is needed"
+                );
+                self.unlisted.push(node);
+            }
+        }
+    }
+
+    fn is_loss_accepted(&self, view: &View) -> bool {
+        let accepts = |(name, data): &(String, Vec<u8>)| {
+            name == self.config.node.as_str()
+                && serde_json::from_slice::<VoterNode>(data)
+                    .is_ok_and(|voter| voter.accepts(&self.config.store))
+        };
+        self.config.is_empty && !self.is_filled() && view.voters.iter().any(accepts)
     }
 
     /// Leaves out what is not a voter's, and what cannot be read.

@@ -200,8 +200,17 @@ pub(super) struct VoterNode {
     /// The one that joined last.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) process: Option<String>,
+    /// An operator lets `store` vote although it is empty. The node clears this once it is in sync.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) accepted: bool,
     #[serde(flatten)]
     pub(super) past: PastRecord,
+}
+
+impl VoterNode {
+    pub(super) fn accepts(&self, store: &str) -> bool {
+        self.accepted && self.store.as_deref() == Some(store)
+    }
 }
 
 /// What that directory had behind it when the node last wrote it here.
@@ -265,6 +274,9 @@ pub(super) struct MemberNode {
     /// Not a scheme in `admin`, which release 0.1.0 would take for the host.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) admin_tls: bool,
+    /// The store has no entries. Releases before 0.3.0 do not say, and ignore `VoterNode::accepted`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) empty: bool,
 }
 
 /// A position in the log.
@@ -306,6 +318,7 @@ impl MemberNode {
             access: advert.access.clone(),
             replication_tls: config.replication_tls.clone(),
             admin_tls: config.admin_tls,
+            empty: config.is_empty && advert.durable == Position::default(),
         }
     }
 

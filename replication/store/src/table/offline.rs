@@ -39,6 +39,16 @@ impl ReadOnly {
 }
 
 impl Table {
+    /// Durably adds a key without a value, outside the log.
+    pub(crate) fn add_key(path: &Path, options: &Options, key: &[u8]) -> Result<(), TableError> {
+        let table = Self::open(path, options)?;
+        let mut changes = WriteBatch::new();
+        changes.put(key, []);
+        let written = table.write(changes, &table.floor()?);
+        let flushed = written.and_then(|()| table.flush(true));
+        flushed.map_err(|error| TableError::Failed(error.to_string()))
+    }
+
     /// Durably deletes everything that ties a checkpoint to its cluster, and the keys that begin with one of `prefixes`.
     pub(crate) fn detach(
         path: &Path,
@@ -60,9 +70,9 @@ impl Table {
         for &prefix in prefixes {
             let mut data = table.db.raw_iterator();
             data.seek([prefix]);
-            while let Some(key) = data.key().filter(|key| key.starts_with(&[prefix])) {
-                changes.delete(key);
-                data.next();
+            // A staged snapshot has too many keys for a batch that names each.
+            if data.key().is_some_and(|key| key.starts_with(&[prefix])) {
+                changes.delete_range([prefix], [prefix + 1]);
             }
             data.status().map_err(sort)?;
         }

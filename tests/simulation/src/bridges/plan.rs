@@ -250,7 +250,7 @@ fn intermittent(random: &mut Random) -> Attendance {
 }
 
 /// An ordinary cluster in a sync mode that loses nothing in a failover.
-fn group_plan(group: usize, random: &mut Random) -> Plan {
+pub(crate) fn group_plan(group: usize, random: &mut Random) -> Plan {
     let mut plan = Plan::draw(random);
     while plan.may_part() {
         plan = Plan::draw(random);

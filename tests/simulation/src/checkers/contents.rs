@@ -14,10 +14,10 @@ use super::ledger::{Ends, Ledger, NAME, Place, is_in_queue, is_letter, is_messag
 use super::{Verdict, violation};
 
 /// Where each message lies.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Clone)]
 pub(super) struct Contents {
     /// By key: which message, and which of its copies.
-    kept: BTreeMap<Bytes, (usize, usize)>,
+    pub(super) kept: BTreeMap<Bytes, (usize, usize)>,
     /// Units and acknowledgements that the entry at hand touched.
     units: Vec<usize>,
     settles: Vec<usize>,

@@ -97,7 +97,7 @@ pub enum Promise {
 }
 
 /// Messages that are stored or not together.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Unit {
     pub(super) messages: std::ops::Range<usize>,
     pub(super) ends: Ends,
@@ -106,7 +106,7 @@ pub(super) struct Unit {
 }
 
 /// Deliveries that are acknowledged together.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Settle {
     pub(super) copies: Vec<(usize, usize)>,
     /// In a transaction: all of them, or none.
@@ -128,7 +128,7 @@ pub(super) struct Copy {
 }
 
 /// A message.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Sent {
     pub(super) producer: usize,
     pub(super) place: Place,
@@ -144,7 +144,7 @@ pub(super) struct Sent {
 
 /// The last first delivery to a feed of what a producer sent. Those who select some overtake
 /// others: order is kept among what they select.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct Order {
     producer: usize,
     feed: Feed,
@@ -152,7 +152,7 @@ struct Order {
 }
 
 /// See the head of this file.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Clone)]
 pub struct Ledger {
     pub(super) sent: Vec<Sent>,
     pub(super) units: Vec<Unit>,
@@ -164,7 +164,7 @@ pub struct Ledger {
     /// In a network: a durable subscription is not yet known in every group that publishes.
     pub awaits_routes: bool,
     /// The newest epoch that dispatched anything.
-    epoch: Epoch,
+    pub(super) epoch: Epoch,
     pub(super) contents: Contents,
 }
 
@@ -455,7 +455,7 @@ pub(crate) fn is_odd(message: usize) -> bool {
 }
 
 /// Whether a key is of a stored message.
-pub(super) fn is_message(key: &Bytes) -> bool {
+pub(crate) fn is_message(key: &Bytes) -> bool {
     matches!(key.first(), Some(b'm' | b't'))
 }
 

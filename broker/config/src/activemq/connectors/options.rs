@@ -7,7 +7,7 @@ use crate::activemq::security::needs_certificate;
 use crate::activemq::tree::{Attribute, Source};
 use crate::connector::names::PROTOCOLS;
 use crate::connector::overrides::CONNECT_TIMEOUT_MS;
-use crate::connector::{ConnectorOptions, FIXED};
+use crate::connector::{ConnectorOptions, FIXED, PROXIES};
 use crate::resolve::limits::{FRAME_BYTES_DEFAULT, FRAME_BYTES_MAX};
 use crate::value::Bytes;
 
@@ -70,7 +70,9 @@ pub(super) fn translate(option: &str, uri: &Attribute, out: &mut Output) -> Opti
             out.applied(&source, "an option of this connector");
             return Some(option);
         }
-        Err(problem) if name == "auto.protocols" => out.blocking(&source, &problem),
+        Err(problem) if matches!(name, "auto.protocols" | PROXIES) => {
+            out.blocking(&source, &problem);
+        }
         Err(problem) => out.unsupported(&source, &problem),
     }
     None

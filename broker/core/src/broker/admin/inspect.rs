@@ -120,8 +120,10 @@ impl Broker {
 
     /// The first position that a durable subscription still needs.
     pub(in crate::broker) fn retained_from(&self, topic: &Topic) -> u64 {
-        let feeds = topic.durables.iter().map(|key| &self.feeds[key]);
-        let lowest = feeds.map(|feed| feed.backlog.lowest(feed.next)).min();
+        let feeds = topic.durables.iter();
+        let lowest = feeds
+            .map(|key| topic.lowest_of(key, &self.feeds[key]))
+            .min();
         lowest.unwrap_or(topic.record.next_sequence)
     }
 

@@ -2,7 +2,7 @@
 
 mod change;
 mod definitions;
-mod export;
+pub(in crate::broker) mod export;
 mod import;
 mod management;
 mod read;

@@ -123,7 +123,7 @@ impl Broker {
                 let topic = &self.topics[key];
                 let subscribers = topic.subscribers.iter();
                 let mut all: Vec<_> = subscribers.map(|one| (Source::Topic(key), *one)).collect();
-                for feed in topic.awake.iter().chain(&topic.shared) {
+                for feed in topic.awake.iter().chain(topic.shared.iter()) {
                     let consumers = self.feeds[*feed].consumers.iter();
                     all.extend(consumers.map(|one| (Source::Feed(*feed), *one)));
                 }

@@ -69,8 +69,9 @@ impl Broker {
             is_selected && !feed.is_withheld(message, &self.topics)
         };
         let topic = &self.topics[key];
-        (topic.subscribers.iter()).any(|it| self.takes_copy(*it, key, from, message))
-            || topic.feeds().any(takes)
+        (topic.subscribers.candidates(message)).any(|it| self.takes_copy(it, key, from, message))
+            || topic.durables.candidates(message).any(takes)
+            || topic.shared.candidates(message).any(takes)
             || self.has_mqtt_subscription(&topic.record.name)
     }
 }

@@ -95,9 +95,9 @@ impl Broker {
             Target::Queue(key) => is_empty(&self.feeds[key], self.outbox.committed()),
             Target::Topic(key) => {
                 let topic = &self.topics[key];
-                let mut feeds = topic.durables.iter().map(|feed| &self.feeds[feed]);
+                let mut feeds = topic.durables.iter();
                 let next = topic.record.next_sequence;
-                topic.is_empty() && feeds.all(|feed| feed.backlog.lowest(feed.next) >= next)
+                topic.is_empty() && feeds.all(|key| topic.lowest_of(key, &self.feeds[key]) >= next)
             }
         }
     }

@@ -310,17 +310,22 @@ impl Broker {
         encoded_bytes: usize,
     ) -> bool {
         let topic = &self.topics[key];
+        if topic.durables.is_empty() {
+            return false;
+        }
         if message.persistent || message.external_body.is_some() {
             return self.is_wanted(key, message);
         }
         let is_missed = |feed| !topic.awake.contains(feed) && self.is_for(feed, message);
-        if topic.awake.len() < topic.durables.len() && topic.durables.iter().any(is_missed) {
+        if topic.awake.len() < topic.durables.len()
+            && topic.durables.candidates(message).any(is_missed)
+        {
             return true;
         }
-        topic.awake.iter().any(|key| {
-            let feed = &self.feeds[*key];
+        topic.awake.candidates(message).any(|key| {
+            let feed = &self.feeds[key];
             let is_here = !feed.consumers.is_empty();
-            let has_place = is_here && self.has_volatile_room(*key, cost(encoded_bytes));
+            let has_place = is_here && self.has_volatile_room(key, cost(encoded_bytes));
             !has_place
                 && match &feed.owner {
                     Owner::Durable(durable) => durable.wants(message),

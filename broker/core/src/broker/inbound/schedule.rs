@@ -194,6 +194,12 @@ impl Broker {
         }
     }
 
+    /// Whether a scheduled message may be due by this time.
+    #[doc(hidden)]
+    pub fn has_job_due(&self, unix_ms: u64) -> bool {
+        self.agenda.has_due(unix_ms)
+    }
+
     /// Does what has come due. Costs nothing when nothing has.
     pub(in crate::broker) fn attend(&mut self, effects: &mut Vec<Effect>) {
         let committed = self.outbox.committed();

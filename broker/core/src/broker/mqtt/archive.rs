@@ -49,7 +49,7 @@ macro_rules! convert {
     };
 }
 
-fn exported(session: &Session) -> wire::Target {
+pub(in crate::broker) fn exported(session: &Session) -> wire::Target {
     let (record, subscriptions) = (&session.record, session.subscriptions.values());
     let mut state = wire::MqttSessionState {
         expiry_s: record.expiry_s,

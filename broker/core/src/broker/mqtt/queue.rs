@@ -143,7 +143,8 @@ impl Broker {
             return;
         };
         if fields.packet_id != 0 {
-            let offset = self.feeds[key].next % u64::from(PACKET_ID_MAX);
+            let offset =
+                (self.feeds[key].next + self.packet_id_offset()) % u64::from(PACKET_ID_MAX);
             fields.packet_id = u32::try_from(offset).expect("it is below a u16") + 1;
         }
         if !std::mem::take(&mut fields.queue).is_empty() {

@@ -302,6 +302,15 @@ impl Broker {
         is_proxy.then_some(feed)
     }
 
+    /// The proxy of the stream to the peer with this stored number, for the topic at `address`.
+    pub(in crate::broker) fn proxy_for(&self, peer: u32, address: &str) -> Option<Key<Feed>> {
+        let network = &self.network;
+        let mut streams = network.streams.iter();
+        let (key, _) = streams
+            .find(|(_, it)| network.peers[it.peer].number == peer && it.address == address)?;
+        self.proxy_of(key)
+    }
+
     /// Finds or creates the proxy.
     fn proxy(&mut self, key: Key<Stream>, topic: Key<Topic>) -> Result<Key<Feed>, Refusal> {
         if let Some(feed) = self.proxy_of(key) {

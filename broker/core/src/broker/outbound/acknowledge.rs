@@ -308,6 +308,7 @@ impl Broker {
         let feed = &mut self.feeds[key];
         feed.backlog.settle(entry.sequence);
         if matches!(feed.owner, Owner::Durable(_)) {
+            feed.pass_skipped(key, &self.topics);
             // Marks are for what is ahead of others.
             feed.pass_delivered();
         }

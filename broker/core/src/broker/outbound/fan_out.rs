@@ -54,12 +54,12 @@ impl Broker {
             return;
         }
         self.keep_for_late(key, publication);
-        for index in 0..self.topics[key].subscribers.len() {
-            let subscription = self.topics[key].subscribers[index];
+        let mut visit = self.topics[key].subscribers.visit(&publication.message);
+        while let Some(subscription) = visit.step(&self.topics[key].subscribers) {
             self.give_copy(subscription, publication, effects);
         }
-        for index in 0..self.topics[key].shared.len() {
-            let feed = self.topics[key].shared[index];
+        let mut visit = self.topics[key].shared.visit(&publication.message);
+        while let Some(feed) = visit.step(&self.topics[key].shared) {
             self.offer_shared(feed, publication, effects);
         }
     }
@@ -71,15 +71,21 @@ impl Broker {
         publication: &Publication,
         effects: &mut Vec<Effect>,
     ) {
-        self.topics[key].seen = publication.sequence + 1;
-        let mut index = 0;
-        while let Some(feed) = self.topics[key].awake.get(index) {
+        let topic = &mut self.topics[key];
+        let mut visit = topic.awake.visit(&publication.message);
+        if publication.is_stored
+            && let skipped @ 1.. = visit.skipped()
+        {
+            let bytes = stored_cost(&publication.message, publication.encoded_bytes);
+            topic.settled_messages += skipped as u64;
+            topic.settled_bytes += skipped * bytes;
+        }
+        while let Some(feed) = visit.step(&self.topics[key].awake) {
             self.offer_durable(feed, publication);
             self.dispatch(feed, effects);
-            // One that takes no more notice leaves its place to another.
-            let awake = &self.topics[key].awake;
-            index += usize::from(awake.get(index) == Some(feed));
         }
+        // Not earlier, or a subscription that has yet to be visited would appear to have passed the message.
+        self.topics[key].seen = publication.sequence + 1;
     }
 
     /// A copy for one subscriber.
@@ -92,6 +98,25 @@ impl Broker {
         self.offer_copy(key, publication);
         self.dispatch_pending(key, effects);
         self.shed(key, effects);
+        if self.topics[publication.topic].subscribers.has_indexed() {
+            self.pin_if_behind(key, publication);
+        }
+    }
+
+    /// Every message of a topic, selected or not, expires a subscriber's pending copies and applies its
+    /// limits. The index must not skip a subscriber on which that can have an effect.
+    fn pin_if_behind(&mut self, key: Key<Subscription>, publication: &Publication) {
+        let subscription = &self.clients.subscriptions[key];
+        let pending = &subscription.pending;
+        let subscribers = &mut self.topics[publication.topic].subscribers;
+        if publication.message.expires_ms != 0 && !pending.is_empty()
+            || pending.spilled > 0
+            || pending.exceeds(subscription.pending_max.explicit)
+        {
+            subscribers.pin(key);
+        } else if pending.is_empty() {
+            subscribers.unpin(key);
+        }
     }
 
     /// The same, of which nothing is delivered yet.
@@ -148,6 +173,8 @@ impl Broker {
             // It was published before this subscription was made.
             return;
         }
+        let topic = &mut self.topics[publication.topic];
+        topic.awake.unpin(key);
         feed.next = sequence + 1;
         feed.backlog.visible = feed.next;
         if let Owner::Durable(durable) = &feed.owner
@@ -156,12 +183,12 @@ impl Broker {
         {
             // It is done with this one.
             if publication.is_stored {
-                let topic = &mut self.topics[durable.topic];
                 topic.settled_messages += 1;
                 topic.settled_bytes += stored_cost(&publication.message, publication.encoded_bytes);
             }
             return;
         }
+        topic.durables.fall_behind(key, sequence);
         let message = Arc::clone(&publication.message);
         if publication.is_stored {
             feed.enqueued += 1;

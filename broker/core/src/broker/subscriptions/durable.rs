@@ -266,7 +266,7 @@ impl Broker {
         durable.record.left_ms = 0;
         let topic = &mut self.topics[durable.topic];
         if !topic.awake.contains(key) {
-            topic.awake.push(key);
+            topic.awake.push(key, durable.selector.as_ref());
             feed.catch_up(topic.seen, &mut self.memory);
         }
         // Its watermark has to be ahead of what comes.
@@ -277,6 +277,7 @@ impl Broker {
     /// looks at it until something is there for it: up to that, it is done with what its topic has.
     pub(in crate::broker) fn rest_durable(&mut self, key: Key<Feed>) {
         let feed = &mut self.feeds[key];
+        feed.pass_skipped(key, &self.topics);
         let is_waited_for = feed.backlog.lowest_waiting(feed.next) < feed.next;
         let Owner::Durable(durable) = &mut feed.owner else {
             return;
@@ -433,6 +434,7 @@ impl Broker {
         if let Some(topic) = self.target_of(Source::Feed(key)) {
             self.count_discards(DiscardReason::DurableDeleted, self.depth_of(key), topic);
         }
+        self.feeds[key].pass_skipped(key, &self.topics);
         let feed = self.feeds.remove(key).expect("a named feed exists");
         let Owner::Durable(durable) = feed.owner else {
             unreachable!("durable subscriptions have a map of their own")

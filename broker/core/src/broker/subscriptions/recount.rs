@@ -210,11 +210,14 @@ impl Broker {
     fn count_if_needed(&self, key: Key<Topic>, retained: Retained<'_>, tally: &mut Tally) -> bool {
         let durables = &self.topics[key].durables;
         let needs = |feed: &Key<Feed>| self.feeds[*feed].needs(retained);
-        if !durables.iter().any(|feed| needs(&feed)) {
+        if !durables
+            .candidates(retained.message)
+            .any(|feed| needs(&feed))
+        {
             return false;
         }
         tally.add(retained);
-        for feed in durables.selective().filter(needs) {
+        for feed in durables.selective(retained.message).filter(needs) {
             tally.add_pending(feed);
         }
         true

@@ -13,6 +13,7 @@ use crate::keyspace::message::Log;
 use crate::keyspace::{format, mark};
 use crate::state::queue::feed::{Feed, Owner};
 use crate::state::topic::Topic;
+use crate::state::topic::durables::Search;
 use crate::state::transaction::Target;
 use crate::util::slab::Key;
 
@@ -44,7 +45,10 @@ impl Broker {
     /// Whether any durable subscription of the topic wants a new message.
     pub(in crate::broker) fn is_wanted(&self, key: Key<Topic>, message: &Message) -> bool {
         let durables = &self.topics[key].durables;
-        durables.has_unselective() || durables.iter().any(|feed| self.is_for(feed, message))
+        durables.has_unselective()
+            || durables
+                .selective(message)
+                .any(|feed| self.is_for(feed, message))
     }
 
     pub(in crate::broker) fn is_for(&self, key: Key<Feed>, message: &Message) -> bool {
@@ -63,11 +67,14 @@ impl Broker {
         if let Some(tally) = self.durables.recounts.covering(key, retained.sequence) {
             tally.add(retained);
         }
-        for subscription in topic.durables.selective() {
+        let candidates = topic.durables.selective(retained.message);
+        let mut needing: Vec<_> = candidates
+            .filter(|key| self.feeds[*key].needs(retained))
+            .collect();
+        // The order of records in the batch must not depend on the index.
+        needing.sort_unstable();
+        for &subscription in &needing {
             let feed = &mut self.feeds[subscription];
-            if !feed.needs(retained) {
-                continue;
-            }
             if let Owner::Durable(durable) = &mut feed.owner
                 && let Some(pending) = &mut durable.record.pending
             {
@@ -81,7 +88,9 @@ impl Broker {
                 .store_count(subscription, feed, &mut self.outbox);
         }
         // A message is also written to make its producer wait for the log.
-        self.delete_unless_needed(key, retained, None);
+        if needing.is_empty() {
+            self.delete_unless_needed(key, retained, None);
+        }
     }
 
     /// Records that a subscription has finished `sequence`, unless its cursor has passed it.
@@ -90,6 +99,7 @@ impl Broker {
         let may_merge = self.may_write(format::RELEASE_0_2);
         let singles_max = SINGLE_MARKS_MAX.min(self.limits.durable_marks_max / 2);
         let feed = &mut self.feeds[key];
+        feed.pass_skipped(key, &self.topics);
         // It may be the lowest itself: a new master has yet to read what was in a transaction.
         let is_passed = sequence < feed.backlog.lowest(feed.next);
         let (Owner::Durable(durable), false) = (&mut feed.owner, is_passed) else {
@@ -132,9 +142,14 @@ impl Broker {
         finished_by: Option<Key<Feed>>,
     ) {
         let (topic, feeds) = (&mut self.topics[key], &self.feeds);
-        let cursor = |key: Key<Feed>| feeds[key].backlog.lowest(feeds[key].next);
+        let cursor = |key: Key<Feed>| feeds[key].cursor(key, &topic.awake, topic.seen);
         let needs = |key| Some(key) != finished_by && feeds[key].needs(retained);
-        if topic.durables.any_behind(retained.sequence, cursor, needs) {
+        let search = Search {
+            sequence: retained.sequence,
+            message: retained.message,
+            is_seen: retained.sequence < topic.seen,
+        };
+        if topic.durables.any_behind(search, cursor, needs) {
             return;
         }
         let message_key = Log::Topic(topic.number).key(retained.sequence);

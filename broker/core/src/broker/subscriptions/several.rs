@@ -267,7 +267,8 @@ impl Broker {
     }
 
     fn join_topic(&mut self, head: Key<Subscription>, topic: Key<Topic>) {
-        self.topics[topic].subscribers.push(head);
+        let selector = self.clients.subscriptions[head].selector.as_ref();
+        self.topics[topic].subscribers.push(head, selector);
         self.clients.bundle(head).topics.insert(topic);
         self.listeners.joined += 1;
         self.tell_new_consumer(Source::Topic(topic), head);
@@ -396,7 +397,7 @@ impl Broker {
 
     /// The same of a topic.
     pub(in crate::broker) fn dismiss_subscribers(&mut self, topic: Key<Topic>) {
-        for head in &self.topics[topic].subscribers {
+        for head in self.topics[topic].subscribers.iter() {
             self.clients.bundle(*head).topics.remove(&topic);
             self.listeners.joined -= 1;
         }

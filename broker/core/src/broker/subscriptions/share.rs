@@ -85,7 +85,7 @@ impl Broker {
         };
         let feed = Feed::new(Log::Topic(number), (number, owner), policy, nothing);
         let key = self.feeds.insert(feed);
-        self.topics[topic].shared.push(key);
+        self.topics[topic].shared.push(key, selector);
         self.shared.by_name.insert(name, key);
         key
     }

@@ -123,7 +123,10 @@ impl Broker {
                 self.enter_feed(feed, key);
                 self.wake_durable(feed);
             }
-            Source::Topic(topic) => self.topics[topic].subscribers.push(key),
+            Source::Topic(topic) => {
+                let selector = self.clients.subscriptions[key].selector.as_ref();
+                self.topics[topic].subscribers.push(key, selector);
+            }
             Source::Browse(_) | Source::Several => {}
         }
         self.tell_new_consumer(source, key);
@@ -255,6 +258,7 @@ impl Broker {
             return Lane::All;
         };
         let feed = &mut self.feeds[key];
+        feed.pass_skipped(key, &self.topics);
         if let Owner::Durable(durable) = &feed.owner {
             feed.catch_up(self.topics[durable.topic].seen, &mut self.memory);
         }

@@ -402,7 +402,7 @@ impl Harness {
         true
     }
 
-    fn apply(&mut self, batch: Bytes) {
+    pub(super) fn apply(&mut self, batch: Bytes) {
         for op in Batch::decode(batch).unwrap().ops {
             match op.kind.unwrap() {
                 Kind::Put(put) => {

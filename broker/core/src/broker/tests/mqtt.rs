@@ -9,6 +9,7 @@ mod network;
 mod random;
 mod retained;
 mod shared;
+mod site;
 
 use std::sync::Arc;
 

@@ -9,10 +9,10 @@ use std::sync::Arc;
 use replicamq_proto::store::v1::Message;
 
 use crate::limits::Limits;
-use crate::selector::{Identifier, Redelivery, Selector, StringNumbers, Value, message_value};
+use crate::selector::{Selector, StringNumbers};
 use crate::state::entry::{Entry, Held, Memory};
 use crate::state::queue::view::{Stored, View};
-use crate::util::crowd::Crowd;
+use crate::state::selector_index::SelectorIndex;
 use crate::util::slab::{Key, Slab};
 
 /// What a consumer selects that wants everything.
@@ -29,10 +29,7 @@ pub(crate) fn everything() -> Option<Arc<Selector>> {
 pub(crate) struct Views {
     slab: Slab<View>,
     by_text: BTreeMap<Box<str>, Key<View>>,
-    /// Those that select only messages with one text in a header: by the header, then by the text.
-    by_header: BTreeMap<Identifier, BTreeMap<Box<str>, Crowd<View>>>,
-    /// All others.
-    rest: Crowd<View>,
+    index: SelectorIndex<View>,
     /// Those to whose consumers something may be new, each once.
     stirred: Vec<Key<View>>,
     /// The same for those that wait for a commit.
@@ -52,8 +49,7 @@ impl Views {
         Self {
             slab: Slab::new(),
             by_text: BTreeMap::new(),
-            by_header: BTreeMap::new(),
-            rest: Crowd::new(),
+            index: SelectorIndex::new(),
             stirred: Vec::new(),
             waiting: Vec::new(),
             consumers: 0,
@@ -89,18 +85,7 @@ impl Views {
 
     /// Those that may select a message, among them all that do.
     fn of(&self, message: &Message) -> Vec<Key<View>> {
-        let mut all: Vec<Key<View>> = self.rest.iter().copied().collect();
-        for (identifier, by_value) in &self.by_header {
-            match message_value(message, Redelivery::default(), identifier) {
-                Value::Null => {}
-                Value::Str(text) => all.extend(by_value.get(text).into_iter().flatten()),
-                // Some selectors find a number in a text.
-                Value::Bool(_) | Value::Long(_) | Value::Double(_) | Value::Other => {
-                    all.extend(by_value.values().flatten());
-                }
-            }
-        }
-        all
+        self.index.candidates(message).collect()
     }
 
     /// A consumer comes. Of what is not stored, `volatile` has a copy each.
@@ -126,11 +111,7 @@ impl Views {
         self.expires_first_ms = self.expires_first_ms.min(view.expires_first_ms());
         let key = self.slab.insert(view);
         self.by_text.insert(selector.as_str().into(), key);
-        let asked = selector.asked_text().map(|(identifier, value)| {
-            let by_value = self.by_header.entry(identifier.clone()).or_default();
-            by_value.entry(value.into()).or_insert_with(Crowd::new)
-        });
-        asked.unwrap_or(&mut self.rest).push(key);
+        self.index.insert(key, selector.asked_text());
         key
     }
 
@@ -145,10 +126,7 @@ impl Views {
         let view = self.slab.remove(key).expect("it was there");
         view.drop_from(memory);
         self.by_text.remove(view.selector.as_str());
-        match view.selector.asked_text() {
-            Some((identifier, value)) => self.forget(key, identifier, value),
-            None => self.rest.remove(key),
-        }
+        self.index.remove(key, view.selector.asked_text());
         if view.is_stirred {
             self.stirred.retain(|stirred| *stirred != key);
         }
@@ -156,20 +134,6 @@ impl Views {
             self.waiting.retain(|waiting| *waiting != key);
         }
         view.loading()
-    }
-
-    fn forget(&mut self, key: Key<View>, identifier: &Identifier, value: &str) {
-        let by_value = self.by_header.get_mut(identifier);
-        let by_value = by_value.expect("a view is found by what it asks for");
-        let views = by_value.get_mut(value);
-        let views = views.expect("a view is found by what it asks for");
-        views.remove(key);
-        if views.is_empty() {
-            by_value.remove(value);
-        }
-        if by_value.is_empty() {
-            self.by_header.remove(identifier);
-        }
     }
 
     /// Its consumers have nothing to get, or not before the next commit.

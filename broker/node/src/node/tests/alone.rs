@@ -70,7 +70,19 @@ impl Alone {
             credit: 10,
             ..Subscribe::plain(SubscriptionId(1), "/queue/q")
         })));
-        alone.command(Command::Send(Box::new(Send {
+        alone.send();
+        alone.pass(10);
+        alone.answer_all();
+        assert_eq!(alone.deliveries.len(), 1);
+        assert_eq!(
+            (alone.node.seal_due_ms(), alone.has_uncommitted()),
+            (None, false)
+        );
+        alone
+    }
+
+    fn send(&mut self) {
+        self.command(Command::Send(Box::new(Send {
             message: Message {
                 destination: "/queue/q".to_owned(),
                 persistent: true,
@@ -82,14 +94,6 @@ impl Alone {
             transaction: None,
             receipt: None,
         })));
-        alone.pass(10);
-        alone.answer_all();
-        assert_eq!(alone.deliveries.len(), 1);
-        assert_eq!(
-            (alone.node.seal_due_ms(), alone.has_uncommitted()),
-            (None, false)
-        );
-        alone
     }
 
     fn has_uncommitted(&self) -> bool {
@@ -194,6 +198,22 @@ fn what_nobody_waits_for_is_stored_soon_although_nothing_happens() {
     assert_eq!(alone.node.seal_due_ms(), Some(sealed_ms + PATIENCE_MS));
     alone.pass(PATIENCE_MS - 1);
     assert!(alone.appends());
+    assert_eq!(alone.node.seal_due_ms(), None);
+}
+
+#[test]
+fn a_draining_broker_stores_what_it_accepted_and_nothing_later() {
+    let mut alone = Alone::serving();
+    alone.acknowledge();
+    let mut effects = Vec::new();
+    alone.node.begin_drain(alone.now, &mut effects);
+    alone.take(effects);
+    assert!(alone.appends() && !alone.node.accepts_commands(alone.now));
+    alone.answer_all();
+    alone.send();
+    assert!(alone.node.broker().is_some_and(Broker::has_batch));
+    alone.pass(100);
+    assert!(!alone.appends());
     assert_eq!(alone.node.seal_due_ms(), None);
 }
 

@@ -6,7 +6,7 @@ use replicamq_core::CHUNK_BYTES;
 use super::{LinkId, Phase, Session};
 use crate::amqp::error::{Error, condition};
 use crate::amqp::frame;
-use crate::session::{Flow, SessionConfig, WHOLE_FRAME_BYTES_MAX};
+use crate::session::{Flow, SessionConfig, WHOLE_FRAME_BYTES_MAX, earliest};
 
 /// A message that is streamed to the core holds a chunk and the sections before its body.
 const STREAMED_BYTES_MAX: usize = CHUNK_BYTES + (128 << 10);
@@ -69,7 +69,7 @@ impl Session {
                     self.silent_at_ms(),
                     self.large_due_ms(),
                 ];
-                due.into_iter().flatten().min()
+                earliest(due)
             }
             _ => Some(self.opened_ms.saturating_add(self.config.connect_ms_max)),
         }

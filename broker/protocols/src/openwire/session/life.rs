@@ -5,6 +5,7 @@ use bytes::BytesMut;
 use super::exception::{Class, Exception};
 use super::{Fault, Phase, Session};
 use crate::openwire::KeepAliveInfo;
+use crate::session::earliest;
 
 impl Session {
     /// Says why, after which the connection closes.
@@ -35,8 +36,7 @@ impl Session {
                 self.consumers.due_ms(),
             ],
         };
-        let closes = [self.bridge_due_ms(), self.close_due_ms];
-        due.into_iter().chain(closes).flatten().min()
+        earliest([earliest(due), self.bridge_due_ms(), self.close_due_ms])
     }
 
     pub(crate) fn keep_alive_interval_ms(&self) -> Option<u64> {

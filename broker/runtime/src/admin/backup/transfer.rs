@@ -48,8 +48,13 @@ impl AdminHandle {
         change: &Change,
     ) -> Result<BackupStream, AdminError> {
         // The store gets the entries at the end of the node's turn, so the handle is taken in a later one.
-        self.on_master(|engine| engine.apply_committed()).await?;
-        let checkpoints = self.on_master(|engine| checkpoints(engine)).await?;
+        self.on_node(|engine| {
+            engine
+                .require_leader()
+                .and_then(|()| engine.apply_committed())
+        })
+        .await?;
+        let checkpoints = self.on_node(|engine| checkpoints(engine)).await?;
         let slot = Arc::clone(&self.shared.backups).try_acquire_owned();
         let slot = slot.map_err(|_| {
             AdminError::Refused(format!(
@@ -96,6 +101,16 @@ impl AdminHandle {
 }
 
 fn checkpoints(engine: &dyn NodeLoop) -> Result<Checkpoints, AdminError> {
+    engine.require_leader()?;
+    // The client checks the checkpoint itself, since a snapshot may take effect before that is created.
+    if engine
+        .node()
+        .site()
+        .is_some_and(|site| site.record().is_some() && !site.is_consistent())
+    {
+        let refusal = "this standby site has no complete snapshot: try again when `replicamq site status` shows that it is streaming";
+        return Err(AdminError::Refused(refusal.to_owned()));
+    }
     if engine.storage().space() == Space::Exhausted {
         let refusal = "the master's disk is too full for a checkpoint: free some space, or use `replicamq export`";
         return Err(AdminError::Refused(refusal.to_owned()));

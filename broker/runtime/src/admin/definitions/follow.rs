@@ -19,12 +19,17 @@ use crate::base::repeats::Repeats;
 /// How often a node compares its definitions with the store's, or with the id that the master advertises.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
+/// The same while the node loop is idle.
+const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(2);
+
 /// The longest pause between two attempts to fetch. Failures are logged once the pause has grown to this.
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(3);
 
 /// The next step towards the definitions of the cluster.
 enum Task {
     Load,
+    /// For the admin port of a site that serves no clients.
+    LoadWithoutBroker,
     StoreFirst,
     /// Holds the master's admin address.
     Fetch(String),
@@ -36,13 +41,22 @@ impl AdminHandle {
         self.log_definitions(&Basis::Files);
         let (mut pause, mut repeats) = (CHECK_INTERVAL, Repeats::default());
         let elected = &self.shared.reloader.elected;
+        let mut is_idle = self.shared.reloader.is_idle.subscribe();
         loop {
             let outcome = match self.next_task().await {
+                None if *is_idle.borrow() => {
+                    drop(timeout(IDLE_CHECK_INTERVAL, is_idle.wait_for(|it| !it)).await);
+                    continue;
+                }
                 None => Ok(()),
                 Some(Task::Load) => match self.load_definitions().await {
                     Ok(()) => continue,
                     Err(error) => return error.context("cannot load the definitions"),
                 },
+                Some(Task::LoadWithoutBroker) => {
+                    let loaded = self.load_definitions().await;
+                    loaded.context("cannot load the definitions, which this site needs before it can serve clients")
+                }
                 Some(Task::StoreFirst) => {
                     let stored = self.store_first_definitions().await;
                     stored.context("cannot store the first definitions")
@@ -84,6 +98,10 @@ impl AdminHandle {
                 };
                 return Ok((!id.is_empty() && id != basis.id()).then_some(Task::Fetch(master)));
             };
+            if node.broker().is_none() && !node.awaits_definitions() {
+                let differs = Some(stored) != basis.fits().as_ref();
+                return Ok(differs.then_some(Task::LoadWithoutBroker));
+            }
             if node.awaits_definitions() || stored.version != basis.version() {
                 return Ok(Some(Task::Load));
             }
@@ -177,7 +195,12 @@ impl AdminHandle {
         }
         // Without its lease, a master may have a successor with a newer version.
         let has_lease = self
-            .on_master(|it| Ok(it.node().quorum().lease_held(monotonic_ms())))
+            .on_node(|it| {
+                it.require_leader()?;
+                let node = it.node();
+                let is_current = node.stored_definitions().is_some() && !node.awaits_definitions();
+                Ok(is_current && node.quorum().lease_held(monotonic_ms()))
+            })
             .await?;
         let basis = self.effective().basis;
         let document = basis.document().filter(|_| has_lease);

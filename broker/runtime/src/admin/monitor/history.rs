@@ -53,7 +53,7 @@ impl AdminHandle {
         request: wire::CopyHistoryRequest,
     ) -> Result<wire::CopyHistoryResponse, AdminError> {
         self.require_role()?;
-        self.on_master(|_| Ok(())).await?;
+        self.on_node(|engine| engine.require_leader()).await?;
         let mut charts = self.monitor().charts();
         for one in request.requested.into_iter().take(CHARTS_MAX) {
             charts.request(Some(key(one.kind, one.name)?), clock::monotonic_ms());

@@ -6,6 +6,7 @@ use replicamq_proto::admin::v1 as wire;
 use replicamq_quorum::majority;
 use replicamq_transport::clock;
 
+use super::site_problems::site_problems;
 use crate::admin::{AdminHandle, VOLUME_FULL};
 use crate::base::identity::broker_name;
 
@@ -37,9 +38,9 @@ const DERIVED: [&str; 15] = [
     "frequent_elections",
 ];
 
-const CRITICAL: &str = "critical";
+pub(super) const CRITICAL: &str = "critical";
 pub(super) const WARNING: &str = "warning";
-const INFO: &str = "info";
+pub(super) const INFO: &str = "info";
 
 #[derive(Debug, Default)]
 struct Problems(Vec<wire::Problem>);
@@ -93,6 +94,9 @@ impl AdminHandle {
         if let Some(network) = &status.network {
             problems.0.extend_from_slice(&network.problems);
         }
+        if let Some(site) = &status.site {
+            problems.0.extend(site_problems(site));
+        }
         for (summary, remedy) in self.current_config().exposures() {
             problems.add(
                 WARNING,
@@ -112,7 +116,7 @@ fn near_limit(what: &str, used: u64, limit: u64) -> Option<String> {
     is_near.then(|| format!("Messages take {used} of the {what} limit of {limit}."))
 }
 
-fn sentence(phrase: &str) -> String {
+pub(super) fn sentence(phrase: &str) -> String {
     let mut sentence = format!("{phrase}.");
     if let Some(first) = sentence.get_mut(..1) {
         first.make_ascii_uppercase();
@@ -151,8 +155,12 @@ impl Problems {
     /// Only the master knows the state of the replication links, so those need `has_masters_view`.
     fn of_cluster(&mut self, status: &wire::StatusResponse, has_masters_view: bool) {
         if status.master.is_empty() {
-            let summary = "There is no master, so clients are not served.".to_owned();
-            self.add(CRITICAL, "no_master", summary, &status.no_master);
+            let summary = if status.is_passive_site() {
+                "There is no master, so this site cannot replicate or be promoted."
+            } else {
+                "There is no master, so clients are not served."
+            };
+            self.add(CRITICAL, "no_master", summary.to_owned(), &status.no_master);
         } else if has_masters_view {
             self.of_quorum(status);
         } else if !status.incomplete.is_empty() {

@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use replicamq_proto::admin::v1 as wire;
 
+use crate::admin::site::role_name;
+
 pub(super) const PULSE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// An older report says nothing about the node's role, because other nodes have elected a master by then.
@@ -25,6 +27,8 @@ pub(crate) enum Readiness {
     CatchingUp,
     Replica,
     Master,
+    /// The master of a site that keeps its client ports closed.
+    StandbyMaster,
 }
 
 #[derive(Debug)]
@@ -32,6 +36,7 @@ pub(crate) struct Vitals {
     readiness: Readiness,
     /// On the monotonic clock.
     reported_ms: u64,
+    site_role: Option<replicamq_site::Role>,
 }
 
 impl Vitals {
@@ -39,12 +44,17 @@ impl Vitals {
         Self {
             readiness: Readiness::Starting,
             reported_ms: now_ms,
+            site_role: None,
         }
     }
 
     pub(crate) fn report(&mut self, readiness: Readiness, now_ms: u64) {
         self.readiness = readiness;
         self.reported_ms = now_ms;
+    }
+
+    pub(crate) fn set_site_role(&mut self, role: Option<replicamq_site::Role>) {
+        self.site_role = role;
     }
 
     /// Has no effect while a node loop runs, so that it cannot hide a loop that waits forever.
@@ -59,18 +69,22 @@ impl Vitals {
         let age_ms = now_ms.saturating_sub(self.reported_ms);
         let reason = match self.readiness {
             _ if age_ms >= FRESH_MS => "the node's thread is not responding",
-            Readiness::Starting => "the node is opening its store or waiting for ZooKeeper",
+            Readiness::Starting => {
+                "the node is opening its store or waiting for ZooKeeper or other members"
+            }
             Readiness::VolumeFull => "the volume is full, so the store is closed",
             Readiness::Resynchronizing => "the node is resynchronizing",
             Readiness::NoMaster => "there is no master",
             Readiness::Recovering => "the node is loading the broker's state",
             Readiness::CatchingUp => "the node is catching up with the master",
-            Readiness::Replica | Readiness::Master => "",
+            Readiness::Replica | Readiness::Master | Readiness::StandbyMaster => "",
         };
         wire::HealthResponse {
             is_live: age_ms < STUCK_MS,
             is_ready: reason.is_empty(),
             is_master: reason.is_empty() && self.readiness == Readiness::Master,
+            is_leader: reason.is_empty() && self.readiness != Readiness::Replica,
+            site_role: self.site_role.map(role_name).unwrap_or_default(),
             not_ready_reason: reason.to_owned(),
             ..Default::default()
         }

@@ -1,23 +1,22 @@
 //! Passes commands from connections to the node, and the broker's effects back to connections and operators.
 
-use replicamq_core::{BodyStep, Command, ConnectionId, Effect as ClientEffect, Note, Refusal};
-use replicamq_node::Event;
+use std::iter::once;
 
-use super::{Engine, now};
+use replicamq_core::{BodyStep, Command, ConnectionId, Effect as ClientEffect, Note, Refusal};
+use replicamq_node::{Event, Now};
+
+use super::Engine;
 use crate::admin::AdminError;
 use crate::base::inbox::Input;
 use replicamq_transport::clock;
 
 impl Engine {
-    pub(super) fn on_input(&mut self, input: Input) {
-        let (connection, commands) = match input {
-            Input::Opened { connection, outbox } => {
-                self.clients.register(connection, outbox);
-                return;
-            }
+    pub(super) fn on_input(&mut self, input: Input, now: Now) {
+        match input {
+            Input::Opened { connection, outbox } => self.clients.register(connection, outbox),
             Input::Closed { connection } => {
                 self.clients.forget(connection);
-                (connection, vec![Command::Disconnect])
+                self.on_commands(connection, once(Command::Disconnect), now);
             }
             Input::Read {
                 connection,
@@ -26,10 +25,8 @@ impl Engine {
                 reply,
             } => {
                 self.clients.await_chunk(connection, reply);
-                (
-                    connection,
-                    vec![Command::Body(BodyStep::Read { body, index })],
-                )
+                let read = Command::Body(BodyStep::Read { body, index });
+                self.on_commands(connection, once(read), now);
             }
             Input::Commands {
                 connection,
@@ -37,11 +34,19 @@ impl Engine {
                 permit,
             } => {
                 drop(permit);
-                self.clients.count(commands.len());
-                (connection, commands)
+                self.on_commands(connection, commands.into_iter(), now);
             }
-        };
-        let now = now();
+        }
+    }
+
+    pub(super) fn on_commands(
+        &mut self,
+        connection: ConnectionId,
+        commands: impl ExactSizeIterator<Item = Command>,
+        now: Now,
+    ) {
+        self.ticker.note_activity();
+        self.clients.count(commands.len());
         for command in commands {
             let event = Event::Command {
                 connection,

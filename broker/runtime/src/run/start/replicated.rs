@@ -3,6 +3,7 @@
 mod founding;
 mod join;
 mod security;
+mod site_link;
 mod unreadable;
 
 use std::ops::ControlFlow;
@@ -54,6 +55,9 @@ impl Process {
             return Ok(ControlFlow::Break(Ended::Stopped));
         };
         self.check_whole(&opened)?;
+        if self.site_link.is_none() {
+            self.site_link = site_link::start(&self.config).await?;
+        }
         let store = Arc::new(opened.store);
         let lent = Arc::new(RwLock::new(Some(Arc::clone(&store))));
         let node = NodeId::new(&self.config.node);
@@ -77,7 +81,7 @@ impl Process {
     /// Changes the closed store as the end of the last life requires.
     pub(in crate::run) async fn prepare_next_life(&mut self, ended: Ended) -> anyhow::Result<()> {
         match ended {
-            Ended::Stopped => {}
+            Ended::Stopped | Ended::LossAccepted => {}
             Ended::Superseded(refusal) => self.leave_cluster(refusal).await?,
             Ended::Damaged => self.damaged = true,
             Ended::Install {

@@ -26,15 +26,15 @@ const NAME: &str = "ReplicaMQ cluster CA";
 const AUTHORITY_DAYS: u16 = 20 * 365;
 const DAY: Duration = Duration::from_hours(24);
 
-pub(super) struct Authority {
+pub(crate) struct Authority {
     pem: String,
     issuer: Issuer<'static, KeyPair>,
 }
 
-/// A node's certificate and private key, as PEM.
-pub(super) struct Issued {
-    pub(super) certificate: String,
-    pub(super) key: String,
+/// A certificate and its private key, as PEM.
+pub(crate) struct Issued {
+    pub(crate) certificate: String,
+    pub(crate) key: String,
 }
 
 impl Authority {
@@ -50,9 +50,7 @@ impl Authority {
         };
         let key = KeyPair::from_pem(&read(&key_path)?).ok();
         let key = key.with_context(|| format!("{} is not a private key", key_path.display()))?;
-        let mut parameters = parameters(NAME, AUTHORITY_DAYS);
-        parameters.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
-        parameters.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
+        let parameters = authority_parameters();
         if !certificate_path.exists() {
             let certificate = parameters.self_signed(&key)?.pem();
             files::create(&certificate_path, &certificate, Access::Public)?;
@@ -67,15 +65,41 @@ impl Authority {
         Ok(Self { pem, issuer })
     }
 
+    /// The certificate and key of a new authority that is not kept in files.
+    pub(crate) fn generate() -> anyhow::Result<Issued> {
+        let key = KeyPair::generate()?;
+        Ok(Issued {
+            certificate: authority_parameters().self_signed(&key)?.pem(),
+            key: key.serialize_pem(),
+        })
+    }
+
+    /// `None` unless the pair comes from [`Self::generate`].
+    pub(crate) fn from_pem(pair: &Issued) -> Option<Self> {
+        let key = KeyPair::from_pem(&pair.key).ok()?;
+        is_own(&pair.certificate, &key).then(|| Self {
+            pem: pair.certificate.clone(),
+            issuer: Issuer::new(authority_parameters(), key),
+        })
+    }
+
     pub(super) fn pem(&self) -> &str {
         &self.pem
     }
 
-    /// Nodes connect to each other, so the certificate is valid for servers and for clients.
     pub(super) fn issue(&self, node: &Node, days: u16) -> anyhow::Result<Issued> {
-        let mut parameters = parameters(&node.name, days);
-        parameters.subject_alt_names =
-            CertificateParams::new([node.host.clone()])?.subject_alt_names;
+        self.issue_for(&node.name, std::slice::from_ref(&node.host), days)
+    }
+
+    /// Nodes connect to each other, so the certificate is valid for servers and for clients.
+    pub(crate) fn issue_for(
+        &self,
+        name: &str,
+        hosts: &[String],
+        days: u16,
+    ) -> anyhow::Result<Issued> {
+        let mut parameters = parameters(name, days);
+        parameters.subject_alt_names = CertificateParams::new(hosts)?.subject_alt_names;
         parameters.is_ca = IsCa::ExplicitNoCa;
         parameters.use_authority_key_identifier_extension = true;
         parameters.key_usages = vec![KeyUsagePurpose::DigitalSignature];
@@ -89,6 +113,13 @@ impl Authority {
             key: key.serialize_pem(),
         })
     }
+}
+
+fn authority_parameters() -> CertificateParams {
+    let mut parameters = parameters(NAME, AUTHORITY_DAYS);
+    parameters.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+    parameters.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
+    parameters
 }
 
 /// Validity starts a day ago, for machines whose clocks are behind.

@@ -184,6 +184,7 @@ impl<'a> Plan<'a> {
     pub(super) fn configuration(&self, node: &Node, directory: &str) -> anyhow::Result<String> {
         let (args, name) = (self.args, &node.name);
         let file = |name: &str, file: &str| key(name, &format!("{directory}/{file}"));
+        let members: Vec<&str> = self.nodes.iter().map(|one| one.name.as_str()).collect();
         let admin_scheme = if args.tls == Tls::Off { "tcp" } else { "https" };
         let mut lines = vec![
             "# Written by `replicamq cluster init`. `replicamq serve --help` lists all keys."
@@ -199,6 +200,7 @@ impl<'a> Plan<'a> {
             key("zk_address", &args.zk_address.to_string()),
             key("zk_path", &args.zk_path.0),
             format!("replicas = {}", self.nodes.len()),
+            key("members", &members.join(",")),
             key("bind", &node.listener("tcp", node.port(61619))),
             file("security_token_file", TOKEN),
         ];
@@ -267,6 +269,6 @@ impl<'a> Plan<'a> {
     }
 }
 
-fn key(key: &str, value: &str) -> String {
+pub(super) fn key(key: &str, value: &str) -> String {
     format!("{key} = {}", toml::Value::from(value))
 }

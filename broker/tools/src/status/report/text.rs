@@ -1,8 +1,10 @@
 //! The status as lines for a terminal.
 
 use replicamq_config::MemberRole;
+use replicamq_proto::admin::v1::SiteStatus;
 
 use super::{Destination, Member, Report, Waiting};
+use crate::site;
 use crate::status::events::{Election, Problem};
 use crate::status::peers::NetworkPeer;
 use crate::terminal::{bytes, table};
@@ -30,6 +32,7 @@ impl Report {
                 self.zookeeper
             )
         }];
+        lines.extend(self.site.as_ref().map(site::summary));
         if self.master.is_empty() {
             lines.push(format!("no master: {}", known(&self.no_master)));
             if !self.claimed_by.is_empty() {
@@ -77,7 +80,9 @@ impl Report {
     fn without_destinations(&self) -> &'static str {
         let is_from_master = self.master == self.node || self.writable_format > 0;
         let is_old_release = self.started_ms == 0;
-        if self.master.is_empty() {
+        if self.site.as_ref().is_some_and(SiteStatus::is_passive) {
+            "destinations are known only at the site that serves clients"
+        } else if self.master.is_empty() {
             "destinations are not known without a master"
         } else if is_from_master || is_old_release && self.incomplete.is_empty() {
             "no destinations"

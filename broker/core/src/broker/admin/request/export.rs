@@ -2,6 +2,8 @@
 //!
 //! Unlike browsing, an export includes expired messages, so its result does not depend on the time.
 
+pub mod unreplicated;
+
 use std::ops::Bound::{Excluded, Unbounded};
 
 use bytes::Bytes;
@@ -101,6 +103,7 @@ impl Broker {
             shared: terms.is_shared,
             owner: owner.clone(),
             is_provisioned,
+            is_proxy: false,
             mqtt_session: None,
         })
     }
@@ -155,16 +158,19 @@ impl Broker {
     fn unread(&self, key: Key<Feed>, from: Cursor) -> Option<Cursor> {
         let feed = &self.feeds[key];
         let part = u64::from(feed.number);
-        let next = match &feed.owner {
-            Owner::Durable(durable) => self.topics[durable.topic].record.next_sequence,
-            Owner::Queue(_) | Owner::Shared(_) => feed.next,
+        let (lowest, next) = match &feed.owner {
+            Owner::Durable(durable) => {
+                let topic = &self.topics[durable.topic];
+                (topic.lowest_of(key, feed), topic.record.next_sequence)
+            }
+            Owner::Queue(_) | Owner::Shared(_) => (feed.backlog.lowest(feed.next), feed.next),
         };
         let (start, end) = if part == from.part && from.end != 0 {
             (from.position, from.end.min(next))
         } else {
             (0, next)
         };
-        let position = start.max(feed.backlog.lowest(feed.next));
+        let position = start.max(lowest);
         (part >= from.part && position < end).then_some(Cursor {
             part,
             position,
@@ -242,28 +248,31 @@ pub(super) fn exported_jobs((pairs, more): Page) -> ExportResponse {
             position: place.job + 1,
             end: 0,
         });
-        let job = wire::Job {
-            due_ms: place.due_ms,
-            delay_ms: record.delay_ms,
-            period_ms: record.period_ms,
-            repeat: record.repeat,
-            left: record.left,
-            cron: record.cron,
-            activemq_cron: record.activemq_cron,
-            time_zone: record.time_zone,
-            in_broker_time_zone: false,
-            properties: record.properties,
-        };
-        let entry = wire::Entry {
-            message: record.message,
-            job: Some(job),
-            ..wire::Entry::default()
-        };
         ExportedEntry {
-            entry: Some(entry),
+            entry: Some(job_entry(place.due_ms, record)),
             number: place.job,
         }
     });
     let entries = entries.collect();
     ExportResponse { entries, next }
+}
+
+fn job_entry(due_ms: u64, record: schedule::Record) -> wire::Entry {
+    let job = wire::Job {
+        due_ms,
+        delay_ms: record.delay_ms,
+        period_ms: record.period_ms,
+        repeat: record.repeat,
+        left: record.left,
+        cron: record.cron,
+        activemq_cron: record.activemq_cron,
+        time_zone: record.time_zone,
+        in_broker_time_zone: false,
+        properties: record.properties,
+    };
+    wire::Entry {
+        message: record.message,
+        job: Some(job),
+        ..wire::Entry::default()
+    }
 }

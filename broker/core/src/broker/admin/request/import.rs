@@ -152,7 +152,9 @@ impl Broker {
             return Err(unfit("a request with an upload must have one entry"));
         }
         let is_scheduled = target.kind() == TargetKind::Scheduled;
-        (request.entries.iter()).try_for_each(|entry| self.check_entry(entry, is_scheduled))
+        (request.entries.iter())
+            .filter(|entry| request.position.is_none() || !is_placeholder(entry))
+            .try_for_each(|entry| self.check_entry(entry, is_scheduled))
     }
 
     fn check_entry(&self, entry: &wire::Entry, is_scheduled: bool) -> Result<(), Refusal> {
@@ -265,6 +267,10 @@ impl Broker {
     }
 }
 
+fn is_placeholder(entry: &wire::Entry) -> bool {
+    entry.is_placeholder && entry.message.is_none()
+}
+
 /// The indexes of the entries that have not been imported yet. `keys` are those that remain after the release.
 fn new_entries(
     request: &ImportRequest,
@@ -280,7 +286,8 @@ fn new_entries(
             ))
         })?;
         let skipped = usize::try_from(skipped).unwrap_or(usize::MAX);
-        return Ok((skipped..entries.len()).collect());
+        let new = (skipped..entries.len()).filter(|index| !is_placeholder(&entries[*index]));
+        return Ok(new.collect());
     }
     let released: BTreeSet<&str> = request.release.iter().map(String::as_str).collect();
     let (mut seen, mut new) = (BTreeSet::new(), Vec::new());

@@ -94,7 +94,7 @@ impl Broker {
         {
             return pending + durable.volatile_depth;
         }
-        let lowest = feed.backlog.lowest(feed.next);
+        let lowest = self.topics[durable.topic].lowest_of(key, feed);
         (topic.next_sequence - lowest).saturating_sub(durable.marks.count_from(lowest))
     }
 

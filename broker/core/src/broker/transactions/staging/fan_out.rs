@@ -92,7 +92,12 @@ impl Broker {
     }
 
     /// The inverse of [`Self::difference`].
-    fn complete_copy(&self, target: Target, difference: Message, template: &Message) -> Copied {
+    pub(in crate::broker) fn complete_copy(
+        &self,
+        target: Target,
+        difference: Message,
+        template: &Message,
+    ) -> Copied {
         let mut message = Message {
             timestamp_ms: difference.timestamp_ms,
             expires_ms: difference.expires_ms,

@@ -2,6 +2,7 @@
 //! of ActiveMQ's `NetworkBridgeConfiguration`.
 
 use java_properties::{PropertiesIter, PropertiesWriter};
+use replicamq_core::join_surrogates;
 use replicamq_core::network::BridgeOptions;
 
 use crate::session::Login;
@@ -131,6 +132,7 @@ fn lists(options: &mut BridgeOptions) -> [(&'static str, &mut Vec<String>); 3] {
 
 /// The entries before the first malformed line.
 fn read(text: &str) -> Vec<(String, String)> {
+    let text = join_surrogates(text);
     let mut entries = Vec::new();
     let mut lines = PropertiesIter::new_with_encoding(text.as_bytes(), encoding_rs::UTF_8);
     drop(lines.read_into(|name, value| entries.push((name, value))));
@@ -146,4 +148,15 @@ fn write(entries: impl IntoIterator<Item = (&'static str, String)>) -> String {
         .expect("a vector takes everything");
     drop(writer);
     String::from_utf8_lossy(&bytes).into_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_escaped_surrogate_pair_does_not_hide_later_settings() {
+        let options = options("name=\\uD83D\\uDE00\nprefetchSize=7\n", true);
+        assert_eq!((&*options.name, options.prefetch), ("😀", 7));
+    }
 }

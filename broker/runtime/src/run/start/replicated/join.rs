@@ -11,12 +11,14 @@ use std::time::Duration;
 use anyhow::{Context, anyhow};
 use replicamq_cluster::{
     Checkpoint, CheckpointSource, LinkConfig, Links, Membership, MembershipConfig, MembershipEvent,
-    Past, Standing,
+    Past, RefusedMembership, Standing,
 };
 use replicamq_config::{self as config, Cluster, Secret};
 use replicamq_core::KEYSPACE_FORMAT;
 use replicamq_quorum::{Epoch, NodeId, Position, Recovered};
-use replicamq_store::{BATCH_BYTES_MAX, Store, outgoing_directory, staging_directory, verify};
+use replicamq_store::{
+    Aside, BATCH_BYTES_MAX, Store, outgoing_directory, staging_directory, verify,
+};
 use tokio::sync::{RwLock, mpsc};
 use tonic::service::Routes;
 
@@ -58,26 +60,18 @@ impl Process {
         let mut config = self.membership_config(cluster, store, recovered);
         let founding = Founding::begin(&mut config, store, recovered)?;
         let membership = Membership::start(config, sender);
-        let waiting = format!("waiting for ZooKeeper at {}", zk_address(cluster));
-        self.progress.status(&waiting);
-        self.progress.opened();
-        let (id, standing) = loop {
-            // Every arm only waits on a channel.
-            tokio::select! {
-                () = stopped(&mut self.stop) => {
-                    membership.stop().await;
-                    return Ok(Joined::Stopped);
-                }
-                Some(asked) = self.asked.recv() => board.answer_waiting(asked, &waiting),
-                event = membership_events.recv() => match event {
-                    Some(MembershipEvent::Joined { cluster, standing }) => break (cluster, standing),
-                    Some(MembershipEvent::Refused(refused)) if founding.is_some() => {
-                        return Err(Founding::abandon(refused, store, &self.config.directory));
-                    }
-                    Some(MembershipEvent::Refused(refused)) => return Err(anyhow!(refused)),
-                    Some(_) => {}
-                    None => return Err(anyhow!("the ZooKeeper session ended")),
-                }
+        let (id, standing) = match self
+            .registration(cluster, &mut membership_events, board)
+            .await?
+        {
+            Some(Ok(registered)) => registered,
+            Some(Err(refused)) if founding.is_some() => {
+                return Err(Founding::abandon(refused, store, &self.config.directory));
+            }
+            Some(Err(refused)) => return Err(anyhow!(refused)),
+            None => {
+                membership.stop().await;
+                return Ok(Joined::Stopped);
             }
         };
         if let Some(founding) = founding {
@@ -123,6 +117,55 @@ impl Process {
         )))))
     }
 
+    /// Answers operators until ZooKeeper has registered or refused the node. `None` if it is told to stop first.
+    async fn registration(
+        &mut self,
+        cluster: &Cluster,
+        events: &mut mpsc::Receiver<MembershipEvent>,
+        board: &mut Board,
+    ) -> anyhow::Result<Option<Result<(String, Standing), RefusedMembership>>> {
+        let for_zookeeper = format!("waiting for ZooKeeper at {}", zk_address(cluster));
+        let mut for_members: Option<String> = None;
+        self.progress.status(&for_zookeeper);
+        self.progress.opened();
+        loop {
+            // Every arm only waits on a channel.
+            let event = tokio::select! {
+                () = stopped(&mut self.stop) => return Ok(None),
+                Some(asked) = self.asked.recv() => {
+                    match &for_members {
+                        Some(reason) => board.answer_founding(asked, reason),
+                        None => board.answer_waiting(asked, &for_zookeeper),
+                    }
+                    continue;
+                }
+                event = events.recv() => event.context("the ZooKeeper session ended")?,
+            };
+            for_members = match event {
+                MembershipEvent::Joined { cluster, standing } => {
+                    return Ok(Some(Ok((cluster, standing))));
+                }
+                MembershipEvent::Refused(refused) => return Ok(Some(Err(refused))),
+                MembershipEvent::Waiting(reason) => {
+                    if for_members.is_none() {
+                        // `systemctl start` must return, or nodes that are started in turn would wait forever.
+                        self.progress.ready();
+                    }
+                    Some(reason)
+                }
+                MembershipEvent::Size(size) => {
+                    if let Some(cluster) = &mut self.config.cluster {
+                        cluster.replicas = u32::try_from(size)?;
+                    }
+                    None
+                }
+                _ => None,
+            };
+            self.progress
+                .status(for_members.as_ref().unwrap_or(&for_zookeeper));
+        }
+    }
+
     fn membership_config(
         &self,
         cluster: &Cluster,
@@ -142,7 +185,16 @@ impl Process {
             password: cluster.zk_password.as_ref().map(|p| p.reveal().to_owned()),
             session_timeout: cluster.zk_session_timeout,
             replicas: cluster.replicas as usize,
+            adopts_size: cluster.adopts_size,
             voters: recovered.voter_sets.last().cloned(),
+            members: cluster
+                .members
+                .iter()
+                .map(|name| NodeId::new(name))
+                .collect(),
+            is_empty: recovered.last == Position::default()
+                && !recovered.filling
+                && Aside::of(&config.directory).is_ok_and(|aside| aside.damaged_bytes == 0),
             node: NodeId::new(&config.node),
             incarnation: self.incarnation.clone(),
             predecessors: store.predecessors().to_vec(),

@@ -124,6 +124,7 @@ impl Broker {
                 left_ms: self.now_ms,
                 owner: target.owner.clone(),
                 is_provisioned: target.is_provisioned,
+                is_proxy: target.is_proxy,
                 ..durable::Record::default()
             };
             let feed = self.make_durable(record, topic, (terms.selector, None));

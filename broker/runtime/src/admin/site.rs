@@ -1,0 +1,287 @@
+//! The status of a site, and the requests that change its role.
+
+use std::time::Duration;
+
+use replicamq_proto::admin::v1::{self as wire, SiteAction};
+use replicamq_proto::reported::{ReportedSiteRole, SiteState};
+use replicamq_site::{Outcome, Phase, Refusal, Request, Role as SiteRole, Status};
+use tokio::time::{Instant, sleep};
+
+use super::handle::forwarded;
+use super::{AdminError, AdminHandle, NodeLoop, Role};
+
+/// Longer than the 20 s within which a site answers a request.
+const FORWARD_TIMEOUT: Duration = Duration::from_secs(25);
+
+/// How long after its arrival a request may still wait for the client ports. Shorter than [`FORWARD_TIMEOUT`].
+const OPEN_TIMEOUT: Duration = Duration::from_secs(20);
+const OPEN_POLL_INTERVAL: Duration = Duration::from_millis(10);
+
+const NO_SITE: &str = "this broker has no second site: see `replicamq site init --help`";
+
+impl AdminHandle {
+    /// Whether this node knows that its site does not serve clients.
+    #[doc(hidden)]
+    pub fn is_passive_site(&self) -> bool {
+        let health = self.local_health();
+        match ReportedSiteRole::parse(&health.site_role) {
+            ReportedSiteRole::Primary | ReportedSiteRole::Unknown(_) => {
+                health.is_leader && !health.is_master
+            }
+            _ => true,
+        }
+    }
+
+    /// The `site` of the status. Fails with [`AdminError::NotFound`] without a second site.
+    #[doc(hidden)]
+    pub async fn site(&self) -> Result<wire::SiteStatus, AdminError> {
+        let request = wire::StatusRequest {
+            without_destinations: true,
+            ..Default::default()
+        };
+        let site = self.status(request).await?.site;
+        site.ok_or_else(|| AdminError::NotFound(NO_SITE.to_owned()))
+    }
+
+    /// Adds this node's own view of its site.
+    pub(super) async fn add_site(&self, status: &mut wire::StatusResponse) {
+        let configured = self.config().site.as_ref();
+        let site = self.own_site().await;
+        status.site = match configured {
+            // The store may remember a site that the configuration lacks.
+            None => site.filter(|site| !site.role.is_empty() && !site.is_unpaired()),
+            Some(configured) => Some(site.unwrap_or_else(|| wire::SiteStatus {
+                name: configured.name.clone(),
+                role: self.local_health().site_role,
+                state: SiteState::Unreported.to_string(),
+                ..Default::default()
+            })),
+        };
+        if let Some(site) = &status.site {
+            status.site_role.clone_from(&site.role);
+        }
+    }
+
+    async fn own_site(&self) -> Option<wire::SiteStatus> {
+        self.on_node(|engine| Ok(describe(engine))).await.ok()?
+    }
+
+    /// The call of this name in `admin.proto`.
+    #[doc(hidden)]
+    pub async fn change_site(
+        &self,
+        request: wire::ChangeSiteRequest,
+    ) -> Result<wire::ChangeSiteResponse, AdminError> {
+        let target = match &self.config().site {
+            _ if !request.to.is_empty() => format!("to {}", request.to),
+            Some(site) => site.name.clone(),
+            None => "this site".to_owned(),
+        };
+        let change = self.authorize(Role::Admin, audited(request.action()), target)?;
+        // The change takes effect even if the caller disconnects, so it must get its audit line.
+        let admin = self.clone();
+        super::operate::to_completion(async move {
+            let answer = admin.change_on_leader(request).await;
+            change.record(answer.as_ref().map(|done| done.changed.into()));
+            answer
+        })
+        .await
+    }
+
+    async fn change_on_leader(
+        &self,
+        request: wire::ChangeSiteRequest,
+    ) -> Result<wire::ChangeSiteResponse, AdminError> {
+        match self.own_change_site(request.clone()).await {
+            Err(AdminError::NotMaster(_)) if self.caller.via.is_some() => {
+                Err(AdminError::no_master())
+            }
+            Err(AdminError::NotMaster(master)) => {
+                let (mut client, request) = self.to_node(&master, request, FORWARD_TIMEOUT).await?;
+                forwarded(client.change_site(request).await)
+            }
+            answer => answer,
+        }
+    }
+
+    async fn own_change_site(
+        &self,
+        request: wire::ChangeSiteRequest,
+    ) -> Result<wire::ChangeSiteResponse, AdminError> {
+        if self.config().site.is_none() && !self.is_passive_site() {
+            return Err(AdminError::Refused(NO_SITE.to_owned()));
+        }
+        let deadline = Instant::now() + OPEN_TIMEOUT;
+        let begin = move |engine: &mut dyn NodeLoop| {
+            engine.require_leader()?;
+            let status = engine.site_status();
+            let Some(status) = status.filter(|one| one.role != SiteRole::Unspecified) else {
+                return Err(AdminError::Unavailable(
+                    "this site is starting: try again".to_owned(),
+                ));
+            };
+            Ok(translate(&request, &status)?.map(|request| engine.site_request(request)))
+        };
+        let outcome = match self.on_node(begin).await? {
+            Some(pending) => pending.await.map_err(|_| interrupted())?.map_err(refused)?,
+            None => Outcome::Unchanged,
+        };
+        while Instant::now() < deadline && self.own_site().await.as_ref().is_some_and(is_opening) {
+            sleep(OPEN_POLL_INTERVAL).await;
+        }
+        Ok(wire::ChangeSiteResponse {
+            changed: outcome == Outcome::Done,
+            site: Some(self.own_site().await.ok_or_else(interrupted)?),
+        })
+    }
+}
+
+/// Whether the primary site is still loading its broker.
+fn is_opening(site: &wire::SiteStatus) -> bool {
+    match (site.role(), site.peer_role()) {
+        (ReportedSiteRole::Primary, _) => {
+            !site.is_serving && site.state() != SiteState::WaitingForPeer
+        }
+        (ReportedSiteRole::Standby, ReportedSiteRole::Primary) => {
+            !site.peer_is_serving && site.problem.is_empty()
+        }
+        _ => false,
+    }
+}
+
+fn interrupted() -> AdminError {
+    let reason = "the master changed during the request: `replicamq site status` shows whether it took effect";
+    AdminError::Unavailable(reason.to_owned())
+}
+
+fn refused(refusal: Refusal) -> AdminError {
+    if refusal.is_temporary {
+        AdminError::Unavailable(refusal.reason)
+    } else {
+        AdminError::Refused(refusal.reason)
+    }
+}
+
+fn audited(action: SiteAction) -> &'static str {
+    match action {
+        SiteAction::Switchover => "switch sites",
+        SiteAction::UndoSwitchover => "undo switchover",
+        SiteAction::ForcePromotion => "promote site",
+        SiteAction::Resume => "resume site",
+        SiteAction::RecordExport => "record site export",
+        SiteAction::Rejoin => "rejoin site",
+        SiteAction::DiscardAndRejoin => "discard and rejoin site",
+        SiteAction::Detach => "detach site",
+        SiteAction::Unspecified => "unknown operation",
+    }
+}
+
+/// `None` if there is nothing to do.
+fn translate(
+    request: &wire::ChangeSiteRequest,
+    status: &Status,
+) -> Result<Option<Request>, AdminError> {
+    let generation = status.generation;
+    if let Some(expected) = request.expected_generation.filter(|one| *one != generation) {
+        return Err(AdminError::conflict(format!(
+            "the site has generation {generation}, not {expected}: check `replicamq site status`, and try again"
+        )));
+    }
+    let invalid = |reason: &str| Err(AdminError::Invalid(reason.to_owned()));
+    Ok(Some(match request.action() {
+        SiteAction::Switchover if !needs_switchover(&request.to, status)? => return Ok(None),
+        SiteAction::Switchover => Request::Switchover {
+            generation: Some(generation),
+        },
+        _ if !request.to.is_empty() => return invalid("only a switchover takes `to`"),
+        SiteAction::UndoSwitchover => Request::Undo,
+        SiteAction::ForcePromotion => Request::Promote,
+        SiteAction::Resume => Request::Resume,
+        SiteAction::RecordExport => Request::Exported {
+            generation: Some(generation),
+        },
+        SiteAction::Rejoin => Request::Rejoin { discard: false },
+        SiteAction::DiscardAndRejoin => Request::Rejoin { discard: true },
+        SiteAction::Detach => Request::Detach,
+        SiteAction::Unspecified => {
+            return invalid("unknown action: the command-line tool may be newer than this node");
+        }
+    }))
+}
+
+/// Whether the roles must be swapped to make `to` the primary. Where no switchover is possible, the site gives the reason.
+fn needs_switchover(to: &str, status: &Status) -> Result<bool, AdminError> {
+    let (name, peer) = (&status.name, &status.peer_name);
+    if to.is_empty() || to != name && peer.is_empty() {
+        return Ok(true);
+    }
+    if to != name && to != peer {
+        return Err(AdminError::Invalid(format!(
+            "there is no site named {to:.100}: the sites are {name} and {peer}"
+        )));
+    }
+    let role_of_target = match status.role {
+        own if to == name => own,
+        SiteRole::Standby => status.peer_role,
+        _ => return Ok(true),
+    };
+    match role_of_target {
+        SiteRole::Primary if status.phase != Phase::SwitchingOver => Ok(false),
+        SiteRole::Primary => Err(AdminError::Unavailable(
+            "a switchover is in progress".to_owned(),
+        )),
+        SiteRole::Demoted => Err(AdminError::Refused(status.problem.clone().unwrap_or_else(|| {
+            format!("{to} is handing over the primary role: to keep it there, run `replicamq site switchover --undo`")
+        }))),
+        _ if to == name => Ok(true),
+        _ => Err(AdminError::Refused(format!(
+            "{name} is already the standby site, but has no connection to a primary at {peer}"
+        ))),
+    }
+}
+
+/// Empty for a role that is not known.
+pub(super) fn role_name(role: SiteRole) -> String {
+    match role {
+        SiteRole::Unspecified => String::new(),
+        role => replicamq_site::role_name(role).to_owned(),
+    }
+}
+
+fn describe(engine: &dyn NodeLoop) -> Option<wire::SiteStatus> {
+    let status = engine.site_status()?;
+    let link_error = engine.site_link_error().filter(|_| !status.is_linked);
+    let addresses = engine.node().site()?.peer_addresses();
+    let urls = addresses.iter().flat_map(|node| node.split(','));
+    let promotions = status.history.into_iter().rev();
+    let promotions = promotions.map(|one| wire::SitePromotion {
+        generation: one.generation,
+        site: one.site,
+        time_ms: one.unix_ms,
+        is_forced: one.is_forced,
+    });
+    Some(wire::SiteStatus {
+        name: status.name,
+        role: role_name(status.role),
+        generation: status.generation,
+        state: status.phase.name().to_owned(),
+        is_serving: status.is_serving && engine.require_master().is_ok(),
+        peer: status.peer_name,
+        peer_role: role_name(status.peer_role),
+        peer_generation: status.peer_generation,
+        is_connected: status.is_linked,
+        link_error: link_error.unwrap_or_default(),
+        lag_ms: status.lag_ms,
+        lag_bytes: status.lag_bytes,
+        position: status.position,
+        peer_position: status.peer_position,
+        is_promotable: status.is_promotable && status.role != SiteRole::Primary,
+        state_time_ms: status.state_unix_ms,
+        snapshot_bytes: status.snapshot_bytes,
+        is_exported: status.is_exported,
+        problem: status.problem.unwrap_or_default(),
+        promotions: promotions.collect(),
+        peer_is_serving: status.peer_is_serving,
+        peer_client_addresses: urls.map(str::to_owned).collect(),
+    })
+}

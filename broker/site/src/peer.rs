@@ -1,0 +1,69 @@
+//! The link to the other site, and the validated state that its master last sent.
+
+use replicamq_core::site::EPOCH_MAX;
+use replicamq_proto::site::v1::{Peer, SourcePosition, State, SwitchoverRequest};
+
+use crate::Record;
+use crate::record::{is_valid, is_valid_peer};
+
+/// Lower than the limit for stored records, so that counting on from a received number gives a valid record.
+const COUNTER_MAX: u64 = EPOCH_MAX / 2;
+
+/// Everything that is discarded when a link ends.
+#[derive(Debug, Default)]
+pub(crate) struct Link {
+    pub(crate) peer: Option<PeerState>,
+    /// This site's last announcement.
+    pub(crate) sent: Option<State>,
+    pub(crate) sent_ms: u64,
+    /// A request from the standby site that is not handled yet.
+    pub(crate) switchover_request: Option<SwitchoverRequest>,
+}
+
+/// A valid [`State`].
+#[derive(Debug, Clone)]
+pub(crate) struct PeerState {
+    pub(crate) record: Record,
+    pub(crate) sender: Peer,
+    pub(crate) epoch: u64,
+    pub(crate) used_format: u32,
+    pub(crate) is_serving: bool,
+    pub(crate) is_disk_full: bool,
+    pub(crate) position: Option<SourcePosition>,
+}
+
+impl PeerState {
+    pub(crate) fn validate(state: State) -> Option<Self> {
+        Some(Self {
+            record: state
+                .record
+                .filter(|record| is_valid(record, COUNTER_MAX))?,
+            sender: state.sender.filter(is_valid_peer)?,
+            epoch: (state.epoch <= COUNTER_MAX).then_some(state.epoch)?,
+            used_format: state.used_format,
+            is_serving: state.is_serving,
+            is_disk_full: state.is_disk_full,
+            position: state.position,
+        })
+    }
+
+    /// Adds what must be known about this peer while the link is down.
+    pub(crate) fn noted_in(&self, record: Record) -> Record {
+        Record {
+            peer: Some(self.sender.clone()),
+            peer_epoch: record.peer_epoch.max(self.epoch),
+            peer_generation: record.peer_generation.max(self.record.generation),
+            ..record
+        }
+    }
+
+    /// Like [`Self::noted_in`], and takes over the peer's pair and history.
+    pub(crate) fn followed_by(&self, record: Record) -> Record {
+        Record {
+            pair_id: self.record.pair_id,
+            generation: self.record.generation,
+            history: self.record.history.clone(),
+            ..self.noted_in(record)
+        }
+    }
+}

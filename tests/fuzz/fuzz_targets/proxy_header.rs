@@ -1,0 +1,4 @@
+//! Hands the fuzzer's bytes to the function beside the code.
+#![no_main]
+
+libfuzzer_sys::fuzz_target!(|data: &[u8]| replicamq_transport::proxy::fuzz::proxy_header(data));
