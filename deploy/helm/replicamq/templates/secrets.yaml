@@ -1,0 +1,73 @@
+{{- /*
+A Job creates the missing secrets, because a template would generate new ones whenever it is rendered without a cluster.
+The Secrets are not part of the release, so they outlive it like the volume claims.
+*/}}
+{{- define "replicamq.secretRules" -}}
+{{- $name := include "replicamq.fullname" . -}}
+- {apiGroups: [""], resources: [secrets], verbs: [create]}
+- {apiGroups: [""], resources: [secrets], verbs: [get, update], resourceNames: [{{ $name }}-auth, {{ $name }}-tls, {{ $name }}-ca]}
+{{- end }}
+
+{{- /* (list $ ACCOUNT-SUFFIX RANDOM-KEYS) */}}
+{{- define "replicamq.secretJob" -}}
+{{- $ := first . -}}
+{{- $name := include "replicamq.fullname" $ -}}
+{{ include "replicamq.job" $ }}
+    serviceAccountName: {{ $name }}{{ index . 1 }}
+    containers:
+      - name: secrets
+        {{- include "replicamq.toolContainer" $ | nindent 8 }}
+        command: [replicamq, kubernetes, secrets]
+        args:
+          # Not app.kubernetes.io/instance, with which Argo CD would prune the Secrets.
+          - --label=replicamq/release={{ $.Release.Name }}
+          {{- range last . }}
+          - {{ printf "--random=%s-auth/%s" $name . | quote }}
+          {{- end }}
+          {{- if include "replicamq.generatesCertificate" $ }}
+          - --tls-secret={{ $name }}-tls
+          - --ca-secret={{ $name }}-ca
+          {{- range include "replicamq.certificateHosts" $ | fromJsonArray }}
+          - {{ print "--host=" . | quote }}
+          {{- end }}
+          {{- end }}
+{{- end }}
+
+{{- $keys := list }}
+{{- if not .Values.auth.existingSecret }}
+{{- $keys = list "token" "zk-password" "admin-password" "monitor-password" "test-password" }}
+{{- range .Values.auth.users }}{{ if not .existingSecret }}{{ $keys = append $keys (print "user-" .name) }}{{ end }}{{ end }}
+{{- end }}
+{{- $rules := include "replicamq.secretRules" . }}
+
+{{- if or $keys (include "replicamq.generatesCertificate" .) }}
+{{- $metadata := include "replicamq.metadata" (list . "-secrets" "hook") }}
+{{- $events := "pre-install,pre-upgrade" }}
+{{ include "replicamq.account" (list . (print $metadata "\n" (include "replicamq.hook" (list $events -2))) $rules) }}
+---
+apiVersion: batch/v1
+kind: Job
+metadata:
+  {{- $metadata | nindent 2 }}
+  {{- include "replicamq.hook" (list $events -1) | nindent 2 }}
+spec:
+  {{- include "replicamq.secretJob" (list . "-secrets" $keys) | nindent 2 }}
+{{- end }}
+
+{{- if include "replicamq.generatesCertificate" . }}
+{{- $metadata := include "replicamq.metadata" (list . "-renew" "hook") }}
+---
+{{ include "replicamq.account" (list . $metadata $rules) }}
+---
+# Renews the certificate in the last third of its lifetime. Brokers load it without a restart.
+apiVersion: batch/v1
+kind: CronJob
+metadata:
+  {{- $metadata | nindent 2 }}
+spec:
+  schedule: "17 4 1 * *"
+  concurrencyPolicy: Forbid
+  jobTemplate:
+    spec:
+      {{- include "replicamq.secretJob" (list . "-renew" list) | nindent 6 }}
+{{- end }}
