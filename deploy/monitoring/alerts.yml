@@ -5,7 +5,9 @@ groups:
   - name: replicamq
     rules:
       - alert: ReplicaMQNoMaster
-        expr: count by (job) (up{job=~"replicamq.*"}) unless on (job) (replicamq_master == 1)
+        expr: >-
+          count by (job) (up{job=~"replicamq.*"}) unless on (job) (replicamq_master == 1)
+          unless on (job) (min by (job) (replicamq_site_role{role="standby"}) == 1)
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -21,7 +23,7 @@ groups:
           description: "Start or restart the node. If it runs, check the scrape's address and login."
 
       - alert: ReplicaMQNodeNotReady
-        expr: replicamq_ready == 0 and on (job) (replicamq_master == 1)
+        expr: replicamq_ready == 0 and on (job) (replicamq_master == 1 or replicamq_site_master == 1)
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -178,6 +180,46 @@ groups:
         annotations:
           summary: "{{ $labels.job }} cannot forward messages to another broker."
           description: "That broker is disconnected or refuses them. `replicamq network list` shows which."
+
+      - alert: ReplicaMQSiteWithoutMaster
+        expr: max by (job) (replicamq_site_master) == 0 and min by (job) (replicamq_site_role{role="standby"}) == 1
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "The standby site {{ $labels.job }} has no master, so it cannot replicate or be promoted."
+          description: "Run `replicamq status` on any of its nodes for the reason."
+
+      - alert: ReplicaMQSiteDisconnected
+        expr: max by (job) (replicamq_site_connected) == 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} has no connection to its other site."
+          description: "`replicamq site status` shows the reason. If that site is gone for good, run `replicamq site detach`."
+
+      - alert: ReplicaMQSiteLagging
+        expr: max by (job) (replicamq_site_lag_seconds) > 30
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} reports that the standby site is over 30 seconds behind."
+          description: "A forced promotion would lose the changes of that time. Check the link, and the disks of the standby site."
+
+      - alert: ReplicaMQSiteBlocked
+        expr: max by (job) (replicamq_site_blocked) == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Replication between {{ $labels.job }} and its other site waits for an operator."
+          description: "`replicamq site status` shows the cause. The standby site may hold the only good copy of the data."
+
+      - alert: ReplicaMQSiteNotPromotable
+        expr: max by (job) (replicamq_site_promotable) == 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "The standby site {{ $labels.job }} has no complete copy."
+          description: "`replicamq site status` shows the progress of its first snapshot."
 
       - alert: ReplicaMQSlowCommits
         expr: histogram_quantile(0.99, rate(replicamq_commit_duration_seconds_bucket[5m])) > 0.5

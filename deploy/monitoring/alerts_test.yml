@@ -415,3 +415,86 @@ tests:
             exp_annotations:
               summary: "replicamq has reported warnings for 30 minutes."
               description: "`replicamq status` and the console show them with their remedies."
+
+  - interval: 1m
+    input_series:
+      - {series: 'replicamq_site_master{job="replicamq", instance="a"}', values: 1x9 0x90}
+      - {series: 'replicamq_site_role{job="replicamq", instance="a", role="standby"}', values: 1x99}
+    alert_rule_test:
+      - {alertname: ReplicaMQSiteWithoutMaster, eval_time: 11m}
+      - alertname: ReplicaMQSiteWithoutMaster
+        eval_time: 13m
+        exp_alerts:
+          - exp_labels: {job: replicamq, severity: warning}
+            exp_annotations:
+              summary: "The standby site replicamq has no master, so it cannot replicate or be promoted."
+              description: "Run `replicamq status` on any of its nodes for the reason."
+
+  - interval: 1m
+    input_series:
+      - {series: 'replicamq_site_connected{job="replicamq", instance="a"}', values: 1x9 0x90}
+    alert_rule_test:
+      - {alertname: ReplicaMQSiteDisconnected, eval_time: 11m}
+      - alertname: ReplicaMQSiteDisconnected
+        eval_time: 13m
+        exp_alerts:
+          - exp_labels: {job: replicamq, severity: warning}
+            exp_annotations:
+              summary: "replicamq has no connection to its other site."
+              description: "`replicamq site status` shows the reason. If that site is gone for good, run `replicamq site detach`."
+
+  - interval: 1m
+    input_series:
+      - {series: 'replicamq_site_lag_seconds{job="replicamq", instance="a"}', values: 30x9 31x90}
+    alert_rule_test:
+      - {alertname: ReplicaMQSiteLagging, eval_time: 11m}
+      - alertname: ReplicaMQSiteLagging
+        eval_time: 13m
+        exp_alerts:
+          - exp_labels: {job: replicamq, severity: warning}
+            exp_annotations:
+              summary: "replicamq reports that the standby site is over 30 seconds behind."
+              description: "A forced promotion would lose the changes of that time. Check the link, and the disks of the standby site."
+
+  - interval: 1m
+    input_series:
+      - {series: 'replicamq_site_blocked{job="replicamq", instance="a"}', values: 0x9 1x90}
+    alert_rule_test:
+      - {alertname: ReplicaMQSiteBlocked, eval_time: 10m}
+      - alertname: ReplicaMQSiteBlocked
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {job: replicamq, severity: critical}
+            exp_annotations:
+              summary: "Replication between replicamq and its other site waits for an operator."
+              description: "`replicamq site status` shows the cause. The standby site may hold the only good copy of the data."
+
+  - interval: 1m
+    input_series:
+      - {series: 'replicamq_site_promotable{job="replicamq", instance="a"}', values: 1x9 0x90}
+    alert_rule_test:
+      - {alertname: ReplicaMQSiteNotPromotable, eval_time: 39m}
+      - alertname: ReplicaMQSiteNotPromotable
+        eval_time: 41m
+        exp_alerts:
+          - exp_labels: {job: replicamq, severity: warning}
+            exp_annotations:
+              summary: "The standby site replicamq has no complete copy."
+              description: "`replicamq site status` shows the progress of its first snapshot."
+
+  # A standby site is promoted and does not serve. A replica that missed the promotion must not silence the alert.
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="replicamq", instance="a"}', values: 1x30}
+      - {series: 'replicamq_master{job="replicamq", instance="a"}', values: 0x30}
+      - {series: 'replicamq_site_role{job="replicamq", instance="a", role="standby"}', values: 1x9 0x20}
+      - {series: 'replicamq_site_role{job="replicamq", instance="b", role="standby"}', values: 1x30}
+    alert_rule_test:
+      - {alertname: ReplicaMQNoMaster, eval_time: 9m}
+      - alertname: ReplicaMQNoMaster
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {job: replicamq, severity: critical}
+            exp_annotations:
+              summary: "replicamq has no master, so clients are not served."
+              description: "Run `replicamq status` on any node for the reason."

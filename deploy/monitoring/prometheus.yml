@@ -7,10 +7,16 @@ rule_files:
 scrape_configs:
   - job_name: replicamq
     scrape_interval: 15s
-    # A user whose group is in monitor_groups. Without users, log in as admin with the security token.
+    # `replicamq cluster init` gives the admin ports TLS, and writes this CA certificate as ca.pem.
+    # For admin ports without TLS, remove scheme and tls_config.
+    scheme: https
+    tls_config:
+      ca_file: /etc/prometheus/replicamq-ca.pem
+    # A user whose group is in monitor_groups; monitoring.md shows how to create it.
     basic_auth:
       username: prometheus
       password_file: /etc/prometheus/replicamq-password
     # List every node. Each reports only itself, and the master also reports the destinations.
+    # Use the host names that `cluster init` was given, because the certificates are issued for them.
     static_configs:
-      - targets: ["broker-1:8161", "broker-2:8161", "broker-3:8161"]
+      - targets: ["mq1.example.com:8161", "mq2.example.com:8161", "mq3.example.com:8161"]
