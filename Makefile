@@ -50,7 +50,7 @@ help: ## list the targets
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{ printf "  %-20s %s\n", $$1, $$2 }'
 
 .PHONY: deps
-deps: ## install missing packages (DEPS=build, demo, shared, postgres, mariadb, mysql, kubernetes, lint, tests, figures, python or all)
+deps: ## install missing packages (DEPS=build, demo, shared, postgres, mariadb, mysql, kubernetes, lint, tests, figures, instructions, pgo, python or all)
 	@echo "Checking dependencies"
 	deploy/deps $(DEPS)
 
@@ -70,23 +70,29 @@ build-demo: ## build an unoptimized binary, which compiles fastest
 	@$(CARGO) build --profile demo --locked --package replicamq-server
 	echo "Built $(DEMO_BIN)"
 
-demo demo-network cluster-up drill: BIN := $(or $(wildcard $(DEV_BIN)),$(DEMO_BIN))
-test test-compiled test-stomp test-jms-cluster test-jms-sql test-memory test-admin test-tokens-long test-network test-network-long test-stores-py test-stores-long test-protocols test-protocols-long test-jca test-jca-long test-migration test-migration-long test-xml test-xml-long test-jms test-scripts test-manual test-soak-long test-upgrade: BIN = $(DEV_BIN)
+demo demo-network demo-standby cluster-up drill: BIN := $(or $(wildcard $(DEV_BIN)),$(DEMO_BIN))
+test test-compiled test-stomp test-jms-cluster test-jms-sql test-memory test-admin test-tokens-long test-kubernetes test-network test-network-long test-site test-site-long test-stores-py test-stores-long test-protocols test-protocols-long test-jca test-jca-long test-migration test-migration-long test-xml test-xml-long test-jms test-scripts test-manual test-soak-long test-upgrade: BIN = $(DEV_BIN)
 # The default depends on the core count, so the suites choose, and together cover both forms on any machine.
-test-stomp test-stores-py test-jms-sql: export REPLICAMQ_IO_THREADS ?= 0
-test-admin test-network test-protocols test-memory: export REPLICAMQ_IO_THREADS ?= 2
-bench nemesis soak: BIN = $(RELEASE_BIN)
+test-stomp test-stores-py test-jms-sql test-site: export REPLICAMQ_IO_THREADS ?= 0
+test-admin test-network test-protocols test-memory test-site-long: export REPLICAMQ_IO_THREADS ?= 2
+bench instructions nemesis soak: BIN = $(RELEASE_BIN)
 test-install: BIN = $(DIST_BIN)
 demo cluster-up bench: DEPS = $(or $(filter shared postgres mariadb,$(patsubst journal,postgres,$(LOCAL_STORE))),demo)
-demo-network: DEPS = demo
-test test-long soak test-jms figures-stores figures-budget: DEPS = tests
+demo-network demo-standby: DEPS = demo
+test test-long test-kubernetes soak test-jms figures-stores figures-kubernetes figures-budget: DEPS = tests
 benchmarks figures-jms figures-protocols: DEPS = figures
 check: DEPS = lint
+instructions: DEPS = instructions
+pgo: DEPS = pgo
 
 .PHONY: dist
-dist: ## build the self-contained binary that ships, with link-time optimization
-	@deploy/with-rocksdb --static cargo build --profile dist --locked --package replicamq-server
+dist: $(filter pgo,$(MAKECMDGOALS)) ## build the self-contained binary that ships, with link-time optimization and any profile from `make pgo` (PGO=require or off)
+	@deploy/dist build
 	echo "Built $(DIST_BIN)"
+
+.PHONY: pgo
+pgo: deps ## build an instrumented binary and train it, for profile-guided optimization in `make dist`
+	@deploy/dist train $(PYTHON) tests/benchmarks/train
 
 .PHONY: demo
 demo: deps $(DEMO_BUILD) ## start three brokers, kill the master under load, and check every message (KEEP=1 leaves them running; STORE=shared, postgres or mysql: two brokers)
@@ -95,6 +101,10 @@ demo: deps $(DEMO_BUILD) ## start three brokers, kill the master under load, and
 .PHONY: demo-network
 demo-network: deps $(DEMO_BUILD) ## bridge two groups of three, kill both masters under load, and check every message (KEEP=1 leaves them running)
 	@$(PYTHON) deploy/demo-network --count $(COUNT) $(if $(KEEP),--keep) $(CLUSTER)-network
+
+.PHONY: demo-standby
+demo-standby: deps $(DEMO_BUILD) ## attach a standby site, switch over under load, lose a site, and check every message (KEEP=1 leaves both running)
+	@$(PYTHON) deploy/demo-standby --count $(COUNT) $(if $(KEEP),--keep) $(CLUSTER)-standby
 
 .PHONY: cluster-up
 cluster-up: deps $(DEMO_BUILD) ## start a local cluster of three in CLUSTER (.demo), or two brokers on a STORE
@@ -146,7 +156,7 @@ test-doc: ## the examples in the crates' documentation
 	$(CARGO) test --locked --workspace --doc
 
 .PHONY: test-long
-test-long: deps test-drills test-upgrade test-memory test-network-long test-stores-long test-protocols-long test-jca-long test-migration-long test-xml-long test-tokens-long test-soak-long test-install ## slow tests: mixed-version clusters, networks, stores, protocols and migration under many faults, and installation
+test-long: deps test-drills test-upgrade test-memory test-network-long test-site-long test-stores-long test-protocols-long test-jca-long test-migration-long test-xml-long test-tokens-long test-kubernetes test-soak-long test-install ## slow tests: mixed-version clusters, networks, standby sites, stores, protocols and migration under many faults, Kubernetes, and installation
 
 .PHONY: test-drills
 test-drills: build-dev ## the simulator's failover drills, with five times as many seeds as in `make test`
@@ -179,6 +189,10 @@ sim-resize: ## simulate a cluster that grows and shrinks under faults, with the 
 .PHONY: sim-network
 sim-network: ## simulate a network of two or three clusters under faults, with the same variables as sim
 	@cargo sim --locked -- --exact every_seed_of_a_network_consumes_each_message_once
+
+.PHONY: sim-sites
+sim-sites: ## simulate a primary and its standby site under faults, with the same variables as sim
+	@cargo sim --locked -- --exact every_seed_of_two_sites_keeps_the_invariants
 
 .PHONY: disk
 disk: ## crash the log on a simulated disk: SEEDS=n [FROM=m] runs many seeds, SEED=17 prints one
@@ -242,6 +256,11 @@ test-tokens-long: build-dev ## logins with the service account tokens of a real 
 	deploy/deps kubernetes
 	$(PYTEST) tests/admin_py/test_tokens_kubernetes.py --long
 
+.PHONY: test-kubernetes
+test-kubernetes: deps build-dev ## the Helm chart's variants and fault drills on a one-node Kubernetes (needs root and Docker; ONLY=name: matching tests)
+	deploy/deps kubernetes
+	$(PYTEST) tests/kubernetes_py --long $(if $(ONLY),-k '$(ONLY)')
+
 .PHONY: test-network
 test-network: build-dev ## networks of brokers, also with ActiveMQ at the other end
 	$(PYTEST) tests/network_py
@@ -249,6 +268,14 @@ test-network: build-dev ## networks of brokers, also with ActiveMQ at the other 
 .PHONY: test-network-long
 test-network-long: build-dev ## two replicated groups under many failovers and broken links
 	$(PYTEST) -s tests/network_py/test_failover.py tests/network_py/test_demo.py --long
+
+.PHONY: test-site
+test-site: build-dev ## a standby site: attaching, switchover, forced promotion, and a ledger over a delayed and lossy link
+	$(PYTEST) tests/site_py
+
+.PHONY: test-site-long
+test-site-long: build-dev ## the same with more clusters and many more faults
+	$(PYTEST) tests/site_py --long
 
 .PHONY: test-stores
 test-stores: test-stores-py test-jms-sql ## the shared-directory and SQL stores, against real database servers
@@ -417,6 +444,10 @@ bench-codec: ## measure OpenWire encoding and decoding
 bench-embedded: ## measure the startup time and the in-process throughput of an embedded memory broker
 	cargo bench --locked --package replicamq --no-default-features --bench embedded
 
+.PHONY: instructions
+instructions: deps build ## count instructions per message for each protocol, and fail on a regression (BENCH="--only mqtt --record")
+	@$(PYTHON) tests/benchmarks/instructions $(BENCH)
+
 .PHONY: benchmarks
 benchmarks: deps dist ## compare with ActiveMQ, RabbitMQ and NATS, and write docs/benchmarks.md (a quarter of an hour; BENCH="--quick --only tls")
 	@REPLICAMQ_BIN=$(DIST_BIN) $(PYTHON) tests/benchmarks/run $(BENCH)
@@ -436,6 +467,11 @@ figures-network: deps dist ## the figures of docs/benchmarks.md for networks of 
 .PHONY: figures-stores
 figures-stores: deps dist ## the figures of docs/benchmarks.md for the shared-directory and SQL stores, against ActiveMQ's JDBC store
 	@REPLICAMQ_BIN=$(DIST_BIN) $(PYTHON) tests/benchmarks/stores
+
+.PHONY: figures-kubernetes
+figures-kubernetes: deps dist ## the failover times of docs/benchmarks.md for the Helm chart (needs root and Docker)
+	@deploy/deps kubernetes
+	REPLICAMQ_BIN=$(DIST_BIN) $(PYTHON) tests/benchmarks/kubernetes
 
 .PHONY: figures-protocols
 figures-protocols: deps dist ## the AMQP and MQTT figures of docs/benchmarks.md, against RabbitMQ, Mosquitto and ActiveMQ (five minutes)
@@ -460,7 +496,8 @@ SUDO := $(if $(DESTDIR),,$(if $(filter 0,$(shell id -u)),,sudo))
 INSTALLED := $(DESTDIR)$(PREFIX)
 .PHONY: install
 install: dist site ## put the binary, the systemd unit, the sample configuration, the manual and completions under PREFIX (/usr/local)
-	@$(SUDO) deploy/package/stage $(DIST_BIN) $(INSTALLED) "$(PREFIX)" "$(SITE)"
+	@deploy/package/licenses $(CARGO_TARGET_DIR)/THIRD-PARTY-LICENSES
+	$(SUDO) deploy/package/stage $(DIST_BIN) $(INSTALLED) "$(PREFIX)" "$(SITE)" $(CARGO_TARGET_DIR)/THIRD-PARTY-LICENSES
 	echo "Installed into $(INSTALLED); docs/deployment.md has the next steps"
 
 # Where `package` puts its files.
@@ -472,5 +509,5 @@ package: $(if $(BINARY),,dist) site ## build a .deb and a tarball in PACKAGES (d
 .PHONY: clean
 clean: ## stop the local clusters and remove them (the build in the cache stays: `cargo clean` removes that)
 	@if [ -f $(CLUSTER)/cluster.env ]; then deploy/local-cluster stop $(CLUSTER); fi
-	for group in $(CLUSTER)-network/{west,east}; do if [ -f $$group/cluster.env ]; then deploy/local-cluster stop $$group; fi; done
-	rm -rf $(CLUSTER) $(if $(CLUSTER),$(CLUSTER)-network)
+	for group in $(CLUSTER)-{network,standby}/{west,east}; do if [ -f $$group/cluster.env ]; then deploy/local-cluster stop $$group; fi; done
+	rm -rf $(CLUSTER) $(if $(CLUSTER),$(CLUSTER)-network $(CLUSTER)-standby)
