@@ -9,10 +9,10 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Self
 
-from soak.ledger import Ledger
 from soak.runner import WORKLOADS
 from support import ROOT
 from support.java import programs as java
+from support.ledger import Ledger
 
 JAVA_WORKLOADS = ("jms-transactions", "jms-requests", "jms-durable", "jms-backlog")
 JAVA = ("java", "-Xmx192m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", java.CLASS_PATH)

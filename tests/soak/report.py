@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Sequence
 
 from soak.judge import DISK, MEMORY, MIB, Level, Verdict
-from soak.ledger import Account, Ledger
+from support.ledger import Account, Ledger
 
 
 def table(head: Sequence[str], rows: Iterable[Sequence[str]]) -> str:

@@ -1,6 +1,6 @@
 """The process of one Python workload: `python -m soak.runner NAME FOLDER SPEED`.
 
-It prints the events of `soak.ledger`. A line on its standard input stops the sends, and the end of that input stops
+It prints the events of `support.ledger`. A line on its standard input stops the sends, and the end of that input stops
 the process. Each workload has its own process because Proton is not thread-safe.
 """
 

@@ -1,6 +1,6 @@
 """The ledger reports lost messages, stalled workloads and violations."""
 
-from soak.ledger import Ledger
+from support.ledger import Ledger
 
 
 def ledger_of(*events):

@@ -92,7 +92,9 @@ class Injection:
 class FaultyProxy:
     """Forwards `port` to `server_port`. Without `framing`, each read from the server counts as one reply."""
 
-    def __init__(self, server_port: int, seed: int = 0, framing: Framing = len) -> None:
+    def __init__(
+        self, server_port: int, seed: int = 0, framing: Framing = len, address: tuple[str, int] = ("127.0.0.1", 0)
+    ) -> None:
         self.server_port = server_port
         # The number of connections accepted so far.
         self.connections = 0
@@ -101,7 +103,7 @@ class FaultyProxy:
         self._lock = threading.Lock()
         self._injection: Injection | None = None
         self._clients: set[socket.socket] = set()
-        self._listener = socket.create_server(("127.0.0.1", 0))
+        self._listener = socket.create_server(address)
         self.port: int = self._listener.getsockname()[1]
         self._acceptor = threading.Thread(target=self._accept, daemon=True)
         self._acceptor.start()

@@ -23,8 +23,9 @@ class Member(Standalone):
         self.own_keys = self.configuration.read_text()
         self.bind = free_ports(1)[0]
 
-    def configure(self, zookeeper: str, replicas: int = 3, path: str = "/resized") -> Self:
-        keys = f'zk_address = "{zookeeper}"\nzk_path = "{path}"\nzk_session_timeout = "2s"\nreplicas = {replicas}\n'
+    def configure(self, zookeeper: str, replicas: int | None = 3, path: str = "/resized", keys: str = "") -> Self:
+        keys += f'zk_address = "{zookeeper}"\nzk_path = "{path}"\nzk_session_timeout = "2s"\n'
+        keys += f"replicas = {replicas}\n" if replicas else ""
         self.configuration.write_text(f'{self.own_keys}{keys}bind = "tcp://127.0.0.1:{self.bind}"\n')
         return self
 

@@ -4,7 +4,7 @@ import itertools
 import select
 import shutil
 import subprocess
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
 from support.brokers.nodes import WAIT_SECONDS
@@ -37,12 +37,14 @@ class Jms:
 
 
 @contextmanager
-def java_shell(main: str = "replicamq.network.Shell", heap: str = "128m") -> Iterator[subprocess.Popen[str]]:
+def java_shell(
+    main: str = "replicamq.network.Shell", heap: str = "128m", arguments: Sequence[str] = ()
+) -> Iterator[subprocess.Popen[str]]:
     if not shutil.which("javac"):
         not_tested("a JDK is missing: run make deps")
     compile_sources()
     command = ["java", f"-Xmx{heap}", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", CLASS_PATH]
-    command += [main]
+    command += [main, *arguments]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as shell:
         try:
             yield shell

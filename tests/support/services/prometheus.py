@@ -49,15 +49,21 @@ class Prometheus:
 
 @contextmanager
 def scraping(folder: Path, nodes: list[Node]) -> Iterator[Prometheus]:
+    """Scrapes nodes without TLS, after the changes that the sample describes for them."""
     user, password = nodes[0].login
-    (folder / "password").write_text(password)
-    text = (MONITORING / "prometheus.yml").read_text()
-    values = {
-        "targets": ["{}:{}".format(*node.address("admin")) for node in nodes],
-        "username": user,
-        "password_file": str(folder / "password"),
-        "scrape_interval": "1s",
-    }
+    (folder / "replicamq-password").write_text(password)
+    text = re.sub(r"(?m)^ *(scheme|tls_config|ca_file):.*\n", "", (MONITORING / "prometheus.yml").read_text())
+    with running(
+        folder, text, targets=["{}:{}".format(*node.address("admin")) for node in nodes], username=user
+    ) as server:
+        yield server
+
+
+@contextmanager
+def running(folder: Path, text: str, **values: object) -> Iterator[Prometheus]:
+    """Runs the configuration `text` with other `values` for some keys. `folder` takes the place of /etc/prometheus."""
+    text = text.replace("/etc/prometheus", str(folder))
+    values["scrape_interval"] = "1s"
     for key, value in values.items():
         text, count = re.subn(rf"\b{key}: .*", f"{key}: {json.dumps(value)}", text)
         assert count == 1, key

@@ -11,7 +11,7 @@ import javax.jms.JMSException;
 import javax.jms.Message;
 import javax.jms.Session;
 
-/** A thread that takes steps at a limited rate, and prints the events that tests/soak/ledger.py describes. */
+/** A thread that takes steps at a limited rate, and prints the events that tests/support/ledger.py describes. */
 final class Workload extends Thread {
     /** Takes some steps on new connections. It is called again when it returns or throws. */
     interface Steps {

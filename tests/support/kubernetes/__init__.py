@@ -1,0 +1,1 @@
+"""A one-node Kubernetes in Linux namespaces, and the Helm chart on it."""

@@ -1,0 +1,1 @@
+"""Client traffic and faults for a release of the Helm chart."""

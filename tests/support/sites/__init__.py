@@ -1,0 +1,1 @@
+"""A primary site, its standby site, and the network between them."""
