@@ -1,0 +1,54 @@
+"""Generated secrets are created once, however the chart is applied."""
+
+from support.kubernetes.messaging import receive, send
+from support.kubernetes.release import SMALL
+from support.kubernetes.waiting import until
+
+SERVERS = "broker,zookeeper,proxy"
+
+
+def generated(release):
+    return {suffix: release.namespace.secret(f"{release.fullname}-{suffix}") for suffix in ("auth", "tls", "ca")}
+
+
+def apply_rendered(release):
+    namespace = release.namespace
+
+    def jobs_succeeded():
+        jobs = {job["metadata"]["name"]: job["status"] for job in namespace.items("jobs")}
+        assert not [name for name, status in jobs.items() if status.get("failed")]
+        return jobs and all(status.get("succeeded") for status in jobs.values())
+
+    namespace.kubectl("delete", "jobs", "--selector=app.kubernetes.io/component=hook")
+    namespace.kubectl("apply", "--filename=-", stdin=release.template(SMALL))
+    until("the Jobs succeed", jobs_succeeded)
+
+
+def test_secrets_and_messages_survive_an_upgrade_and_a_reinstallation(release):
+    release.install(SMALL)
+    send(release, "orders", "kept")
+    original, containers = generated(release), release.containers(SERVERS)
+    assert len(set(original["auth"].values())) == len(original["auth"])
+
+    release.upgrade({"auth": {"users": [{"name": "app"}, {"name": "shop"}]}})
+    shop = release.login("shop")
+    original["auth"]["user-shop"] = shop[1]
+    assert generated(release) == original
+    assert release.containers(SERVERS) == containers
+    send(release, "orders", "also kept", shop)
+
+    release.uninstall()
+    release.install()
+    assert generated(release) == original
+    assert [receive(release, "orders", shop) for _ in range(2)] == ["kept", "also kept"]
+
+
+def test_applying_the_rendered_chart_again_changes_nothing(release):
+    apply_rendered(release)
+    send(release, "orders", "kept")
+    original, containers = generated(release), release.containers(SERVERS)
+
+    apply_rendered(release)
+    assert generated(release) == original
+    assert release.containers(SERVERS) == containers
+    assert receive(release, "orders") == "kept"
