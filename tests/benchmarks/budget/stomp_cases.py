@@ -8,8 +8,9 @@ from threading import Lock
 
 import websocket
 
+from benchmarks.blocking_stomp import Stomp
 from benchmarks.budget.case import MIB, TIMEOUT_SECONDS, Case, Refusal, Transfer
-from benchmarks.budget.stomp_client import Dial, Stomp, body, drain, fill, plain
+from benchmarks.budget.stomp_client import Dial, body, drain, fill, plain
 from support.brokers.servers import Broker
 
 CONNECTORS = 'stomp = "' + ",".join(f"{it}://127.0.0.1:{{port}}" for it in ("tcp", "ssl", "ws", "wss")) + '"'

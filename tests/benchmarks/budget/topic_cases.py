@@ -3,8 +3,9 @@
 from contextlib import ExitStack
 from functools import partial
 
+from benchmarks.blocking_stomp import Stomp
 from benchmarks.budget.case import Case, Load, Transfer
-from benchmarks.budget.stomp_client import Stomp, body, plain
+from benchmarks.budget.stomp_client import body, plain
 from support.brokers.servers import Broker
 
 SUBSCRIBERS = 3

@@ -4,8 +4,9 @@ from collections.abc import Callable
 from contextlib import suppress
 from threading import Barrier
 
+from benchmarks.blocking_stomp import Stomp
 from benchmarks.budget.case import MIB, TIMEOUT_SECONDS, Case, Load, Refusal, Transfer
-from benchmarks.budget.stomp_client import Stomp, body, plain, queue
+from benchmarks.budget.stomp_client import body, plain, queue
 from support.brokers.servers import Broker
 from support.clients import xmpp
 

@@ -37,18 +37,23 @@ class Contender:
     version: str = ""
 
 
+def make_certificate(folder: Path) -> tuple[Path, Path, Path]:
+    """A self-signed certificate for loopback, its key, and a PKCS #12 store with both."""
+    # With RSA, the handshakes of a short run would be a noticeable part of its CPU time.
+    request = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -noenc"
+    request += " -subj /CN=localhost -addext subjectAltName=IP:127.0.0.1"
+    export = f"pkcs12 -export -in broker.pem -inkey broker.key -passout pass:{PASSWORD} -out broker.p12"
+    for command in (f"{request} -keyout broker.key -out broker.pem", export):
+        subprocess.run(["openssl", *command.split()], cwd=folder, check=True, capture_output=True)
+    return folder / "broker.pem", folder / "broker.key", folder / "broker.p12"
+
+
 class Contenders:
     def __init__(self, folder: Path) -> None:
         self.folder = folder
         self.running: dict[str, Contender] = {}
         self.stacks: dict[str, ExitStack] = {}
-        self.certificate, self.key, self.store = (folder / f"broker.{kind}" for kind in ("pem", "key", "p12"))
-        # With RSA, the handshakes of a short run would be a noticeable part of its CPU time.
-        request = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -noenc"
-        request += " -subj /CN=localhost -addext subjectAltName=IP:127.0.0.1"
-        export = f"pkcs12 -export -in broker.pem -inkey broker.key -passout pass:{PASSWORD} -out broker.p12"
-        for command in (f"{request} -keyout broker.key -out broker.pem", export):
-            subprocess.run(["openssl", *command.split()], cwd=folder, check=True, capture_output=True)
+        self.certificate, self.key, self.store = make_certificate(folder)
 
     def get(self, name: str) -> Contender:
         if name not in self.running:
@@ -109,7 +114,7 @@ class Contenders:
     def floor(self, folder: Path, stack: ExitStack, nodes: int) -> Contender:
         folder.mkdir(exist_ok=True)
         (port,) = free_ports(1)
-        command = [compile_program("floor", self.folder), port, folder, nodes - 1]
+        command = [compile_program("floor", self.folder, "-pthread"), port, folder, nodes - 1]
         process = stack.enter_context(subprocess.Popen(list(map(str, command))))
         stack.callback(process.kill)
         wait_for_port(port, process)

@@ -9,7 +9,7 @@ IO_THREADS = (0, 2)
 
 @dataclass(frozen=True)
 class Load:
-    """The arguments of the load generators, which load/queue.c and Load.java describe. Only JMS has other modes."""
+    """The arguments of the load generators, which load/queue.c and Load.java describe. Only JMS has every mode."""
 
     producers: int = 1
     consumers: int = 1
@@ -56,6 +56,7 @@ class Series:
 JMS = CLUSTER_JMS, SINGLE_JMS, ACTIVEMQ = Side("cluster", "jms"), Side("single", "jms"), Side("activemq", "jms")
 LEAN = CLUSTER, NATS, RABBITMQ = Side("cluster", "lean"), Side("nats", "lean"), Side("rabbitmq", "lean")
 SINGLE, FLOOR_3, FLOOR_1 = Side("single", "lean"), Side("floor-3", "lean"), Side("floor-1", "lean")
+FLOORS = (FLOOR_3, CLUSTER, FLOOR_1, SINGLE)
 CLEAR_AND_TLS = tuple(one for side in (CLUSTER_JMS, ACTIVEMQ, *LEAN) for one in (side, side.with_tls()))
 THREADED = tuple(Side(f"io-threads-{count}", "lean", tls) for tls in (False, True) for count in IO_THREADS)
 
@@ -70,9 +71,9 @@ PLAN = (
     Series("targets", "500", "500 in flight", PIPELINED, JMS + LEAN, 1.25),
     Series("targets", "1mb", "1 MB messages", Load(size=MB), JMS + LEAN, 1.25),
     Series("targets", "topic", "Topic, 1 subscriber", Load(mode="TOPIC"), JMS, 1.25),
-    Series(
-        "floor", "no-consumer", "No consumer", Load(consumers=0, queue="floor"), (FLOOR_3, CLUSTER, FLOOR_1, SINGLE)
-    ),
+    Series("floor", "no-consumer", "1 KiB, no consumer", Load(consumers=0, queue="floor"), FLOORS),
+    # Without a consumer, this load would measure how ReplicaMQ moves a growing backlog into its store.
+    Series("floor", "1mb", "1 MB, one consumer", Load(size=MB), FLOORS, 1.25),
     Series("latency", "fixed", "Fixed rate", replace(PIPELINED, rate=FIXED_RATE), JMS + LEAN, 2.5),
     Series("more", "64", "64 producers, each send confirmed", SIXTY_FOUR, JMS + LEAN),
     Series("more", "async", "`useAsyncSend`", Load(mode="ASYNC"), JMS),

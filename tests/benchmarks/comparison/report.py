@@ -162,22 +162,24 @@ def cpu_times(measured: Measured) -> list[str]:
 
 
 def floor(results: Results) -> Iterator[str]:
-    for _, measured in rows_of(results, "floor"):
+    rows = []
+    for series, measured in rows_of(results, "floor"):
+        for nodes, least, ours in (("3", plan.FLOOR_3, CLUSTER), ("1", plan.FLOOR_1, SINGLE)):
+            means = [1e6 / measured.median(side.key) for side in (least, ours)]
+            rows.append([series.label, nodes, *map(number, means), f"{means[1] - means[0]:,.0f}"])
+            rows[-1] += [str(measured.ratio(least.key, ours.key)), f"{measured.ratio(ours.key, least.key).median:.0%}"]
+            rows[-1] += [number(measured.median(side.key, "p50_us")) for side in (least, ours)]
+    if rows:
         yield "### The floor of a confirmed send"
         yield (
             "`tests/benchmarks/load/floor.c` makes only the socket hops and syncs of a send. Its master passes the\n"
-            "message to two replica processes and syncs its own preallocated log. It confirms after that sync and the\n"
-            "first replica's answer. The client is the lean one, with one producer and **no consumer**.\n"
+            "message to two replica processes and syncs its own preallocated log. After that sync and the first\n"
+            "replica's answer, it confirms the send and delivers the message to the consumer, if there is one.\n"
+            "It does not store acknowledgements. The client is the lean one, with one producer.\n"
             "Times are per send, in µs."
         )
-        rows = []
-        for nodes, least, ours in (("3", plan.FLOOR_3, CLUSTER), ("1", plan.FLOOR_1, SINGLE)):
-            means = [1e6 / measured.median(side.key) for side in (least, ours)]
-            times = [*means, *(measured.median(side.key, "p50_us") for side in (least, ours))]
-            distance = [f"{means[1] - means[0]:,.0f}", str(measured.ratio(least.key, ours.key))]
-            rows.append([nodes, *map(number, times[:2]), *distance, *map(number, times[2:])])
-        titles = ["Floor, mean", "ReplicaMQ, mean", "Distance", "ReplicaMQ / floor", "Floor, p50", "ReplicaMQ, p50"]
-        yield table(["Nodes", *titles], rows)
+        titles = ["Load", "Nodes", "Floor, mean", "ReplicaMQ, mean", "Distance", "ReplicaMQ / floor"]
+        yield table([*titles, "Share of the floor's rate", "Floor, p50", "ReplicaMQ, p50"], rows)
 
 
 def latency(results: Results) -> Iterator[str]:

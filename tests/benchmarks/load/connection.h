@@ -27,7 +27,7 @@ struct connection {
     int64_t outstanding;
     /* Messages that a consumer may still request. */
     int64_t quota;
-    bool is_consumer, is_ready, is_closed;
+    bool is_consumer, is_topic, is_ready, is_closed;
 };
 
 struct protocol {

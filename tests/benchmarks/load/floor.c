@@ -4,21 +4,37 @@
  *
  * The master reads a send, passes it to the replica processes, and writes and syncs its own log. Each replica writes, syncs
  * and answers. The master confirms after its own sync and the first answer. REPLICAS is 2, or 0 for a single node.
- * It speaks just enough STOMP for one producer of queue.c with one send in flight. Nothing is ever read back.
+ * It speaks just enough STOMP for one producer of queue.c with one send in flight, and for at most one consumer, which receives
+ * each message after its commit. Acknowledgements are discarded, and the log is never read.
  */
 #include "loopback.h"
 
-#define REPLICAS_MAX 2
-#define LOG_BYTES (16 << 20)
-#define PAGE_BYTES 4096
-#define FRAME_BYTES_MAX (64 << 10)
+#include <pthread.h>
+#include <sys/uio.h>
 
-struct log {
-    int fd;
-    off_t offset;
+#define REPLICAS_MAX 2
+#define REGION_BYTES (16 << 20)
+#define PAGE_BYTES 4096
+#define LARGE_WRITE_BYTES_MIN (64 << 10)
+#define LARGE_FOLIO_BYTES (1 << 20)
+/* The largest body of queue.c, and its headers. */
+#define FRAME_BYTES_MAX ((4 << 20) + PAGE_BYTES)
+
+/* A STOMP frame as the replicas receive it. The length lets them sync once for a frame that takes several reads. */
+struct record {
+    uint32_t size;
+    char frame[FRAME_BYTES_MAX + 1];
 };
 
-static char frame[FRAME_BYTES_MAX + 1];
+/* The file has one circular region for small writes and one for large ones. The writes that zero a region decide the size of its
+ * folios in the page cache, and a later write is fastest in folios of about its own size. */
+struct log {
+    int fd;
+    off_t offsets[2];
+};
+
+static struct log master_log;
+static _Atomic int consumer = -1;
 static struct pollfd replicas[REPLICAS_MAX];
 static int replica_count;
 
@@ -28,20 +44,23 @@ static void write_all(int fd, const void *bytes, size_t size) {
 
 /* The file is allocated and zeroed beforehand, so that a sync has no metadata to write. */
 static struct log create_log(const char *directory, int node) {
-    static const char zeros[PAGE_BYTES];
+    static char zeros[LARGE_FOLIO_BYTES];
     char path[PAGE_BYTES];
     snprintf(path, sizeof path, "%s/log-%d", directory, node);
     int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC, 0600);
     if (fd < 0) FAIL("%s: %s", path, strerror(errno));
-    for (int size = 0; size < LOG_BYTES; size += PAGE_BYTES) write_all(fd, zeros, PAGE_BYTES);
+    for (int size = 0; size < REGION_BYTES; size += PAGE_BYTES) write_all(fd, zeros, PAGE_BYTES);
+    for (int size = 0; size < REGION_BYTES; size += LARGE_FOLIO_BYTES) write_all(fd, zeros, LARGE_FOLIO_BYTES);
     if (fsync(fd) < 0) FAIL("%s: %s", path, strerror(errno));
-    return (struct log){fd, 0};
+    return (struct log){.fd = fd};
 }
 
-static void append(struct log *log, ssize_t size) {
-    if (log->offset + size > LOG_BYTES) log->offset = 0;
-    if (pwrite(log->fd, frame, size, log->offset) != size || fdatasync(log->fd) < 0) FAIL("log: %s", strerror(errno));
-    log->offset += size;
+static void append(struct log *log, const void *bytes, ssize_t size) {
+    int region = size >= LARGE_WRITE_BYTES_MIN;
+    if (log->offsets[region] + size > REGION_BYTES) log->offsets[region] = 0;
+    off_t offset = region * REGION_BYTES + log->offsets[region];
+    if (pwrite(log->fd, bytes, size, offset) != size || fdatasync(log->fd) < 0) FAIL("log: %s", strerror(errno));
+    log->offsets[region] += size;
 }
 
 static int listen_on(int port) {
@@ -52,19 +71,37 @@ static int listen_on(int port) {
     return fd;
 }
 
-/* Returns the master's end of the connection. The replica answers with its count of durable bytes, and ends with the master. */
+/* The length of the complete records at the start of `input`. */
+static size_t complete_records(const char *input, size_t length) {
+    size_t end = 0;
+    for (uint32_t size; length - end >= sizeof size; end += sizeof size + size) {
+        memcpy(&size, input + end, sizeof size);
+        if (length - end < sizeof size + size) break;
+    }
+    return end;
+}
+
+/* Answers each sync with the count of durable bytes, and returns when the master ends. */
+static void replicate(int master, struct log log) {
+    static char input[sizeof(struct record)];
+    uint64_t durable = 0;
+    for (ssize_t count, length = 0; (count = read(master, input + length, sizeof input - length)) > 0;) {
+        size_t size = complete_records(input, length += count);
+        if (!size) continue;
+        append(&log, input, size);
+        durable += size;
+        write_all(master, &durable, sizeof durable);
+        memmove(input, input + size, length -= size);
+    }
+}
+
+/* Returns the master's end of the connection. */
 static int start_replica(struct log log) {
     struct sockaddr_in address;
     int listener = listen_on(0);
     getsockname(listener, (struct sockaddr *)&address, &(socklen_t){sizeof address});
     if (fork() == 0) {
-        int master = connect_to(ntohs(address.sin_port));
-        uint64_t durable = 0;
-        for (ssize_t size; (size = read(master, frame, FRAME_BYTES_MAX)) > 0;) {
-            append(&log, size);
-            durable += size;
-            write_all(master, &durable, sizeof durable);
-        }
+        replicate(connect_to(ntohs(address.sin_port)), log);
         exit(0);
     }
     int fd = without_delay(accept(listener, NULL, NULL));
@@ -85,15 +122,16 @@ static void wait_for_a_replica(uint64_t position) {
     }
 }
 
-static void commit(struct log *log, size_t size) {
+static void commit(const struct record *record) {
     static uint64_t position;
-    for (int index = 0; index < replica_count; index++) write_all(replicas[index].fd, frame, size);
-    append(log, size);
+    size_t size = sizeof record->size + record->size;
+    for (int index = 0; index < replica_count; index++) write_all(replicas[index].fd, record, size);
+    append(&master_log, record, size);
     if (replica_count) wait_for_a_replica(position += size);
 }
 
 /* The frame's length, or 0 once the client has gone. */
-static size_t read_frame(int client) {
+static size_t read_frame(int client, char *frame) {
     for (size_t size = 0;;) {
         ssize_t count = read(client, frame + size, FRAME_BYTES_MAX - size);
         if (count <= 0) return 0;
@@ -103,18 +141,56 @@ static size_t read_frame(int client) {
     }
 }
 
-static void serve(int client, struct log *log) {
-    for (size_t size; (size = read_frame(client));) {
-        char answer[128] = "CONNECTED\nversion:1.2\n\n";
-        const char *receipt = strstr(frame, "\nreceipt:");
-        if (strncmp(frame, "SEND\n", 5) == 0) commit(log, size);
-        if (receipt) {
-            const char *id = strchr(receipt, ':') + 1;
-            snprintf(answer, sizeof answer, "RECEIPT\nreceipt-id:%.*s\n\n", (int)strcspn(id, "\n"), id);
-        }
-        write_all(client, answer, strlen(answer) + 1);
+static void confirm(int client, const char *frame) {
+    char answer[128] = "CONNECTED\nversion:1.2\n\n";
+    const char *receipt = strstr(frame, "\nreceipt:");
+    if (receipt) {
+        const char *id = strchr(receipt, ':') + 1;
+        snprintf(answer, sizeof answer, "RECEIPT\nreceipt-id:%.*s\n\n", (int)strcspn(id, "\n"), id);
     }
+    write_all(client, answer, strlen(answer) + 1);
+}
+
+static void deliver(struct record *record) {
+    char head[] = "MESSAGE\nack:0";
+    struct iovec parts[] = {{head, strlen(head)}, {record->frame + strlen("SEND"), record->size - strlen("SEND")}};
+    if (writev(consumer, parts, 2) != (ssize_t)(parts[0].iov_len + parts[1].iov_len)) FAIL("the consumer has gone");
+}
+
+/* Unlike a producer's frames, several acknowledgements can arrive in one read. */
+static void serve_consumer(int client, const char *subscription) {
+    FILE *input = fdopen(dup(client), "r");
+    char *frame = NULL;
+    size_t capacity = 0;
+    ssize_t size;
+    consumer = client;
+    confirm(client, subscription);
+    do size = getdelim(&frame, &capacity, 0, input);
+    while (size > 0 && strncmp(frame, "ACK\n", 4) == 0);
+    consumer = -1;
+    if (size > 0) confirm(client, frame);
+    free(frame);
+    fclose(input);
+}
+
+static void *serve(void *socket) {
+    int client = (intptr_t)socket;
+    struct record *record = malloc(sizeof *record);
+    if (!record) FAIL("out of memory");
+    while ((record->size = read_frame(client, record->frame))) {
+        if (strncmp(record->frame, "SEND\n", 5) == 0) {
+            commit(record);
+            confirm(client, record->frame);
+            if (consumer >= 0) deliver(record);
+        } else if (strncmp(record->frame, "SUBSCRIBE\n", 10) == 0) {
+            serve_consumer(client, record->frame);
+        } else {
+            confirm(client, record->frame);
+        }
+    }
+    free(record);
     close(client);
+    return NULL;
 }
 
 int main(int count, char **arguments) {
@@ -124,6 +200,10 @@ int main(int count, char **arguments) {
     for (int index = 0; index < replica_count; index++) {
         replicas[index] = (struct pollfd){start_replica(create_log(arguments[2], index + 1)), POLLIN, 0};
     }
-    struct log log = create_log(arguments[2], 0);
-    for (int listener = listen_on(atoi(arguments[1]));;) serve(without_delay(accept(listener, NULL, NULL)), &log);
+    master_log = create_log(arguments[2], 0);
+    for (int listener = listen_on(atoi(arguments[1]));;) {
+        pthread_t thread;
+        intptr_t client = without_delay(accept(listener, NULL, NULL));
+        if (pthread_create(&thread, NULL, serve, (void *)client) || pthread_detach(thread)) FAIL("cannot start a thread");
+    }
 }

@@ -3,6 +3,9 @@
  * A generator runs pairs of one producer and one consumer, each pair on its own destination. Every body starts with its
  * sequence number. After the given time it waits for the outstanding messages, and prints one JSON object. It fails if a
  * message is lost, duplicated or reordered.
+ *
+ * With `count=N` instead of the time, each pair sends N messages. The generator then pauses before the first message and after
+ * the last: it prints an empty line and waits for one, so that the caller can measure without the connections' setup.
  */
 #include <arpa/inet.h>
 #include <errno.h>
@@ -29,6 +32,7 @@
 struct options {
     int port, pairs, window, body_bytes;
     double seconds;
+    uint64_t count;
     const char *prefix;
 };
 
@@ -49,7 +53,7 @@ static double clock_seconds(clockid_t clock) {
 }
 
 static void read_options(int count, char **arguments, int expected, const char *more) {
-    if (count != expected) FAIL("usage: %s PORT PREFIX PAIRS WINDOW BODY_BYTES SECONDS %s", arguments[0], more);
+    if (count != expected) FAIL("usage: %s PORT PREFIX PAIRS WINDOW BODY_BYTES SECONDS|count=N %s", arguments[0], more);
     options = (struct options){
         .port = atoi(arguments[1]),
         .prefix = arguments[2],
@@ -58,6 +62,7 @@ static void read_options(int count, char **arguments, int expected, const char *
         .body_bytes = atoi(arguments[5]),
         .seconds = atof(arguments[6]),
     };
+    sscanf(arguments[6], "count=%lu", &options.count);
     if (options.pairs < 1 || options.pairs > PAIRS_MAX) FAIL("PAIRS must be 1 to %d", PAIRS_MAX);
     if (options.window < 1 || options.window > BACKLOG_MAX) FAIL("WINDOW must be 1 to %d", BACKLOG_MAX);
     if (options.body_bytes < 8 || options.body_bytes > BODY_BYTES_MAX) FAIL("BODY_BYTES must be 8 to %d", BODY_BYTES_MAX);
@@ -80,12 +85,21 @@ static size_t transferred(ssize_t count) {
     return count;
 }
 
+static void pause_for_caller(void) {
+    if (!options.count) return;
+    putchar('\n');
+    fflush(stdout);
+    getchar();
+}
+
 static void start(void) {
+    pause_for_caller();
     started = clock_seconds(CLOCK_MONOTONIC);
     is_sending = true;
 }
 
 static bool may_send(const struct tally *tally) {
+    if (options.count && tally->sent == options.count) return false;
     return is_sending && tally->sent - tally->confirmed < (uint64_t)options.window &&
            tally->sent - tally->received < BACKLOG_MAX;
 }
@@ -100,6 +114,7 @@ static void receive_body(struct tally *tally, const void *body) {
 static bool is_finished(void) {
     if (!started) return false;
     is_sending = clock_seconds(CLOCK_MONOTONIC) < started + options.seconds;
+    for (int pair = 0; options.count && pair < options.pairs; pair++) is_sending |= tallies[pair].sent < options.count;
     for (int pair = 0; pair < options.pairs && !is_sending; pair++) {
         if (tallies[pair].confirmed != tallies[pair].sent || tallies[pair].received != tallies[pair].sent) return false;
     }
@@ -116,6 +131,7 @@ static void wait_for_sockets(struct pollfd *sockets, int count) {
 }
 
 static void report(void) {
+    pause_for_caller();
     uint64_t messages = 0;
     for (int pair = 0; pair < options.pairs; pair++) messages += tallies[pair].received;
     printf("{\"messages\": %lu, \"seconds\": %f, \"cpu_seconds\": %f}\n", messages,

@@ -1,12 +1,13 @@
 /* Queue load over STOMP or NATS JetStream, so that both sides of a comparison have the same client.
  *
  *     queue protocol=stomp|nats port=N tls=0|1 queue=NAME producers=N consumers=N window=N size=BYTES
- *           rate=PER_SECOND count=N warm_up=SECONDS seconds=SECONDS
+ *           rate=PER_SECOND count=N warm_up=SECONDS seconds=SECONDS mode=SYNC|TOPIC
  *
  * Producers and consumers share one queue, each on its own connection. A producer has at most `window` unconfirmed sends.
  * With a `rate`, sends follow a fixed schedule, and latency counts from the scheduled time, so a stall delays every send
  * that was due during it. With a `count` instead of a duration, it fills the queue (no consumers) or drains it (no
  * producers). It prints one JSON object, and fails if a message is lost, duplicated or has the wrong size.
+ * `mode=TOPIC` uses a topic instead, over STOMP and with one consumer.
  */
 #include "nats.h"
 #include "stomp.h"
@@ -160,6 +161,7 @@ static void open_connections(char **arguments) {
             .id = run + index,
             .quota = load.count ? load.count : INT64_MAX,
             .is_consumer = index >= load.producers,
+            .is_topic = strcmp(option(arguments, "mode="), "TOPIC") == 0,
         };
         if (atoi(option(arguments, "tls="))) start_tls(connection, protocol->greets_before_tls);
         fcntl(connection->fd, F_SETFL, O_NONBLOCK);

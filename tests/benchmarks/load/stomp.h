@@ -6,20 +6,24 @@ static void stomp_end_frame(struct connection *connection) {
     put(connection, "", 1);
 }
 
+static const char *stomp_kind(const struct connection *connection) {
+    return connection->is_topic ? "topic" : "queue";
+}
+
 static void stomp_open(struct connection *connection) {
     put_text(connection, "CONNECT\naccept-version:1.2\nhost:127.0.0.1\nheart-beat:0,0\n\n");
     stomp_end_frame(connection);
 }
 
 static void stomp_subscribe(struct connection *connection) {
-    put_text(connection, "SUBSCRIBE\nid:1\ndestination:/queue/%s\nack:client-individual\nprefetch-count:%d\nreceipt:open\n\n",
-             connection->queue, PREFETCH);
+    put_text(connection, "SUBSCRIBE\nid:1\ndestination:/%s/%s\nack:client-individual\nprefetch-count:%d\nreceipt:open\n\n",
+             stomp_kind(connection), connection->queue, PREFETCH);
     stomp_end_frame(connection);
 }
 
 static void stomp_begin_send(struct connection *connection, uint64_t number, size_t size) {
-    put_text(connection, "SEND\ndestination:/queue/%s\npersistent:true\nreceipt:%lu\ncontent-length:%zu\n\n",
-             connection->queue, number, size);
+    put_text(connection, "SEND\ndestination:/%s/%s\npersistent:true\nreceipt:%lu\ncontent-length:%zu\n\n",
+             stomp_kind(connection), connection->queue, number, size);
 }
 
 static void stomp_close(struct connection *connection) {
