@@ -173,7 +173,8 @@ def test_the_alerts_use_real_metrics_and_notice_real_faults(prometheus, cluster,
     client.send("/queue/ActiveMQ.DLQ", "x")
     cluster.master_node().request("POST", "/api/v1/durables", {"client_id": "app", "name": name, "topic": name})
     only_with_sql_or_tls = {"replicamq_store_rolled_back", "replicamq_certificate_expiry_timestamp_seconds"}
-    for metric in set(re.findall(r"replicamq_\w+", " ".join(rules.values()))) - only_with_sql_or_tls:
+    # tests/site_py/test_monitoring.py covers the metrics of a second site.
+    for metric in set(re.findall(r"replicamq_(?!site_)\w+", " ".join(rules.values()))) - only_with_sql_or_tls:
         until(metric, lambda metric=metric: prometheus.query(metric))
     until("the queues' alerts", lambda: {"QueueWithoutConsumer", "DeadLetters", "LastingProblem"} <= active())
     until(

@@ -10,10 +10,11 @@ from contextlib import closing, suppress
 import pytest
 
 from authority import Authority
-from cluster_handle import free_ports, wait_for_port
+from cluster_handle import binary, clean_environment, free_ports, wait_for_port
 from support.brokers.nodes import Cluster, Standalone, until
 from support.clients.stomp import Client
 from support.faulty_proxy import FaultyProxy, Reply, delay, garbage, length_prefixed, overwrite, stall, truncate
+from support.lacking import not_tested
 
 NUMBERS = itertools.count()
 # Offsets in a reply, which starts with its length, its request's id, a transaction id and an error code.
@@ -190,3 +191,40 @@ def test_discovery_survives_a_huge_count(proxy, start_broker):
     node = start_broker(f'discovery_uri = "{uri}"\n[[network]]\nuri = "{uri}"')
     injection.wait_until_closed()
     until("it finds its own znode", lambda: "own_broker" in node.get("/api/v1/network").text)
+
+
+def start_with_hosts(node, hosts):
+    """Starts the node in a mount namespace where `hosts` is its only source of names."""
+    if subprocess.run(["unshare", "--mount", "true"]).returncode:
+        not_tested("a mount namespace cannot be created")
+    sources = node.folder / "nsswitch.conf"
+    sources.write_text("hosts: files\n")
+    script = 'mount --bind "$1" /etc/hosts && mount --bind "$2" /etc/nsswitch.conf && exec "$3" serve --config "$4"'
+    command = ["unshare", "--mount", "sh", "-c", script, "sh", hosts, sources, binary(), node.configuration]
+    with node.configuration.with_suffix(".log").open("ab") as log:
+        node.process = subprocess.Popen(command, env=clean_environment(), stdout=log, stderr=log)
+
+
+@pytest.mark.parametrize(
+    "name",
+    [pytest.param("first.test", id="moved"), pytest.param("second.test", id="resolved late", marks=pytest.mark.long)],
+)
+def test_a_session_continues_at_an_address_that_was_unknown_when_it_began(zookeeper, tmp_path, name):
+    hosts, (port,) = tmp_path / "hosts", free_ports(1)
+    hosts.write_text("")
+    keys = f'zk_address = "first.test:{port},second.test:{port}"\nzk_path = "/replies-{next(NUMBERS)}"\n'
+    node = Standalone(tmp_path, keys + 'zk_session_timeout = "10s"\nreplicas = 1\nbind = "tcp://127.0.0.1:0"')
+    start_with_hosts(node, hosts)
+    try:
+        until("the node misses the name", lambda: "cannot resolve first.test" in node.log())
+        assert node.get("/health/live").status == 200
+        with FaultyProxy(zookeeper, address=("127.0.0.2", port)) as new:
+            with FaultyProxy(zookeeper, address=("127.0.0.1", port)):
+                hosts.write_text("127.0.0.1 first.test\n")
+                until("the node serves", lambda: "listening for STOMP" in node.log())
+                hosts.write_text(f"127.0.0.2 {name}\n")
+            until("the node uses the new address", lambda: new.connections)
+            until("the session continues", lambda: "connected to ZooKeeper again, in the same session" in node.log())
+            node.stop()
+    finally:
+        node.stop()

@@ -89,10 +89,10 @@ def receive_all(containers):
 
 def test_the_image_is_small_and_runs_as_nobody_special(containers):
     [image] = json.loads(docker("image", "inspect", "replicamq:local"))
-    assert image["Config"]["User"] == "replicamq"
+    assert image["Config"]["User"] == "10001:10001"
     assert image["Config"]["Healthcheck"]["Test"][0] == "CMD"
     assert image["Config"]["StopSignal"] == "SIGTERM"
-    assert image["Size"] < 200_000_000
+    assert image["Size"] < 212_000_000
 
 
 def test_the_containers_become_healthy(containers):

@@ -45,14 +45,14 @@ def test_the_defaults_are_those_of_the_binary(replicamq, sample, tmp_path):
     examples = {"broker_name", "zk_password", "zk_password_file", "security_token", "web_origins"}
     examples |= {"tls_certificate", "tls_key", "tls_client_ca", "tls_client_auth", "users_file", "anonymous_access"}
     examples |= {"discovery_uri", "shared_directory", "io_threads", "definitions_file", "tls_client_crl"}
-    examples |= {key for key in shown if key.startswith("sql_")}
+    examples |= {key for key in shown if key.startswith(("sql_", "site_"))}
     examples |= {"users_properties", "groups_properties", "certificate_login", "certificate_users"}
     examples |= {key for key in shown if key.startswith("ldap_")}
     examples |= {key for key in shown if key.startswith(("zk_tls_", "zk_sasl_", "replication_tls_", "secondary_token"))}
     examples |= {"admin_tls_ca", "admin_groups", "operator_groups", "monitor_groups", "admin_hosts", "admin_origins"}
     examples |= {key for key in shown if key.startswith(("tls_key", "tls_truststore", "jasypt_", "anonymous_"))}
     examples |= {"admin_realm", "admin_users_properties", "admin_groups_properties"}
-    examples |= {"client_login", "certificate_groups", "certificate_fallback", "strict_properties"}
+    examples |= {"client_login", "certificate_groups", "certificate_fallback", "strict_properties", "members"}
     wrong = {
         key: (value, effective.get(key))
         for key, value in shown.items()

@@ -11,7 +11,8 @@ from cluster_handle import binary
 from released import format_6
 from released.format_6 import client_id, durable
 from released.support import HERE, PARTS, Broker, version, xid
-from test_released_data import RELEASES, SCHEDULER, branch, queue, stored, texts, until_marker
+from released.test_records import SCHEDULER, branch, queue, stored, texts, until_marker
+from test_released_data import RELEASES
 
 MINUTE_MS = 60_000
 

@@ -54,6 +54,7 @@ def test_make_install(tmp_path):
     check_broker(prefix / "bin/replicamq", tmp_path)
     unit = (prefix / "lib/systemd/system/replicamq@.service").read_text()
     assert (tmp_path / re.search(r"Documentation=file:/(\S+)", unit)[1]).is_file()
+    assert "The LevelDB Authors" in (prefix / "share/doc/replicamq/THIRD-PARTY-LICENSES").read_text()
     site = prefix / "share/doc/replicamq/html"
     assert "Production checklist" in (site / "index.html").read_text()
     assert list(site.glob("searchindex*.js"))

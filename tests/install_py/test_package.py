@@ -65,10 +65,21 @@ def test_the_checksums_match_and_the_tarball_is_reproducible(packages):
     subprocess.run(["sha256sum", "--check", "SHA256SUMS", "SHA256SUMS.1"], cwd=packages, check=True)
 
 
+def test_both_packages_have_the_licenses_and_the_chart(packages, tmp_path):
+    subprocess.run(["dpkg-deb", "--extract", next(packages.glob("*.deb")), tmp_path], check=True)
+    subprocess.run(["tar", "-xf", next(packages.glob("*.tar.gz")), "-C", tmp_path], check=True)
+    for prefix in (tmp_path / "usr", next(tmp_path.glob("replicamq-*"))):
+        assert "The LevelDB Authors" in (prefix / "share/doc/replicamq/THIRD-PARTY-LICENSES").read_text()
+        subprocess.run(
+            ["diff", "-r", ROOT / "deploy/helm/replicamq", prefix / "share/replicamq/helm/replicamq"], check=True
+        )
+
+
 def test_upgrade_removal_and_purge_keep_the_messages(packages):
     (port,) = free_ports(1)
     with machine(packages, f"--publish=127.0.0.1:{port}:61613", DEBIAN, "sleep", "infinity") as run:
-        run(INSTALL.format(1))
+        run("apt-get update; " + INSTALL.format(1))
+        run("test -s /etc/ssl/certs/ca-certificates.crt")
         assert run("stat -c '%a %s' /etc/replicamq/token") == "600 64"
         run("sed -i 's/127.0.0.1:61613/0.0.0.0:61613/' /etc/replicamq/standalone.toml")
         settings = run("cat /etc/replicamq/*")

@@ -17,6 +17,7 @@ from support import ROOT
 from support.brokers.nodes import replicamq, until
 from support.clients.stomp import Client
 from support.namespace import network_namespace
+from support.services import prometheus
 
 INIT = ("cluster", "init", "--zk-address", "127.0.0.1", "--output", "out")
 
@@ -112,6 +113,29 @@ def test_nodes_of_a_later_run_can_be_added(zookeeper, shell, tmp_path):
     assert json.loads(shell.run("status", "--json", *config))["replicas"] == 3
 
 
+@pytest.mark.long
+def test_prometheus_scrapes_a_default_cluster_as_the_manual_says(zookeeper, shell, tmp_path):
+    etc, hosts = tmp_path / "etc", ["127.0.0.1"] * 3
+    shell.run(*INIT, *hosts, "--config-directory", etc, "--data-directory", tmp_path / "data")
+    for number in (1, 2, 3):
+        shutil.copytree(tmp_path / f"out/broker-{number}", etc, dirs_exist_ok=True)
+        shell.run("start", "--config", etc / f"broker-{number}.toml")
+    shell.run("check", "ready", "--wait", "1m", "--config", etc / "broker-1.toml")
+    blocks = re.findall(r"```sh\n(.*?)```", (ROOT / "docs/monitoring.md").read_text(), re.DOTALL)
+    [steps] = [block.replace("/etc/replicamq", str(etc)) for block in blocks if "user add prometheus" in block]
+    script = f'replicamq() {{ "{binary()}" "$@"; }}\n{steps}'
+    subprocess.run(["bash", "-ec", script], cwd=tmp_path, env=shell.environment, check=True)
+
+    sample = (prometheus.MONITORING / "prometheus.yml").read_text()
+    with prometheus.running(tmp_path, sample, targets=[f"127.0.0.1:{port}" for port in (8161, 8162, 8163)]) as server:
+        until("all nodes are scraped", lambda: server.query("sum(replicamq_ready)") == [({}, 3)])
+        assert server.query("sum(replicamq_master)") == [({}, 1)]
+    assert may_administer(etc / "broker-1.toml", "admin", (tmp_path / "out/admin-password").read_text().strip())
+    assert not may_administer(
+        etc / "broker-1.toml", "prometheus", (tmp_path / "replicamq-password").read_text().strip()
+    )
+
+
 def test_each_node_gets_its_own_files(shell, tmp_path):
     output = shell.run(*INIT, "east=MQ1.example.com", "192.0.2.7", "[2001:db8::1]")
     out = tmp_path / "out"
@@ -135,6 +159,7 @@ def test_each_node_gets_its_own_files(shell, tmp_path):
     ]:
         keys = tomllib.loads((out / node / f"{node}.toml").read_text())
         assert (keys["hostname"], keys["replicas"], keys["admin"]) == (host, 3, f"https://{interface}:8161")
+        assert keys["members"] == "east,broker-2,broker-3"
         assert (out / node / "token").read_text().strip() == token
         for purpose in ("sslserver", "sslclient"):
             verify = ["openssl", "verify", "-x509_strict", "-purpose", purpose, check, host, "-CAfile", "ca.pem"]
