@@ -331,7 +331,8 @@ def test_a_node_and_the_cluster_commands_use_tls_and_sasl_with_zookeeper(tmp_pat
         client = Client(node.address("stomp"))
         client.send("/queue/secured", "confirmed")
         client.close()
-        assert "claimed by alone" in node.command("cluster", "nodes").stdout
+        answer = node.command("cluster", "nodes")
+        assert "claimed by alone" in answer.stdout, answer.stderr
         shown = node.command("serve", "--check-config")
         assert 'secondary_token = "***"' in shown.stdout
         assert not re.findall(r"\w+-secret|PRIVATE KEY", node.log() + shown.stdout + shown.stderr)

@@ -185,6 +185,15 @@ def test_a_corrupt_znode_is_read_again(node, proxy, data):
         wait_until_registered(node)
 
 
+@pytest.mark.parametrize("fault", [truncate, stall])
+def test_a_cluster_command_connects_again_after_a_failed_handshake(node, proxy, fault):
+    node.stop()
+    injection = proxy.inject(fault, when=is_handshake)
+    answer = node.command("cluster", "nodes")
+    assert injection.applied.is_set()
+    assert "claimed by alone" in answer.stdout, answer.stderr
+
+
 def test_discovery_survives_a_huge_count(proxy, start_broker):
     uri = f"zookeeper://127.0.0.1:{proxy.port}/discovery"
     injection = proxy.inject(overwrite(BODY, HUGE), when=is_listing(b"broker-"))

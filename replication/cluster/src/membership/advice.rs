@@ -7,9 +7,14 @@ const SASL: &str = "the server probably requires SASL, or has rejected the login
 /// The start of the report of a failed TLS handshake.
 pub(super) const HANDSHAKE: &str = "the TLS handshake with ";
 
-/// The end of the warning about a failed connection attempt. A server that rejects the login is running.
+/// Whether a connection attempt reached a running server, and failed in the login or the TLS handshake.
+pub(super) fn is_rejection(failure: &str) -> bool {
+    failure.contains(SASL) || failure.contains(HANDSHAKE)
+}
+
+/// The end of the warning about a failed connection attempt.
 pub(super) fn remedy(failure: &str) -> &'static str {
-    if failure.contains(SASL) || failure.contains(HANDSHAKE) {
+    if is_rejection(failure) {
         ""
     } else {
         ": start it, or correct zk_address"

@@ -266,7 +266,7 @@ impl Operator {
         };
         let servers = Servers::new(&paths.hosts, access.security.clone());
         servers.resolved(access.timeout).await;
-        let connected = servers.connect_once(connector, access.timeout).await;
+        let connected = servers.connect_within(&connector, access.timeout).await;
         let client = connected.map_err(unreachable)?.client;
         Ok(Self {
             access,

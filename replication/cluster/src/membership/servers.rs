@@ -11,10 +11,10 @@ use futures::future::join_all;
 use futures::stream::FuturesUnordered;
 use replicamq_panics::{Scope, contain};
 use tokio::runtime::Handle;
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 use zookeeper_client as zk;
 
-use super::advice::explain_connect;
+use super::advice::{explain_connect, is_rejection};
 use super::driver::{self, Connected};
 use super::relay::{Relay, RelayTls, loopback_pair};
 use super::security::{KeeperSecurity, probe};
@@ -30,6 +30,9 @@ const ATTEMPT_EVERY_WHEN_DOWN: Duration = Duration::from_secs(1);
 
 /// Attempts at one time, far below ZooKeeper's default of 60 connections per client address.
 const ATTEMPTS_MAX: usize = 8;
+
+/// Retries of a command: enough for a usual ZooKeeper election, and few enough to report a wrong address quickly.
+const RETRIES_MAX: usize = 6;
 
 /// How long a new session waits for first lookups.
 const LOOKUP_WAIT: Duration = Duration::from_secs(2);
@@ -66,7 +69,7 @@ impl Servers {
     }
 
     /// One attempt that tries each server once. The error names the servers without an address.
-    pub(super) async fn connect_once(
+    async fn connect_once(
         &self,
         connector: zk::Connector,
         time_max: Duration,
@@ -138,6 +141,26 @@ impl Servers {
         let cause = join_all(probes).await.into_iter().flatten().next();
         problems.push(cause.unwrap_or(problem));
         Err(problems.join("; "))
+    }
+
+    /// Makes a few attempts within `time_max`, and returns the last error. A rejection is not retried.
+    pub(super) async fn connect_within(
+        &self,
+        connector: &zk::Connector,
+        time_max: Duration,
+    ) -> Result<Connected, String> {
+        let deadline = Instant::now() + time_max;
+        let time_left = || deadline.saturating_duration_since(Instant::now());
+        let mut result = self.connect_once(connector.clone(), time_max).await;
+        for _ in 0..RETRIES_MAX {
+            let is_transient = matches!(&result, Err(problem) if !is_rejection(problem));
+            if !is_transient || time_left() <= ATTEMPT_EVERY {
+                break;
+            }
+            sleep(ATTEMPT_EVERY).await;
+            result = self.connect_once(connector.clone(), time_left()).await;
+        }
+        result
     }
 
     /// Waits until every name has been looked up once, or for `time_max`.
