@@ -194,6 +194,20 @@ def test_a_cluster_command_connects_again_after_a_failed_handshake(node, proxy, 
     assert "claimed by alone" in answer.stdout, answer.stderr
 
 
+def test_the_login_waits_for_the_reply_to_the_handshake():
+    """ZooKeeper's Netty server can answer the two in the wrong order."""
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        command = [binary(), "cluster", "nodes", f"--zk-address=127.0.0.1:{silent.getsockname()[1]}"]
+        login = {"REPLICAMQ_ZK_SASL_USER": "mq", "REPLICAMQ_ZK_SASL_PASSWORD": "secret"}
+        with subprocess.Popen(command, env=clean_environment() | login) as client:
+            try:
+                with silent.accept()[0] as connection, connection.makefile("rb") as stream:
+                    requests = stream.read()
+            finally:
+                client.kill()
+    assert len(requests) == length_prefixed(requests)
+
+
 def test_discovery_survives_a_huge_count(proxy, start_broker):
     uri = f"zookeeper://127.0.0.1:{proxy.port}/discovery"
     injection = proxy.inject(overwrite(BODY, HUGE), when=is_listing(b"broker-"))

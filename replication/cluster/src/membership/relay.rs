@@ -125,14 +125,22 @@ async fn forward<S: AsyncRead + AsyncWrite + Unpin>(
     connect: impl Future<Output = io::Result<S>>,
 ) -> io::Result<Infallible> {
     let handshake = timeout(LOCAL_TIMEOUT, read_frame(&mut library)).await??;
+    // The library sends its login at once, and ZooKeeper's Netty server can answer that before the handshake.
+    // Requests therefore wait in `early` until the session is open.
+    let open_session = async {
+        let mut server = connect.await?;
+        write_frame(&mut server, &handshake).await?;
+        let session = read_frame(&mut server).await?;
+        io::Result::Ok((server, session))
+    };
     let mut early = Vec::new();
     let mut until_closed = (&mut library).take(FRAME_BYTES_MAX.into());
     // The library's timeout ends an attempt that hangs. A cancelled `read_to_end` keeps the bytes that it has read.
-    let mut server = tokio::select! {
-        connected = connect => connected?,
+    let (server, session) = tokio::select! {
+        opened = open_session => opened?,
         _ = until_closed.read_to_end(&mut early) => return Err(io::ErrorKind::UnexpectedEof.into()),
     };
-    write_frame(&mut server, &handshake).await?;
+    write_frame(&mut library, &session).await?;
     let (from_library, mut to_library) = split(library);
     let (from_server, mut to_server) = split(server);
     let reads = Mutex::new(Reads::default());
@@ -150,8 +158,6 @@ async fn forward<S: AsyncRead + AsyncWrite + Unpin>(
     };
     let replies = async {
         let mut from_server = BufReader::new(from_server);
-        let handshake = read_frame(&mut from_server).await?;
-        write_frame(&mut to_library, &handshake).await?;
         loop {
             let frame = read_frame(&mut from_server).await?;
             reads()
