@@ -16,7 +16,7 @@ pub(crate) const ADDRESSES_MAX: usize = 256;
 pub(crate) const FORK_POINT_BYTES_MAX: usize = 64;
 const TEXT_BYTES_MAX: usize = 4096;
 
-/// What a store's site records say about it.
+/// The state in a store's site records.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Stored {
     pub role: Role,

@@ -127,7 +127,7 @@ impl Sites {
         self.history(site).last().role()
     }
 
-    /// What the site's master reports to an operator.
+    /// The status that the site's master reports to an operator.
     fn status(&self, site: usize) -> Option<Status> {
         let world = &self.worlds[site];
         let machine = &world.nodes[world.master()?];

@@ -18,7 +18,7 @@ pub(super) enum State {
     Leader,
 }
 
-/// What the server in a pod has just said about itself.
+/// The latest status of a pod's server.
 #[derive(Debug, Clone)]
 pub(super) struct Health {
     pub(super) state: State,

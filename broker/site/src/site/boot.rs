@@ -11,7 +11,7 @@ use crate::{DamagedRecord, Effect, Promotion, RECORD_KEY, Record, Role, inspect}
 const PAGE_PAIRS_MAX: usize = 16;
 const PAGE_BYTES_MAX: usize = 1 << 20;
 
-/// What is being read.
+/// The read in progress.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Stage {
     Records,

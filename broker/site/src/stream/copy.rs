@@ -16,7 +16,7 @@ use thiserror::Error;
 use super::keys::{self, Area, Route};
 use super::{DamagedRecord, Phase, Status};
 
-/// What a store holds of another site's data.
+/// The state of a store's copy of another site's data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StoredCopy {
     /// A primary site, or a standby site that has received nothing.

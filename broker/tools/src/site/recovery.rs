@@ -67,7 +67,7 @@ impl PromoteArgs {
     }
 }
 
-/// What the other site needs after a forced promotion, from the status before it.
+/// The steps that the other site needs after a forced promotion, from the status before it.
 fn next_step(site: &SiteStatus) -> String {
     let rejoin = "run `replicamq site export --output FILE` and `replicamq site rejoin`";
     match (site.role(), site.peer_role()) {
@@ -82,7 +82,7 @@ fn next_step(site: &SiteStatus) -> String {
     }
 }
 
-/// What an operator must know before a forced promotion.
+/// The warning to an operator before a forced promotion.
 fn consequences(site: &SiteStatus) -> Vec<String> {
     let (name, peer) = (&site.name, &site.peer);
     let state = match (site.role(), state_time(site)) {

@@ -31,7 +31,7 @@ pub(super) struct Invariants {
     lost: [Vec<History>; 2],
     /// The ends of both logs at a forced promotion or rollback, until one site has copied a later state of the other.
     diverged_at: Option<[Sequence; 2]>,
-    /// What the operator has permitted at each site.
+    /// The actions that the operator has permitted at each site.
     may_force: [bool; 2],
     may_discard: [bool; 2],
     /// With their site, since the last rollback, which makes a site reuse its epochs.

@@ -1,4 +1,4 @@
-//! What a seed means for two sites: their shapes, the link, the faults and the operator's requests.
+//! A seed's plan for two sites: their shapes, the link, the faults and the operator's requests.
 
 use replicamq_quorum::Sequence;
 use replicamq_site::{Config, Limits, Request, Role};

@@ -4,7 +4,7 @@ use replicamq_site::Role;
 
 use super::history::State;
 
-/// What an entry does to its site.
+/// An entry's effect on its site.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Step {
     /// Writes the first role record, or joins a pair.

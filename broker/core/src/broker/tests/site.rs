@@ -18,7 +18,7 @@ use crate::{
 };
 
 impl Harness {
-    /// What a standby site records if it is promoted with all that is committed now.
+    /// The state that a standby site records if it is promoted at the current commit position.
     pub(super) fn fork_point(&self) -> Bytes {
         self.store.get(site::STAMP_KEY).cloned().unwrap_or_default()
     }

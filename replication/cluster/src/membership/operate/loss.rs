@@ -10,7 +10,7 @@ use zookeeper_client as zk;
 use super::{OperateError, Operator, holds, parse};
 use crate::membership::znodes::{MemberNode, PastRecord, VoterNode, to_json};
 
-/// What a member has.
+/// The state of a member's data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Holding {
     /// It is not running, or has not reported its log yet.
