@@ -101,6 +101,15 @@ fn first_record(path: &Path) -> u64 {
     u32::from_le_bytes(length).into()
 }
 
+/// The small segment that follows a snapshot stays empty if the first entry does not fit.
+fn has_record(path: &Path) -> bool {
+    let file = fs::File::open(path).expect("the segment can be opened");
+    let mut header = [0; 32];
+    file.read_exact_at(&mut header, first_record(path))
+        .expect("a segment has room for a record header");
+    header.iter().any(|byte| *byte != 0)
+}
+
 fn rot_first_record(path: PathBuf) -> Hurt {
     let first = first_record(&path);
     rot(&path, first + 20);
@@ -139,7 +148,8 @@ pub const HURTS: [(&str, Harm); 10] = [
         )
     }),
     ("a flipped bit in an old log segment", |directory| {
-        rot_first_record(segments(directory).remove(0))
+        let oldest = segments(directory).into_iter().find(|one| has_record(one));
+        rot_first_record(oldest.expect("the log has a record"))
     }),
     ("a missing log segment", |directory| {
         remove(segments(directory).remove(1))
