@@ -102,5 +102,32 @@ fn master_after(status: &StatusResponse, epoch: u64) -> Option<&str> {
             )
     };
     let follows = status.epoch > epoch && status.members.iter().any(|one| led(&one));
-    (follows && !status.master.is_empty()).then_some(status.master.as_str())
+    // A replica can read the new epoch from ZooKeeper while it still follows the old master.
+    let is_current = status.master == status.claimed_by;
+    (follows && is_current && !status.master.is_empty()).then_some(status.master.as_str())
+}
+
+#[cfg(test)]
+mod tests {
+    use replicamq_proto::admin::v1::MemberStatus;
+
+    use super::*;
+
+    #[test]
+    fn a_replica_that_still_follows_the_old_master_names_no_winner() {
+        let following = |master: &str| StatusResponse {
+            node: "c".to_owned(),
+            epoch: 2,
+            claimed_by: "b".to_owned(),
+            master: master.to_owned(),
+            members: vec![MemberStatus {
+                node: "c".to_owned(),
+                role: MemberRole::Replica.to_string(),
+                ..Default::default()
+            }],
+            ..Default::default()
+        };
+        assert_eq!(master_after(&following("a"), 1), None);
+        assert_eq!(master_after(&following("b"), 1), Some("b"));
+    }
 }
