@@ -23,6 +23,8 @@ pub(crate) struct Outlook<'a> {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Cause {
+    /// The master whose term ended.
+    master: NodeId,
     text: String,
     /// The time that passed before the failure was noticed.
     unnoticed_ms: u64,
@@ -35,6 +37,8 @@ pub(crate) struct Elections {
     completed: u64,
     /// Set while there is no master. It is dropped if the master of the same epoch returns.
     pending: Option<wire::Election>,
+    /// No note has explained the pending election yet.
+    is_cause_assumed: bool,
     /// The last master that was seen since the store was opened.
     master: Option<NodeId>,
     /// Epochs up to this one are recorded, or began before this process.
@@ -51,12 +55,21 @@ impl Elections {
         self.cause = None;
     }
 
-    /// Takes a note of the quorum, which precedes the change of role that it explains.
+    /// Takes a note of the quorum. Notes are queued, so the change that one explains may have been observed already.
     pub(crate) fn note(&mut self, own: &NodeId, note: &str) {
         if note.ends_with("this node stays master") {
             self.cause = None;
         } else if let Some(cause) = explain(own, note) {
-            self.cause = Some(cause);
+            if let Some(election) = &mut self.pending
+                && self.is_cause_assumed
+                && self.master.as_ref() == Some(&cause.master)
+            {
+                election.started_ms = election.started_ms.saturating_sub(cause.unnoticed_ms);
+                election.cause = cause.text;
+                self.is_cause_assumed = false;
+            } else {
+                self.cause = Some(cause);
+            }
         }
     }
 
@@ -92,6 +105,7 @@ impl Elections {
         self.master.clone_from(&self.holder);
         if self.pending.is_none() {
             self.cause = self.holder.as_ref().map(|holder| Cause {
+                master: holder.clone(),
                 text: format!("the master {holder} stopped or lost the lock"),
                 unnoticed_ms: 0,
             });
@@ -106,12 +120,12 @@ impl Elections {
             Some(master) if outlook.is_leading && master == outlook.own => without_quorum(master),
             Some(master) => format!("another node lost contact with the master {master}"),
         };
-        let unnoticed_ms = 0;
         let cause = self.cause.take().filter(|_| self.master.is_some());
-        let cause = cause.unwrap_or(Cause { text, unnoticed_ms });
+        self.is_cause_assumed = cause.is_none();
+        let (text, unnoticed_ms) = cause.map_or((text, 0), |one| (one.text, one.unnoticed_ms));
         self.pending = Some(wire::Election {
-            started_ms: now_ms.saturating_sub(cause.unnoticed_ms),
-            cause: cause.text,
+            started_ms: now_ms.saturating_sub(unnoticed_ms),
+            cause: text,
             ..Default::default()
         });
     }
@@ -153,16 +167,20 @@ fn without_quorum(master: &NodeId) -> String {
 fn explain(own: &NodeId, note: &str) -> Option<Cause> {
     let handover = |from: &str| format!("{from} handed over the master role");
     let mut unnoticed_ms = 0;
-    let text = if let Some(master) = note.strip_prefix("lost the connection to master ") {
+    let mut master = own.as_str();
+    let text = if let Some(lost) = note.strip_prefix("lost the connection to master ") {
+        master = lost;
         format!("the master {master} stopped, or the connection to it broke")
     } else if let Some(rest) = note.strip_prefix("no heartbeat from ") {
-        let (master, silence) = rest.rsplit_once(" for ")?;
+        let (silent, silence) = rest.rsplit_once(" for ")?;
+        master = silent;
         unnoticed_ms = silence.strip_suffix(" ms")?.parse().ok()?;
         format!("the master {master} stopped responding")
-    } else if let Some(master) = note.strip_suffix(" is handing over the master role") {
+    } else if let Some(leaving) = note.strip_suffix(" is handing over the master role") {
+        master = leaving;
         handover(master)
     } else if note.starts_with("handing over the master role") {
-        handover(own.as_str())
+        handover(master)
     } else if note.starts_with("no quorum answered") {
         without_quorum(own)
     } else if note.contains(": stepping down as master") {
@@ -170,7 +188,11 @@ fn explain(own: &NodeId, note: &str) -> Option<Cause> {
     } else {
         return None;
     };
-    Some(Cause { text, unnoticed_ms })
+    Some(Cause {
+        master: NodeId::new(master),
+        text,
+        unnoticed_ms,
+    })
 }
 
 #[cfg(test)]
@@ -248,6 +270,28 @@ mod tests {
             cause: "the master b stopped responding".to_owned(),
         };
         assert_eq!(elections.list(9_000), [expected]);
+    }
+
+    #[test]
+    fn a_note_that_arrives_after_the_election_began_still_gives_its_cause() {
+        let recorded = |note| {
+            let mut elections = replica_of_b();
+            see(&mut elections, "", 4, 1_000);
+            elections.note(&NodeId::new("a"), "lost the connection to master c");
+            elections.note(&NodeId::new("a"), note);
+            elections.note(&NodeId::new("a"), "lost the connection to master b");
+            see(&mut elections, "a", 5, 1_100);
+            let election = elections.list(2_000).remove(0);
+            (election.cause, election.duration_ms)
+        };
+        assert_eq!(
+            recorded("b is handing over the master role"),
+            ("b handed over the master role".to_owned(), 100)
+        );
+        assert_eq!(
+            recorded("no heartbeat from b for 800 ms"),
+            ("the master b stopped responding".to_owned(), 900)
+        );
     }
 
     #[test]
