@@ -137,9 +137,12 @@ fn a_wiped_replica_is_refilled_and_only_then_counts() {
     load.goes_on(100);
     cluster.complete();
 
+    // The master can report the replica as caught up before ZooKeeper has confirmed its registration.
+    let registered = "this store is in sync and registered with the cluster";
+    cluster.nodes[wiped].says(registered);
     let log = cluster.nodes[wiped].log();
     let replaced = log.find("snapshot installed");
-    let counts = log.find("this store is in sync and registered with the cluster");
+    let counts = log.find(registered);
     assert!(replaced.is_some() && replaced < counts, "{log}");
     drop(held);
     // Now it does count: with the one that was behind it goes on without the third.
