@@ -110,10 +110,15 @@ impl Client {
 
     /// The next frame.
     pub fn read(&mut self) -> io::Result<Frame> {
+        let mut scanned = 0;
         loop {
-            if let Some(frame) = self.take() {
+            // Only a NUL completes a frame. Parsing after every read would take quadratic time.
+            if self.input[scanned..].contains(&0)
+                && let Some(frame) = self.take()
+            {
                 return Ok(frame);
             }
+            scanned = self.input.len();
             let mut bytes = [0; 16 << 10];
             match self.stream.read(&mut bytes) {
                 Ok(0) => return Err(ErrorKind::UnexpectedEof.into()),
