@@ -27,3 +27,18 @@ def test_a_producer_may_say_when(client, queue_with):
     expires = str(int(time.time() * 1000) + 300)
     one.send(queue, b"late", expires=expires)
     assert letter_of(client, queue).headers["originalExpiration"] == expires
+
+
+def test_messages_expire_while_a_producer_keeps_sending(client, queue_with):
+    queue = queue_with("own-letters")
+    producer, watcher = client(), client()
+    watcher.subscribe(queue.replace("/queue/", "/queue/DLQ."))
+    # These are sent over several lifetimes, so a single scan of the queue cannot find them all expired.
+    awaited = {b"%d" % number for number in range(50)}
+    for number in range(600):
+        producer.send(queue, b"%d" % number, expires=int(time.time() * 1000) + 1000)
+        awaited -= {frame.body for frame in list(watcher.inbox.frames)}
+        if not awaited:
+            break
+        time.sleep(0.05)
+    assert not awaited

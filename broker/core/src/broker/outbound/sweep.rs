@@ -37,6 +37,9 @@ struct Sweep {
     feed: Key<Feed>,
     /// The next sequence to look at.
     cursor: u64,
+    /// The feed's next sequence when the sweep began. Later messages are left to the next sweep: following a
+    /// steady producer, this one would never end, and the messages that it passed would never expire.
+    end: u64,
     /// Where nothing alive begins, as long as nothing alive was found.
     dead_from: Option<u64>,
     /// A subscription has no pending stored message from here to the cursor.
@@ -82,8 +85,12 @@ impl Broker {
             feed.backlog.sweep_due_ms = 0;
             return;
         }
-        let Some((from, to)) = feed.backlog.sweep_range(sweep.cursor) else {
-            feed.backlog.sweep_due_ms = feed.backlog.sweep_due_ms.min(sweep.due_ms);
+        let range = feed.backlog.sweep_range(sweep.cursor);
+        let Some((from, to)) = range.filter(|(from, _)| *from < sweep.end) else {
+            // Uncommitted messages could not be read, so their expiry times are unknown.
+            let is_complete = feed.backlog.visible >= sweep.end;
+            let due_ms = if is_complete { sweep.due_ms } else { 0 };
+            feed.backlog.sweep_due_ms = feed.backlog.sweep_due_ms.min(due_ms);
             return;
         };
         if from > sweep.cursor {
@@ -173,6 +180,7 @@ impl Broker {
         Some(Sweep {
             feed: key,
             cursor: from,
+            end,
             dead_from: Some(from),
             finished_from: from,
             due_ms: u64::MAX,

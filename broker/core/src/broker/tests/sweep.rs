@@ -214,3 +214,52 @@ fn they_go_where_consumers_take_nothing() {
         assert_eq!((harness.depth("q"), harness.stored(b'm')), (0, 0));
     }
 }
+
+fn send_expiring(harness: &mut Harness, expires_ms: u64) {
+    let mut expiring = message("q", "expiring");
+    expiring.expires_ms = expires_ms;
+    harness.send_with(A, expiring, |_| {});
+}
+
+#[test]
+fn messages_expire_while_a_producer_keeps_sending() {
+    const LIFETIME_TICKS: usize = 5;
+    for per_tick in [1, PAGE, 4 * PAGE] {
+        let mut harness = harness();
+        for tick in 0..20 * LIFETIME_TICKS {
+            let expires_ms = harness.now_ms + 1_000 * LIFETIME_TICKS as u64;
+            for _ in 0..per_tick {
+                send_expiring(&mut harness, expires_ms);
+            }
+            harness.run();
+            ticks(&mut harness, 1);
+            let stored = harness.stored(b'm');
+            assert!(
+                stored <= 3 * LIFETIME_TICKS * per_tick,
+                "{stored} messages at tick {tick}, with {per_tick} sends per tick"
+            );
+        }
+        ticks(&mut harness, 20);
+        assert_eq!(all_that_comes(&mut harness), ["immortal"]);
+    }
+}
+
+#[test]
+fn a_message_that_is_uncommitted_throughout_a_sweep_still_expires() {
+    let mut harness = Harness::connected(dropping_expired());
+    harness.send(A, "q", "immortal");
+    harness.run();
+    // A new master sweeps every queue once.
+    harness.fail_over(0);
+    harness.connect_all();
+    let expires_ms = harness.now_ms + 10_000;
+    send_expiring(&mut harness, expires_ms);
+    for _ in 0..4 {
+        harness.tick(harness.now_ms + 1_000);
+        while harness.load_one() {}
+    }
+    harness.run();
+    assert_eq!(harness.depth("q"), 2);
+    ticks(&mut harness, 20);
+    assert_eq!((harness.depth("q"), harness.stored(b'm')), (1, 1));
+}

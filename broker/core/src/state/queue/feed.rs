@@ -548,6 +548,8 @@ impl Feed {
             self.backlog.skip_to(self.next, end, memory);
             self.next = end;
             self.backlog.visible = end;
+            // The expiry times of these messages are unknown.
+            self.backlog.sweep_due_ms = 0;
         }
     }
 
