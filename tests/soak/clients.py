@@ -16,6 +16,7 @@ from support.ledger import Ledger
 
 JAVA_WORKLOADS = ("jms-transactions", "jms-requests", "jms-durable", "jms-backlog")
 JAVA = ("java", "-Xmx192m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", java.CLASS_PATH)
+LOGGED_PAUSE_SECONDS = 10
 
 
 class Clients:
@@ -53,9 +54,13 @@ class Clients:
     def read(self, name: str) -> None:
         with self.log_of(name).open("a", buffering=1) as log:
             for line in self.processes[name].stdout or ():
-                self.ledger.record(line, self.clock())
-                if line.split()[1] in ("retry", "violation"):
-                    log.write(f"{self.clock():7.1f} {line}")
+                now, (workload, event, *_) = self.clock(), line.split()
+                pause = now - self.ledger.accounts[workload].last_progress
+                self.ledger.record(line, now)
+                if event in ("retry", "violation"):
+                    log.write(f"{now:7.1f} {line}")
+                elif event == "progress" and pause >= LOGGED_PAUSE_SECONDS:
+                    log.write(f"{now:7.1f} {workload} resumed after {pause:.0f} s\n")
 
     def drain(self) -> None:
         """Stops the sends that the ledger tracks. Consumers continue."""

@@ -20,7 +20,8 @@ from support.java import programs as java
 
 SAMPLE_SECONDS = 3.0
 SAMPLES_PER_TERM_MIN = 20
-PAUSE_SECONDS_MAX = 120
+# Below the default time between failovers, because a new master can end a stall and so hide it.
+PAUSE_SECONDS_MAX = 60
 DRAIN_SECONDS_MAX = 120
 DRAIN_POLL_SECONDS = 0.5
 
