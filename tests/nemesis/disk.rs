@@ -45,7 +45,7 @@ impl Disk {
             .append(true)
             .open(self.mounted_at.join(FILLER))
             .expect("a name takes no room");
-        let mut at = 0;
+        let mut at = filler.metadata().expect("the file is open").len();
         let mut step = SIZE;
         while step >= 4096 {
             let free = statvfs(&self.mounted_at).expect("it is mounted");

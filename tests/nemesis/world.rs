@@ -382,7 +382,6 @@ impl World {
     }
 
     fn fill(&mut self, index: usize) {
-        self.disks[index].fill();
         // What can be compressed finds room in what the log leaves behind.
         let body = Alphanumeric.sample_string(&mut rand::rng(), 256 << 10);
         let mut client = connect(&self.cluster.addresses());
@@ -390,6 +389,8 @@ impl World {
         let closings = |node: &Node| node.log().matches("The store is closed").count();
         let before = closings(&self.cluster.nodes[index]);
         wait::until(&format!("{name} closes its store on a full disk"), || {
+            // The node frees space as it runs short, more than a busy machine can fill with messages in time.
+            self.disks[index].fill();
             if client.send(BALLAST, &body).is_ok() {
                 self.ballast += 1;
             } else {
