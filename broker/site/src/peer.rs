@@ -30,6 +30,8 @@ pub(crate) struct PeerState {
     pub(crate) is_serving: bool,
     pub(crate) is_disk_full: bool,
     pub(crate) position: Option<SourcePosition>,
+    pub(crate) requested_rejoin: Option<u64>,
+    pub(crate) approved_rejoin: Option<u64>,
 }
 
 impl PeerState {
@@ -44,6 +46,8 @@ impl PeerState {
             is_serving: state.is_serving,
             is_disk_full: state.is_disk_full,
             position: state.position,
+            requested_rejoin: state.requested_rejoin,
+            approved_rejoin: state.approved_rejoin,
         })
     }
 

@@ -2,6 +2,7 @@
 
 mod mistakes;
 mod recovery;
+mod rejoin;
 mod startup;
 mod switchover;
 

@@ -97,6 +97,8 @@ impl Site {
                 Role::Standby => self.stream_status().position,
                 _ => None,
             },
+            requested_rejoin: self.requested_rejoin(),
+            approved_rejoin: self.approved_rejoin(),
         }
     }
 

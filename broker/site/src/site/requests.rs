@@ -13,6 +13,9 @@ const TIMEOUT_MS: u64 = 20_000;
 /// How long a request waits for its preconditions, such as the link after a failover.
 pub(super) const GRACE_MS: u64 = 3_000;
 
+/// Leaves time for a round trip on a link that comes up at the end of [`GRACE_MS`].
+const APPROVAL_TIMEOUT_MS: u64 = 2 * GRACE_MS;
+
 /// `Ok(None)` keeps the request, which is evaluated again after the next event.
 pub(super) type Progress = Result<Option<Outcome>, Refusal>;
 
@@ -28,6 +31,8 @@ pub(super) struct Pending {
     /// The generation and the switchover attempt that the request refers to, once they are known.
     pub(super) generation: Option<u64>,
     pub(super) attempt: Option<u64>,
+    /// Set once a rejoin asks for the other site's approval.
+    rejoin_id: Option<u64>,
     pub(super) is_started: bool,
     /// It was sent to the primary site over the current link.
     pub(super) is_forwarded: bool,
@@ -72,6 +77,7 @@ impl Site {
             received_ms: self.now.monotonic_ms,
             generation: expected.or(self.record().map(|record| record.generation)),
             attempt: None,
+            rejoin_id: None,
             is_started: false,
             is_forwarded: false,
         };
@@ -194,7 +200,8 @@ impl Site {
                  run `replicamq site export --output FILE` first, or give them up with `replicamq site rejoin --discard`",
             );
         }
-        let Some(source_epoch) = source.map(|peer| peer.epoch) else {
+        let Some((source_epoch, approved)) = source.map(|peer| (peer.epoch, peer.approved_rejoin))
+        else {
             if pending.age_ms(self.now) < GRACE_MS {
                 return Ok(None);
             }
@@ -202,8 +209,28 @@ impl Site {
                 "no primary site is connected, so this site may hold the last copy: restore the link before rejoining",
             );
         };
+        if approved != Some(*pending.rejoin_id.get_or_insert_with(|| self.new_id())) {
+            if pending.age_ms(self.now) < APPROVAL_TIMEOUT_MS {
+                return Ok(None);
+            }
+            return refuse(
+                "the other site did not confirm that it keeps its data, so this site may hold the last copy: \
+                 check the link, and rejoin at one site only",
+            );
+        }
         self.discard_and_follow(source_epoch, out);
         pending.start()
+    }
+
+    pub(super) fn requested_rejoin(&self) -> Option<u64> {
+        self.requests.iter().find_map(|pending| pending.rejoin_id)
+    }
+
+    /// A site approves no rejoin during its own, so at most one site deletes its data.
+    /// An uncommitted record may be a rejoin whose request has timed out.
+    pub(super) fn approved_rejoin(&self) -> Option<u64> {
+        let keeps_data = self.requested_rejoin().is_none() && self.proposed.is_none();
+        self.peer()?.requested_rejoin.filter(|_| keeps_data)
     }
 
     pub(super) fn discard_and_follow(&mut self, source_epoch: u64, out: &mut Vec<Effect>) {

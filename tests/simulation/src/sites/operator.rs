@@ -52,24 +52,11 @@ impl Sites {
         let Some(master) = self.enter(site).master() else {
             return;
         };
-        if matches!(request, Request::Rejoin { .. }) && self.has_missed_rejoin(site) {
-            return;
-        }
         self.note(|| format!("request {request:?} at site {}", NAMES[site]));
         self.invariants.requested(site, request);
         let world = self.enter(site);
         let token = world.name();
         world.deliver_to_node(master, Event::Site(SiteEvent::Request { token, request }));
-    }
-
-    /// Whether the other site has given up its data, and this one still takes it for a primary site.
-    /// This site cannot know that it has the last copy, so only the operator can avoid deleting both.
-    fn has_missed_rejoin(&self, site: usize) -> bool {
-        self.role(1 - site) == Role::Standby
-            && self.history(1 - site).last().source().is_none()
-            && self
-                .status(site)
-                .is_some_and(|status| status.peer_role == Role::Primary)
     }
 
     /// Converged sites must complete one more switchover, if the run has any.
