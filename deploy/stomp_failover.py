@@ -5,7 +5,9 @@ after the master died, sending again what has no receipt yet (under the same mes
 stores it once), and giving up after a deadline.
 """
 
+import contextlib
 import logging
+import socket
 import threading
 import time
 from collections import OrderedDict
@@ -14,6 +16,8 @@ import stomp
 
 CONNECT_SECONDS = 2.0
 RETRY_SECONDS = 0.01
+# Only a listener that blocks keeps the receiver thread alive for this long.
+CLOSE_SECONDS = 10.0
 
 # A refused connection is news to a log, not to a user whose client is looking for the master.
 logging.getLogger("stomp.py").setLevel(logging.CRITICAL)
@@ -92,8 +96,23 @@ def connect(brokers, listener_of, deadline: float, heartbeats=(0, 0)):
 
 
 def close(connection) -> None:
+    """Closes the socket without DISCONNECT, after stomp.py's receiver thread has ended.
+
+    `disconnect_socket` alone frees the descriptor while that thread may be about to read it. The next connection
+    gets the same descriptor, and the old thread then takes one of its frames.
+    """
+    transport = connection.transport
+    transport.running = False
+    # A WebSocket wraps its socket.
+    endpoint = getattr(transport.socket, "sock", transport.socket)
+    if endpoint is not None:
+        with contextlib.suppress(OSError):
+            # SSLSocket's own method would discard the TLS state that the receiver thread is using.
+            socket.socket.shutdown(endpoint, socket.SHUT_RDWR)
+    if transport.receiver_thread not in (None, threading.current_thread()):
+        transport.receiver_thread.join(CLOSE_SECONDS)
     try:
-        connection.transport.disconnect_socket()
+        transport.disconnect_socket()
     except (stomp.exception.StompException, OSError):
         pass
 

@@ -175,7 +175,7 @@ def test_a_full_store_and_its_blocked_producer_are_problems(start_broker):
         "both show", lambda: (found := problems(node)).keys() == {"store_near_limit", "producers_blocked"} and found
     )
     assert "store_bytes_max" in found["producers_blocked"]["remedy"]
-    client.connection.transport.disconnect_socket()
+    client.close()
 
 
 def test_a_quiet_queue_has_a_chart_once_it_is_asked_for(cluster, roles, name):

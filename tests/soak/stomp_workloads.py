@@ -6,19 +6,14 @@ from contextlib import contextmanager
 from functools import partial
 from typing import Any
 
-import stomp.adapter.ws
+import stomp
 
 from soak.workload import Context, Steps, Workload
-from support.clients.stomp import Client
+from support.clients.stomp import Client, over_websocket
 from support.clients.tunnel import through_tls
 
 HEARTBEATS = (10_000, 10_000)
 DELAY_MILLISECONDS = 3000
-
-
-def over_websocket(hosts: list[tuple[str, int]], **options: Any) -> Any:
-    header = ["Sec-WebSocket-Protocol: v12.stomp"]
-    return stomp.adapter.ws.WSStompConnection(hosts, ws_path="/ws", header=header, **options)
 
 
 @contextmanager

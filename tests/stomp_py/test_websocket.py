@@ -2,11 +2,10 @@
 
 from support.brokers import doors
 import pytest
-import stomp.adapter.ws
 import websocket
 from websocket import ABNF
 
-from support.clients.stomp import WAIT_SECONDS, Client
+from support.clients.stomp import WAIT_SECONDS, Client, over_websocket
 from support.clients.tunnel import through_tls
 
 CONNECT = "CONNECT\naccept-version:1.2\nhost:/\n\n\0"
@@ -39,12 +38,7 @@ def connected(page):
 def test_messages_go_through_stomp_py_over_websocket(cluster, queue, scheme):
     name, port = doors.of_master(cluster, scheme).rsplit(":", 1)
     host = (name, int(port))
-
-    def make(hosts, **options):
-        header = ["Sec-WebSocket-Protocol: v12.stomp"]
-        return stomp.adapter.ws.WSStompConnection(hosts, ws_path="/ws", header=header, **options)
-
-    one = Client(through_tls(host, cluster.folder) if scheme == "wss" else host, make=make)
+    one = Client(through_tls(host, cluster.folder) if scheme == "wss" else host, make=over_websocket)
     one.send(queue, "发送的消息".encode())
     one.subscribe(queue, ack="client-individual")
     frame = one.take(1)[0]

@@ -3,8 +3,10 @@
 import itertools
 import socket
 import subprocess
+from typing import Any
 
 import stomp
+import stomp.adapter.ws
 from cluster_handle import binary, clean_environment
 from stomp_failover import Deliveries, close
 
@@ -16,6 +18,11 @@ def tool(*arguments) -> subprocess.CompletedProcess:
     """Runs a command of our own to its end."""
     command = [str(binary()), *map(str, arguments)]
     return subprocess.run(command, env=clean_environment(), capture_output=True, text=True, timeout=3 * WAIT_SECONDS)
+
+
+def over_websocket(hosts: list[tuple[str, int]], **options: Any) -> Any:
+    header = ["Sec-WebSocket-Protocol: v12.stomp"]
+    return stomp.adapter.ws.WSStompConnection(hosts, ws_path="/ws", header=header, **options)
 
 
 class Inbox(Deliveries):
