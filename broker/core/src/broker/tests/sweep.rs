@@ -1,7 +1,11 @@
 //! Expired messages that are only in the store, without anybody to consume them.
 
+use replicamq_proto::archive::v1::{Cursor, ExportRequest, Target, TargetKind};
+
 use super::harness::*;
+use super::inspect::ask;
 use super::operate::operation;
+use crate::admin::{Request, Response};
 use crate::{Action, Limits};
 
 const PAGE: usize = 3;
@@ -262,4 +266,61 @@ fn a_message_that_is_uncommitted_throughout_a_sweep_still_expires() {
     assert_eq!(harness.depth("q"), 2);
     ticks(&mut harness, 20);
     assert_eq!((harness.depth("q"), harness.stored(b'm')), (1, 1));
+}
+
+/// The removal makes the subscription catch up with messages whose expiry times it has not read.
+#[test]
+fn an_offline_subscription_expires_messages_after_an_operator_removes_one() {
+    let mut harness = Harness::with(Limits {
+        topic_trim_messages: 1,
+        ..dropping_expired()
+    });
+    harness.connect(A, None);
+    harness.connect(B, Some("b"));
+    harness.subscribe_with(B, 1, "/topic/t", |subscribe| {
+        subscribe.durable = Some("s".to_owned());
+    });
+    harness.run();
+    harness.unsubscribe(B, 1);
+    harness.run();
+    for body in ["first", "second", "third"] {
+        let mut expiring = message("/topic/t", body);
+        expiring.expires_ms = harness.now_ms + 1_000;
+        harness.send_with(A, expiring, |_| {});
+    }
+    // The sweep that their expiry starts finds nothing, because they are not committed yet.
+    for _ in 0..4 {
+        harness.tick(harness.now_ms + 1_000);
+    }
+    harness.run();
+    assert_eq!(harness.stored(b't'), 3);
+    let target = Target {
+        kind: TargetKind::Durable.into(),
+        client_id: "b".to_owned(),
+        name: "s".to_owned(),
+        ..Target::default()
+    };
+    let mut page = Box::new(ExportRequest {
+        target: Some(target),
+        from: None,
+    });
+    let Ok(Response::Exported(listed)) = ask(&mut harness, Request::Export(page.clone())) else {
+        panic!("no page")
+    };
+    let position = listed.entries[1].number;
+    let durable = harness.broker.durables.by_name[&("b".to_owned(), "s".to_owned())];
+    let feed = harness.broker.durable_feeds(durable)[0];
+    page.from = Some(Cursor {
+        part: harness.broker.feeds[feed].number.into(),
+        position,
+        end: u64::MAX,
+    });
+    let numbers = vec![position];
+    let removed = ask(
+        &mut harness,
+        Request::RemoveDurableMessages { page, numbers },
+    );
+    assert!(matches!(removed, Ok(Response::Count(1))), "{removed:?}");
+    ticks(&mut harness, 20);
+    assert_eq!(harness.stored(b't'), 0);
 }
