@@ -1,7 +1,7 @@
 //! A rejoin never deletes the last copy of the data.
 
 use super::{EAST, Pair, WEST};
-use crate::{Outcome, Request, Role};
+use crate::{Request, Role};
 
 const DISCARD: Request = Request::Rejoin { discard: true };
 
@@ -46,7 +46,7 @@ fn a_rejoin_is_refused_while_the_other_site_is_silent() {
     assert!(refusal.reason.contains("did not confirm"), "{refusal}");
     pair.run(1_000);
     assert_eq!(pair.roles(), [Role::Primary; 2]);
-    assert_eq!(pair.ask(WEST, DISCARD), Ok(Outcome::Done));
+    pair.expect_done(WEST, DISCARD);
     assert_eq!(pair.check_converged(), EAST);
 }
 
