@@ -203,7 +203,6 @@ def producer_gone(site):
     with site.client() as client:
         client.send("/queue/full", "kept")
         client.connection.send("/queue/full", "lost", persistent="true")
-        client.close()
     until("the connection ends", lambda: site.discarded()["producer_gone"])
     with site.client() as client:
         client.subscribe("/queue/full", ack="client-individual")

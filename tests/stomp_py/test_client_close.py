@@ -4,14 +4,15 @@ import threading
 
 import pytest
 
+from stomp_failover import hosts
 from support.brokers import doors
-from support.clients.stomp import Client, over_websocket
+from support.clients.stomp import WAIT_SECONDS, Client, over_websocket
 
 
 @pytest.mark.parametrize(("scheme", "make"), [("tcp", None), ("ws", over_websocket)])
 def test_the_descriptor_stays_open_while_the_receiver_thread_may_read_it(cluster, queue, scheme, make):
-    name, port = doors.of_master(cluster, scheme).rsplit(":", 1)
-    client = Client((name, int(port)), make=make)
+    (host,) = hosts(doors.of_master(cluster, scheme))
+    client = Client(host, make=make)
     transport = client.connection.transport
     endpoint, receive = getattr(transport.socket, "sock", transport.socket), transport.receive
     reading, closed, descriptors = threading.Event(), threading.Event(), []
@@ -24,7 +25,7 @@ def test_the_descriptor_stays_open_while_the_receiver_thread_may_read_it(cluster
 
     transport.receive = preempted_receive
     client.send(queue, b"ends the read in progress")
-    assert reading.wait(20)
+    assert reading.wait(WAIT_SECONDS)
     client.close()
     closed.set()
     transport.receiver_thread.join()

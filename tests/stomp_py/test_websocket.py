@@ -5,6 +5,7 @@ import pytest
 import websocket
 from websocket import ABNF
 
+from stomp_failover import hosts
 from support.clients.stomp import WAIT_SECONDS, Client, over_websocket
 from support.clients.tunnel import through_tls
 
@@ -36,8 +37,7 @@ def connected(page):
 
 @pytest.mark.parametrize("scheme", ["ws", "wss"])
 def test_messages_go_through_stomp_py_over_websocket(cluster, queue, scheme):
-    name, port = doors.of_master(cluster, scheme).rsplit(":", 1)
-    host = (name, int(port))
+    (host,) = hosts(doors.of_master(cluster, scheme))
     one = Client(through_tls(host, cluster.folder) if scheme == "wss" else host, make=over_websocket)
     one.send(queue, "发送的消息".encode())
     one.subscribe(queue, ack="client-individual")

@@ -219,8 +219,8 @@ fn they_go_where_consumers_take_nothing() {
     }
 }
 
-fn send_expiring(harness: &mut Harness, expires_ms: u64) {
-    let mut expiring = message("q", "expiring");
+fn send_expiring(harness: &mut Harness, to: &str, expires_ms: u64) {
+    let mut expiring = message(to, "expiring");
     expiring.expires_ms = expires_ms;
     harness.send_with(A, expiring, |_| {});
 }
@@ -233,7 +233,7 @@ fn messages_expire_while_a_producer_keeps_sending() {
         for tick in 0..20 * LIFETIME_TICKS {
             let expires_ms = harness.now_ms + 1_000 * LIFETIME_TICKS as u64;
             for _ in 0..per_tick {
-                send_expiring(&mut harness, expires_ms);
+                send_expiring(&mut harness, "q", expires_ms);
             }
             harness.run();
             ticks(&mut harness, 1);
@@ -257,7 +257,7 @@ fn a_message_that_is_uncommitted_throughout_a_sweep_still_expires() {
     harness.fail_over(0);
     harness.connect_all();
     let expires_ms = harness.now_ms + 10_000;
-    send_expiring(&mut harness, expires_ms);
+    send_expiring(&mut harness, "q", expires_ms);
     for _ in 0..4 {
         harness.tick(harness.now_ms + 1_000);
         while harness.load_one() {}
@@ -283,10 +283,9 @@ fn an_offline_subscription_expires_messages_after_an_operator_removes_one() {
     harness.run();
     harness.unsubscribe(B, 1);
     harness.run();
-    for body in ["first", "second", "third"] {
-        let mut expiring = message("/topic/t", body);
-        expiring.expires_ms = harness.now_ms + 1_000;
-        harness.send_with(A, expiring, |_| {});
+    let expires_ms = harness.now_ms + 1_000;
+    for _ in 0..3 {
+        send_expiring(&mut harness, "/topic/t", expires_ms);
     }
     // The sweep that their expiry starts finds nothing, because they are not committed yet.
     for _ in 0..4 {
