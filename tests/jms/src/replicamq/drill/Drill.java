@@ -8,7 +8,6 @@ import java.util.Collections;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
-import javax.jms.IllegalStateException;
 import javax.jms.InvalidDestinationException;
 import javax.jms.JMSException;
 import javax.jms.Message;
@@ -29,10 +28,10 @@ import javax.jms.TransactionRolledBackException;
  */
 public final class Drill {
     static final long POLL_MS = 100;
+    static final int TRANSACTION = 5;
 
     private static final String QUEUES = "drill.";
     private static final int MORE = 20;
-    private static final int TRANSACTION = 5;
     private static final int AT_ONCE = 10;
     private static final long PATIENCE_MS = 60_000;
     private static final long ANSWER_MS = 2_000;
@@ -67,6 +66,11 @@ public final class Drill {
         drill.twoPhase();
         boolean good = drill.follow(new BufferedReader(new InputStreamReader(System.in))) && drill.finish();
         System.exit(drill.tell(unjudged) && good ? 0 : 1);
+    }
+
+    /** The runner repeats these lines in its summary. */
+    static void reportFailure(String reason) {
+        System.out.println("Failed: " + reason);
     }
 
     private Book book(String name) {
@@ -169,25 +173,8 @@ public final class Drill {
     private void transacted() throws JMSException {
         Book book = book("transacted");
         producers.add(Worker.at(brokers, "orders", Session.SESSION_TRANSACTED, session -> ordering(session, book)));
-        consumers.add(Worker.at(brokers, "billing", Session.SESSION_TRANSACTED, session -> {
-            MessageConsumer orders = session.createConsumer(session.createQueue(QUEUES + "orders"));
-            MessageProducer invoices = session.createProducer(session.createQueue(QUEUES + "invoices"));
-            return () -> {
-                try {
-                    for (int count = 0; count < TRANSACTION; count++) {
-                        Message order = orders.receive(POLL_MS);
-                        if (order == null) {
-                            break;
-                        }
-                        invoices.send(order);
-                    }
-                    session.commit();
-                } catch (IllegalStateException interrupted) {
-                    // The client sends no more in a transaction whose orders come again after a failover.
-                    session.rollback();
-                }
-            };
-        }));
+        consumers.add(Worker.at(brokers, "billing", Session.SESSION_TRANSACTED,
+                session -> new Billing(session, QUEUES + "orders", QUEUES + "invoices")));
         consumer(brokers, "invoices", Session.CLIENT_ACKNOWLEDGE, book);
     }
 
@@ -223,7 +210,7 @@ public final class Drill {
         while (input.readLine() != null) {
             for (Map.Entry<String, Book> book : books.entrySet()) {
                 if (!book.getValue().awaitMore(MORE, PATIENCE_MS)) {
-                    System.out.printf("%s: stuck for %d s%n", book.getKey(), PATIENCE_MS / 1000);
+                    reportFailure(String.format("%s: stuck for %d s", book.getKey(), PATIENCE_MS / 1000));
                     return false;
                 }
             }
@@ -250,11 +237,19 @@ public final class Drill {
     private boolean tell(List<String> unjudged) {
         boolean good = true;
         for (Map.Entry<String, Book> book : books.entrySet()) {
-            System.out.printf("%-11s %s%n", book.getKey(), book.getValue());
-            good &= book.getValue().isGood() || unjudged.contains(book.getKey());
+            String line = String.format("%-11s %s", book.getKey(), book.getValue());
+            if (book.getValue().isGood() || unjudged.contains(book.getKey())) {
+                System.out.println(line);
+            } else {
+                reportFailure(line);
+                good = false;
+            }
         }
         long torn = List.copyOf(doubtful).stream().filter(this::isTorn).count();
         System.out.printf("transactions whose producer was left in doubt: %d, torn: %d%n", doubtful.size(), torn);
+        if (torn > 0) {
+            reportFailure(torn + " transaction(s) arrived in part");
+        }
         return good && torn == 0;
     }
 

@@ -54,7 +54,7 @@ final class Worker extends Thread {
             connection.close();
         } catch (JMSException | XAException exception) {
             failed = true;
-            System.out.println(getName() + " failed");
+            Drill.reportFailure(getName() + ": " + exception);
             exception.printStackTrace(System.out);
         }
     }
