@@ -100,7 +100,7 @@ pub(crate) struct Topic {
     pub(crate) large_commit_ms: Option<u64>,
     /// Stored messages of it may expire.
     pub(crate) is_mortal: bool,
-    /// The earliest expiry among messages stored since its subscriptions were last told to sweep.
+    /// The earliest expiry among messages committed since its subscriptions were last told to sweep.
     pub(crate) expires_first_ms: u64,
 }
 

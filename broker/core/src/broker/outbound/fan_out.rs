@@ -72,6 +72,11 @@ impl Broker {
         effects: &mut Vec<Effect>,
     ) {
         let topic = &mut self.topics[key];
+        let expires_ms = publication.message.expires_ms;
+        if publication.is_stored && expires_ms != 0 {
+            // Not before the commit: a sweep resets this time, and reads only committed messages.
+            topic.expires_first_ms = topic.expires_first_ms.min(expires_ms);
+        }
         let mut visit = topic.awake.visit(&publication.message);
         if publication.is_stored
             && let skipped @ 1.. = visit.skipped()

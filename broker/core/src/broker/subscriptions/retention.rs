@@ -61,9 +61,6 @@ impl Broker {
         if let Some(messages) = &mut topic.record.messages {
             *messages += 1;
         }
-        if retained.message.expires_ms != 0 {
-            topic.expires_first_ms = topic.expires_first_ms.min(retained.message.expires_ms);
-        }
         if let Some(tally) = self.durables.recounts.covering(key, retained.sequence) {
             tally.add(retained);
         }

@@ -268,9 +268,7 @@ fn a_message_that_is_uncommitted_throughout_a_sweep_still_expires() {
     assert_eq!((harness.depth("q"), harness.stored(b'm')), (1, 1));
 }
 
-/// The removal makes the subscription catch up with messages whose expiry times it has not read.
-#[test]
-fn an_offline_subscription_expires_messages_after_an_operator_removes_one() {
+fn with_offline_subscription() -> Harness {
     let mut harness = Harness::with(Limits {
         topic_trim_messages: 1,
         ..dropping_expired()
@@ -283,11 +281,37 @@ fn an_offline_subscription_expires_messages_after_an_operator_removes_one() {
     harness.run();
     harness.unsubscribe(B, 1);
     harness.run();
+    harness
+}
+
+#[test]
+fn a_topic_message_that_is_uncommitted_throughout_a_sweep_still_expires() {
+    for (name, lifetime_ms) in [("before", 1_000), ("after", 10_000)] {
+        let mut harness = with_offline_subscription();
+        harness.send(A, "/topic/t", "immortal");
+        let start_ms = harness.now_ms;
+        // Its expiry starts the sweep.
+        send_expiring(&mut harness, "/topic/t", start_ms + 1_000);
+        harness.run();
+        send_expiring(&mut harness, "/topic/t", start_ms + lifetime_ms);
+        for _ in 0..6 {
+            harness.tick(harness.now_ms + 1_000);
+            while harness.load_one() {}
+        }
+        harness.run();
+        ticks(&mut harness, 20);
+        assert_eq!(harness.stored(b't'), 1, "expiry {name} its commit");
+    }
+}
+
+/// The removal makes the subscription catch up with messages whose expiry times it has not read.
+#[test]
+fn an_offline_subscription_expires_messages_after_an_operator_removes_one() {
+    let mut harness = with_offline_subscription();
     let expires_ms = harness.now_ms + 1_000;
     for _ in 0..3 {
         send_expiring(&mut harness, "/topic/t", expires_ms);
     }
-    // The sweep that their expiry starts finds nothing, because they are not committed yet.
     for _ in 0..4 {
         harness.tick(harness.now_ms + 1_000);
     }
