@@ -1,5 +1,6 @@
 """The pytest plugin, the results of Java suites and the cache of Java classes."""
 
+import os
 import subprocess
 import sys
 import threading
@@ -46,6 +47,16 @@ def test_a_skip_fails_when_everything_must_be_tested(run_pytest, monkeypatch, so
     done = run_pytest(source)
     assert done.returncode in (pytest.ExitCode.TESTS_FAILED, pytest.ExitCode.INTERRUPTED)
     assert "REPLICAMQ_TEST_ALL is set" in done.stdout
+
+
+@pytest.mark.parametrize(("status", "outcome"), [(1, "1 skipped"), (0, "1 failed")])
+def test_a_container_test_is_excused_only_if_no_engine_answers(run_pytest, monkeypatch, tmp_path, status, outcome):
+    (tmp_path / "docker").write_text(f"#!/bin/sh\nexit {status}\n")
+    (tmp_path / "docker").chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path), prepend=os.pathsep)
+    monkeypatch.setenv("REPLICAMQ_TEST_ALL", "1")
+    source = "from support.services.containers import require_docker\ndef test(): require_docker(); assert False"
+    assert outcome in run_pytest(source).stdout
 
 
 def test_each_run_has_a_timeout_and_its_own_report(run_pytest, reports):

@@ -1,8 +1,23 @@
 """What this machine lacks for a test."""
 
 import os
+from enum import Enum
+from typing import NoReturn
 
 import pytest
+
+
+class Service(Enum):
+    """What `make test` cannot install. Only these reasons excuse a skipped test under REPLICAMQ_TEST_ALL."""
+
+    DOCKER = "no Docker engine answers"
+    MAVEN_CENTRAL = "Maven Central cannot be reached"
+    NPM = "the npm registry cannot be reached"
+
+
+def unavailable(service: Service) -> NoReturn:
+    """Skips the test, which the summary then names as not run. A service that answers with an error is available."""
+    pytest.skip(service.value)
 
 
 def not_tested(why):

@@ -5,6 +5,7 @@ from collections.abc import Generator
 
 import pytest
 
+from support.lacking import Service
 from support.reports import new_report_path
 
 LONG_TIMEOUT_SECONDS = 3600
@@ -32,9 +33,11 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 
 
 def forbid_skip(report: pytest.TestReport | pytest.CollectReport) -> None:
-    """With REPLICAMQ_TEST_ALL, turns a skip or an expected failure into a failure."""
+    """With REPLICAMQ_TEST_ALL, turns a skip or an expected failure into a failure, unless a `Service` is absent."""
     if report.skipped and "REPLICAMQ_TEST_ALL" in os.environ:
         reason = report.longrepr[2] if isinstance(report.longrepr, tuple) else report.longrepr
+        if reason in [f"Skipped: {service.value}" for service in Service]:
+            return
         report.outcome = "failed"
         report.longrepr = f"REPLICAMQ_TEST_ALL is set: {reason}"
         # A report with this attribute would not affect the exit code.

@@ -3,7 +3,7 @@
 import shutil
 import subprocess
 
-from support.lacking import not_tested
+from support.lacking import Service, unavailable
 
 # Built from systemd/Dockerfile.
 IMAGE = "replicamq-systemd:test"
@@ -21,4 +21,4 @@ def docker(*arguments, check=True):
 
 def require_docker():
     if shutil.which("docker") is None or subprocess.run(["docker", "info"], capture_output=True).returncode != 0:
-        not_tested("Docker is not usable on this machine")
+        unavailable(Service.DOCKER)
