@@ -1,6 +1,5 @@
 """Two replicated groups under load, while masters are killed on both sides and the link breaks."""
 
-import os
 import random
 from contextlib import closing
 
@@ -8,6 +7,7 @@ from support.brokers.nodes import until
 from support.networks.ledger import Receiver, Sender, duplicates, missing
 from support.networks.network import settle
 from support.networks.traffic import Durable, quiet, remaining
+from support.seeds import SEED
 
 PROGRESS = 30
 LONG_ROUNDS = 15
@@ -51,10 +51,9 @@ def test_nothing_is_lost_duplicated_or_reordered(network, request):
     for sender in senders.values():
         network.callback(sender.worker.stopping.set)
 
-    seed = int(os.environ.get("SEED") or random.randrange(1 << 32))
     faults = FAULTS * (LONG_ROUNDS if request.config.getoption("--long") else 1)
-    random.Random(seed).shuffle(faults)
-    print(f"SEED={seed}")
+    random.Random(SEED).shuffle(faults)
+    print(f"SEED={SEED}")
     for receiver in (demand, *shared):
         receiver.progress(PROGRESS)
     for fault in faults:

@@ -3,7 +3,6 @@
 Each fault also has a witness: a client that stays with the former master and records what that broker confirms.
 """
 
-import os
 import random
 from contextlib import closing
 
@@ -12,6 +11,7 @@ import pytest
 from load import Load, confirm_at
 from support.brokers.nodes import until
 from support.brokers.standbys import LONG_LEASE
+from support.seeds import SEED
 from tripwire import MARKER, Tripwire
 
 LEASE = "1500ms"
@@ -131,9 +131,8 @@ VARIANTS = (freeze, reset, restart_database)
 
 
 def shuffled(faults):
-    seed = int(os.environ.get("SEED") or random.randrange(1 << 32))
-    print(f"SEED={seed}")
-    return random.Random(seed).sample(faults, len(faults))
+    print(f"SEED={SEED}")
+    return random.Random(SEED).sample(faults, len(faults))
 
 
 def test_kills_on_a_shared_directory_lose_nothing(groups, directory, is_long):
