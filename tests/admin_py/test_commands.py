@@ -11,6 +11,7 @@ import pytest
 from support.brokers.nodes import WAIT_SECONDS, Standalone, replicamq, until
 from support.clients.logins import CLASS_PATH
 from support.clients.stomp import Client
+from support.java.launch import java_command
 
 POLICIES = """
 populate_jmsx_user_id = true
@@ -158,7 +159,7 @@ def test_a_large_body_is_cut_or_left_out(node, connect, name):
 
 def test_the_bodies_of_the_java_client_are_decoded(node, name):
     program, url = Path(__file__).with_name("SendBodies.java"), "tcp://{}:{}".format(*node.address("openwire"))
-    subprocess.run(["java", "-cp", CLASS_PATH, program, url, name], check=True, timeout=2 * WAIT_SECONDS)
+    subprocess.run([*java_command(program, CLASS_PATH), url, name], check=True, timeout=2 * WAIT_SECONDS)
     shown = [message["body"] for message in ask(node, "queue", "browse", name)]
     assert shown[:7] == shown[7:], "compression makes no difference"
     short, large, data, entries, stream, serialized, _ = shown[:7]

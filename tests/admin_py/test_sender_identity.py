@@ -7,6 +7,7 @@ import pytest
 
 from support.brokers.nodes import WAIT_SECONDS, Standalone
 from support.clients.logins import CLASS_PATH, rules
+from support.java.launch import java_command
 
 KEPT = ("JMSXUserID IN ('ann', 'bob')", ["ann", "bob"])
 REMOVED = ("JMSXUserID IS NULL", ["null", "null"])
@@ -24,5 +25,5 @@ REMOVED = ("JMSXUserID IS NULL", ["null", "null"])
 def test_the_senders_user_id(tmp_path, configuration, selector, expected):
     with Standalone(tmp_path, configuration) as node:
         url = "tcp://{}:{}".format(*node.address("openwire"))
-        command = ["java", "-cp", CLASS_PATH, Path(__file__).with_name("SendUserIds.java"), url, selector]
+        command = [*java_command(Path(__file__).with_name("SendUserIds.java"), CLASS_PATH), url, selector]
         assert subprocess.check_output(command, text=True, timeout=2 * WAIT_SECONDS).split() == expected

@@ -18,6 +18,7 @@ from support.clients import mqtt
 from support.clients.amqp import Amqp
 from support.clients.logins import CLASS_PATH, connect, is_member, java_logins, log_in, may_send, rules
 from support.clients.stomp import Client
+from support.java.launch import java_command
 from support.services.issuers import KEY_TYPES, Issuer, bearer, key_set, new_key
 
 COMMON = 'populate_jmsx_user_id = true\nadmin_groups = "admins"\nmonitor_groups = "monitors"\n'
@@ -94,7 +95,7 @@ def command(node, *arguments):
 
 def program(url):
     source = Path(__file__).with_name("TokenClients.java")
-    arguments = ["java", "-cp", ":".join([CLASS_PATH, *SPRING]), source, url]
+    arguments = [*java_command(source, ":".join([CLASS_PATH, *SPRING])), url]
     return subprocess.Popen(arguments, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
 
 

@@ -13,6 +13,7 @@ from support.brokers.nodes import WAIT_SECONDS, Standalone
 from support.clients import mqtt as mqtt_clients
 from support.clients.amqp import Amqp
 from support.clients.stomp import Client
+from support.java.launch import java_command
 from support.java.programs import CLASS_PATH
 from support.networks.network import Network
 
@@ -63,7 +64,7 @@ delivery_mode = "persistent"
 
 
 def observe(port):
-    command = ["java", "-XX:TieredStopAtLevel=1", "-cp", CLASS_PATH, FIXTURES / "Observe.java"]
+    command = java_command(FIXTURES / "Observe.java", CLASS_PATH)
     done = subprocess.run(
         [*command, f"tcp://127.0.0.1:{port}"], capture_output=True, text=True, timeout=3 * WAIT_SECONDS
     )

@@ -10,6 +10,7 @@ import pytest
 
 from released.support import CLASS_PATH, HERE, xid
 from support.clients.mqtt import PUBCOMP, PUBREC, PUBREL, Client, Raw, publish_packet
+from support.java.launch import java_command
 from support.networks.traffic import Durable, remaining
 
 # Written by tests/released/record_sites.py.
@@ -186,7 +187,7 @@ def test_the_sends_of_an_unreplicated_prepared_transaction_wait_for_an_operator(
     pair.east.send("/queue/late.xa.one.in", [b"input"])
     partition(pair)
     url = "tcp://{}:{}".format(*pair.east.addresses[0])
-    subprocess.run(["java", "-cp", CLASS_PATH, HERE / "RecordJms.java", url, "late", "one"], check=True, timeout=120)
+    subprocess.run([*java_command(HERE / "RecordJms.java", CLASS_PATH), url, "late", "one"], check=True, timeout=120)
     supersede(pair)
     assert "need a decision" in pair.east.command("site", "export", "--output", file).stderr
     assert counts(pair.west, "import", file) == {"late.openwire": 4, "InDoubt.Queue.late.xa.one.out": 1}

@@ -11,6 +11,7 @@ from urllib.parse import quote
 
 from cluster_handle import free_ports
 from support.brokers.nodes import WAIT_SECONDS, Node, Standalone
+from support.java.launch import java_command
 from support.lacking import not_tested
 
 DOMAIN = "org.apache.activemq"
@@ -101,8 +102,8 @@ def reference(folder: Path) -> Iterator[Node]:
         not_tested("ActiveMQ, Jolokia or Jetty is missing: run make deps")
     ports = dict(zip(("admin", "stomp", "openwire"), free_ports(3), strict=True))
     (folder / "ports.toml").write_text("".join(f'{key} = "127.0.0.1:{port}"\n' for key, port in ports.items()))
-    command = ["java", "-Xmx256m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", ":".join(map(str, JARS))]
-    command += map(str, (Path(__file__).with_name("ReferenceJolokia.java"), folder, *ports.values()))
+    command = java_command(Path(__file__).with_name("ReferenceJolokia.java"), ":".join(map(str, JARS)), "-Xmx256m")
+    command += map(str, (folder, *ports.values()))
     environment = {**os.environ, "TZ": "UTC"}
     with subprocess.Popen(command, env=environment, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
         try:

@@ -10,6 +10,7 @@ from typing import Any, NamedTuple
 from support.brokers.nodes import WAIT_SECONDS, Node, replicamq
 from support.clients.stomp import Client
 from support.clients.tunnel import through_tls
+from support.java.launch import java_command
 from support.java.programs import CLASS_PATH
 
 NUMBERS = itertools.count()
@@ -78,5 +79,5 @@ def is_member(node: Node, group: str, *login: Any) -> bool:
 def java_logins(node: Node, *pairs: str) -> list[str]:
     """For each `user:password`, `ok` or the simple name of the exception."""
     program = Path(__file__).with_name("TryLogins.java")
-    command = ["java", "-cp", CLASS_PATH, str(program), "tcp://{}:{}".format(*node.address("openwire")), *pairs]
+    command = [*java_command(program, CLASS_PATH), "tcp://{}:{}".format(*node.address("openwire")), *pairs]
     return subprocess.run(command, capture_output=True, text=True, check=True, timeout=2 * WAIT_SECONDS).stdout.split()
