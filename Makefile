@@ -18,6 +18,8 @@ BIN = $(firstword $(wildcard $(RELEASE_BIN) $(DEV_BIN) $(DEMO_BIN)) $(RELEASE_BI
 export REPLICAMQ_BIN ?= $(BIN)
 DIST_BIN := $(CARGO_TARGET_DIR)/dist/replicamq
 export PYTHONDONTWRITEBYTECODE := 1
+# Property tests draw the same cases in every run. `make test-long` passes a new seed.
+export PROPTEST_RNG_SEED ?= 1
 export PATH := $(CACHE)/tools/bin:$(PATH)
 CARGO := deploy/with-rocksdb cargo
 PYTHON := $(CACHE)/venv/bin/python
@@ -30,8 +32,8 @@ CARGO_FUZZ := 0.13.2
 MDBOOK_VERSION := 0.5.2
 MDBOOK_ROOT := $(CACHE)/mdbook-$(MDBOOK_VERSION)
 MDBOOK := $(MDBOOK_ROOT)/bin/mdbook
-# The commits of 0.1.0 and 0.2.0.
-RELEASES := d6f3901 42e3e3e
+# The commits of 0.1.0, 0.2.0 and 0.3.0.
+RELEASES := d6f3901 42e3e3e e175c1c
 
 # Where `demo KEEP=1` and `cluster-up` put their cluster.
 CLUSTER ?= .demo
@@ -71,15 +73,15 @@ build-demo: ## build an unoptimized binary, which compiles fastest
 	echo "Built $(DEMO_BIN)"
 
 demo demo-network demo-standby cluster-up drill: BIN := $(or $(wildcard $(DEV_BIN)),$(DEMO_BIN))
-test test-compiled test-stomp test-jms-cluster test-jms-sql test-memory test-admin test-tokens-long test-kubernetes test-network test-network-long test-site test-site-long test-stores-py test-stores-long test-protocols test-protocols-long test-jca test-jca-long test-migration test-migration-long test-xml test-xml-long test-jms test-scripts test-manual test-soak-long test-upgrade: BIN = $(DEV_BIN)
+test test-long test-compiled test-jms-py test-jms-py-long test-stomp test-jms-cluster test-jms-sql test-memory test-admin test-tokens-long test-kubernetes test-network test-network-long test-site test-site-long test-stores-py test-stores-long test-protocols test-protocols-long test-jca test-jca-long test-migration test-migration-long test-xml test-xml-long test-jms test-scripts test-manual test-soak-long test-upgrade: BIN = $(DEV_BIN)
 # The default depends on the core count, so the suites choose, and together cover both forms on any machine.
 test-stomp test-stores-py test-jms-sql test-site: export REPLICAMQ_IO_THREADS ?= 0
 test-admin test-network test-protocols test-memory test-site-long: export REPLICAMQ_IO_THREADS ?= 2
 bench instructions nemesis soak: BIN = $(RELEASE_BIN)
-test-install: BIN = $(DIST_BIN)
+test-install: REPLICAMQ_BIN = $(DIST_BIN)
 demo cluster-up bench: DEPS = $(or $(filter shared postgres mariadb,$(patsubst journal,postgres,$(LOCAL_STORE))),demo)
 demo-network demo-standby: DEPS = demo
-test test-long test-kubernetes soak test-jms figures-stores figures-kubernetes figures-budget: DEPS = tests
+test-kubernetes soak test-jms figures-stores figures-kubernetes figures-budget: DEPS = tests
 benchmarks figures-jms figures-protocols: DEPS = figures
 check: DEPS = lint
 instructions: DEPS = instructions
@@ -122,9 +124,21 @@ cluster-down: ## stop the local cluster; its data stays in CLUSTER
 check: deps lint ## lint and the fast tests
 	$(CARGO) test --locked --workspace --lib --bins --test tidy
 
+# RocksDB comes first, so that two downloads from conda-forge never compete for its package cache.
+.PHONY: prepare-tests
+prepare-tests: ## build the tests' binary, and meanwhile install what the tests need (MEANWHILE="lint-quick deny": more targets)
+	@deploy/deps build
+	deploy/with-rocksdb true
+	$(MAKE) --jobs build-dev test-tools
+
+.PHONY: test-tools
+test-tools: ## install the packages and tools of the tests
+	@$(MAKE) --jobs=1 --silent deps DEPS=tests $(NEXTEST) $(MDBOOK) $(MEANWHILE)
+
+RUNNER_OPTIONS = $(if $(LANES),--lanes $(LANES)) $(if $(SUITES),--suites $(SUITES))
 .PHONY: test
-test: deps build-dev $(NEXTEST) ## the full test suite (LANES=n: suites at once; ALSO="clippy docs": more targets to run in its idle time)
-	@$(PYTHON) tests/lanes/run $(if $(LANES),--lanes $(LANES)) $(CARGO_TARGET_DIR) $(ALSO)
+test: prepare-tests ## the full test suite (SUITES="test-xml rust-unit": only these; LANES=n: suites at once; ALSO=clippy: more targets to run in its idle time)
+	@$(PYTHON) tests/lanes/run $(CARGO_TARGET_DIR) $(ALSO) $(RUNNER_OPTIONS)
 
 .PHONY: test-lanes
 test-lanes: ## tests of the runner behind `make test`
@@ -145,18 +159,24 @@ build-tests: $(NEXTEST) ## compile the Rust tests
 test-rust: test-compiled test-doc ## unit tests, the simulator and cluster tests with real processes
 
 .PHONY: test-compiled
-test-compiled: build-dev build-tests ## the Rust tests without the documentation's examples (SUITE=unit, simulation, cluster or nemesis; ONLY=name)
+test-compiled: build-dev build-tests ## the Rust tests without the documentation's examples (SUITE=unit, simulation, cluster, nemesis or nemesis-long; ONLY=name)
 	@reports=$(abspath $(or $(TEST_REPORTS),$(TEST_LISTS)))
 	printf 'store.dir = "%s"\n' "$$reports" >"$$reports/store.toml"
-	$(NEXTEST) nextest run --config-file tests/nextest.toml --tool-config-file "make:$$reports/store.toml" --profile $(or $(SUITE),default) \
+	$(if $(filter cluster,$(or $(SUITE),cluster)),$(PYTHON) tests/harness/with-zookeeper) \
+	    $(NEXTEST) nextest run --config-file tests/nextest.toml --tool-config-file "make:$$reports/store.toml" --profile $(or $(SUITE),default) \
 	    --cargo-metadata $(TEST_LISTS)/cargo.json --binaries-metadata $(TEST_LISTS)/binaries.json $(ONLY)
 
 .PHONY: test-doc
 test-doc: ## the examples in the crates' documentation
 	$(CARGO) test --locked --workspace --doc
 
+.PHONY: test-rust-api
+test-rust-api: ## rustdoc's lints, and the public Rust items of every release
+	$(PYTEST) tests/deploy_py/test_released_rust.py
+
 .PHONY: test-long
-test-long: deps test-drills test-upgrade test-memory test-network-long test-site-long test-stores-long test-protocols-long test-jca-long test-migration-long test-xml-long test-tokens-long test-kubernetes test-soak-long test-install ## slow tests: mixed-version clusters, networks, standby sites, stores, protocols and migration under many faults, Kubernetes, and installation
+test-long: prepare-tests ## the slow tests, with a new seed; resumes an interrupted run (SUITES=test-upgrade: only these; LONG_SEED=n)
+	@$(PYTHON) tests/lanes/run $(CARGO_TARGET_DIR) --long $(if $(LONG_SEED),--seed $(LONG_SEED)) $(RUNNER_OPTIONS)
 
 .PHONY: test-drills
 test-drills: build-dev ## the simulator's failover drills, with five times as many seeds as in `make test`
@@ -204,7 +224,7 @@ model: ## model-check a small cluster: TIMEOUTS=n CRASHES=n PROPOSALS=n BREAKS=n
 
 .PHONY: nemesis
 nemesis: deps build ## inject faults into real processes for MINUTES=n (default: each kind once); SEED=n, FAULT=kind, REPORT=file
-	@REPORT=$(abspath $(REPORT)) $(CARGO) test --locked --workspace --test nemesis -- --exact --nocapture \
+	@SEED=$(or $(SEED),$$RANDOM$$RANDOM) REPORT=$(abspath $(REPORT)) $(CARGO) test --locked --workspace --test nemesis -- --exact --nocapture \
 	    every_fault_in_an_order_of_chance_costs_nothing_that_was_acknowledged
 
 .PHONY: soak
@@ -242,6 +262,14 @@ test-stomp: build-dev ## the STOMP part of test-clients
 test-jms-cluster: build-dev ## the JMS part of test-clients
 	REPLICAMQ_IO_THREADS=2 $(PYTHON) tests/jms/run --against replicamq
 
+.PHONY: test-jms-py
+test-jms-py: build-dev ## JMS acknowledgements, transactions and competing consumers, with ActiveMQ's 5.x and 6.x clients
+	$(PYTEST) tests/jms_py
+
+.PHONY: test-jms-py-long
+test-jms-py-long: build-dev ## the same with the slow tests and many more master kills
+	$(PYTEST) tests/jms_py --long
+
 .PHONY: test-memory
 test-memory: build-dev ## the same clients against one standalone broker with the memory store, without the tests that restart it
 	$(PYTEST) tests/stomp_py --store memory
@@ -257,7 +285,7 @@ test-tokens-long: build-dev ## logins with the service account tokens of a real 
 	$(PYTEST) tests/admin_py/test_tokens_kubernetes.py --long
 
 .PHONY: test-kubernetes
-test-kubernetes: deps build-dev ## the Helm chart's variants and fault drills on a one-node Kubernetes (needs root and Docker; ONLY=name: matching tests)
+test-kubernetes: deps build-dev ## the Helm chart's variants and fault drills on a one-node Kubernetes (needs root; ONLY=name: matching tests)
 	deploy/deps kubernetes
 	$(PYTEST) tests/kubernetes_py --long $(if $(ONLY),-k '$(ONLY)')
 
@@ -266,8 +294,8 @@ test-network: build-dev ## networks of brokers, also with ActiveMQ at the other 
 	$(PYTEST) tests/network_py
 
 .PHONY: test-network-long
-test-network-long: build-dev ## two replicated groups under many failovers and broken links
-	$(PYTEST) -s tests/network_py/test_failover.py tests/network_py/test_demo.py --long
+test-network-long: build-dev ## the same with every variant, and two replicated groups under many failovers and broken links
+	$(PYTEST) tests/network_py --long
 
 .PHONY: test-site
 test-site: build-dev ## a standby site: attaching, switchover, forced promotion, and a ledger over a delayed and lossy link
@@ -342,7 +370,7 @@ test-deploy: test-scripts test-manual ## test-scripts and test-manual
 
 .PHONY: test-scripts
 test-scripts: build-dev ## scripts, systemd units, and the container cluster where Docker is usable
-	$(PYTEST) tests/deploy_py --ignore tests/deploy_py/test_documents.py
+	$(PYTEST) tests/deploy_py --ignore tests/deploy_py/test_documents.py --ignore tests/deploy_py/test_released_rust.py
 	$(PYTHON) -m pytest tests/benchmarks
 
 .PHONY: test-manual
@@ -370,7 +398,7 @@ $(MDBOOK_ROOT)/bin/mdbook:
 	@deploy/rust-tool $(MDBOOK_ROOT) mdbook $(MDBOOK_VERSION) --no-default-features --features search
 
 # Compiling mdBook must not count toward a test's timeout.
-test test-scripts test-install: $(MDBOOK)
+test-scripts test-install: $(MDBOOK)
 
 SITE := $(CARGO_TARGET_DIR)/site
 .PHONY: site
@@ -469,7 +497,7 @@ figures-stores: deps dist ## the figures of docs/benchmarks.md for the shared-di
 	@REPLICAMQ_BIN=$(DIST_BIN) $(PYTHON) tests/benchmarks/stores
 
 .PHONY: figures-kubernetes
-figures-kubernetes: deps dist ## the failover times of docs/benchmarks.md for the Helm chart (needs root and Docker)
+figures-kubernetes: deps dist ## the failover times of docs/benchmarks.md for the Helm chart (needs root)
 	@deploy/deps kubernetes
 	REPLICAMQ_BIN=$(DIST_BIN) $(PYTHON) tests/benchmarks/kubernetes
 

@@ -60,6 +60,7 @@ def standalone(environment, tmp_path):
 
 
 @pytest.mark.parametrize(("commands", "serve"), BLOCKS)
+@pytest.mark.timing
 @pytest.mark.timeout(2 * SECONDS_MAX)
 def test_the_commands_run(request, environment, commands, serve):
     if serve:

@@ -4,6 +4,7 @@ import contextlib
 import os
 import signal
 import subprocess
+import sys
 import time
 from collections.abc import Generator
 from dataclasses import dataclass
@@ -13,6 +14,7 @@ from pathlib import Path
 # Below Linux's ephemeral ports, so that a port stays free while its server is down.
 PORTS = range(12_000, 32_000)
 POLL_SECONDS = 0.1
+CPU_TIME = Path(__file__).resolve().with_name("cpu_time.py")
 # The time that an interrupted suite gets to stop its servers.
 CLEANUP_SECONDS = 30
 # Linux may divide CPU time between sessions first, so the session gets the lowest weight too.
@@ -44,6 +46,7 @@ class Result:
     suite: Suite
     seconds: float
     failure: str | None
+    cpu_seconds: float = 0
 
 
 class Running:
@@ -52,6 +55,7 @@ class Running:
     def __init__(self, suite: Suite, ports: range, folder: Path) -> None:
         self.suite, self.ports = suite, ports
         self._started = time.monotonic()
+        self._cpu_file = folder / "cpu-seconds"
         folder.mkdir(parents=True)
         variables = {
             "TEST_PORTS": f"{ports[0]}-{ports[-1]}",
@@ -61,7 +65,7 @@ class Running:
         command = f"{WHEN_IDLE}; {suite.command}" if suite.lane is Lane.IDLE else suite.command
         with (folder / "log").open("w") as log:
             self._process = subprocess.Popen(
-                ["bash", "-c", command],
+                [sys.executable, CPU_TIME, self._cpu_file, "bash", "-c", command],
                 env=os.environ | variables,
                 stdin=subprocess.DEVNULL,
                 stdout=log,
@@ -72,11 +76,15 @@ class Running:
     def poll(self) -> Result | None:
         seconds = time.monotonic() - self._started
         if (status := self._process.poll()) is not None:
-            return Result(self.suite, seconds, f"exit status {status}" if status else None)
+            return Result(self.suite, seconds, f"exit status {status}" if status else None, self._cpu_seconds())
         if seconds < self.suite.timeout:
             return None
         self.stop()
-        return Result(self.suite, seconds, "timed out")
+        return Result(self.suite, seconds, "timed out", self._cpu_seconds())
+
+    def _cpu_seconds(self) -> float:
+        """Zero for a suite that had to be killed."""
+        return float(self._cpu_file.read_text()) if self._cpu_file.exists() else 0
 
     def stop(self) -> None:
         with contextlib.suppress(ProcessLookupError):

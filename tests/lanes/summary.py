@@ -1,5 +1,6 @@
 """The report at the end of `make test`, from the suites' logs and JUnit files."""
 
+import re
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -17,6 +18,15 @@ class Case:
     name: str
     seconds: float
     failure: str | None
+    # Why the test, or a part of it, did not run.
+    not_run: str | None
+
+
+def reason_not_run(case: ElementTree.Element) -> str | None:
+    if (skipped := case.find("skipped")) is not None:
+        return ((skipped.get("message") or skipped.text or "").strip() or "skipped").splitlines()[0]
+    # A Rust test cannot skip itself: it prints this line and passes.
+    return "; ".join(re.findall(r"^NOT TESTED: (.+)", case.findtext("system-err", ""), re.MULTILINE)) or None
 
 
 def cases(folder: Path) -> Iterator[Case]:
@@ -27,7 +37,8 @@ def cases(folder: Path) -> Iterator[Case]:
             failure = " ".join(" ".join(texts).split())[:MESSAGE_CHARACTERS]
             # JUnit groups the digits of long times.
             seconds = float(case.get("time", "0").replace(",", ""))
-            yield Case(f"{case.get('classname')}::{case.get('name')}", seconds, failure or None)
+            not_run = None if failure else reason_not_run(case)
+            yield Case(f"{case.get('classname')}::{case.get('name')}", seconds, failure or None, not_run)
 
 
 def clock(seconds: float) -> str:
@@ -35,10 +46,13 @@ def clock(seconds: float) -> str:
 
 
 def row(result: Result, folder: Path) -> str:
-    count = len(list(cases(folder / result.suite.name)))
-    tests = f"{count} tests" if count else ""
+    found = list(cases(folder / result.suite.name))
+    not_run = sum(bool(case.not_run) for case in found)
+    tests = f"{len(found) - not_run} tests" if found else ""
     outcome = f"FAILED: {result.failure}" if result.failure else "passed"
-    return f"{clock(result.seconds)}  {result.suite.name:24} {result.suite.lane.value:7} {tests:>10}  {outcome}"
+    outcome += f", {not_run} not run" if not_run else ""
+    times = f"{clock(result.seconds)} {clock(result.cpu_seconds)} CPU"
+    return f"{times}  {result.suite.name:24} {result.suite.lane.value:7} {tests:>10}  {outcome}"
 
 
 def log_end(folder: Path, lines: int = LOG_LINES) -> list[str]:
@@ -48,12 +62,20 @@ def log_end(folder: Path, lines: int = LOG_LINES) -> list[str]:
 
 def summary(results: list[Result], folder: Path) -> Iterator[str]:
     """Failures come last, because a CI service may show only the end of the output."""
+    found = [case for result in results for case in cases(folder / result.suite.name)]
     yield "\nSlowest tests:"
-    for case in sorted(cases(folder), key=lambda case: -case.seconds)[:SLOWEST]:
+    for case in sorted(found, key=lambda case: -case.seconds)[:SLOWEST]:
         yield f"{clock(case.seconds)}  {case.name}"
     yield f"\nSuites (logs in {folder}):"
     for result in sorted(results, key=lambda result: -result.seconds):
         yield row(result, folder)
+    not_run = [case for case in found if case.not_run]
+    if not_run:
+        yield "\nNOT RUN:"
+        yield from (f"  {case.name}: {case.not_run}" for case in not_run)
+    failed = sum(bool(case.failure) for case in found)
+    cpu = clock(sum(result.cpu_seconds for result in results)).strip()
+    yield f"\n{len(found) - failed - len(not_run)} tests passed, {failed} failed, {len(not_run)} not run; {cpu} CPU"
     for result in results:
         if result.failure:
             own = folder / result.suite.name

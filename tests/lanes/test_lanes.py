@@ -1,13 +1,17 @@
 """The lanes of `make test`, with shell commands as suites."""
 
 import os
+import re
 import subprocess
+import sys
 
 import pytest
 
 from cluster_handle import lane_ports
+from plans import long_plan, short_plan
 from schedule import Lane, Suite, next_suite, run
 from summary import summary
+from support import ROOT
 
 
 @pytest.fixture(autouse=True)
@@ -84,3 +88,87 @@ def test_the_summary_lists_the_slowest_test_first_and_ends_with_the_failure(tmp_
     assert lines[1:3] == ["1:15  c::slow", "0:01  c::quick"]
     assert "2 tests" in lines[4]
     assert lines[-2:] == ["FAILED s: exit status 1", "c::quick: 1 != 2"]
+
+
+@pytest.mark.parametrize(
+    "element",
+    [
+        '<skipped message="no FUSE">a.py:1: no FUSE</skipped>',
+        "<skipped>no FUSE\n at Sample.java</skipped>",
+        "<system-err>started\nNOT TESTED: no FUSE\n</system-err>",
+    ],
+    ids=["pytest", "junit", "nextest"],
+)
+def test_the_summary_counts_and_names_what_did_not_run(tmp_path, element):
+    report = f'<testsuite><testcase name="ran"/><testcase classname="c" name="disk">{element}</testcase></testsuite>'
+    results = list(run([Suite("s", f"echo '{report}' >$TEST_REPORTS/a.xml")], 1, tmp_path))
+    text = "\n".join(summary(results, tmp_path))
+    assert "1 tests  passed, 1 not run\n\nNOT RUN:\n  c::disk: no FUSE\n\n1 tests passed, 0 failed, 1 not run" in text
+
+
+def test_the_cpu_time_includes_detached_servers(tmp_path):
+    (tmp_path / "server.py").write_text("import time\nwhile time.process_time() < 0.5: pass")
+    command = f"(setsid {sys.executable} server.py & echo $! >pid); tail --pid=$(cat pid) -f /dev/null"
+    [result] = run([Suite("s", command)], 1, tmp_path)
+    assert result.cpu_seconds >= 0.5
+
+
+def test_every_long_target_is_a_suite_and_every_suite_has_a_target():
+    targets = set(re.findall(r"^([a-z-]+):", (ROOT / "Makefile").read_text(), re.MULTILINE))
+    used = {re.search(r" ([a-z][a-z-]+)", suite.command)[1] for suite in short_plan([]) + long_plan(1)}
+    assert {name for name in targets if re.fullmatch("test-.+-long", name)} <= used <= targets
+
+
+class Checkout:
+    """A repository whose make targets log their name and seed, and then run the script of that name, if any."""
+
+    def __init__(self, folder):
+        self.folder, self.root = folder, folder / "checkout"
+        self.root.mkdir()
+        recipe = "echo $@ $(SEED) >>../calls; if [ -e ../$@ ]; then sh ../$@; fi"
+        (self.root / "Makefile").write_text(f"Makefile: ;\n%: ; @{recipe}\n")
+        for command in ("init", "add .", "-c user.name=test -c user.email=test@localhost commit --no-gpg-sign -m test"):
+            subprocess.run(["git", *command.split()], cwd=self.root, check=True, capture_output=True)
+
+    def start(self, *options):
+        (self.folder / "calls").write_text("")
+        command = [sys.executable, ROOT / "tests/lanes/run", self.folder, "--long", *options]
+        return subprocess.Popen(
+            command, cwd=self.root, env={"PATH": os.environ["PATH"], "PYTHONDONTWRITEBYTECODE": "1"}
+        )
+
+    def calls(self):
+        return dict(line.partition(" ")[::2] for line in (self.folder / "calls").read_text().splitlines())
+
+
+def test_a_long_run_resumes_with_its_seed_and_its_failures(tmp_path, capfd):
+    checkout = Checkout(tmp_path)
+    os.mkfifo("reached")
+    (tmp_path / "test-memory").write_text("exit 1")
+    (tmp_path / "test-kubernetes").write_text("echo >../reached; exec sleep 1000")
+    with checkout.start() as runner:
+        (tmp_path / "reached").read_text()
+        runner.terminate()
+    seed = checkout.calls()["test-kubernetes"]
+    for name in ("test-memory", "test-kubernetes"):
+        (tmp_path / name).unlink()
+
+    assert checkout.start().wait() == 1
+    assert checkout.calls()["test-kubernetes"] == seed
+    assert checkout.calls().keys().isdisjoint(["test-memory", "test-site-long"])
+    assert "FAILED test-memory" in capfd.readouterr().out
+
+    assert checkout.start().wait() == 0
+    assert checkout.calls()["test-memory"] != seed
+
+
+def test_a_suite_runs_by_name_and_a_change_starts_a_new_run(tmp_path):
+    checkout = Checkout(tmp_path)
+    assert checkout.start("--suites", "test-memory", "--seed", "7").wait() == 0
+    assert checkout.calls() == {"test-memory": "7"}
+    assert checkout.start("--suites", "misspelled").wait() == 2
+    assert checkout.start("--suites", "rust-nemesis-long").wait() == 0
+    assert checkout.calls() == {"build-tests": "", "test-compiled": "7"}
+    (checkout.root / "new.rs").touch()
+    assert checkout.start("--suites", "test-memory").wait() == 0
+    assert checkout.calls() != {"test-memory": "7"}
