@@ -232,6 +232,8 @@ settings! {
     redelivery_delay_second: Interval => redelivery_delay_second_ms, r#""0ms""#, "";
     /// Dead-letter messages that were rejected or failed too often, instead of discarding them
     dead_letter_rejected: bool => dead_letter_rejected, "true", "sendToDlqIfMaxRetriesExceeded fallbackToDeadLetter";
+    /// Dead-letter messages that a `failover:` client rejects as duplicates, instead of redelivering them
+    dead_letter_duplicates: bool => dead_letter_duplicates, "false", "";
     /// Replace the producer's timestamp with the broker's time, and move the expiration by the same amount
     broker_timestamp: bool => broker_timestamp, "false", "timeStampingBrokerPlugin";
     /// Leave a message unchanged if `broker_timestamp` would not make it expire later

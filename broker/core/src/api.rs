@@ -10,6 +10,8 @@ pub(crate) mod cron;
 pub(crate) mod effect;
 pub(crate) mod ids;
 #[doc(hidden)]
+pub mod jms;
+#[doc(hidden)]
 pub mod mqtt;
 #[doc(hidden)]
 pub mod network;

@@ -441,6 +441,7 @@ impl Broker {
         if session.is_some() {
             self.settle_unconfirmed_of(key);
         }
+        self.clients.uncount_prefetched(key);
         let connection = &self.clients.connections[key];
         let transactions = connection.transactions.values().chain(&connection.left);
         let transactions: Vec<Key<Transaction>> = transactions.copied().collect();

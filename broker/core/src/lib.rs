@@ -44,6 +44,8 @@ pub use api::effect::{Delivery, Effect, LoadRequest, Note};
 pub use api::ids::DeliveryId;
 pub use api::ids::{ConnectionId, Receipt, SubscriptionId, TransactionId};
 #[doc(hidden)]
+pub use api::jms;
+#[doc(hidden)]
 pub use api::mqtt;
 #[doc(hidden)]
 pub use api::network;

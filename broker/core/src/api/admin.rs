@@ -296,6 +296,7 @@ pub struct Totals {
     pub scheduled: u64,
     pub dead_letters: u64,
     pub blocked_producers: u64,
+    pub rejecting_duplicates: u64,
     pub memory_bytes: u64,
     pub memory_bytes_max: u64,
     pub store_bytes: u64,

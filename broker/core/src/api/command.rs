@@ -541,6 +541,9 @@ pub enum Absent {
     /// The client had the messages over a connection that broke. They may have come again: these are
     /// the ids of the first, if not all before are meant, and of the last.
     Recovered(Option<Box<str>>, Box<str>),
+    /// The ends must also match these message ids, and only deliveries that are certainly meant are settled.
+    #[doc(hidden)]
+    Jms(Box<super::jms::Details>),
 }
 
 /// One acknowledgement.

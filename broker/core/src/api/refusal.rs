@@ -132,6 +132,12 @@ pub enum Refusal {
         "no unacknowledged delivery with this id on this subscription: it was already acknowledged, or was requeued when its subscription closed"
     )]
     DeliveryUnknown,
+    /// A transacted consumer repeated an acknowledgement that was refused before.
+    #[doc(hidden)]
+    #[error(
+        "the consumer keeps acknowledging messages that it no longer owns: close it and create a new one"
+    )]
+    StaleCopies,
     /// The transaction is not open.
     #[error("transaction is not open on this connection: send BEGIN first")]
     TransactionUnknown,

@@ -33,6 +33,7 @@ mod groups;
 mod harness;
 mod identity;
 mod inspect;
+mod jms_acknowledgements;
 mod jms_clients;
 mod kept;
 mod model;

@@ -28,12 +28,15 @@ use crate::util::ring::Standing;
 use crate::util::slab::{Key, Slab};
 
 pub(crate) mod behavior;
+mod broken;
 pub(crate) mod bundle;
+pub(crate) mod ends;
 pub(crate) mod flow;
 pub(crate) mod origin;
 mod outstanding;
 pub(crate) mod pending;
 pub(crate) mod prefetch;
+pub(crate) mod ranges;
 mod room;
 mod share;
 
@@ -188,6 +191,8 @@ pub(crate) struct Subscription {
     /// What it acknowledged in a transaction that is rolled back stays with it.
     pub(crate) keeps_aborted: bool,
     pub(crate) outstanding: BTreeMap<DeliveryId, Entry>,
+    /// Set once a JMS consumer has done more than acknowledge single messages.
+    pub(crate) ranges: Option<Box<ranges::Ranges>>,
     /// Where it stands in its lane's ring, if it is there.
     pub(crate) standing: Option<Standing>,
     /// The same among those who want to be the only one.
@@ -238,6 +243,7 @@ impl Subscription {
             drained: None,
             keeps_aborted: new.keeps_aborted,
             outstanding: BTreeMap::new(),
+            ranges: None,
             standing: None,
             exclusive_standing: None,
             blocked: None,
@@ -344,6 +350,7 @@ pub(crate) struct Clients {
     /// See [`is_favoured`](Self::is_favoured).
     favoured: Option<Key<Connection>>,
     standstill: Standstill,
+    suspects: broken::Suspects,
 }
 
 impl Clients {
@@ -360,6 +367,7 @@ impl Clients {
             starved: BTreeMap::new(),
             favoured: None,
             standstill: Standstill::default(),
+            suspects: broken::Suspects::default(),
         }
     }
 

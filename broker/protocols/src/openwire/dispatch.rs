@@ -3,6 +3,7 @@
 
 use bytes::{BufMut, BytesMut};
 use replicamq_core::header::REPLY_TO;
+use replicamq_core::jms::KEEP_PRODUCER_ID;
 use replicamq_core::network::TransferNumbers;
 use replicamq_core::{BodyKind, Content, Conversion, Delivery, MessageView};
 use replicamq_proto::store::v1::{self as store, Header};
@@ -49,12 +50,34 @@ impl Encode for Dispatch<'_> {
     }
 
     fn write(&self, writer: &mut Writer<'_>) {
+        DispatchAs {
+            dispatch: *self,
+            id: None,
+        }
+        .write(writer);
+    }
+}
+
+/// A [`Dispatch`] whose message can have another producer id and sequence.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct DispatchAs<'a> {
+    pub(super) dispatch: Dispatch<'a>,
+    pub(super) id: Option<Parts<'a>>,
+}
+
+impl Encode for DispatchAs<'_> {
+    fn code(&self) -> u8 {
+        MessageDispatch::CODE
+    }
+
+    fn write(&self, writer: &mut Writer<'_>) {
         let stored = Stored {
-            sent_ms: self.sent_ms,
-            ..Stored::new(self.delivery)
+            sent_ms: self.dispatch.sent_ms,
+            id: self.id.as_ref(),
+            ..Stored::new(self.dispatch.delivery)
         };
         writer.base(BaseCommand::default());
-        writer.cached(Some(self.consumer_id));
+        writer.cached(Some(self.dispatch.consumer_id));
         writer.cached(stored.destination.as_ref());
         writer.nested(Some(&stored));
         writer.int(stored.redeliveries);
@@ -142,6 +165,8 @@ impl Encode for StoredBrokerId<'_> {
 #[derive(Debug)]
 struct Stored<'a> {
     message: &'a store::Message,
+    /// Replaces the id that the message would be dispatched under.
+    id: Option<&'a Parts<'a>>,
     kind: MessageType,
     view: MessageView<'a>,
     destination: Option<Place<'a>>,
@@ -174,6 +199,7 @@ impl<'a> Stored<'a> {
         let view = MessageView::new(message);
         Self {
             message,
+            id: None,
             kind: kind(view),
             destination: Place::parse(&message.destination),
             reply_to: view.reply_to().and_then(Place::parse),
@@ -190,7 +216,8 @@ impl<'a> Stored<'a> {
 
     /// Whether a header is a property to JMS. So is a `reply-to` that is no destination, as in ActiveMQ.
     fn is_property(&self, header: &Header) -> bool {
-        !self.view.is_field(&header.name) || self.reply_to.is_none() && header.name == REPLY_TO
+        !self.view.is_field(&header.name) && header.name != KEEP_PRODUCER_ID
+            || self.reply_to.is_none() && header.name == REPLY_TO
     }
 
     fn is_native(&self) -> bool {
@@ -284,7 +311,7 @@ impl Encode for Stored<'_> {
     /// The fields are those of [`Message`] in `frame.rs`, in their order.
     fn write(&self, writer: &mut Writer<'_>) {
         let Self { message, view, .. } = self;
-        let mut parts = Parts::of_message(message);
+        let mut parts = self.id.map_or_else(|| Parts::of_message(message), |id| *id);
         if self.forward.is_some_and(|it| it.numbers.is_none()) {
             // ActiveMQ parses the text of an id when a STOMP client acknowledges it, and fails on
             // any other form than its own.

@@ -10,6 +10,7 @@ mod exception;
 mod failover;
 mod fault;
 mod life;
+mod redelivery;
 mod remove;
 mod replay;
 mod send;
@@ -27,6 +28,7 @@ use self::bridge::Bridging;
 use self::connect::Client;
 use self::consumers::{Consumers, Local};
 use self::exception::Exception;
+use self::redelivery::Redelivery;
 use self::replay::Replay;
 use self::transactions::Transactions;
 use super::{BaseCommand, Decoder, Encoder, ProducerId, Structure};
@@ -108,6 +110,7 @@ pub struct Session {
     consumers: Consumers,
     producers: BTreeMap<Local, Producer>,
     transactions: Transactions,
+    redelivery: Redelivery,
     replay: Replay,
     /// The answer to who leaves, as long as sends of it wait for room.
     leaving: Option<Answer>,
@@ -145,6 +148,7 @@ impl Session {
             consumers: Consumers::default(),
             producers: BTreeMap::new(),
             transactions: Transactions::default(),
+            redelivery: Redelivery::default(),
             replay: Replay::default(),
             leaving: None,
             later: Vec::new(),
@@ -213,6 +217,7 @@ impl Session {
                 if out.commands.len() >= self.config.commands_max {
                     Some(Flow::Full)
                 } else if self.intake.is_held()
+|| self.redelivery.is_resetting()
                     || self.replay.waits()
                     // Two brokers that both stopped reading would wait for each other.
                     || (self.owed.len() >= self.config.receipts_max && self.bridging.is_none())
@@ -330,6 +335,7 @@ impl Session {
         let written = write.len();
         match effect {
             Effect::Deliver(delivery) => self.deliver(delivery, write),
+            _ if self.reset_on(effect, now_ms, write) => {}
             Effect::Receipt { receipt, .. } => self.answer(*receipt, now_ms, write),
             Effect::Bridge { event, .. } => self.bridge_event(event, write),
             Effect::Refused {

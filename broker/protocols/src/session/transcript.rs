@@ -199,7 +199,7 @@ fn show_acknowledge(acknowledge: &Acknowledge) -> String {
         Disposition::Expired => "expire",
     };
     let covered = match &acknowledge.absent {
-        Absent::Refused | Absent::Settled => format!(
+        Absent::Refused | Absent::Settled | Absent::Jms(_) => format!(
             "{}{}",
             acknowledge.delivery.0,
             field("from", acknowledge.first.map(|first| first.0)),

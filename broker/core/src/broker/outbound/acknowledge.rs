@@ -7,12 +7,15 @@ use std::sync::Arc;
 use crate::api::command::{Absent, Acknowledge, AcknowledgeMode, Disposition};
 use crate::api::effect::Effect;
 use crate::api::ids::{DeliveryId, SubscriptionId};
+use crate::api::jms::{Details, Purpose};
 use crate::api::refusal::Refusal;
 use crate::broker::Broker;
 use crate::broker::advisory::Fate;
 use crate::broker::subscriptions::retention::Retained;
 use crate::message::priority::level;
 use crate::state::connection::behavior::OnLateAcknowledgement;
+use crate::state::connection::ends::Candidates;
+use crate::state::connection::ranges::{Claim, End};
 use crate::state::connection::{Connection, Source, Subscription};
 use crate::state::discard::DiscardReason;
 use crate::state::entry::{Entry, Held};
@@ -33,27 +36,56 @@ impl Broker {
         effects: &mut Vec<Effect>,
     ) -> Result<Safe, Refusal> {
         let key = self.subscription(connection, acknowledge.subscription)?;
-        if let Some(meant) = self.meant(key, acknowledge) {
-            return self.acknowledge_each(connection, acknowledge, meant, effects);
+        let safe = if let Absent::Jms(details) = &acknowledge.absent {
+            self.acknowledge_jms(key, acknowledge, details, effects)?
+        } else if self.is_counted_range(key, acknowledge) {
+            self.acknowledge_jms(key, acknowledge, &Details::default(), effects)?
+        } else {
+            self.check_not_taken(key, acknowledge)?;
+            let covered = self.covered(key, acknowledge)?;
+            self.settle_ranges(key, acknowledge, [covered], effects)?
+        };
+        self.unblock(connection, effects);
+        Ok(safe)
+    }
+
+    /// Whether it counts deliveries that could be redelivered, without naming their message ids.
+    fn is_counted_range(&self, key: Key<Subscription>, acknowledge: &Acknowledge) -> bool {
+        acknowledge.count.is_some() && acknowledge.absent == Absent::Settled && {
+            let subscription = &self.clients.subscriptions[key];
+            let last = subscription.outstanding.get(&acknowledge.delivery);
+            let source = last.map_or(subscription.source, |it| subscription.source_of(it));
+            matches!(source, Source::Feed(_))
         }
-        self.check_not_taken(key, acknowledge)?;
-        let covered = self.covered(key, acknowledge)?;
-        if let Some(transaction) = acknowledge.transaction {
-            let taken = (&covered, acknowledge.disposition);
-            self.reserve_acknowledged(connection, transaction, key, taken)?;
-        }
+    }
+
+    /// Settles the deliveries in these ranges, or adds them to the transaction. Then dispatches more.
+    fn settle_ranges(
+        &mut self,
+        key: Key<Subscription>,
+        acknowledge: &Acknowledge,
+        ranges: impl IntoIterator<Item = RangeInclusive<DeliveryId>>,
+        effects: &mut Vec<Effect>,
+    ) -> Result<Safe, Refusal> {
+        let connection = self.clients.subscriptions[key].connection;
         let cause = acknowledge.cause.as_deref().map(shortened);
         let mut safe = Safe::Now;
         let mut feeds = BTreeSet::new();
-        while let Some(taken) = self.clients.take_back(key, &covered, &mut self.memory) {
-            let mut acknowledged = self.acknowledged(key, taken, acknowledge.disposition);
-            acknowledged.cause.clone_from(&cause);
-            if self.clients.subscriptions[key].bundle.is_some() {
-                feeds.extend(acknowledged.feed());
+        for covered in ranges {
+            if let Some(transaction) = acknowledge.transaction {
+                let taken = (&covered, acknowledge.disposition);
+                self.reserve_acknowledged(connection, transaction, key, taken)?;
             }
-            match acknowledge.transaction {
-                Some(id) => self.hold(connection, id, acknowledged),
-                None => safe = safe.max(self.settle(acknowledged)),
+            while let Some(taken) = self.clients.take_back(key, &covered, &mut self.memory) {
+                let mut acknowledged = self.acknowledged(key, taken, acknowledge.disposition);
+                acknowledged.cause.clone_from(&cause);
+                if self.clients.subscriptions[key].bundle.is_some() {
+                    feeds.extend(acknowledged.feed());
+                }
+                match acknowledge.transaction {
+                    Some(id) => self.hold(connection, id, acknowledged),
+                    None => safe = safe.max(self.settle(acknowledged)),
+                }
             }
         }
         self.refill(key, effects);
@@ -61,60 +93,128 @@ impl Broker {
         for feed in feeds {
             self.dispatch(feed, effects);
         }
-        self.unblock(connection, effects);
         Ok(safe)
     }
 
-    /// The deliveries that a client means which takes urgent messages first, whatever came between them.
-    /// None if there is no doubt.
-    fn meant(&self, key: Key<Subscription>, acknowledge: &Acknowledge) -> Option<Vec<DeliveryId>> {
-        let count = usize::try_from(acknowledge.count?).ok()?;
-        let (first, last) = (acknowledge.first?, acknowledge.delivery);
-        let outstanding = &self.clients.subscriptions[key].outstanding;
-        let is_there = |delivery| outstanding.contains_key(delivery);
-        let is_clear = first <= last && outstanding.range(first..=last).nth(count).is_none();
-        if is_clear || acknowledge.absent != Absent::Settled || ![first, last].iter().all(is_there)
-        {
-            return None;
-        }
-        // Those at both ends for certain, the others in the order in which it takes them.
-        let order = |(delivery, entry): (&DeliveryId, &Entry)| {
-            let is_between = ![first, last].contains(delivery);
-            (is_between, level(&entry.message), *delivery)
-        };
-        let those = outstanding.range(..=first.max(last));
-        let mut meant: Vec<_> = those.map(order).collect();
-        meant.sort_unstable();
-        let left = meant.split_off(count.min(meant.len()));
-        // Another client takes them as they came, and tells no number for those that its listener failed at.
-        let urgency = level(&outstanding[&last].message);
-        let is_left_out = |(_, level, delivery): &(bool, usize, DeliveryId)| {
-            (first..=last).contains(delivery) && *level <= urgency
-        };
-        if left.iter().any(is_left_out) {
-            return None;
-        }
-        Some(meant.into_iter().map(|(.., delivery)| delivery).collect())
-    }
-
-    fn acknowledge_each(
+    /// Settles the deliveries that a JMS client certainly means: see `state/connection/ranges.rs`.
+    fn acknowledge_jms(
         &mut self,
-        connection: Key<Connection>,
+        key: Key<Subscription>,
         acknowledge: &Acknowledge,
-        deliveries: Vec<DeliveryId>,
+        details: &Details,
         effects: &mut Vec<Effect>,
     ) -> Result<Safe, Refusal> {
-        let mut safe = Safe::Now;
-        for delivery in deliveries {
-            let one = Acknowledge {
-                first: Some(delivery),
-                delivery,
-                count: None,
-                ..acknowledge.clone()
-            };
-            safe = safe.max(self.acknowledge(connection, &one, effects)?);
+        let (claim, held) = self.match_ends(key, acknowledge);
+        let is_accepted = acknowledge.disposition == Disposition::Accepted;
+        if let (End::Current(only), 1) = (claim.last, claim.count) {
+            let is_usual = is_accepted
+                && details.purpose == Purpose::Settle
+                && self.clients.subscriptions[key].ranges.is_none();
+            if is_usual {
+                return self.settle_ranges(key, acknowledge, [only..=only], effects);
+            }
+            if details.purpose == Purpose::Duplicate
+                && self.keep_duplicate(key, only, details, effects)
+            {
+                return Ok(Safe::Now);
+            }
+        }
+        let (subscription, now_ms) = (&mut self.clients.subscriptions[key], self.now_ms);
+        let outstanding = &subscription.outstanding;
+        let ranges = subscription.ranges.get_or_insert_default();
+        let meant = if details.purpose == Purpose::LocalRedelivery {
+            ranges.note_local_redelivery(&claim, outstanding);
+            return Ok(Safe::Now);
+        } else if acknowledge.transaction.is_some() {
+            let first = acknowledge.first.unwrap_or(acknowledge.delivery);
+            match ranges.accept_in_transaction(&claim, held, outstanding, now_ms) {
+                Some(meant) => meant,
+                None if ranges.refuse(first) => return Err(Refusal::StaleCopies),
+                None => return Err(Refusal::DeliveryUnknown),
+            }
+        } else if is_accepted {
+            ranges.accept(&claim, outstanding, now_ms)
+        } else {
+            if acknowledge.disposition == Disposition::Expired {
+                ranges.note_expiry();
+            }
+            ranges.give_up(&claim, outstanding, now_ms)
+        };
+        let each = meant.iter().map(|one| *one..=*one);
+        let safe = self.settle_ranges(key, acknowledge, each, effects)?;
+        if !is_accepted {
+            self.settle_remainder(key, effects)?;
+        }
+        self.review_doubt(key, effects);
+        if details.is_stale && meant.is_empty() {
+            return Err(Refusal::DeliveryUnknown);
         }
         Ok(safe)
+    }
+
+    /// Looks up the ends. Also returns how many deliveries between them the transaction already holds.
+    fn match_ends(&self, key: Key<Subscription>, acknowledge: &Acknowledge) -> (Claim, usize) {
+        let subscription = &self.clients.subscriptions[key];
+        let first = acknowledge.first.unwrap_or(acknowledge.delivery);
+        let mut held = Vec::new();
+        if let Some(id) = acknowledge.transaction
+            && first != DeliveryId(0)
+            && !subscription.outstanding.contains_key(&first)
+            && let Some(transaction) = self.opened(subscription.connection, id)
+        {
+            let all = self.transactions[transaction].acknowledged.iter();
+            let range = first..=acknowledge.delivery;
+            held.extend(all.filter(|one| one.subscription == key && range.contains(&one.delivery)));
+        }
+        let candidates = Candidates {
+            subscription,
+            in_transaction: &held,
+            keeps_producer_id: !self.redelivers_duplicates(subscription.source),
+        };
+        (candidates.claim(acknowledge), held.len())
+    }
+
+    fn redelivers_duplicates(&self, source: Source) -> bool {
+        matches!(source, Source::Feed(feed) if !self.feeds[feed].policy.dead_letter_duplicates)
+    }
+
+    /// Takes back a delivery that the client rejected as a duplicate. False if the policy treats that as a failure.
+    fn keep_duplicate(
+        &mut self,
+        key: Key<Subscription>,
+        delivery: DeliveryId,
+        details: &Details,
+        effects: &mut Vec<Effect>,
+    ) -> bool {
+        let subscription = &self.clients.subscriptions[key];
+        let entry = subscription.outstanding.get(&delivery);
+        if let Some(source @ Source::Feed(feed)) = entry.map(|it| subscription.source_of(it))
+            && self.redelivers_duplicates(source)
+            && let Some((_, entry)) =
+                self.clients
+                    .take_back(key, &(delivery..=delivery), &mut self.memory)
+        {
+            self.redeliver_duplicate(source, key, entry, details.keeps_producer_id);
+            self.refill(key, effects);
+            self.dispatch(feed, effects);
+            return true;
+        }
+        false
+    }
+
+    fn settle_remainder(
+        &mut self,
+        key: Key<Subscription>,
+        effects: &mut Vec<Effect>,
+    ) -> Result<(), Refusal> {
+        let subscription = &mut self.clients.subscriptions[key];
+        let ranges = subscription.ranges.get_or_insert_default();
+        if let [first, .., last] | [first @ last] = ranges.remainder(&subscription.outstanding)[..]
+        {
+            let accepted = Acknowledge::plain(subscription.id, last, Disposition::Accepted);
+            self.settle_ranges(key, &accepted, [first..=last], effects)?;
+        }
+        Ok(())
     }
 
     /// Refuses a JMS transaction's acknowledgement of a delivery that was settled elsewhere, which makes
@@ -171,16 +271,20 @@ impl Broker {
             Absent::Refused if !outstanding.contains_key(&acknowledge.delivery) => {
                 return Err(Refusal::DeliveryUnknown);
             }
-            Absent::Refused | Absent::Settled => (acknowledge.first, acknowledge.delivery),
+            Absent::Refused | Absent::Settled | Absent::Jms(_) => {
+                (acknowledge.first, acknowledge.delivery)
+            }
         };
         let first = first.unwrap_or(match subscription.mode {
             AcknowledgeMode::Cumulative => DeliveryId(0),
             AcknowledgeMode::Individual | AcknowledgeMode::Auto => last,
         });
-        if first > last {
+        let is_batch = acknowledge.count.is_some_and(|count| count > 1);
+        if first > last && !(is_batch && acknowledge.absent == Absent::Settled) {
             return Err(Refusal::DeliveryUnknown);
         }
-        let is_batch = acknowledge.count.is_some_and(|count| count > 1);
+        // These are copies, which are not redelivered, so the client's order does not matter.
+        let (first, last) = (first.min(last), first.max(last));
         let is_copied = matches!(subscription.source, Source::Topic(_));
         if is_batch && is_copied && acknowledge.transaction.is_none() {
             // What its listener failed at before this batch its client has dropped without a word.

@@ -11,6 +11,7 @@ use crate::api::command::Disposition;
 use crate::broker::Broker;
 use crate::broker::advisory::Fate;
 use crate::broker::destinations::temporary::is_temporary;
+pub use crate::message::header::DEAD_LETTER_COPY;
 use crate::message::header::header;
 use crate::policy::Policy;
 use crate::state::connection::behavior::OnRepeatedFailure;
@@ -31,11 +32,6 @@ const DELIVERY_MODE: &str = "originalDeliveryMode";
 /// The headers that a message gets when it is moved to the dead letters. No
 /// producer writes them, so that a message with one is known to be sent on.
 pub const DEAD_LETTER_HEADERS: [&str; 4] = [CAUSE, ORIGIN, EXPIRATION, DELIVERY_MODE];
-
-/// Tells apart the dead letters of a message that was copied to several queues or subscriptions,
-/// which all have the same message id.
-#[doc(hidden)]
-pub const DEAD_LETTER_COPY: &str = "dlqCopyId";
 
 /// Why a message is a dead letter.
 #[derive(Debug, Clone, PartialEq, Eq)]

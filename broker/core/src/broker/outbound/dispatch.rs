@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::api::effect::{Delivery, Effect, LoadRequest};
 use crate::broker::commit::BATCH_BYTES_ENOUGH;
 use crate::broker::outbound::gather::Gathering;
-use crate::broker::outbound::redeliver::mark_retry;
+use crate::broker::outbound::redeliver::{keep_producer_id, mark_retry};
 use crate::broker::{Broker, LoadFor};
 use crate::state::connection::{Connection, Room, Source, Subscription};
 use crate::state::discard::DiscardReason;
@@ -238,6 +238,12 @@ impl Broker {
         };
         if failures > 0 && self.clients.subscriptions[to].stream.is_none() {
             mark_retry(&self.feeds[key].policy, (sequence, failures), &mut delivery);
+        }
+        if delivery.redelivered && self.feeds[key].policy.dead_letter_duplicates {
+            let connection = self.clients.subscriptions[to].connection;
+            if self.clients.subscriptions[to].stream.is_none() {
+                keep_producer_id(&self.clients.connections[connection], &mut delivery);
+            }
         }
         self.count_dispatch(Source::Feed(key));
         self.pass_delivery(to, delivery, effects);

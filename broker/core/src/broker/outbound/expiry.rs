@@ -31,6 +31,7 @@ impl Broker {
         self.now_ms = now_ms;
         self.attend(effects);
         self.end_waits(effects);
+        self.end_doubts(effects);
         self.end_gathering(effects);
         self.note_listened();
         self.release_on(effects);

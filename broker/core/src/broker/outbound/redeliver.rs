@@ -1,6 +1,6 @@
 //! A message that a consumer gave back on purpose comes again: at once, or when its time has come.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -8,13 +8,15 @@ use prost::Message as _;
 use replicamq_proto::store::v1::Header;
 
 use crate::api::effect::{Delivery, Effect, LoadRequest};
+use crate::api::jms::KEEP_PRODUCER_ID;
 use crate::broker::boot::Failures;
 use crate::broker::commit::read;
 use crate::broker::outbound::expiry::is_due;
 use crate::broker::{Broker, LoadFor};
 use crate::keyspace::{NUMBER_MAX, failure};
 use crate::policy::Policy;
-use crate::state::connection::{Source, Subscription};
+use crate::state::connection::ranges::DOUBT_MS;
+use crate::state::connection::{Connection, Source, Subscription};
 use crate::state::entry::{Entry, Held};
 use crate::state::outbox::Safe;
 use crate::state::queue::feed::Feed;
@@ -23,6 +25,9 @@ use crate::util::slab::Key;
 
 /// Waits that end in one tick.
 const ENDED_MAX: usize = 10_000;
+
+/// A message that a client will reject as a duplicate again is offered after this time, perhaps to another client.
+const DUPLICATE_DELAY_MS: u64 = 5_000;
 
 /// The property by which ActiveMQ's redelivery plugin marks its redeliveries.
 const REDELIVERY_DELAY: &str = "redeliveryDelay";
@@ -44,14 +49,103 @@ pub(super) fn mark_retry(
     }
 }
 
+/// Marks a redelivery under `dead_letter_duplicates`, so that a JMS client can recognize it.
+pub(super) fn keep_producer_id(connection: &Connection, delivery: &mut Delivery) {
+    if connection.behavior.enforces_redelivery_limit {
+        Arc::make_mut(&mut delivery.message).headers.push(Header {
+            name: KEEP_PRODUCER_ID.to_owned(),
+            value: String::new(),
+        });
+    }
+}
+
 /// The timers of delayed redeliveries.
 #[derive(Debug, Default)]
 pub(in crate::broker) struct Redeliveries {
     /// Failed messages that wait: until when, and which.
     pub(in crate::broker) waits: BTreeSet<(u64, Key<Feed>, u64)>,
+    /// Consumers whose unidentified deliveries have a deadline.
+    doubts: BTreeSet<Key<Subscription>>,
+    /// Feeds with messages that a client keeps rejecting as duplicates, and until when that is reported.
+    pub(in crate::broker) rejected: BTreeMap<Key<Feed>, u64>,
 }
 
 impl Broker {
+    /// Redelivers a message that a client's duplicate check rejected, without counting a failure.
+    pub(super) fn redeliver_duplicate(
+        &mut self,
+        source: Source,
+        subscription: Key<Subscription>,
+        mut entry: Entry,
+        will_be_rejected: bool,
+    ) {
+        entry.uncount();
+        match source {
+            Source::Feed(key)
+                if will_be_rejected
+                    && self.feeds[key]
+                        .failed
+                        .has_room(entry.sequence, self.limits.failed_max) =>
+            {
+                let due_ms = self.now_ms + DUPLICATE_DELAY_MS;
+                self.redeliveries
+                    .rejected
+                    .insert(key, due_ms + DUPLICATE_DELAY_MS);
+                self.feeds[key].failed.rest(0);
+                self.note_failure(key, &entry, due_ms);
+                self.delay_redelivery(key, entry, due_ms);
+            }
+            Source::Feed(_) | Source::Topic(_) | Source::Browse(_) | Source::Several => {
+                self.give_back(source, subscription, entry);
+            }
+        }
+    }
+
+    /// Redelivers the deliveries that a JMS consumer's acknowledgements did not identify in time.
+    pub(super) fn end_doubts(&mut self, effects: &mut Vec<Effect>) {
+        let now_ms = self.now_ms;
+        self.redeliveries
+            .rejected
+            .retain(|_, until_ms| *until_ms > now_ms);
+        for key in std::mem::take(&mut self.redeliveries.doubts) {
+            self.review_doubt(key, effects);
+        }
+    }
+
+    /// Does that for one consumer if it is due, and otherwise watches its deadline.
+    pub(super) fn review_doubt(&mut self, key: Key<Subscription>, effects: &mut Vec<Effect>) {
+        let Some(subscription) = self.clients.subscriptions.get_mut(key) else {
+            return;
+        };
+        let Some(ranges) = &mut subscription.ranges else {
+            return;
+        };
+        match ranges.due_ms() {
+            Some(due_ms) if is_due(due_ms, DOUBT_MS, self.now_ms) => {}
+            Some(_) => {
+                self.redeliveries.doubts.insert(key);
+                return;
+            }
+            None => return,
+        }
+        let connection = subscription.connection;
+        let mut feeds = BTreeSet::new();
+        for delivery in ranges.withdraw(&subscription.outstanding) {
+            let taken = self
+                .clients
+                .take_back(key, &(delivery..=delivery), &mut self.memory);
+            let (_, mut entry) = taken.expect("it was outstanding");
+            // A topic's copy is never delivered twice.
+            if let source @ Source::Feed(feed) = self.clients.subscriptions[key].source_of(&entry) {
+                entry.uncount();
+                self.give_back(source, key, entry);
+                feeds.insert(feed);
+            }
+        }
+        self.resume(&feeds, &BTreeSet::from([key]), effects);
+        self.unblock(connection, effects);
+    }
+
     /// A failed message is to be delivered again. What fails beside too many others comes back at
     /// once, and is not counted on by a new master.
     pub(in crate::broker) fn redeliver(
@@ -90,13 +184,17 @@ impl Broker {
             self.give_back(source, subscription, entry);
             return safe;
         }
+        self.delay_redelivery(key, entry, due_ms);
+        safe
+    }
+
+    fn delay_redelivery(&mut self, key: Key<Feed>, entry: Entry, due_ms: u64) {
         self.redeliveries
             .waits
             .insert((due_ms, key, entry.sequence));
         let feed = &mut self.feeds[key];
         feed.in_flight -= 1;
         feed.failed.hold(entry, due_ms);
-        safe
     }
 
     fn note_failure(&mut self, key: Key<Feed>, entry: &Entry, due_ms: u64) -> Safe {

@@ -363,13 +363,13 @@ fn what_is_done_with_may_be_acknowledged_again_by_who_knows_that_it_was_there() 
 /// Its client hands urgent messages over first, and names the ends of what it took.
 #[test]
 fn what_lies_between_urgent_messages_stays_with_its_consumer() {
-    // Priorities as they come; which are taken, and in which order.
-    for (priorities, taken) in [
-        (&[4, 1, 4, 9][..], &[0, 2][..]),
-        (&[1, 9, 4, 4], &[1, 2, 3]),
-        (&[1, 1, 9, 1], &[2, 0]),
-        (&[4, 4, 9, 4, 4, 4, 9], &[2, 0, 6]),
-        (&[4, 4, 4, 4], &[0, 1, 2]),
+    // Priorities as they come; which are taken, and in which order; which of them that proves.
+    for (priorities, taken, proven) in [
+        (&[4, 1, 4, 9][..], &[0, 2][..], &[0, 2][..]),
+        (&[1, 9, 4, 4], &[1, 2, 3], &[1, 3]),
+        (&[1, 1, 9, 1], &[2, 0], &[2, 0]),
+        (&[4, 4, 9, 4, 4, 4, 9], &[2, 0, 6], &[2, 6]),
+        (&[4, 4, 4, 4], &[0, 1, 2], &[0, 1, 2]),
     ] {
         for transaction in [None, Some(1)] {
             let mut harness = Harness::connected(Limits::default());
@@ -405,14 +405,20 @@ fn what_lies_between_urgent_messages_stays_with_its_consumer() {
                 harness.commit_transaction(B, 1);
             }
             harness.run();
-            assert_eq!(harness.refusals, []);
-            assert!(harness.has_receipt(receipt));
+            let is_refused = transaction.is_some() && taken == [2, 0, 6];
+            assert_eq!(harness.refusals.is_empty(), !is_refused);
+            assert_eq!(harness.has_receipt(receipt), !is_refused);
+            let removed = match transaction {
+                None => proven,
+                Some(_) if is_refused => &[],
+                Some(_) => taken,
+            };
             harness.unsubscribe(B, 1);
             harness.subscribe(C, 1, "q");
             harness.run();
             let all = 0..priorities.len();
             let left: Vec<String> = all
-                .filter(|one| !taken.contains(one))
+                .filter(|one| !removed.contains(one))
                 .map(|one| one.to_string())
                 .collect();
             assert_eq!(harness.bodies(), left, "{priorities:?} {taken:?}");

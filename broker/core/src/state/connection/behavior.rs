@@ -56,6 +56,7 @@ pub(crate) enum OnRepeatedFailure {
 
 /// The rules that differ between kinds of client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[expect(clippy::struct_excessive_bools, reason = "each rule is independent")]
 pub(crate) struct Behavior {
     pub(crate) refusal: OnRefusal,
     pub(crate) blocked_send: OnBlockedSend,
@@ -68,6 +69,8 @@ pub(crate) struct Behavior {
     pub(crate) logs_aborted_consumers: bool,
     /// `reply-to` shows the client's own temporary destination under the name that the client chose.
     pub(crate) sees_own_temporary_names: bool,
+    /// The client library rejects a message whose redelivery count is too high, unseen by the application.
+    pub(crate) enforces_redelivery_limit: bool,
 }
 
 impl Behavior {
@@ -81,6 +84,7 @@ impl Behavior {
         awaits_receipts: true,
         logs_aborted_consumers: true,
         sees_own_temporary_names: false,
+        enforces_redelivery_limit: false,
     };
 
     /// A connection that is one ordered stream of commands.
@@ -93,6 +97,7 @@ impl Behavior {
         awaits_receipts: false,
         logs_aborted_consumers: false,
         sees_own_temporary_names: false,
+        enforces_redelivery_limit: false,
     };
 
     /// Whether the client may connect although `holder` has its client id.
@@ -110,7 +115,10 @@ impl Behavior {
                 ..Self::SEQUENTIAL
             },
             ClientKind::Stomp => Self::SEQUENTIAL,
-            ClientKind::OpenWire => Self::MULTIPLEXED,
+            ClientKind::OpenWire => Self {
+                enforces_redelivery_limit: true,
+                ..Self::MULTIPLEXED
+            },
             ClientKind::AmqpSole if compatibility.is_activemq() => Self {
                 repeated_failure: OnRepeatedFailure::Redeliver,
                 client_id: ClientIdUse::Exclusive,
@@ -182,6 +190,7 @@ mod tests {
                         _ => ClientIdUse::Unique,
                     },
                     awaits_receipts: kind != Stomp,
+                    enforces_redelivery_limit: kind == OpenWire,
                     logs_aborted_consumers: kind != Stomp,
                     sees_own_temporary_names: kind == Stomp && mode == ActiveMq,
                 };

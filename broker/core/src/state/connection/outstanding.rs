@@ -27,6 +27,11 @@ impl Subscription {
         )
     }
 
+    /// Whether its client may have finished deliveries that are still outstanding.
+    pub(crate) fn is_in_doubt(&self) -> bool {
+        self.ranges.as_ref().is_some_and(|it| it.passed().is_some())
+    }
+
     fn is_handed_over(&self, delivery: DeliveryId) -> bool {
         delivery <= self.handed_over.last
     }
@@ -54,15 +59,20 @@ impl Clients {
         self.last_delivery += 1;
         let delivery = DeliveryId(self.last_delivery);
         let is_recovered = is_recovered || entry.message.was_delivered;
+        let connection = &self.connections[subscription.connection];
+        let is_unproven = entry.deliveries > 0
+            && self
+                .suspects
+                .review(subscription.source_of(&entry), &mut entry, connection);
         let redeliveries = entry.deliveries.max(u32::from(is_recovered));
         let handed_over = Delivery {
             connection: subscription.connection_id,
             subscription: subscription.id,
             delivery,
-            message: self.connections[subscription.connection].view_of(&entry.message),
+            message: connection.view_of(&entry.message),
             redelivered: redeliveries > 0,
             redeliveries,
-            is_doubtful: (is_recovered || entry.is_doubtful) && redeliveries == 1,
+            is_doubtful: is_unproven || ((is_recovered || entry.is_doubtful) && redeliveries == 1),
             begins_group: false,
         };
         entry.deliveries = redeliveries.saturating_add(1);
@@ -180,7 +190,12 @@ impl Clients {
     /// What its application has not seen of its deliveries was not delivered. What it may have seen is
     /// marked, but not counted: a client refuses by itself what it had too often.
     pub(crate) fn unsee(&mut self, key: Key<Subscription>, seen: Seen) {
-        let outstanding = &mut self.subscriptions[key].outstanding;
+        let subscription = &mut self.subscriptions[key];
+        let is_in_doubt = subscription.is_in_doubt();
+        let outstanding = &mut subscription.outstanding;
+        if is_in_doubt {
+            return outstanding.values_mut().for_each(Entry::uncount);
+        }
         let from = match seen {
             Seen::Nothing => Unbounded,
             Seen::UpTo(last) => Excluded(last),

@@ -59,9 +59,16 @@ impl Connection {
 
 impl Subscription {
     pub(crate) fn has_credit(&self) -> bool {
+        let freed = || self.ranges.as_ref().map_or(0, |it| it.freed_credit());
         match self.credit {
-            Credit::Outstanding(most) => self.outstanding.len() < most as usize,
-            Credit::Ahead(_, most) => self.ahead() < most as usize,
+            Credit::Outstanding(most) => {
+                most > 0 && self.outstanding.len() < most as usize + freed()
+            }
+            Credit::Ahead(_, most) => {
+                self.ahead()
+                    .min(self.outstanding.len().saturating_sub(freed()))
+                    < most as usize
+            }
             Credit::Deliveries(left) => left > 0,
             Credit::Total(total) => self.dispatched < total,
         }

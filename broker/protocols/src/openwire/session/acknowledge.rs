@@ -1,12 +1,14 @@
-//! `MessageAck`: what became of deliveries. They are named by the broker's own numbers for them, which
-//! no two deliveries share, so that one that comes late, after a failover say, hits nothing else.
+//! Translates `MessageAck`. The core decides which deliveries it means.
 
+use replicamq_core::jms::{Details, Purpose, Traits};
 use replicamq_core::{
     Absent, Acknowledge, Command, Credit, DeliveryId, Disposition, SubscriptionId,
 };
 
+use super::consumers::Kind;
+use super::redelivery::has_replaced_producer;
 use super::{Failure, Fault, Session, delivery_id, wanted};
-use crate::openwire::MessageAck;
+use crate::openwire::{MessageAck, MessageId};
 use crate::session::Outputs;
 
 /// The application has them, and they are still to be acknowledged.
@@ -19,6 +21,9 @@ const REDELIVERED: i8 = 3;
 /// One, whatever is before it.
 const INDIVIDUAL: i8 = 4;
 const EXPIRED: i8 = 6;
+
+/// Enough for the id that a Java client generates.
+const ID_CAPACITY: usize = 96;
 
 /// Whether it settles deliveries.
 pub(super) fn is_final(ack: &MessageAck) -> bool {
@@ -39,8 +44,8 @@ impl Session {
         let last_id = ack.last_message_id.as_ref();
         let last_id = last_id.ok_or(Fault::Missing { field })?;
         let last = delivery_id(last_id.broker_sequence_id);
+        let kind = self.classify(subscription, &ack);
         let disposition = match ack.ack_type {
-            STANDARD | INDIVIDUAL => Disposition::Accepted,
             POISON => Disposition::Poisoned,
             EXPIRED => Disposition::Expired,
             DELIVERED => {
@@ -48,10 +53,11 @@ impl Session {
                 self.respond(wanted(ack.base), &mut out.write);
                 return Ok(());
             }
-            REDELIVERED => {
+            REDELIVERED if kind == Kind::Copies => {
                 self.respond(wanted(ack.base), &mut out.write);
                 return Ok(());
             }
+            STANDARD | INDIVIDUAL | REDELIVERED => Disposition::Accepted,
             _ => {
                 let command = "MessageAck of this type";
                 return Err(Fault::NotForBrokers { command }.into());
@@ -60,10 +66,22 @@ impl Session {
         // Without one it begins with the oldest.
         let first_id = ack.first_message_id.as_ref();
         let first = first_id.map_or(DeliveryId(0), |id| delivery_id(id.broker_sequence_id));
-        let is_one = ack.ack_type == INDIVIDUAL || first == last;
-        let begins_before =
-            ack.transaction_id.is_some() && self.consumers.had_before(subscription, first);
-        let absent = if begins_before || self.consumers.had_before(subscription, last) {
+        let is_one = ack.ack_type == INDIVIDUAL || first_id == Some(last_id);
+        let is_stale = self.consumers.had_before(subscription, last);
+        let purpose = match ack.ack_type {
+            REDELIVERED => Purpose::LocalRedelivery,
+            POISON if self.redelivery.note_rejection(&ack) => Purpose::Duplicate,
+            _ => Purpose::Settle,
+        };
+        let absent = if kind != Kind::Copies {
+            Absent::Jms(Box::new(Details {
+                first_id: first_id.filter(|_| !is_one).map(text),
+                is_stale,
+                ..self.details(last_id, kind, purpose)
+            }))
+        } else if is_stale
+            || (ack.transaction_id.is_some() && self.consumers.had_before(subscription, first))
+        {
             // A client that gets a message again in a transaction goes on with the one that it had.
             let first = if is_one { Some(last_id) } else { first_id };
             let first = first.map(|id| id.to_string().into());
@@ -84,7 +102,43 @@ impl Session {
             transaction: self.transaction_of(ack.transaction_id.as_ref())?,
             receipt: self.answer_to(ack.base),
         }));
+        if purpose == Purpose::Duplicate && !is_stale {
+            self.repeat_pull(subscription, &mut out.commands);
+        }
         Ok(())
+    }
+
+    fn details(&self, last: &MessageId, kind: Kind, purpose: Purpose) -> Details {
+        let last_id = text(last);
+        Details {
+            keeps_producer_id: !self.redelivery.replaces_producer(&last_id)
+                || (purpose == Purpose::Duplicate && has_replaced_producer(last)),
+            last_id,
+            purpose,
+            consumer: Traits {
+                may_skip: kind == Kind::MaybeDupsOk,
+                is_optimized: kind == Kind::Optimized,
+                ..self.redelivery.traits
+            },
+            ..Details::default()
+        }
+    }
+
+    /// The kind of the consumer for this acknowledgement. A `DUPS_OK` subscriber acknowledges half its prefetch
+    /// at a time, and a different number only when it closes.
+    fn classify(&mut self, subscription: SubscriptionId, ack: &MessageAck) -> Kind {
+        let Some(consumer) = self.consumers.get_mut(subscription) else {
+            return Kind::Copies;
+        };
+        let (kind, half) = (consumer.kind, consumer.window.div_ceil(2));
+        let is_other_mode = match ack.ack_type {
+            STANDARD => half > 0 && i64::from(ack.message_count) != i64::from(half),
+            other => matches!(other, DELIVERED | REDELIVERED | INDIVIDUAL),
+        };
+        if kind == Kind::MaybeDupsOk && is_other_mode {
+            consumer.kind = Kind::Removing;
+        }
+        kind
     }
 
     /// The consumer was closed before, and what it had went back. A transaction that counts on it cannot be
@@ -120,4 +174,10 @@ impl Session {
             });
         }
     }
+}
+
+fn text(id: &MessageId) -> String {
+    let mut text = String::with_capacity(ID_CAPACITY);
+    id.append_to(&mut text);
+    text
 }

@@ -51,6 +51,7 @@ impl Session {
             self.say(&ours.info(), write);
         }
         let agreed = ours.agree(theirs);
+        self.redelivery.greet(info, agreed.version);
         self.silence_ms = agreed.silence_ms;
         self.encoder.agree(&agreed);
         self.decoder.agree(&Terms {
@@ -114,6 +115,7 @@ impl Session {
         info: ConnectionInfo,
         commands: &mut Vec<Command>,
     ) -> Result<(), Failure> {
+        self.redelivery.connect(&info);
         let connection = info.connection_id.ok_or(Fault::Missing {
             field: "ConnectionInfo.connectionId",
         })?;

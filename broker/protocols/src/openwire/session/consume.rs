@@ -9,9 +9,10 @@ use replicamq_core::{
 };
 use replicamq_proto::store::v1 as store;
 
-use super::consumers::{Copies, Pull};
+use super::consumers::{Copies, Kind, Pull};
 use super::exception::{Class, Exception};
 use super::{Answer, Failure, Fault, Session, wanted};
+use crate::openwire::dispatch::DispatchAs;
 use crate::openwire::{
     ConsumerControl, ConsumerInfo, Destination, DestinationType, Dispatch, MessageDispatch,
     MessagePull, TooLarge,
@@ -52,7 +53,9 @@ impl Session {
         let has_copies = is_topic(destination) && !is_lasting;
         let copies = has_copies.then(Copies::default);
         let window = window(info.prefetch_size);
-        let subscription = self.consumers.add(id.clone(), window, copies);
+        let subscription = self
+            .consumers
+            .add(id.clone(), window, copies, kind(info, destination));
         let receipt = Answer::Consumer(subscription, wanted(info.base));
         let receipt = self.owed.push(receipt);
         let subscribe = subscribe(info, destination, (subscription, receipt));
@@ -100,6 +103,24 @@ impl Session {
         });
     }
 
+    /// Repeats the pull of a consumer whose client rejected the answer, and still waits for one.
+    pub(super) fn repeat_pull(
+        &mut self,
+        subscription: SubscriptionId,
+        commands: &mut Vec<Command>,
+    ) {
+        let consumer = self.consumers.get_mut(subscription);
+        if consumer.is_some_and(|it| it.window == 0 && it.pull == Pull::Answered) {
+            let receipt = self.owed.push(Answer::Drained(subscription));
+            self.consumers.set_pull(subscription, Pull::Ends(receipt));
+            commands.push(Command::Credit {
+                subscription,
+                credit: Credit::Deliveries(1),
+                drained: Some(receipt),
+            });
+        }
+    }
+
     /// Those who have waited long enough get nothing, unless it is on its way.
     pub(super) fn end_pulls(&mut self, now_ms: u64) {
         while let Some(subscription) = self.consumers.due(now_ms) {
@@ -145,7 +166,13 @@ impl Session {
             delivery,
             sent_ms: self.unix_ms,
         };
-        if let Err(too_large) = self.encoder.encode(&dispatch, write) {
+        let id = match consumer.kind {
+            Kind::Copies => None,
+            Kind::Removing | Kind::MaybeDupsOk | Kind::Optimized => {
+                self.redelivery.id_for(delivery, self.unix_ms)
+            }
+        };
+        if let Err(too_large) = self.encoder.encode(&DispatchAs { dispatch, id }, write) {
             let unfit = unfit(delivery, &too_large);
             self.later.push(Command::Acknowledge(unfit));
             if matches!(consumer.pull, Pull::Waits { .. }) {
@@ -231,6 +258,21 @@ fn subscribe(
         receipt: Some(receipt),
         durable,
         ..Subscribe::plain(subscription, &destination.address())
+    }
+}
+
+fn kind(info: &ConsumerInfo, destination: &Destination) -> Kind {
+    // A composite topic can include queues.
+    let is_stored =
+        info.subscription_name.is_some() || destination.physical_name.contains("queue://");
+    if info.browser || (is_topic(destination) && !is_stored) {
+        Kind::Copies
+    } else if info.optimized_acknowledge {
+        Kind::Optimized
+    } else if is_topic(destination) {
+        Kind::MaybeDupsOk
+    } else {
+        Kind::Removing
     }
 }
 

@@ -23,8 +23,22 @@ pub(super) struct Consumer {
     /// The first delivery that it got here. A client may speak of others, which it got before its
     /// connection broke.
     pub(super) first: Option<DeliveryId>,
+    pub(super) kind: Kind,
     /// If it gets copies of what is published to a topic.
     copies: Option<Copies>,
+}
+
+/// How carefully the acknowledgements of a consumer have to be read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Kind {
+    /// It browses, or is a non-durable subscriber: an acknowledgement only frees credit.
+    Copies,
+    /// Its acknowledgements remove messages.
+    Removing,
+    /// The same, and it may be a `DUPS_OK` subscriber, which leaves gaps in its ranges.
+    MaybeDupsOk,
+    /// The same, with `optimizeAcknowledge`.
+    Optimized,
 }
 
 /// What the core has yet to hear of: it need not keep copies that have gone to the socket.
@@ -91,6 +105,7 @@ impl Consumers {
         id: ConsumerId,
         window: u32,
         copies: Option<Copies>,
+        kind: Kind,
     ) -> SubscriptionId {
         self.last += 1;
         let subscription = SubscriptionId(self.last);
@@ -100,6 +115,7 @@ impl Consumers {
             window,
             pull: Pull::Answered,
             first: None,
+            kind,
             copies,
         };
         self.by_id.insert(subscription, consumer);

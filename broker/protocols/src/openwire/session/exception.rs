@@ -129,6 +129,7 @@ fn class(refusal: &Refusal) -> Class {
         | Refusal::SubscriptionExists
         | Refusal::SubscriptionUnknown
         | Refusal::DeliveryUnknown
+        | Refusal::StaleCopies
         | Refusal::TransactionUnknown
         | Refusal::TransactionExists
         | Refusal::InvalidErrand { .. }

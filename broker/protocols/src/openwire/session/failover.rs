@@ -17,13 +17,15 @@ const ADDS_SERVERS_SINCE: (u32, u32) = (5, 16);
 
 /// Whether the client goes on using the servers of its own address after it receives a list.
 pub(super) fn keeps_own_servers(info: &WireFormatInfo) -> bool {
-    let version = || {
-        let version = text_property(info, "ProviderVersion")?;
-        let mut numbers = version.split('.').map(str::parse::<u32>);
-        Some((numbers.next()?.ok()?, numbers.next()?.ok()?))
-    };
-    text_property(info, "ProviderName").as_deref() == Some("ActiveMQ")
-        && version().is_some_and(|version| version >= ADDS_SERVERS_SINCE)
+    java_version(info) >= Some(ADDS_SERVERS_SINCE)
+}
+
+/// The major and minor version of ActiveMQ's Java client, if the client names itself as that.
+pub(super) fn java_version(info: &WireFormatInfo) -> Option<(u32, u32)> {
+    text_property(info, "ProviderName").filter(|name| name == "ActiveMQ")?;
+    let version = text_property(info, "ProviderVersion")?;
+    let mut numbers = version.split('.').map(str::parse::<u32>);
+    Some((numbers.next()?.ok()?, numbers.next()?.ok()?))
 }
 
 impl Session {

@@ -82,6 +82,12 @@ pub enum Fault {
         "a message cannot be delivered: {0}; raise wireFormat.maxFrameSize in the client's broker URL"
     )]
     TooLarge(#[from] TooLarge),
+    /// The broker closed the socket so that the client reconnects.
+    #[doc(hidden)]
+    #[error(
+        "a transacted consumer kept acknowledging stale copies of messages; the client drops them when it reconnects"
+    )]
+    StaleCopies,
     /// No `ConnectionInfo` came.
     #[error("no ConnectionInfo within {limit_ms} ms, the connect_timeout of this broker")]
     ConnectTimeout {

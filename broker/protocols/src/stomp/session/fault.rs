@@ -243,7 +243,7 @@ fn refusal_title(refusal: &Refusal) -> &'static str {
         Refusal::DurableUnknown { .. } => "unknown durable subscription",
         Refusal::SubscriptionExists => "subscription exists",
         Refusal::SubscriptionUnknown => "unknown subscription",
-        Refusal::DeliveryUnknown => "unknown message",
+        Refusal::DeliveryUnknown | Refusal::StaleCopies => "unknown message",
         Refusal::TransactionUnknown => "unknown transaction",
         Refusal::TransactionExists => "transaction exists",
         Refusal::LimitReached { .. } => "limit reached",

@@ -190,6 +190,7 @@ impl AdminHandle {
                 scheduled: totals.scheduled,
                 dead_letters: totals.dead_letters,
                 blocked_producers: totals.blocked_producers,
+                rejecting_duplicates: totals.rejecting_duplicates,
                 memory_bytes: totals.memory_bytes,
                 memory_bytes_max: totals.memory_bytes_max,
                 store_bytes: totals.store_bytes,

@@ -285,6 +285,14 @@ impl Problems {
     }
 
     fn of_usage(&mut self, totals: &wire::BrokerTotals) {
+        if let count @ 1.. = totals.rejecting_duplicates {
+            let summary = format!(
+                "Clients reject redelivered messages of {count} queue(s) or subscription(s) as duplicates. The messages wait for another connection."
+            );
+            let remedy =
+                "Restart those consumers, or turn off checkForDuplicates in their broker URL.";
+            self.add(WARNING, "duplicates_rejected", summary, remedy);
+        }
         if let Some(summary) = near_limit("store", totals.store_bytes, totals.store_bytes_max) {
             let remedy = "Consume or purge messages, or raise store_bytes_max. Producers block at the limit.";
             self.add(WARNING, "store_near_limit", summary, remedy);

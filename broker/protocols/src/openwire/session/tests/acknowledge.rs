@@ -1,5 +1,8 @@
 //! What a client says of its deliveries, and what the core makes of it.
 
+use replicamq_core::Absent;
+use replicamq_core::jms::{Details, Purpose};
+
 use super::*;
 use crate::openwire::{
     ConsumerInfo, LocalTransactionId, MessageAck, MessageId, Throwable, TransactionId,
@@ -25,15 +28,15 @@ fn ack(ack_type: i8, first: i64, last: i64) -> MessageAck {
 }
 
 fn consuming() -> Talk {
-    consuming_from(1)
+    consuming_from(queue("a"), 1)
 }
 
 /// A consumer that got this as its first delivery.
-fn consuming_from(delivery: u64) -> Talk {
+fn consuming_from(destination: Destination, delivery: u64) -> Talk {
     let mut talk = Talk::connected();
     talk.says(ConsumerInfo {
         consumer_id: Some(consumer(1)),
-        destination: Some(queue("a")),
+        destination: Some(destination),
         prefetch_size: 10,
         ..ConsumerInfo::default()
     });
@@ -62,7 +65,7 @@ fn each_kind_has_its_meaning() {
     }
     // The client delivers them again by itself.
     talk.says(ack(3, 3, 7));
-    assert_eq!(talk.hears(), [""; 0]);
+    assert_eq!(details(&mut talk).purpose, Purpose::LocalRedelivery);
     assert_eq!(talk.says(ack(5, 3, 7)), Flow::Close);
 }
 
@@ -108,7 +111,13 @@ fn one_in_a_transaction_belongs_to_it() {
 /// It names the delivery that it had before the connection broke, though the message came again since.
 #[test]
 fn a_client_may_speak_of_what_it_had_before_the_connection_broke() {
-    let mut talk = consuming_from(7);
+    let mut talk = consuming_from(
+        Destination {
+            kind: DestinationType::Topic,
+            ..queue("a")
+        },
+        7,
+    );
     let transaction = TransactionId::Local(LocalTransactionId::default());
     talk.says(TransactionInfo {
         transaction_id: Some(transaction.clone()),
@@ -151,4 +160,72 @@ fn one_that_comes_too_late_harms_nobody() {
     });
     assert_eq!(talk.hears(), [""; 0]);
     assert_eq!(talk.gets(), ["Response { correlation_id: 5 }"]);
+}
+
+fn details(talk: &mut Talk) -> Details {
+    if let Some(Command::Acknowledge(acknowledge)) = talk.out.commands.pop()
+        && let Absent::Jms(details) = acknowledge.absent
+    {
+        return *details;
+    }
+    panic!("the last command is not a JMS acknowledgement");
+}
+
+fn dispatched_id(talk: &mut Talk) -> MessageId {
+    let frame = talk.decoder.decode(&mut talk.out.write).unwrap();
+    let Some(Structure::MessageDispatch(dispatch)) = frame else {
+        panic!("{frame:?}");
+    };
+    dispatch.message.unwrap().message_id.unwrap()
+}
+
+fn reject_as_duplicate(talk: &mut Talk, id: &MessageId, class: &str) -> Details {
+    let cause = Throwable::new(class, "Suppressing duplicate delivery on connection");
+    talk.says(MessageAck {
+        poison_cause: Some(Box::new(cause)),
+        first_message_id: Some(id.clone()),
+        last_message_id: Some(id.clone()),
+        ..ack(1, 0, 0)
+    });
+    details(talk)
+}
+
+#[test]
+fn only_a_java_client_gets_a_rejected_duplicate_under_another_producer() {
+    for (class, is_java) in [("java.lang.Throwable", true), ("BrokerError", false)] {
+        let mut talk = consuming();
+        talk.deliver(1, 2, 1);
+        let original = dispatched_id(&mut talk);
+        let rejection = reject_as_duplicate(&mut talk, &original, class);
+        assert_eq!(rejection.purpose, Purpose::Duplicate);
+        assert_eq!(rejection.keeps_producer_id, !is_java);
+        talk.deliver(1, 3, 1);
+        let again = dispatched_id(&mut talk);
+        assert_eq!(again.to_string(), original.to_string());
+        assert_eq!(again.producer_id != original.producer_id, is_java);
+        assert!(reject_as_duplicate(&mut talk, &again, class).keeps_producer_id);
+    }
+}
+
+#[test]
+fn only_an_established_failover_socket_is_reset_for_stale_copies() {
+    for (fault_tolerant, age_ms, is_reset) in [
+        (true, 1_000, true),
+        (true, 999, false),
+        (false, 1_000, false),
+    ] {
+        let mut talk = Talk::fresh().greeted(offer());
+        talk.says(ConnectionInfo {
+            fault_tolerant,
+            ..introduction(None)
+        });
+        talk.receipt(0);
+        talk.gets();
+        talk.now_ms += age_ms;
+        talk.refused(None, Refusal::StaleCopies);
+        assert_eq!(talk.receive() == Flow::Wait, is_reset);
+        talk.receipt(1);
+        assert_eq!(talk.session.is_closing(), is_reset);
+        assert_eq!(talk.gets(), [""; 0]);
+    }
 }

@@ -1,0 +1,189 @@
+//! What the broker does with stale, doubtful and duplicate-rejecting acknowledgements of JMS clients.
+
+use super::harness::*;
+use crate::jms::{Details, Purpose};
+use crate::state::connection::ranges::DOUBT_MS;
+use crate::{
+    Absent, Acknowledge, Command, Delivery, Disposition, Limits, Peer, Refusal, Settings,
+    TransactionId,
+};
+
+/// Connects D as a JMS consumer of `q`, with a prefetch of 10.
+fn consume(harness: &mut Harness, name: &str) -> Vec<Delivery> {
+    let connect = Command::Connect {
+        client_id: None,
+        name: Some(name.to_owned()),
+        peer: Peer::default(),
+        receipt: harness.receipt(),
+    };
+    harness.step(D, connect);
+    harness.subscribe_with(D, 1, "q", |subscribe| subscribe.keeps_aborted = true);
+    harness.run();
+    harness.delivered()
+}
+
+fn prefetched(limits: Limits, messages: usize) -> (Harness, Vec<Delivery>) {
+    let mut harness = Harness::connected(limits);
+    for number in 0..messages {
+        harness.send(A, "q", &number.to_string());
+    }
+    harness.run();
+    let delivered = consume(&mut harness, "ID:d");
+    (harness, delivered)
+}
+
+fn acknowledge(
+    harness: &mut Harness,
+    taken: &[&Delivery],
+    change: impl FnOnce(&mut Acknowledge, &mut Details),
+) {
+    let (first, last) = (taken[0], taken[taken.len() - 1]);
+    let mut details = Details {
+        first_id: Some(first.message.id.clone()),
+        last_id: last.message.id.clone(),
+        ..Details::default()
+    };
+    let mut acknowledge = Acknowledge {
+        first: Some(first.delivery),
+        count: taken.len().try_into().ok(),
+        ..Acknowledge::plain(last.subscription, last.delivery, Disposition::Accepted)
+    };
+    change(&mut acknowledge, &mut details);
+    acknowledge.absent = Absent::Jms(Box::new(details));
+    harness.step(D, Command::Acknowledge(acknowledge));
+    harness.run();
+}
+
+#[test]
+fn a_known_number_with_another_id_removes_nothing() {
+    for disposition in [
+        Disposition::Accepted,
+        Disposition::Poisoned,
+        Disposition::Expired,
+    ] {
+        let (mut harness, delivered) = prefetched(Limits::default(), 1);
+        acknowledge(&mut harness, &[&delivered[0]], |it, details| {
+            it.disposition = disposition;
+            details.last_id = "ID:other".to_owned();
+        });
+        assert_eq!(harness.depth("q"), 1);
+    }
+}
+
+#[test]
+fn old_copies_remove_only_their_own_redeliveries_and_only_if_the_client_discards_those() {
+    for (keeps_producer_id, depth) in [(false, 5), (true, 3)] {
+        let (mut harness, old) = prefetched(Limits::default(), 5);
+        harness.step(D, Command::Disconnect);
+        consume(&mut harness, "ID:d");
+        acknowledge(&mut harness, &[&old[0], &old[1], &old[2]], |_, details| {
+            details.keeps_producer_id = keeps_producer_id;
+        });
+        assert_eq!(harness.depth("q"), depth);
+    }
+}
+
+#[test]
+fn a_stale_range_fails_its_transaction_and_a_repetition_is_reported() {
+    let (mut harness, old) = prefetched(Limits::default(), 5);
+    harness.step(D, Command::Disconnect);
+    consume(&mut harness, "ID:d");
+    for (number, refusal) in [(1, Refusal::DeliveryUnknown), (2, Refusal::StaleCopies)] {
+        harness.begin(D, number);
+        acknowledge(&mut harness, &[&old[0], &old[2], &old[4]], |it, _| {
+            it.transaction = Some(TransactionId(number));
+        });
+        harness.commit_transaction(D, number);
+        harness.run();
+        assert_eq!(std::mem::take(&mut harness.refusals), vec![refusal; 2]);
+        assert_eq!(harness.depth("q"), 5);
+    }
+}
+
+#[test]
+fn a_resumed_transaction_counts_its_earlier_messages_again() {
+    let (mut harness, delivered) = prefetched(Limits::default(), 6);
+    let all: Vec<&Delivery> = delivered.iter().collect();
+    harness.begin(D, 1);
+    for count in [3, 3, 5] {
+        acknowledge(&mut harness, &all[..count], |it, _| {
+            it.transaction = Some(TransactionId(1));
+        });
+    }
+    harness.commit_transaction(D, 1);
+    harness.run();
+    assert_eq!((harness.depth("q"), harness.refusals), (1, vec![]));
+}
+
+#[test]
+fn an_unidentified_interior_frees_credit_and_is_redelivered_later() {
+    let (mut harness, all) = prefetched(Limits::default(), 13);
+    acknowledge(&mut harness, &[&all[0], &all[2], &all[3]], |_, _| {});
+    assert_eq!(harness.bodies(), ["10", "11", "12"]);
+    acknowledge(&mut harness, &[&all[4], &all[5]], |_, _| {});
+    let start_ms = harness.broker.now_ms;
+    harness.tick(start_ms + DOUBT_MS - 1);
+    assert_eq!(harness.bodies(), [""; 0]);
+    harness.tick(start_ms + DOUBT_MS);
+    harness.run();
+    assert_eq!(harness.bodies(), ["1", "2"]);
+}
+
+fn reject_duplicate(harness: &mut Harness, delivery: &Delivery, keeps_producer_id: bool) {
+    acknowledge(harness, &[delivery], |it, details| {
+        it.disposition = Disposition::Poisoned;
+        details.purpose = Purpose::Duplicate;
+        details.keeps_producer_id = keeps_producer_id;
+    });
+}
+
+#[test]
+fn a_rejected_duplicate_comes_again_without_being_counted() {
+    for keeps_producer_id in [false, true] {
+        let (mut harness, mut delivered) = prefetched(Limits::default(), 1);
+        for _ in 0..10 {
+            reject_duplicate(&mut harness, &delivered[0], keeps_producer_id);
+            assert_eq!(harness.deliveries.is_empty(), keeps_producer_id);
+            let reported = harness.broker.totals().rejecting_duplicates;
+            assert_eq!(reported, u64::from(keeps_producer_id));
+            harness.tick(harness.broker.now_ms + 5_000);
+            harness.run();
+            delivered = harness.delivered();
+            assert_eq!(delivered[0].redeliveries, 1);
+        }
+    }
+}
+
+#[test]
+fn a_policy_makes_a_rejected_duplicate_a_dead_letter() {
+    let settings = Settings {
+        dead_letter_duplicates: Some(true),
+        ..Settings::default()
+    };
+    let (mut harness, delivered) = prefetched(limited(&settings), 1);
+    reject_duplicate(&mut harness, &delivered[0], false);
+    assert_eq!((harness.depth("q"), harness.depth("ActiveMQ.DLQ")), (0, 1));
+}
+
+#[test]
+fn a_broken_connection_counts_only_against_a_message_that_may_have_crashed_the_application() {
+    for (survives, is_transacted, first) in [
+        (true, true, 1),
+        (true, false, 1),
+        (false, true, 8),
+        (false, false, 8),
+    ] {
+        let (mut harness, mut delivered) = prefetched(Limits::default(), 3);
+        for round in 0..8 {
+            if is_transacted {
+                harness.begin(D, 1);
+            }
+            harness.step(D, Command::Disconnect);
+            let restarted = format!("ID:{round}");
+            delivered = consume(&mut harness, if survives { "ID:d" } else { &restarted });
+        }
+        let counts: Vec<u32> = delivered.iter().map(|it| it.redeliveries).collect();
+        assert_eq!(counts, [first, 1, 1]);
+        assert!(survives || delivered[0].is_doubtful != is_transacted);
+    }
+}

@@ -1,0 +1,95 @@
+//! Matches the ends of a JMS acknowledgement with deliveries. A number alone is not enough, because the
+//! client keeps copies from earlier connections, and another broker may have used the same numbers.
+
+use replicamq_proto::store::v1::Message;
+
+use super::ranges::{Claim, End};
+use super::{Source, Subscription};
+use crate::api::command::{Absent, Acknowledge, Disposition};
+use crate::api::ids::DeliveryId;
+use crate::api::jms::Traits;
+use crate::message::header::{DEAD_LETTER_COPY, header};
+use crate::state::transaction::Acknowledged;
+
+/// The longest string that every OpenWire client can send back.
+const ID_BYTES_MAX: usize = 32_766;
+
+/// The deliveries that an acknowledgement can name.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Candidates<'a> {
+    pub(crate) subscription: &'a Subscription,
+    /// Those that its transaction has already acknowledged. A resumed XA branch names them again.
+    pub(crate) in_transaction: &'a [&'a Acknowledged],
+    /// The policy keeps producer ids, whatever the client supports.
+    pub(crate) keeps_producer_id: bool,
+}
+
+impl Candidates<'_> {
+    pub(crate) fn claim(&self, acknowledge: &Acknowledge) -> Claim {
+        let details = match &acknowledge.absent {
+            Absent::Jms(details) => Some(&**details),
+            Absent::Refused | Absent::Settled | Absent::Recovered(..) => None,
+        };
+        let accepts_old_copy = acknowledge.disposition == Disposition::Accepted
+            && details.is_some_and(|it| it.keeps_producer_id || self.keeps_producer_id);
+        let end = |delivery, id: Option<&str>| {
+            if self.has(delivery, id) {
+                return End::Current(delivery);
+            }
+            let old_copy = id.filter(|_| accepts_old_copy);
+            let redelivery = old_copy.and_then(|id| self.redelivery_of(id));
+            redelivery.map_or(End::Unknown, End::OldCopy)
+        };
+        let last = end(acknowledge.delivery, details.map(|it| &*it.last_id));
+        let first = match acknowledge.first {
+            None => last,
+            Some(DeliveryId(0)) => {
+                let oldest = self.subscription.outstanding.keys().next();
+                oldest.map_or(End::Unknown, |oldest| End::Oldest(*oldest))
+            }
+            Some(first) => end(first, details.and_then(|it| it.first_id.as_deref())),
+        };
+        let mut claim = Claim {
+            first,
+            last,
+            count: acknowledge.count.map_or(1, |count| count as usize),
+            consumer: details.map_or_else(Traits::default, |it| it.consumer),
+        };
+        if let (Some(_), None, Some(range)) = (acknowledge.first, acknowledge.count, claim.range())
+        {
+            claim.count = self.subscription.outstanding.range(range).count();
+        }
+        claim
+    }
+
+    fn has(&self, delivery: DeliveryId, id: Option<&str>) -> bool {
+        let entry = self.subscription.outstanding.get(&delivery).or_else(|| {
+            let mut held = self.in_transaction.iter();
+            Some(&held.find(|one| one.delivery == delivery)?.entry)
+        });
+        entry.is_some_and(|entry| {
+            id.is_none_or(|id| id == entry.message.id || !is_id_comparable(&entry.message))
+        })
+    }
+
+    /// The only redelivery with this id. A consumer of several destinations can get one id from each.
+    fn redelivery_of(&self, id: &str) -> Option<DeliveryId> {
+        let Source::Feed(_) = self.subscription.source else {
+            return None;
+        };
+        let outstanding = self.subscription.outstanding.iter();
+        let mut matches = outstanding.filter(|(_, entry)| entry.message.id == id);
+        let (delivery, entry) = matches.next()?;
+        let is_certain =
+            matches.next().is_none() && entry.deliveries > 1 && is_id_comparable(&entry.message);
+        is_certain.then_some(*delivery)
+    }
+}
+
+/// Whether every client returns the id as it is stored. A written topic copy has no id any more, clients
+/// differ in how they encode other than ASCII, and copies of a dead letter are dispatched under another producer.
+fn is_id_comparable(message: &Message) -> bool {
+    (1..=ID_BYTES_MAX).contains(&message.id.len())
+        && message.id.is_ascii()
+        && header(message, DEAD_LETTER_COPY).is_none()
+}

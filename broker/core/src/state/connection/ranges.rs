@@ -1,0 +1,455 @@
+//! Decides which deliveries a JMS acknowledgement means. It must never name one that the client did not finish.
+//!
+//! The acknowledgement has a first message, a last one and a count, in the order in which the application got
+//! them. That order can differ from the broker's: a client may hand over urgent messages first, redeliver
+//! locally, discard an expired message on arrival, or drop one at which a listener threw.
+//!
+//! | Acknowledgement | Removed |
+//! |---|---|
+//! | Counts only its ends | The ends |
+//! | In a transaction, and the count fits the range | The range |
+//! | Any other in a transaction | Nothing: it is refused |
+//! | An end is not a current delivery | The other end |
+//! | The counts cover all that the client can have taken | All of that |
+//! | The count fits the range | Those that nothing can have overtaken |
+//! | From a client that is known to sort by priority | Those that it must have taken before the last |
+//! | Any other | The ends |
+//!
+//! Deliveries that were counted but not identified stay outstanding without using credit. Later counts
+//! usually identify them. Otherwise they are redelivered, after [`DOUBT_MS`] or beyond [`DOUBTS_MAX`].
+
+use std::collections::BTreeMap;
+use std::ops::Bound::{Excluded, Unbounded};
+use std::ops::RangeInclusive;
+
+use crate::api::ids::DeliveryId;
+use crate::api::jms::Traits;
+use crate::message::priority::{LEVELS, level};
+use crate::state::entry::Entry;
+
+/// How long a consumer has to explain an irregular acknowledgement by further ones.
+pub(crate) const DOUBT_MS: u64 = 30_000;
+
+/// How many unidentified deliveries a consumer may have.
+pub(crate) const DOUBTS_MAX: usize = 10_000;
+
+type Outstanding = BTreeMap<DeliveryId, Entry>;
+
+/// One end of an acknowledgement.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum End {
+    /// Its number and message id match this delivery.
+    Current(DeliveryId),
+    /// It was left out, which stands for the oldest delivery.
+    Oldest(DeliveryId),
+    /// It names an earlier copy of this delivery, so it says nothing about the current order.
+    OldCopy(DeliveryId),
+    Unknown,
+}
+
+impl End {
+    pub(crate) fn named(self) -> Option<DeliveryId> {
+        match self {
+            Self::Current(delivery) | Self::OldCopy(delivery) => Some(delivery),
+            Self::Oldest(_) | Self::Unknown => None,
+        }
+    }
+
+    fn position(self) -> Option<DeliveryId> {
+        match self {
+            Self::Current(delivery) | Self::Oldest(delivery) => Some(delivery),
+            Self::OldCopy(_) | Self::Unknown => None,
+        }
+    }
+}
+
+/// An acknowledgement whose ends have been looked up.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Claim {
+    pub(crate) first: End,
+    pub(crate) last: End,
+    pub(crate) count: usize,
+    pub(crate) consumer: Traits,
+}
+
+impl Claim {
+    fn positions(&self) -> Option<(DeliveryId, DeliveryId)> {
+        self.first.position().zip(self.last.position())
+    }
+
+    /// `None` unless both ends are current and in the broker's order.
+    pub(crate) fn range(&self) -> Option<RangeInclusive<DeliveryId>> {
+        let (first, last) = self.positions()?;
+        (first <= last).then_some(first..=last)
+    }
+
+    fn fitting_range(&self, outstanding: &Outstanding) -> Option<RangeInclusive<DeliveryId>> {
+        self.range()
+            .filter(|range| outstanding.range(range.clone()).count() == self.count)
+    }
+
+    /// Adds the named ends to `others`, and sorts them.
+    fn with_ends(&self, mut others: Vec<DeliveryId>) -> Vec<DeliveryId> {
+        others.extend(self.last.named());
+        others.extend(self.first.named().filter(|_| self.count > 1));
+        others.sort_unstable();
+        others.dedup();
+        others
+    }
+
+    /// Its ends, if it counts nothing else.
+    fn exact(&self) -> Option<Vec<DeliveryId>> {
+        Some(self.with_ends(Vec::new())).filter(|ends| ends.len() == self.count)
+    }
+}
+
+/// What a consumer's acknowledgements have left open.
+#[derive(Debug, Default)]
+struct Doubt {
+    /// Deliveries that were counted and not identified.
+    counted: usize,
+    /// Further ones that may be finished, from acknowledgements whose count is of no use.
+    uncounted: usize,
+    /// The latest delivery at which a range ended. Those up to it are redelivered if the doubt remains.
+    passed: Option<DeliveryId>,
+    /// The priority level of the last acknowledged message.
+    level: usize,
+    /// Unset while the counts agree with the broker's order.
+    due_ms: Option<u64>,
+    /// A count may include a message that is not outstanding.
+    may_overcount: bool,
+}
+
+/// The acknowledgement history of one consumer.
+#[derive(Debug, Default)]
+pub(crate) struct Ranges {
+    doubt: Doubt,
+    /// Deliveries up to this one may be waiting for a local redelivery.
+    delayed_to: Option<DeliveryId>,
+    /// Local redeliveries may have put the deliveries up to this one into any order.
+    shuffled_to: Option<DeliveryId>,
+    /// The least urgent level among the withdrawn deliveries that the client may still hold and count.
+    withdrawn_level: Option<usize>,
+    /// The first end of the last refused acknowledgement.
+    refused: Option<DeliveryId>,
+    sorts_by_priority: bool,
+    is_transacted: bool,
+    /// The client has given up deliveries that could not be identified.
+    has_gaps: bool,
+}
+
+impl Ranges {
+    /// How many outstanding deliveries do not count against the prefetch limit.
+    pub(crate) fn freed_credit(&self) -> usize {
+        let all = self.doubt.counted + self.doubt.uncounted;
+        // Such a client may have to empty its buffer before the counts cover it.
+        let most = DOUBTS_MAX / if self.sorts_by_priority { 2 } else { 1 };
+        all.min(most)
+    }
+
+    /// The delivery up to which the client has probably finished, while there is a doubt.
+    pub(crate) fn passed(&self) -> Option<DeliveryId> {
+        self.doubt.passed
+    }
+
+    /// When [`withdraw`](Self::withdraw) is due.
+    pub(crate) fn due_ms(&self) -> Option<u64> {
+        self.doubt.due_ms
+    }
+
+    /// The deliveries that an acknowledgement outside a transaction proves to be finished.
+    pub(crate) fn accept(
+        &mut self,
+        claim: &Claim,
+        outstanding: &Outstanding,
+        now_ms: u64,
+    ) -> Vec<DeliveryId> {
+        let Some((first, last)) = claim.positions() else {
+            return self.accept_stale(claim, now_ms);
+        };
+        let last_level = level(&outstanding[&last].message);
+        let oldest = outstanding.keys().next().copied();
+        self.delayed_to = self.delayed_to.filter(|to| Some(*to) >= oldest);
+        self.shuffled_to = self.shuffled_to.filter(|to| Some(*to) >= oldest);
+        self.sorts_by_priority |= first > last
+            && level(&outstanding[&first].message) < last_level
+            && self.delayed_to.is_none();
+
+        let total = self.doubt.counted + claim.count;
+        let is_in_order = self.is_in_order(claim, outstanding);
+        let covered = (!is_in_order).then(|| self.covered(claim, last, outstanding, now_ms));
+        let proven = covered.flatten();
+        let proven = proven.unwrap_or_else(|| self.not_overtaken(claim, last, outstanding));
+        let finished = claim.with_ends(proven);
+
+        self.withdrawn_level = self.withdrawn_level.filter(|level| *level > last_level);
+        let doubt = &mut self.doubt;
+        doubt.counted = total.saturating_sub(finished.len());
+        doubt.level = last_level;
+        let passed = doubt.passed.map_or(last, |passed| passed.max(last));
+        let left = outstanding.range(..=passed).count()
+            - finished.partition_point(|delivery| *delivery <= passed);
+        let leaves_gaps =
+            claim.consumer.may_skip || (claim.consumer.is_optimized && !self.sorts_by_priority);
+        doubt.uncounted = if leaves_gaps && claim.count > 1 {
+            left.saturating_sub(doubt.counted)
+        } else {
+            doubt.uncounted.min(left)
+        };
+        if doubt.counted + doubt.uncounted == 0 || finished.len() == outstanding.len() {
+            *doubt = Doubt::default();
+            return finished;
+        }
+        doubt.passed = Some(passed);
+        doubt.due_ms = if doubt.counted + doubt.uncounted >= DOUBTS_MAX {
+            Some(now_ms)
+        } else if is_in_order {
+            None
+        } else {
+            // A client that sorts is irregular for as long as it has a backlog.
+            let postpones = self.sorts_by_priority && !claim.consumer.may_skip;
+            let running = doubt.due_ms.filter(|_| !postpones);
+            running.or(Some(now_ms + DOUBT_MS))
+        };
+        finished
+    }
+
+    fn accept_stale(&mut self, claim: &Claim, now_ms: u64) -> Vec<DeliveryId> {
+        let position = claim.last.named().or(claim.first.named());
+        if claim.count > 2 && position.is_some() {
+            self.doubt.may_overcount = true;
+            self.pass(position, claim.count - 2, now_ms);
+        }
+        claim.with_ends(Vec::new())
+    }
+
+    fn pass(&mut self, delivery: Option<DeliveryId>, uncounted: usize, now_ms: u64) {
+        self.doubt.passed = self.doubt.passed.max(delivery);
+        self.doubt.uncounted += uncounted;
+        self.doubt.due_ms.get_or_insert(now_ms + DOUBT_MS);
+    }
+
+    /// Whether the counts are those of a client that has taken every delivery up to the last end, in order.
+    fn is_in_order(&self, claim: &Claim, outstanding: &Outstanding) -> bool {
+        claim.fitting_range(outstanding).is_some_and(|range| {
+            outstanding.range(..range.start()).count() == self.doubt.counted
+                && Some(*range.end()) > self.doubt.passed
+                && self.doubt.due_ms.is_none()
+        })
+    }
+
+    /// Every delivery that the client can have taken, if the counts add up to exactly these.
+    fn covered(
+        &self,
+        claim: &Claim,
+        last: DeliveryId,
+        outstanding: &Outstanding,
+        now_ms: u64,
+    ) -> Option<Vec<DeliveryId>> {
+        let may_overcount = self.doubt.may_overcount
+            || self.withdrawn_level.is_some()
+            || (claim.consumer.has_reconnected && !self.sorts_by_priority);
+        if may_overcount {
+            return None;
+        }
+        let total = self.doubt.counted + claim.count;
+        if total == outstanding.len() {
+            return Some(outstanding.keys().copied().collect());
+        }
+        // A message that arrives expired overtakes whatever its priority.
+        if !self.only_sorts(claim) || outstanding.values().any(|it| it.is_expired(now_ms)) {
+            return None;
+        }
+        let mut possible = keys(outstanding.range(..=last));
+        possible.extend(overtakers(last, outstanding));
+        (possible.len() == total).then_some(possible)
+    }
+
+    /// Whether priority is known to be the only reason for the client's order.
+    fn only_sorts(&self, claim: &Claim) -> bool {
+        self.sorts_by_priority && claim.consumer.announces_redeliveries && self.delayed_to.is_none()
+    }
+
+    /// The deliveries before `last` in whose place the client cannot have counted another one.
+    fn not_overtaken(
+        &self,
+        claim: &Claim,
+        last: DeliveryId,
+        outstanding: &Outstanding,
+    ) -> Vec<DeliveryId> {
+        let last_message = &outstanding[&last].message;
+        let precedes =
+            |(_, entry): &(&DeliveryId, &Entry)| level(&entry.message) <= level(last_message);
+        // Only such a client takes the messages of one priority in order and without gaps.
+        let is_orderly = !claim.consumer.may_skip && self.shuffled_to.is_none();
+        let before = outstanding.range(..=last);
+        if self.is_in_order(claim, outstanding) && self.withdrawn_level.is_none() {
+            if is_orderly && self.delayed_to.is_none() && before.clone().all(|one| precedes(&one)) {
+                return keys(before);
+            }
+            let overtakers = if Some(last) <= self.shuffled_to {
+                outstanding.range((Excluded(last), Unbounded)).count()
+            } else {
+                overtakers(last, outstanding).count()
+            };
+            if overtakers == 0 {
+                return keys(before);
+            }
+            // A client that has left a delivery has also left all later ones that are no more urgent.
+            // It cannot have left more than can have overtaken.
+            let mut later = [0; LEVELS];
+            return keys(before.rev().filter(|one| {
+                let own = level(&one.1.message);
+                later[own] += 1;
+                // A local redelivery joins the end of the client's buffer.
+                is_orderly
+                    && Some(*one.0) > self.delayed_to
+                    && (precedes(one) || later[own..].iter().sum::<usize>() > overtakers)
+            }));
+        }
+        if is_orderly && self.only_sorts(claim) && !self.has_gaps && last_message.expires_ms == 0 {
+            let taken = keys(before.filter(precedes));
+            if taken.len() <= self.doubt.counted + claim.count {
+                return taken;
+            }
+        }
+        let Some(range) = claim.fitting_range(outstanding) else {
+            return Vec::new();
+        };
+        let is_uniform = || {
+            let mut levels = outstanding.values().map(|entry| level(&entry.message));
+            levels.all(|one| one == level(last_message))
+        };
+        // Unless there is another explanation for them, older deliveries can be unannounced local redeliveries.
+        let consumer = claim.consumer;
+        let is_explained = consumer.announces_redeliveries
+            || consumer.may_skip
+            || consumer.is_optimized
+            || self.doubt.may_overcount
+            || self.is_in_order(claim, outstanding);
+        let is_undisturbed = self.delayed_to < Some(*range.start());
+        if is_explained && is_undisturbed && (!consumer.may_skip || is_uniform()) {
+            return keys(outstanding.range(range).filter(precedes));
+        }
+        Vec::new()
+    }
+
+    /// The deliveries that a transacted acknowledgement means, or `None` if the transaction must roll back.
+    /// Clients that reorder acknowledge each message of a transaction separately.
+    ///
+    /// `held` is the number of deliveries in the range that the transaction has acknowledged before.
+    pub(crate) fn accept_in_transaction(
+        &mut self,
+        claim: &Claim,
+        held: usize,
+        outstanding: &Outstanding,
+        now_ms: u64,
+    ) -> Option<Vec<DeliveryId>> {
+        self.is_transacted = true;
+        let meant = claim.exact().or_else(|| {
+            let new = keys(outstanding.range(claim.range()?));
+            (new.len() + held == claim.count).then_some(new)
+        })?;
+        if self.has_gaps
+            && let Some((skipped, _)) = outstanding.range(..meant.first()?).next_back()
+        {
+            self.pass(Some(*skipped), 0, now_ms);
+        }
+        Some(meant)
+    }
+
+    /// Records a refusal. True if the client has repeated a refused acknowledgement, as it does with stale copies.
+    pub(crate) fn refuse(&mut self, first: DeliveryId) -> bool {
+        self.refused.replace(first) == Some(first)
+    }
+
+    /// The deliveries that a client certainly means when it gives up a range. It has dropped the others
+    /// too, so [`withdraw`](Self::withdraw) is due at once.
+    pub(crate) fn give_up(
+        &mut self,
+        claim: &Claim,
+        outstanding: &Outstanding,
+        now_ms: u64,
+    ) -> Vec<DeliveryId> {
+        if let Some(ends) = claim.exact() {
+            return ends;
+        }
+        let meant = match claim.fitting_range(outstanding) {
+            Some(range) if self.is_transacted => keys(outstanding.range(range)),
+            Some(range) => {
+                let mut proven = self.not_overtaken(claim, *range.end(), outstanding);
+                proven.retain(|delivery| range.contains(delivery));
+                claim.with_ends(proven)
+            }
+            // The broker's own refusals made this batch fail.
+            None if self.is_transacted || claim.positions().is_none() => Vec::new(),
+            None => claim.with_ends(Vec::new()),
+        };
+        if meant.len() < claim.count && claim.count > 1 {
+            self.has_gaps = true;
+            self.pass(claim.last.position().or(claim.first.named()), 0, now_ms);
+            self.doubt.due_ms = Some(now_ms);
+        }
+        meant
+    }
+
+    /// The client discarded an expired message. Another of its threads may count that message too.
+    pub(crate) fn note_expiry(&mut self) {
+        self.doubt.may_overcount = true;
+    }
+
+    /// The deliveries that are proven finished because all that could have overtaken them has gone otherwise.
+    pub(crate) fn remainder(&mut self, outstanding: &Outstanding) -> Vec<DeliveryId> {
+        let newest = outstanding.keys().next_back().copied();
+        let is_covered = self.doubt.counted == outstanding.len() && newest <= self.doubt.passed;
+        if !is_covered
+            || newest.is_none()
+            || self.doubt.due_ms.is_some()
+            || self.withdrawn_level.is_some()
+        {
+            return Vec::new();
+        }
+        self.doubt.counted = 0;
+        self.doubt.passed = None;
+        outstanding.keys().copied().collect()
+    }
+
+    /// The client will give these deliveries to the application again. If they are its oldest, they stay in order.
+    pub(crate) fn note_local_redelivery(&mut self, claim: &Claim, outstanding: &Outstanding) {
+        if self.is_transacted {
+            return;
+        }
+        if self.is_in_order(claim, outstanding) {
+            self.delayed_to = self.delayed_to.max(claim.last.position());
+        } else {
+            self.delayed_to = self.delayed_to.max(outstanding.keys().next_back().copied());
+            self.shuffled_to = self.delayed_to;
+        }
+    }
+
+    /// Ends the doubt. Returns the deliveries that must be redelivered.
+    pub(crate) fn withdraw(&mut self, outstanding: &Outstanding) -> Vec<DeliveryId> {
+        let doubt = std::mem::take(&mut self.doubt);
+        let passed = outstanding.range(..=doubt.passed.unwrap_or(DeliveryId(0)));
+        let levels = passed.clone().map(|(_, entry)| level(&entry.message));
+        let held = levels.filter(|level| *level > doubt.level || self.shuffled_to.is_some());
+        self.withdrawn_level = self.withdrawn_level.max(held.max());
+        self.doubt.may_overcount = true;
+        keys(passed)
+    }
+}
+
+/// The later deliveries that a client which sorts by priority can have taken before `last`.
+fn overtakers(last: DeliveryId, outstanding: &Outstanding) -> impl Iterator<Item = DeliveryId> {
+    let last_level = level(&outstanding[&last].message);
+    let later = outstanding.range((Excluded(last), Unbounded));
+    let urgent = later.filter(move |(_, entry)| level(&entry.message) < last_level);
+    urgent.map(|(delivery, _)| *delivery)
+}
+
+fn keys<'a>(deliveries: impl Iterator<Item = (&'a DeliveryId, &'a Entry)>) -> Vec<DeliveryId> {
+    deliveries.map(|(delivery, _)| *delivery).collect()
+}
+
+#[cfg(test)]
+mod tests;

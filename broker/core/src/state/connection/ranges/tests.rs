@@ -1,0 +1,292 @@
+//! The table of cases, and a model of the Java client's orders.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
+
+use proptest::prelude::*;
+use proptest::test_runner::RngSeed;
+use replicamq_proto::store::v1::Message;
+
+use super::*;
+use crate::state::entry::Held;
+
+const CURRENT: Traits = Traits {
+    may_skip: false,
+    is_optimized: false,
+    announces_redeliveries: true,
+    has_reconnected: false,
+};
+const OLD: Traits = Traits {
+    announces_redeliveries: false,
+    ..CURRENT
+};
+const DUPS_OK: Traits = Traits {
+    may_skip: true,
+    ..CURRENT
+};
+
+/// Its deliveries are numbered from 1.
+#[derive(Default)]
+struct Consumer {
+    traits: Traits,
+    ranges: Ranges,
+    outstanding: Outstanding,
+    delivered: u64,
+}
+
+impl Consumer {
+    fn new(traits: Traits, priorities: &[u32]) -> Self {
+        let mut consumer = Self {
+            traits,
+            ..Self::default()
+        };
+        for priority in priorities {
+            consumer.deliver(*priority);
+        }
+        consumer
+    }
+
+    fn deliver(&mut self, priority: u32) -> u64 {
+        self.delivered += 1;
+        let message = Arc::new(Message {
+            priority,
+            ..Message::default()
+        });
+        let entry = Entry::new(self.delivered, message, 0, Held::Stored);
+        self.outstanding.insert(DeliveryId(self.delivered), entry);
+        self.delivered
+    }
+
+    fn claim(&self, taken: &[u64]) -> Claim {
+        let end = |number: u64| match self.outstanding.get(&DeliveryId(number)) {
+            Some(_) => End::Current(DeliveryId(number)),
+            None => End::Unknown,
+        };
+        Claim {
+            first: end(taken[0]),
+            last: end(taken[taken.len() - 1]),
+            count: taken.len(),
+            consumer: self.traits,
+        }
+    }
+
+    fn remove(&mut self, deliveries: &[DeliveryId]) -> Vec<u64> {
+        self.outstanding.retain(|key, _| !deliveries.contains(key));
+        deliveries.iter().map(|delivery| delivery.0).collect()
+    }
+
+    fn accept(&mut self, taken: &[u64]) -> Vec<u64> {
+        let finished = self.ranges.accept(&self.claim(taken), &self.outstanding, 0);
+        self.remove(&finished)
+    }
+
+    fn commit(&mut self, taken: &[u64]) -> Option<Vec<u64>> {
+        let (claim, outstanding) = (self.claim(taken), &self.outstanding);
+        let meant = self
+            .ranges
+            .accept_in_transaction(&claim, 0, outstanding, 0)?;
+        Some(self.remove(&meant))
+    }
+
+    fn give_up(&mut self, taken: &[u64]) -> Vec<u64> {
+        let meant = self
+            .ranges
+            .give_up(&self.claim(taken), &self.outstanding, 0);
+        self.remove(&meant)
+    }
+
+    fn withdraw(&mut self) -> Vec<u64> {
+        let withdrawn = self.ranges.withdraw(&self.outstanding);
+        self.remove(&withdrawn)
+    }
+}
+
+#[test]
+fn an_acknowledgement_removes_only_what_it_proves() {
+    #[track_caller]
+    fn check(traits: Traits, priorities: &[u32], taken: &[u64], removed: &[u64]) {
+        assert_eq!(Consumer::new(traits, priorities).accept(taken), removed);
+    }
+    check(CURRENT, &[4; 5], &[1, 2, 3], &[1, 2, 3]);
+    check(CURRENT, &[4, 0, 4, 4], &[1, 2, 3], &[1, 2, 3]);
+    check(CURRENT, &[4, 4, 4, 9], &[1, 2, 3], &[1, 2, 3]);
+    // The last message arrived expired.
+    check(CURRENT, &[4; 9], &[1, 9], &[1, 9]);
+    check(CURRENT, &[4; 9], &[1, 2, 9], &[1, 9]);
+    // Urgent messages came first.
+    check(CURRENT, &[4, 4, 9, 9], &[3, 4, 1], &[1, 3, 4]);
+    check(OLD, &[4, 4, 9, 9], &[3, 4, 1], &[1, 3]);
+    check(OLD, &[4, 4, 9, 9], &[3, 4, 1, 2], &[1, 2, 3, 4]);
+    check(CURRENT, &[4, 0, 4, 9], &[1, 4, 3], &[1, 3]);
+    // One urgent message cannot have replaced two.
+    check(CURRENT, &[4, 0, 0, 4, 9], &[1, 2, 3, 4], &[1, 2, 4]);
+    // A message awaits its non-blocking redelivery.
+    check(OLD, &[4; 3], &[1, 3], &[1, 3]);
+    check(OLD, &[4; 4], &[2, 1, 4], &[2, 4]);
+    // A listener threw at the second message.
+    check(DUPS_OK, &[4; 4], &[1, 3, 4], &[1, 4]);
+    check(DUPS_OK, &[4, 4, 4, 9], &[1, 4, 3], &[1, 3]);
+    // An end is a copy from an earlier connection.
+    check(CURRENT, &[4; 4], &[77, 2, 3], &[3]);
+    check(CURRENT, &[4; 4], &[77, 78, 79], &[]);
+}
+
+#[test]
+fn an_unidentified_delivery_frees_its_credit_until_a_later_count_covers_it() {
+    for (first, second) in [([1, 4, 3], 2), ([1, 2, 3], 4)] {
+        let mut consumer = Consumer::new(OLD, &[4, 0, 4, 9]);
+        consumer.accept(&first);
+        assert_eq!(consumer.ranges.freed_credit(), 1);
+        assert_eq!(consumer.accept(&[second]), [2, 4]);
+        assert_eq!(consumer.ranges.freed_credit(), 0);
+    }
+}
+
+#[test]
+fn a_gap_is_redelivered_and_does_not_affect_later_batches() {
+    let mut consumer = Consumer::new(DUPS_OK, &[4; 8]);
+    consumer.accept(&[1, 3, 4]);
+    assert_eq!(consumer.accept(&[5, 6, 7]), [5, 6, 7]);
+    assert_eq!(consumer.ranges.freed_credit(), 2);
+    assert_eq!(consumer.ranges.due_ms(), Some(DOUBT_MS));
+    assert_eq!(consumer.withdraw(), [2, 3]);
+    assert_eq!(consumer.ranges.due_ms(), None);
+}
+
+#[test]
+fn too_many_doubts_are_due_at_once() {
+    let mut consumer = Consumer::new(DUPS_OK, &vec![4; DOUBTS_MAX + 2]);
+    consumer.accept(&[1, consumer.delivered]);
+    assert_eq!(consumer.ranges.due_ms(), Some(0));
+}
+
+#[test]
+fn an_expired_message_that_is_counted_twice_removes_no_other() {
+    let mut consumer = Consumer::new(CURRENT, &[4; 4]);
+    consumer.remove(&[DeliveryId(4)]);
+    consumer.ranges.note_expiry();
+    assert_eq!(consumer.accept(&[1, 4, 2]), [1, 2]);
+}
+
+#[test]
+fn a_transaction_takes_an_exact_range_or_nothing() {
+    let mut consumer = Consumer::new(CURRENT, &[4, 0, 4, 9, 4]);
+    for taken in [&[1, 3, 5][..], &[77, 2, 3], &[1, 77, 2], &[3, 2, 1], &[77]] {
+        assert_eq!(consumer.commit(taken), None, "{taken:?}");
+    }
+    assert_eq!(consumer.commit(&[1, 2, 3]), Some(vec![1, 2, 3]));
+}
+
+#[test]
+fn a_batch_that_the_broker_refused_is_not_dead_lettered() {
+    let mut consumer = Consumer::new(CURRENT, &[4, 4, 4, 0, 4, 9]);
+    assert_eq!(consumer.commit(&[77, 1, 2]), None);
+    assert_eq!(consumer.give_up(&[77, 1, 2]), []);
+    assert_eq!(consumer.withdraw(), [1, 2]);
+    assert_eq!(consumer.give_up(&[3, 4, 5]), [3, 4, 5]);
+}
+
+/// The consumer side of the Java client.
+#[derive(Default)]
+struct Client {
+    sorts: bool,
+    is_non_blocking: bool,
+    priorities: BTreeMap<u64, u32>,
+    in_transit: VecDeque<u64>,
+    buffer: VecDeque<u64>,
+    taken: Vec<u64>,
+    delayed: VecDeque<Vec<u64>>,
+    recovered: BTreeSet<u64>,
+    finished: BTreeSet<u64>,
+    history: Vec<(&'static str, Vec<u64>)>,
+}
+
+impl Client {
+    fn take(&mut self) -> Option<u64> {
+        let rank = |at: &usize| (9 - self.priorities[&self.buffer[*at]]) * u32::from(self.sorts);
+        let next = (0..self.buffer.len()).min_by_key(rank)?;
+        self.buffer.remove(next)
+    }
+
+    fn acknowledge(&mut self, consumer: &mut Consumer) {
+        let taken = std::mem::take(&mut self.taken);
+        if !taken.is_empty() {
+            self.finished.extend(&taken);
+            self.history.push(("acknowledge", taken.clone()));
+            for removed in consumer.accept(&taken) {
+                assert!(
+                    self.finished.contains(&removed),
+                    "lost {removed}: {:?} with priorities {:?}",
+                    self.history,
+                    self.priorities
+                );
+            }
+        }
+    }
+
+    fn recover(&mut self, consumer: &mut Consumer) {
+        let taken = std::mem::take(&mut self.taken);
+        let Some(last) = taken.last() else { return };
+        if consumer.traits.announces_redeliveries || self.recovered.contains(last) {
+            let claim = consumer.claim(&taken);
+            consumer
+                .ranges
+                .note_local_redelivery(&claim, &consumer.outstanding);
+        }
+        self.recovered.extend(&taken);
+        self.history.push(("recover", taken.clone()));
+        if self.is_non_blocking {
+            self.delayed.push_back(taken);
+        } else {
+            self.buffer = taken.into_iter().chain(self.buffer.drain(..)).collect();
+        }
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig {
+        cases: 5_000,
+        rng_seed: RngSeed::Fixed(1),
+        failure_persistence: None,
+        ..ProptestConfig::default()
+    })]
+
+    #[test]
+    fn nothing_unfinished_is_removed_and_nothing_finished_remains(
+        traits in prop::sample::select(&[CURRENT, OLD, DUPS_OK][..]),
+        (sorts, is_non_blocking) in any::<(bool, bool)>(),
+        levels in 1..4_u32,
+        steps in prop::collection::vec((0..16_u8, 0..6_u32), 0..120),
+    ) {
+        let mut consumer = Consumer::new(traits, &[]);
+        // Unannounced non-blocking redeliveries can produce the acknowledgements of an in-order client.
+        let is_non_blocking = is_non_blocking && traits.announces_redeliveries;
+        let mut client = Client { sorts, is_non_blocking, ..Client::default() };
+        let mut has_skipped = false;
+        for (step, priority) in steps {
+            match step {
+                0..4 => {
+                    let number = consumer.deliver(priority % levels);
+                    client.priorities.insert(number, priority % levels);
+                    client.in_transit.push_back(number);
+                }
+                4..7 => client.buffer.append(&mut client.in_transit),
+                7..12 => {
+                    let next = client.take();
+                    client.taken.extend(next);
+                }
+                12 => client.acknowledge(&mut consumer),
+                13 if traits.may_skip => has_skipped |= client.take().is_some(),
+                13 | 14 if !traits.may_skip => client.recover(&mut consumer),
+                _ => client.buffer.extend(client.delayed.pop_front().unwrap_or_default()),
+            }
+        }
+        client.buffer.append(&mut client.in_transit);
+        client.buffer.extend(client.delayed.drain(..).flatten());
+        while let Some(next) = client.take() {
+            client.taken.push(next);
+        }
+        client.acknowledge(&mut consumer);
+        prop_assert!(has_skipped || consumer.outstanding.is_empty());
+    }
+}

@@ -1,0 +1,164 @@
+//! Gets redeliveries past the duplicate check of a `failover:` client, and makes it drop its stale copies.
+//!
+//! The client rejects a message whose producer id and sequence it has seen, even if the application never
+//! finished it. So redeliveries get a producer id of their own, while the text of the message id stays the same.
+
+use bytes::BytesMut;
+use replicamq_core::{Command, Delivery, DeliveryId, Effect, Receipt, Refusal, Seen, jms};
+
+use super::failover::java_version;
+use super::{Answer, Fault, Phase, Session};
+use crate::openwire::ids::{Parts, Producer};
+use crate::openwire::{ConnectionInfo, MessageAck, MessageId, WireFormatInfo};
+
+/// The connection part of a redelivery's producer id.
+const PRODUCER: &str = "ID:replicamq-redelivery";
+
+/// How the clients' causes begin when their duplicate check rejects a message.
+const DUPLICATE_CAUSES: [&str; 2] = ["Suppressing duplicate delivery", "Duplicate delivery to"];
+
+/// The first wire version in which a message id has a text of its own.
+const TEXT_VIEW_SINCE: u8 = 10;
+
+/// A socket is not reset before it has this age, so that the client's other sessions make progress.
+const RESET_AFTER_MS: u64 = 1_000;
+
+/// The state of one socket.
+#[derive(Debug, Default)]
+pub(super) struct Redelivery {
+    version: u8,
+    /// Other clients build the application's message id from the producer id.
+    is_java: bool,
+    is_fault_tolerant: bool,
+    has_rejected: bool,
+    pub(super) traits: jms::Traits,
+    /// The session and value of the producer id. There is one, because the client remembers only 64 producers.
+    producer: Option<(i64, i64)>,
+    sequence: i64,
+    /// The socket closes when the core has answered with this.
+    reset: Option<Receipt>,
+}
+
+impl Redelivery {
+    pub(super) fn greet(&mut self, info: &WireFormatInfo, version: u8) {
+        let java = java_version(info);
+        self.version = version;
+        self.is_java = java.is_some();
+        self.traits.announces_redeliveries = java >= Some((6, 0));
+    }
+
+    pub(super) fn connect(&mut self, info: &ConnectionInfo) {
+        self.is_fault_tolerant = info.fault_tolerant;
+        self.traits.has_reconnected = info.failover_reconnect;
+    }
+
+    pub(super) fn is_resetting(&self) -> bool {
+        self.reset.is_some()
+    }
+
+    /// Whether a redelivery of this message gets the socket's own producer id.
+    pub(super) fn replaces_producer(&self, id: &str) -> bool {
+        (self.traits.has_reconnected || self.has_rejected)
+            && self.is_java
+            && self.version >= TEXT_VIEW_SINCE
+            // The client puts "ID:" before a text that lacks it.
+            && (id.starts_with("ID:") || Parts::of(id).text_view.is_some())
+    }
+
+    /// The id under which a delivery is dispatched, if it is not the message's own.
+    pub(super) fn id_for<'a>(&mut self, delivery: &'a Delivery, unix_ms: u64) -> Option<Parts<'a>> {
+        let message = &delivery.message;
+        if !delivery.redelivered
+            || !self.replaces_producer(&message.id)
+            || message
+                .headers
+                .last()
+                .is_some_and(|it| it.name == jms::KEEP_PRODUCER_ID)
+        {
+            return None;
+        }
+        // A delivery number is unique in this cluster, and the time tells clusters apart.
+        let unique = (unix_ms.cast_signed(), delivery.delivery.0.cast_signed());
+        let (session_id, value) = *self.producer.get_or_insert(unique);
+        self.sequence += 1;
+        Some(Parts {
+            producer: Producer {
+                connection_id: PRODUCER,
+                session_id,
+                value,
+            },
+            sequence: self.sequence,
+            text_view: Some(&message.id),
+        })
+    }
+
+    /// Whether a poison acknowledgement comes from the duplicate check. If so, later redeliveries avoid that check.
+    pub(super) fn note_rejection(&mut self, ack: &MessageAck) -> bool {
+        let Some(cause) = &ack.poison_cause else {
+            return false;
+        };
+        let text = cause.message.as_deref().unwrap_or_default();
+        let is_duplicate = DUPLICATE_CAUSES.iter().any(|it| text.starts_with(it));
+        if is_duplicate {
+            self.has_rejected = true;
+            // Old Java clients do not name themselves in the handshake.
+            self.is_java |= cause.class.as_deref() == Some("java.lang.Throwable");
+        }
+        is_duplicate
+    }
+}
+
+/// Whether the message was dispatched under a redelivery's producer id.
+pub(super) fn has_replaced_producer(id: &MessageId) -> bool {
+    let producer = id.producer_id.as_ref();
+    producer.is_some_and(|it| &*it.connection_id == PRODUCER)
+}
+
+impl Session {
+    /// Resets the socket of a client that keeps acknowledging stale copies. Returns whether that has handled the effect.
+    ///
+    /// The client drops the copies of a transaction only if the connection breaks during it, so its commit
+    /// must stay unanswered. Commands that succeed are still answered, or they would be in doubt.
+    pub(super) fn reset_on(&mut self, effect: &Effect, now_ms: u64, write: &mut BytesMut) -> bool {
+        match (self.redelivery.reset, effect) {
+            (Some(last), Effect::Receipt { receipt, .. }) if *receipt == last => {
+                self.end(Fault::StaleCopies);
+            }
+            (Some(_), Effect::Refused { .. }) => {}
+            (
+                None,
+                Effect::Refused {
+                    receipt,
+                    refusal: Refusal::StaleCopies,
+                    ..
+                },
+            ) => {
+                let may_reset = self.redelivery.is_fault_tolerant
+                    && self.phase == Phase::Connected
+                    && now_ms >= self.opened_ms.saturating_add(RESET_AFTER_MS);
+                if may_reset {
+                    self.begin_reset();
+                } else {
+                    self.refused(*receipt, &Refusal::DeliveryUnknown, write);
+                }
+            }
+            _ => return false,
+        }
+        true
+    }
+
+    fn begin_reset(&mut self) {
+        for subscription in self.consumers.all() {
+            self.consumers.remove(subscription);
+            self.later.push(Command::Unsubscribe {
+                subscription,
+                // The deliveries are marked as redelivered, but none has failed.
+                seen: Some(Seen::UpToOfSeveral(DeliveryId(u64::MAX))),
+                receipt: None,
+            });
+        }
+        let receipt = self.owed.push(Answer::Done(None));
+        self.later.push(Command::Flush { receipt });
+        self.redelivery.reset = Some(receipt);
+    }
+}
