@@ -5,6 +5,10 @@ import pytest
 from support.java.maven import CLIENTS
 
 
+def pytest_addoption(parser):
+    parser.addoption("--kills", type=int, help="master kills of the competing-consumers drill (5, or 200 with --long)")
+
+
 @pytest.fixture(scope="session", params=CLIENTS, ids=str)
 def client(request):
     return request.param
