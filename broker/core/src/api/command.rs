@@ -352,7 +352,8 @@ pub enum XaStep {
     /// there already is joined, or resumed.
     Start(TransactionId),
     /// The same by a client that lost its connection, and begins again with all that it did: refused, too, if
-    /// the branch was committed meanwhile.
+    /// the branch was committed meanwhile. An OpenWire client's replay may be incomplete, so on its connection
+    /// this opens nothing, and rolls the branch back unless it is prepared.
     Restart(TransactionId),
     /// They do not any more.
     End(TransactionId),

@@ -52,7 +52,7 @@ impl Broker {
                 let name = (Some(&*request.client_id), &*request.name);
                 self.authorize_durable(connection, rights, name, action)
             }
-            Command::Xa(xa) => self.authorize_branch(rights, &xa.xid),
+            Command::Xa(xa) => self.authorize_branch(key, rights, xa),
             // These concern only the connection's own objects, or have a filtered answer.
             Command::Connect { .. }
             | Command::Disconnect

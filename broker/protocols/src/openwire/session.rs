@@ -2,6 +2,7 @@
 
 mod acknowledge;
 mod answer;
+mod branch;
 mod bridge;
 mod connect;
 mod consume;
@@ -112,6 +113,10 @@ pub struct Session {
     transactions: Transactions,
     redelivery: Redelivery,
     replay: Replay,
+    /// The negotiated OpenWire version lacks `ConnectionInfo.failoverReconnect`.
+    lacks_reconnect_flag: bool,
+    /// The client had a JMS connection, on this socket or an earlier one, and has not asked for another.
+    was_connected: bool,
     /// The answer to who leaves, as long as sends of it wait for room.
     leaving: Option<Answer>,
     /// What follows from the core's answers. It comes before all that the client says next.
@@ -150,6 +155,8 @@ impl Session {
             transactions: Transactions::default(),
             redelivery: Redelivery::default(),
             replay: Replay::default(),
+            lacks_reconnect_flag: false,
+            was_connected: false,
             leaving: None,
             later: Vec::new(),
             login: None,
@@ -202,6 +209,8 @@ impl Session {
             // Nothing that comes now is of interest.
             input.clear();
         }
+        let is_idle = self.phase == Phase::Connected && flow == Flow::Read && input.is_empty();
+        self.replay.set_idle(is_idle, now_ms);
         let large_bytes = self.config.large_frame_bytes;
         self.intake.end(flow, input.len(), large_bytes, now_ms);
         self.note_written(written, now_ms, &out.write);
@@ -218,7 +227,6 @@ impl Session {
                     Some(Flow::Full)
                 } else if self.intake.is_held()
 || self.redelivery.is_resetting()
-                    || self.replay.waits()
                     // Two brokers that both stopped reading would wait for each other.
                     || (self.owed.len() >= self.config.receipts_max && self.bridging.is_none())
                 {
@@ -278,8 +286,9 @@ impl Session {
                 let name = info.broker_name.unwrap_or_default();
                 Err(Fault::Bridge { name }.into())
             }
-            // A client that lost another broker says so first, and nothing depends on it.
-            (_, Structure::ConnectionControl(control)) => {
+            // A client that lost another broker says so first.
+            (phase, Structure::ConnectionControl(control)) => {
+                self.was_connected |= phase == Phase::Opening;
                 self.respond(wanted(control.base), &mut out.write);
                 Ok(())
             }
@@ -292,7 +301,12 @@ impl Session {
 
     /// What a client wants of its connection.
     fn serve(&mut self, command: Structure, now_ms: u64, out: &mut Outputs) -> Result<(), Failure> {
-        self.replay.hear(&command);
+        if self.replay.hear(&command) {
+            self.end_replay(&mut out.write);
+        }
+        if self.intercept_branch_work(&command, out)? {
+            return Ok(());
+        }
         let name = command.name();
         let commands = &mut out.commands;
         match command {

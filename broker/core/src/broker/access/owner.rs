@@ -8,17 +8,17 @@ use std::borrow::Cow;
 use super::{denied, may_subscribe, url};
 use crate::api::address::Address;
 use crate::api::audit::{Actor, ClientAction};
-use crate::api::command::{Peer, Subscribe};
+use crate::api::command::{Peer, Subscribe, Xa, XaStep};
 use crate::api::effect::Effect;
 use crate::api::ids::ConnectionId;
 use crate::api::refusal::Refusal;
 use crate::broker::Broker;
-use crate::message::xid::Xid;
 use crate::policy::permission::{ANONYMOUS, Rights};
 use crate::state::connection::{Connection, Source, Subscription};
 use crate::state::outbox::Safe;
 use crate::state::queue::feed::Owner;
 use crate::state::topic::collection::DurableKey;
+use crate::state::transaction::branch::Stage;
 use crate::util::slab::Key;
 
 /// The client id of a subscription, if it is not the connection's, and its name.
@@ -41,9 +41,28 @@ impl Broker {
         peer.owner_name().into_owned()
     }
 
-    pub(super) fn authorize_branch(&self, rights: &Rights, xid: &Xid) -> Result<(), Refusal> {
-        let branch = self.branches.by_xid.get(xid);
-        if branch.is_none_or(|branch| rights.may_act_for(&branch.owner)) {
+    /// Transaction managers join connections whatever their logins, so any JMS user may add work to an unprepared
+    /// branch. Each operation is checked against that user's own rights.
+    pub(super) fn authorize_branch(
+        &self,
+        connection: Key<Connection>,
+        rights: &Rights,
+        xa: &Xa,
+    ) -> Result<(), Refusal> {
+        let xid = &xa.xid;
+        let Some(branch) = self.branches.by_xid.get(xid) else {
+            return Ok(());
+        };
+        let may_join = self.rolls_back_incomplete(connection);
+        let is_allowed = match xa.step {
+            XaStep::Start(_) => may_join && matches!(branch.stage, Stage::Active(_)),
+            // Neither changes a prepared branch.
+            XaStep::Restart(_) | XaStep::End(_) => may_join,
+            XaStep::Prepare | XaStep::Commit { .. } | XaStep::Rollback | XaStep::Forget => {
+                branch.participants.is_initiator(connection)
+            }
+        };
+        if is_allowed || rights.may_act_for(&branch.owner) {
             return Ok(());
         }
         Err(denied(

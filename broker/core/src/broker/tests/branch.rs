@@ -6,6 +6,7 @@ use crate::{
     Policies, Receipt, Refusal, Schedule, Settings, TransactionId, XaStep, Xid,
 };
 
+mod joined;
 mod random;
 
 fn xid(number: u8) -> Xid {

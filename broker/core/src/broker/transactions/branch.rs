@@ -13,19 +13,23 @@ use crate::broker::Broker;
 use crate::keyspace::branch::{self, Part, Record};
 use crate::keyspace::format;
 use crate::message::xid::Xid;
+use crate::state::connection::behavior::OnIncompleteBranch;
 use crate::state::connection::flow::Place;
 use crate::state::connection::{Connection, Source};
 use crate::state::duplicate::{ChosenId, digest_of_branch};
 use crate::state::entry::Held;
 use crate::state::outbox::Safe;
 use crate::state::queue::feed::Owner;
-use crate::state::transaction::branch::{Branch, BranchStatus, Stage};
+use crate::state::transaction::branch::{Branch, BranchStatus, Outcome, Participants, Stage};
 use crate::state::transaction::{Acknowledged, Prepared, Target, Transaction};
 use crate::util::slab::Key;
 
 mod restore;
 
 pub(in crate::broker) use restore::Stored;
+
+const ABANDONED: &str = "the branch was rolled back, because one of its connections was lost or could not join it: repeat the transaction";
+const NOT_ENDED: &str = "the branch is still active on another connection: end it on every connection before completing it";
 
 impl Broker {
     pub(in crate::broker) fn xa(
@@ -35,15 +39,29 @@ impl Broker {
         effects: &mut Vec<Effect>,
     ) -> Result<Safe, Refusal> {
         let xid = &xa.xid;
+        if matches!(
+            xa.step,
+            XaStep::Prepare | XaStep::Commit { one_phase: true }
+        ) {
+            self.check_complete(xid)?;
+        }
         if let Some(full) = self.full_for_branch(xa) {
             return self.wait(connection, Command::Xa(Box::new(xa.clone())), full, effects);
         }
+        let is_strict = self.rolls_back_incomplete(connection);
         match xa.step {
+            XaStep::Restart(_) if is_strict => {
+                self.abandon_branch(xid, effects);
+                Ok(Safe::Now)
+            }
+            XaStep::Start(id) if is_strict => self
+                .start_branch(connection, xid, id)
+                .inspect_err(|_| self.abandon_branch(xid, effects)),
             XaStep::Restart(_) if self.was_committed(xid) => Err(refusal(xid, BranchFault::Exists)),
             XaStep::Start(id) | XaStep::Restart(id) => self.start_branch(connection, xid, id),
             XaStep::End(id) => self.leave_branch(connection, xid, id),
             XaStep::Prepare => {
-                if let Some(safe) = self.prepare_branch(xid)? {
+                if let Some(safe) = self.prepare_branch(connection, xid)? {
                     return Ok(safe);
                 }
                 let connection = self.clients.connections[connection].id;
@@ -54,12 +72,46 @@ impl Broker {
                 Ok(Safe::Later)
             }
             XaStep::Commit { one_phase } => self.commit_branch(xid, one_phase, effects),
-            XaStep::Rollback => self.roll_back_branch(xid, effects),
+            XaStep::Rollback => match self.branches.abandoned.take(xid) {
+                // The Java client resets its consumers only after a rollback that succeeds.
+                Some(Outcome::RolledBack) => Ok(Safe::Now),
+                Some(Outcome::Unknown) if !self.was_committed(xid) => Ok(Safe::Now),
+                Some(Outcome::Unknown) | None => self.roll_back_branch(xid, effects),
+            },
             XaStep::Forget => match self.branch(xid)?.stage {
                 // Nothing was promised yet. ActiveMQ rolls it back too, and its C++ client relies on that.
                 Stage::Active(_) => self.roll_back_branch(xid, effects),
                 Stage::Prepared { .. } | Stage::Decided { .. } => self.forget_branch(xid),
             },
+        }
+    }
+
+    pub(in crate::broker) fn rolls_back_incomplete(&self, connection: Key<Connection>) -> bool {
+        let behavior = self.clients.connections[connection].behavior;
+        behavior.incomplete_branch == OnIncompleteBranch::RollBack
+    }
+
+    /// Rolls back a branch that may lack work, and bars later joins. A prepared branch is complete, and stays.
+    fn abandon_branch(&mut self, xid: &Xid, effects: &mut Vec<Effect>) {
+        match self.branches.by_xid.get(xid).map(|branch| branch.stage) {
+            None => self.branches.abandoned.insert(xid, Outcome::Unknown),
+            Some(Stage::Active(_)) => {
+                let transaction = self.end_branch(xid);
+                self.undo(transaction, effects);
+                self.branches.abandoned.insert(xid, Outcome::RolledBack);
+            }
+            Some(Stage::Prepared { .. } | Stage::Decided { .. }) => {}
+        }
+    }
+
+    /// Refuses a branch whose work was discarded or may still be in transit.
+    fn check_complete(&self, xid: &Xid) -> Result<(), Refusal> {
+        let branch = self.branches.by_xid.get(xid);
+        match self.branches.abandoned.get(xid) {
+            Some(Outcome::RolledBack) => Err(unfit(ABANDONED)),
+            Some(Outcome::Unknown) => Err(refusal(xid, BranchFault::Unknown)),
+            None if branch.is_none_or(|branch| branch.participants.have_ended()) => Ok(()),
+            None => Err(unfit(NOT_ENDED)),
         }
     }
 
@@ -90,6 +142,9 @@ impl Broker {
         xid: &Xid,
         id: TransactionId,
     ) -> Result<Safe, Refusal> {
+        if self.branches.abandoned.get(xid).is_some() {
+            return Err(unfit(ABANDONED));
+        }
         let known = self.branches.by_xid.get(xid);
         if known.is_some_and(|branch| !matches!(branch.stage, Stage::Active(_))) {
             return Err(refusal(xid, BranchFault::Exists));
@@ -104,8 +159,15 @@ impl Broker {
                 number: 0,
                 prepared_ms: 0,
                 owner: self.new_owner(connection),
+                participants: Participants::default(),
             };
             self.branches.by_xid.insert(xid.clone(), branch);
+        }
+        if self.rolls_back_incomplete(connection)
+            && let Some(branch) = self.branches.by_xid.get_mut(xid)
+        {
+            let participants = &mut branch.participants;
+            participants.start(connection, known.is_none(), self.now_ms);
         }
         Ok(Safe::Now)
     }
@@ -127,6 +189,15 @@ impl Broker {
         known.transactions.remove(&id);
         known.left.insert(key);
         self.forget_ended(connection);
+        if self.rolls_back_incomplete(connection) {
+            let branch = self.branches.by_xid.get_mut(xid);
+            let branch = branch.filter(|branch| branch.transaction == key);
+            let branch = branch.ok_or_else(|| unfit(ABANDONED))?;
+            branch.participants.end(connection);
+            if let Some(refusal) = &self.transactions[key].failed {
+                return Err(refusal.clone());
+            }
+        }
         Ok(Safe::Now)
     }
 
@@ -148,7 +219,11 @@ impl Broker {
     }
 
     /// Stores a branch; nothing if it did nothing, and so has ended.
-    fn prepare_branch(&mut self, xid: &Xid) -> Result<Option<Safe>, Refusal> {
+    fn prepare_branch(
+        &mut self,
+        connection: Key<Connection>,
+        xid: &Xid,
+    ) -> Result<Option<Safe>, Refusal> {
         if self.was_committed(xid) {
             return Ok(Some(self.outbox.everything()));
         }
@@ -176,7 +251,7 @@ impl Broker {
                 limits.branches_bytes_max,
             )
         } else {
-            return Ok(Some(self.store_branch(xid, key)));
+            return Ok(Some(self.store_branch(connection, xid, key)));
         };
         Err(Refusal::LimitReached {
             what,
@@ -185,7 +260,13 @@ impl Broker {
         })
     }
 
-    fn store_branch(&mut self, xid: &Xid, key: Key<Transaction>) -> Safe {
+    fn store_branch(
+        &mut self,
+        connection: Key<Connection>,
+        xid: &Xid,
+        key: Key<Transaction>,
+    ) -> Safe {
+        let user = self.new_owner(connection);
         let transaction = &self.transactions[key];
         self.note_format(format_of(transaction));
         let staged = self.transactions[key].staged.take();
@@ -201,6 +282,9 @@ impl Broker {
         branches.stored_bytes += transaction.bytes;
         let branch = branches.by_xid.get_mut(xid);
         let branch = branch.expect("it was found before it is stored");
+        if std::mem::take(&mut branch.participants).is_initiator(connection) {
+            branch.owner = user;
+        }
         branch.number = number;
         branch.prepared_ms = self.now_ms;
         branch.stage = Stage::Prepared {
@@ -389,6 +473,7 @@ impl Broker {
             number,
             prepared_ms,
             ref owner,
+            ..
         } = self.branch(xid)?;
         let owner = owner.clone();
         if let Stage::Active(_) = stage {
@@ -417,6 +502,7 @@ impl Broker {
             number,
             prepared_ms,
             owner,
+            participants: Participants::default(),
         };
         self.branches.by_xid.insert(xid.clone(), branch);
         self.branches.stored += 1;
@@ -427,6 +513,11 @@ impl Broker {
 fn refusal(xid: &Xid, fault: BranchFault) -> Refusal {
     let xid = Box::new(xid.clone());
     Refusal::Branch { xid, fault }
+}
+
+fn unfit(reason: &str) -> Refusal {
+    let reason = reason.to_owned();
+    Refusal::Unfit { reason }
 }
 
 fn decided(is_commit: bool) -> BranchFault {

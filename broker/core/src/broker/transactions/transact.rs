@@ -13,7 +13,7 @@ use crate::state::connection::{Connection, Source, Subscription};
 use crate::state::entry::cost;
 use crate::state::outbox::Safe;
 use crate::state::queue::feed::Feed;
-use crate::state::transaction::branch::{Branch, Stage};
+use crate::state::transaction::branch::{Branch, Outcome, Stage};
 use crate::state::transaction::{Acknowledged, Prepared, Transaction, Weight};
 use crate::util::slab::Key;
 
@@ -308,14 +308,20 @@ impl Broker {
         connection: Key<Connection>,
         key: Key<Transaction>,
     ) -> (BTreeSet<Key<Feed>>, BTreeSet<Key<Subscription>>) {
-        // A branch goes on without those who joined it, and without anybody once it is prepared.
-        let key = Some(key).filter(|key| self.owns(connection, *key));
+        // A branch survives a joined connection whose work has arrived, and any connection once it is prepared.
+        let xid = self.transactions.get(key).and_then(|it| it.xid.as_ref());
+        let branch = xid.and_then(|xid| self.branches.by_xid.get(xid));
+        let is_working = branch.is_some_and(|it| it.participants.is_working(connection));
+        let key = Some(key).filter(|key| is_working || self.owns(connection, *key));
         let Some(transaction) = key.and_then(|key| self.end_transaction(key)) else {
             return Default::default();
         };
         self.count_rolled_back(&transaction.sends);
         if let Some(xid) = &transaction.xid {
             self.branches.by_xid.remove(xid);
+            if self.rolls_back_incomplete(connection) {
+                self.branches.abandoned.insert(xid, Outcome::RolledBack);
+            }
         }
         self.discard_staged(transaction.staged);
         let subscriptions = subscriptions(&transaction.acknowledged);

@@ -54,6 +54,15 @@ pub(crate) enum OnRepeatedFailure {
     Redeliver,
 }
 
+/// How the broker treats an unprepared XA branch that may lack some of this connection's work.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum OnIncompleteBranch {
+    /// The caller sees every refusal and repeats its work completely, so it decides.
+    Continue,
+    /// The client awaits neither `start` nor its sends, and replays only a part after a reconnection.
+    RollBack,
+}
+
 /// The rules that differ between kinds of client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[expect(clippy::struct_excessive_bools, reason = "each rule is independent")]
@@ -62,6 +71,7 @@ pub(crate) struct Behavior {
     pub(crate) blocked_send: OnBlockedSend,
     pub(crate) late_acknowledgement: OnLateAcknowledgement,
     pub(crate) repeated_failure: OnRepeatedFailure,
+    pub(crate) incomplete_branch: OnIncompleteBranch,
     pub(crate) client_id: ClientIdUse,
     /// The client limits its unconfirmed sends itself, so the broker keeps reading while they are blocked.
     pub(crate) awaits_receipts: bool,
@@ -80,6 +90,7 @@ impl Behavior {
         blocked_send: OnBlockedSend::SameDestination,
         late_acknowledgement: OnLateAcknowledgement::Refuse,
         repeated_failure: OnRepeatedFailure::DeadLetter,
+        incomplete_branch: OnIncompleteBranch::Continue,
         client_id: ClientIdUse::Unique,
         awaits_receipts: true,
         logs_aborted_consumers: true,
@@ -93,6 +104,7 @@ impl Behavior {
         blocked_send: OnBlockedSend::AllCommands,
         late_acknowledgement: OnLateAcknowledgement::Ignore,
         repeated_failure: OnRepeatedFailure::DeadLetter,
+        incomplete_branch: OnIncompleteBranch::Continue,
         client_id: ClientIdUse::Unique,
         awaits_receipts: false,
         logs_aborted_consumers: false,
@@ -117,6 +129,7 @@ impl Behavior {
             ClientKind::Stomp => Self::SEQUENTIAL,
             ClientKind::OpenWire => Self {
                 enforces_redelivery_limit: true,
+                incomplete_branch: OnIncompleteBranch::RollBack,
                 ..Self::MULTIPLEXED
             },
             ClientKind::AmqpSole if compatibility.is_activemq() => Self {
@@ -147,7 +160,7 @@ fn default_kind(name: Option<&str>) -> ClientKind {
     match name {
         None => ClientKind::Stomp,
         Some(name) if name.starts_with(&connection_name("")) => ClientKind::Mqtt,
-        Some(_) => ClientKind::OpenWire,
+        Some(_) => ClientKind::InProcess,
     }
 }
 
@@ -158,7 +171,7 @@ mod tests {
     use super::OnBlockedSend::*;
     use super::OnLateAcknowledgement::*;
     use super::OnRefusal::*;
-    use super::{Behavior, ClientIdUse, OnRepeatedFailure, connection_name};
+    use super::{Behavior, ClientIdUse, OnIncompleteBranch, OnRepeatedFailure, connection_name};
 
     #[test]
     fn each_kind_has_its_behavior_whatever_its_name() {
@@ -184,6 +197,11 @@ mod tests {
                         (Amqp | AmqpSole, ActiveMq) => OnRepeatedFailure::Redeliver,
                         _ => OnRepeatedFailure::DeadLetter,
                     },
+                    incomplete_branch: if kind == OpenWire {
+                        OnIncompleteBranch::RollBack
+                    } else {
+                        OnIncompleteBranch::Continue
+                    },
                     client_id: match (kind, mode) {
                         (Amqp, _) => ClientIdUse::Shared,
                         (AmqpSole, ActiveMq) => ClientIdUse::Exclusive,
@@ -205,7 +223,11 @@ mod tests {
     #[test]
     fn the_name_selects_the_behavior_of_an_unspecified_kind() {
         let mqtt = connection_name("a");
-        for (name, kind) in [(None, Stomp), (Some("ID:a"), OpenWire), (Some(&mqtt), Mqtt)] {
+        for (name, kind) in [
+            (None, Stomp),
+            (Some("ID:a"), InProcess),
+            (Some(&mqtt), Mqtt),
+        ] {
             for mode in [Native, ActiveMq] {
                 let found = Behavior::of(Unspecified, name, mode);
                 assert_eq!(found, Behavior::of(kind, None, mode), "{name:?}");

@@ -1,11 +1,17 @@
 //! Branches of distributed transactions, by the names that their transaction managers gave them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::message::xid::Xid;
 use crate::state::connection::Connection;
 use crate::state::transaction::Transaction;
 use crate::util::slab::Key;
+
+/// The number of abandoned branches that a master remembers.
+const ABANDONED_MAX: usize = 10_000;
+
+/// Starts on different connections that arrive within this time may have overtaken each other.
+const SIMULTANEOUS_MS: u64 = 1_000;
 
 /// How far a branch is.
 #[derive(Debug, Clone, Copy)]
@@ -28,12 +34,96 @@ pub(crate) struct Branch {
     pub(crate) prepared_ms: u64,
     /// The user who started it; empty if no permission rules applied.
     pub(crate) owner: String,
+    pub(crate) participants: Participants,
+}
+
+/// The connections of an unprepared branch whose clients do not await `start` or their sends.
+#[derive(Debug, Default)]
+pub(crate) struct Participants {
+    /// These have started the branch and not ended it, so some of their work may still be in transit.
+    working: BTreeSet<Key<Connection>>,
+    /// The transaction manager completes a branch through the connection that it enlisted first. OpenWire does
+    /// not mark a join, so that can be any of these.
+    initiators: BTreeSet<Key<Connection>>,
+    /// A start before this time counts as simultaneous with the first.
+    simultaneous_until_ms: u64,
+}
+
+impl Participants {
+    pub(crate) fn start(&mut self, connection: Key<Connection>, is_first: bool, now_ms: u64) {
+        if is_first {
+            self.simultaneous_until_ms = now_ms.saturating_add(SIMULTANEOUS_MS);
+        }
+        if now_ms < self.simultaneous_until_ms {
+            self.initiators.insert(connection);
+        }
+        self.working.insert(connection);
+    }
+
+    pub(crate) fn end(&mut self, connection: Key<Connection>) {
+        self.working.remove(&connection);
+        self.simultaneous_until_ms = 0;
+    }
+
+    pub(crate) fn is_initiator(&self, connection: Key<Connection>) -> bool {
+        self.initiators.contains(&connection)
+    }
+
+    pub(crate) fn is_working(&self, connection: Key<Connection>) -> bool {
+        self.working.contains(&connection)
+    }
+
+    pub(crate) fn have_ended(&self) -> bool {
+        self.working.is_empty()
+    }
+}
+
+/// What the master knows about an abandoned branch.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Outcome {
+    RolledBack,
+    /// Only a replay was seen. The branch may have been committed long ago.
+    Unknown,
+}
+
+/// Recent branches whose work the broker discarded without being asked. A late join must not create such a
+/// branch again, because it would commit without that work.
+#[derive(Debug, Default)]
+pub(crate) struct Abandoned {
+    /// `None` once the transaction manager has rolled it back. The keys are those of `order`.
+    outcomes: BTreeMap<Xid, Option<Outcome>>,
+    order: VecDeque<Xid>,
+}
+
+impl Abandoned {
+    pub(crate) fn insert(&mut self, xid: &Xid, outcome: Outcome) {
+        if let Some(known) = self.outcomes.get_mut(xid) {
+            known.get_or_insert(outcome);
+            return;
+        }
+        if self.order.len() >= ABANDONED_MAX
+            && let Some(oldest) = self.order.pop_front()
+        {
+            self.outcomes.remove(&oldest);
+        }
+        self.order.push_back(xid.clone());
+        self.outcomes.insert(xid.clone(), Some(outcome));
+    }
+
+    pub(crate) fn get(&self, xid: &Xid) -> Option<Outcome> {
+        *self.outcomes.get(xid)?
+    }
+
+    pub(crate) fn take(&mut self, xid: &Xid) -> Option<Outcome> {
+        self.outcomes.get_mut(xid)?.take()
+    }
 }
 
 /// All of them.
 #[derive(Debug, Default)]
 pub(crate) struct Branches {
     pub(crate) by_xid: BTreeMap<Xid, Branch>,
+    pub(crate) abandoned: Abandoned,
     /// Those that are in the store, and the bytes that they hold.
     pub(crate) stored: usize,
     pub(crate) stored_bytes: usize,

@@ -2,11 +2,13 @@
 
 use bytes::BytesMut;
 use replicamq_core::{
-    ClientAction, Command, Receipt, Refusal, SubscriptionId, TransactionId, Xa, XaStep, Xid,
+    BranchFault, ClientAction, Command, Receipt, Refusal, SubscriptionId, TransactionId, Xa,
+    XaStep, Xid,
 };
 
 use super::consumers::Local;
 use super::exception::{Class, Exception};
+use super::transactions::Cause;
 use super::{Phase, Session, wanted};
 use crate::openwire::{
     BaseCommand, ConnectionError, DataArrayResponse, Encode, ExceptionResponse, IntegerResponse,
@@ -32,7 +34,10 @@ pub(super) enum Answer {
     Consumer(SubscriptionId, Option<i32>),
     /// A consumer that asks for each message by itself has no other to expect now.
     Drained(SubscriptionId),
-    Begun(XaTransactionId, Option<i32>),
+    /// Confirmed even if the core refuses it.
+    Regardless(Option<i32>),
+    Begun(XaTransactionId, BaseCommand),
+    Ended(Box<Xid>, Option<i32>),
     Committed(TransactionId, Option<i32>),
     Prepared(Box<Xid>, i32),
     CommittedAtOnce(Box<Xid>, Option<i32>),
@@ -54,15 +59,14 @@ impl Session {
             Some(Answer::Opened(command)) => self.bridge_opened(command, now_ms, write),
             Some(
                 Answer::Done(command)
+                | Answer::Regardless(command)
+                | Answer::Ended(_, command)
                 | Answer::Producer(_, command)
                 | Answer::Consumer(_, command)
                 | Answer::Committed(_, command)
                 | Answer::CommittedAtOnce(_, command),
             ) => self.respond(command, write),
-            Some(Answer::Begun(branch, command)) => {
-                self.replay.answered(receipt, &branch.into(), None);
-                self.respond(command, write);
-            }
+            Some(Answer::Begun(_, base)) => self.respond(wanted(base), write),
             Some(Answer::Window(producer, size)) => self.confirm(producer, size, write),
             Some(Answer::Drained(subscription)) => self.drained(subscription, receipt, write),
             Some(Answer::Prepared(_, command)) => self.respond_number(command, XA_OK, write),
@@ -119,15 +123,15 @@ impl Session {
                 self.consumers.remove(subscription);
                 command
             }
-            Some(Answer::Begun(branch, command)) => {
-                let branch = branch.into();
-                self.transactions.remove(&branch);
-                if receipt
-                    .is_some_and(|receipt| self.replay.answered(receipt, &branch, Some(refusal)))
-                {
-                    return self.respond(command, write);
-                }
-                command
+            Some(Answer::Regardless(command)) => return self.respond(command, write),
+            Some(Answer::Begun(branch, base)) => {
+                self.start_refused(&branch, base.command_id, refusal);
+                wanted(base)
+            }
+            Some(Answer::Ended(xid, command)) => {
+                let cause = self.transactions.lost.cause(&xid).map(Cause::exception);
+                let exception = cause.unwrap_or_else(|| Exception::of_branch(refusal));
+                return self.refuse(command, &exception, write);
             }
             Some(Answer::Committed(transaction, command)) => {
                 // To its client it is rolled back.
@@ -151,10 +155,20 @@ impl Session {
         write: &mut BytesMut,
     ) {
         let is_foreign = matches!(refusal, Refusal::Denied(denial) if denial.action == ClientAction::UseTransaction);
-        let exception = if is_foreign || matches!(refusal, Refusal::Branch { .. }) {
+        let is_gone = matches!(
+            refusal,
+            Refusal::Unfit { .. }
+                | Refusal::Branch {
+                    fault: BranchFault::Unknown,
+                    ..
+                }
+        );
+        let exception = if is_gone && let Some(cause) = self.transactions.lost.cause(&xid) {
+            cause.exception()
+        } else if is_foreign || matches!(refusal, Refusal::Branch { .. }) {
             Exception::from(refusal)
         } else {
-            let receipt = self.owed.push(Answer::Done(None));
+            let receipt = self.owed.push(Answer::Regardless(None));
             let step = XaStep::Rollback;
             let back = Xa { xid, step, receipt };
             self.later.push(Command::Xa(Box::new(back)));

@@ -23,6 +23,9 @@ const BEAT_MS_MIN: u64 = 100;
 /// How long ActiveMQ keeps a socket open after a repeated `ConnectionInfo`.
 const CLOSE_DELAY_MS: u64 = 2_000;
 
+/// The first OpenWire version with `ConnectionInfo.failoverReconnect`.
+const RECONNECT_FLAG_SINCE: i64 = 6;
+
 /// Who has a connection of JMS here.
 #[derive(Debug)]
 pub(super) struct Client {
@@ -53,6 +56,7 @@ impl Session {
         let agreed = ours.agree(theirs);
         self.redelivery.greet(info, agreed.version);
         self.silence_ms = agreed.silence_ms;
+        self.lacks_reconnect_flag = i64::from(agreed.version) < RECONNECT_FLAG_SINCE;
         self.encoder.agree(&agreed);
         self.decoder.agree(&Terms {
             frame_bytes_max: self
@@ -125,7 +129,10 @@ impl Session {
             peer: Peer::of(info.user_name.as_deref()).with_kind(ClientKind::OpenWire),
             receipt: self.owed.push(Answer::Connected(wanted(info.base))),
         });
-        if info.failover_reconnect {
+        let was_connected = std::mem::take(&mut self.was_connected);
+        // Only the first connection on a socket can be a restored one.
+        let lacks_flag = std::mem::take(&mut self.lacks_reconnect_flag);
+        if info.failover_reconnect || (was_connected && lacks_flag) {
             self.replay.begin();
             // It may know this node only from an earlier server list.
             self.keeps_own_servers = false;
@@ -187,6 +194,10 @@ impl Session {
         command: &Structure,
         write: &mut BytesMut,
     ) -> Result<(), Failure> {
+        if self.was_connected {
+            self.answer_after_close(command, write);
+            return Ok(());
+        }
         let Some(reason) = self.replay.token_denial else {
             return Err(Fault::NotConnected {
                 command: command.name(),

@@ -10,6 +10,9 @@ use crate::session::Denied;
 /// XA's number for a branch that was rolled back instead.
 const XA_RBROLLBACK: i32 = 100;
 
+/// The XA code for a branch that was rolled back because a connection broke.
+const XA_RBCOMMFAIL: i32 = 101;
+
 /// The classes of exceptions that JMS has, and one of Java's transaction managers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Class {
@@ -59,8 +62,16 @@ impl Exception {
 
     /// The same for a branch.
     pub(super) fn of_branch(refusal: &Refusal) -> Self {
-        let text = text(refusal);
-        Self::new(Class::Xa, format!("{text} xaErrorCode:{XA_RBROLLBACK}"))
+        Self::branch_rolled_back(&text(refusal))
+    }
+
+    pub(super) fn branch_rolled_back(reason: &str) -> Self {
+        Self::new(Class::Xa, format!("{reason} xaErrorCode:{XA_RBROLLBACK}"))
+    }
+
+    pub(super) fn branch_interrupted() -> Self {
+        let reason = "the branch was rolled back by a reconnection: repeat the transaction";
+        Self::new(Class::Xa, format!("{reason} xaErrorCode:{XA_RBCOMMFAIL}"))
     }
 
     pub(super) fn throwable(&self) -> Throwable {

@@ -36,7 +36,13 @@ impl Session {
                 self.consumers.due_ms(),
             ],
         };
-        earliest([earliest(due), self.bridge_due_ms(), self.close_due_ms])
+        let replay_due_ms = self.replay.due_ms().filter(|_| self.intake.is_read());
+        earliest([
+            earliest(due),
+            self.bridge_due_ms(),
+            self.close_due_ms,
+            replay_due_ms,
+        ])
     }
 
     pub(crate) fn keep_alive_interval_ms(&self) -> Option<u64> {
@@ -93,6 +99,9 @@ impl Session {
             let limit_ms = self.config.connect_ms_max;
             self.fail(Fault::ConnectTimeout { limit_ms }, write);
             return;
+        }
+        if self.intake.is_read() && self.replay.tick(now_ms) {
+            self.end_replay(write);
         }
         if self.pulse.overslept(deadline_ms, now_ms) {
             self.pulse.received(now_ms);

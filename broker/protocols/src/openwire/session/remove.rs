@@ -6,8 +6,12 @@ use bytes::BytesMut;
 use replicamq_core::{Command, Seen, SubscriptionId};
 
 use super::consumers::Local;
+use super::exception::{Class, Exception};
+use super::transact::ROLLBACK;
 use super::{Answer, Failure, Fault, Phase, Session, delivery_id, wanted};
-use crate::openwire::{BaseCommand, DestinationInfo, ObjectId, RemoveInfo};
+use crate::openwire::{
+    BaseCommand, DestinationInfo, ObjectId, RemoveInfo, Structure, TransactionId, TransactionInfo,
+};
 use crate::session::Outputs;
 
 const ADD: i8 = 0;
@@ -115,7 +119,29 @@ impl Session {
         self.transactions = super::Transactions::default();
         self.replay = super::Replay::default();
         self.phase = Phase::Opening;
+        self.was_connected = true;
         self.respond(command, write);
+    }
+
+    /// Other threads of a closing client still send commands. It does not reconnect, so closing the socket would
+    /// leave them waiting for ever. Only what the close has already done is confirmed.
+    pub(super) fn answer_after_close(&mut self, command: &Structure, write: &mut BytesMut) {
+        let request = command.base().and_then(wanted);
+        let is_done = matches!(
+            command,
+            Structure::RemoveInfo(_)
+                | Structure::TransactionInfo(TransactionInfo {
+                    operation: ROLLBACK,
+                    transaction_id: Some(TransactionId::Local(_)),
+                    ..
+                })
+        );
+        if is_done {
+            self.respond(request, write);
+        } else if request.is_some() || matches!(command, Structure::Message(_)) {
+            let message = format!("{} on a closed connection: open a new one", command.name());
+            self.refuse(request, &Exception::new(Class::Jms, message), write);
+        }
     }
 
     /// Clients make and delete temporary destinations, and may do so with others.

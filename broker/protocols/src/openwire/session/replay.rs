@@ -4,23 +4,55 @@
 //! what was sent in it, but without what was acknowledged. If it had just done that when the connection broke,
 //! its commit follows all the same. Half of the transaction would happen then: what was acknowledged comes
 //! again, and is answered twice. That acknowledgements are missing shows in the numbers that the client gives
-//! to its commands. And a branch that it begins again may be prepared already, or committed.
+//! to its commands.
+//!
+//! Of an XA branch the client replays only what followed its own last `start`, so no replayed branch is known to
+//! be complete. Nothing marks the end of a replay either. The client writes it without waiting for responses, so
+//! it ends with the first command that cannot be part of one, or with a silence.
 
 use std::collections::BTreeMap;
 
-use replicamq_core::{BranchFault, Receipt, Refusal};
+use bytes::BytesMut;
 
 use super::Session;
 use super::acknowledge::is_final;
 use super::exception::{Class, Exception};
-use super::transact::COMMIT_ONE_PHASE;
-use crate::openwire::{Message, Structure, TransactionId};
+use super::transact::{BEGIN, COMMIT_ONE_PHASE};
+use crate::openwire::{ExceptionResponse, Message, ObjectId, Structure, TransactionId};
 
 /// So many are told apart from new ones.
 const TRANSACTIONS_MAX: usize = 10_000;
 
-/// XA's number for a branch that was rolled back because a connection broke.
-const XA_RBCOMMFAIL: i32 = 101;
+/// Two silent intervals in a row end a replay. A single one could be a pause of the broker itself.
+const SILENT_INTERVAL_MS: u64 = 1_000;
+
+/// Command ids wrap around, and are comparable only within this distance.
+const COMMAND_DISTANCE_MAX: u32 = 1 << 30;
+
+/// The session id of a `ConnectionConsumer`, whose messages any session may acknowledge.
+const CONNECTION_SESSION: i64 = -1;
+
+/// A response that waits for the end of the replay.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Verdict {
+    Confirmed,
+    Interrupted,
+}
+
+/// The application's consumers that were restored.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+enum Consuming {
+    #[default]
+    Nothing,
+    InSessions,
+    ForAnySession,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct Silence {
+    due_ms: u64,
+    is_second_interval: bool,
+}
 
 /// One that was perhaps begun before the break.
 #[derive(Debug, Clone, Copy)]
@@ -31,18 +63,21 @@ struct Repeated {
     commands: i32,
     /// The session that sent in it.
     session: Option<i64>,
-    /// It is stored, and takes nothing any more.
-    is_stored: bool,
 }
 
 /// What is known of them.
 #[derive(Debug, Default)]
 pub(super) struct Replay {
-    /// The client came back, and has said nothing yet that it never repeats.
+    /// The client came back, and its replay has not ended.
     goes_on: bool,
+    /// Like `goes_on`, but a silence does not clear it: checking a new local transaction does little harm.
+    checks_local: bool,
     transactions: BTreeMap<TransactionId, Repeated>,
-    /// With this the core tells whether the branch that was begun last is stored. The rest waits for that.
-    asked: Option<Receipt>,
+    consuming: Consuming,
+    /// The highest command id of a `TransactionInfo` in the replay.
+    highest: Option<i32>,
+    silence: Option<Silence>,
+    deferred: BTreeMap<i32, Verdict>,
     /// Why the token that the client repeated was refused.
     pub(super) token_denial: Option<&'static str>,
 }
@@ -50,6 +85,7 @@ pub(super) struct Replay {
 impl Replay {
     pub(super) fn begin(&mut self) {
         self.goes_on = true;
+        self.checks_local = true;
     }
 
     /// Whether the client has reconnected and may still be restoring its state.
@@ -57,60 +93,126 @@ impl Replay {
         self.goes_on
     }
 
-    /// Whether nothing may be read before the core has answered.
-    pub(super) fn waits(&self) -> bool {
-        self.asked.is_some()
+    pub(super) fn has_consumers(&self) -> bool {
+        self.consuming != Consuming::Nothing
     }
 
-    /// The client begins a transaction with this command.
+    /// Reports whether everything that the client has sent so far has been processed.
+    pub(super) fn set_idle(&mut self, is_idle: bool, now_ms: u64) {
+        if self.goes_on && is_idle {
+            self.silence.get_or_insert(Silence {
+                due_ms: now_ms.saturating_add(SILENT_INTERVAL_MS),
+                is_second_interval: false,
+            });
+        } else {
+            self.silence = None;
+        }
+    }
+
+    pub(super) fn due_ms(&self) -> Option<u64> {
+        self.silence.map(|silence| silence.due_ms)
+    }
+
+    /// Returns true if the client's silence ends the replay.
+    pub(super) fn tick(&mut self, now_ms: u64) -> bool {
+        let Some(silence) = self.silence.as_mut().filter(|it| it.due_ms <= now_ms) else {
+            return false;
+        };
+        silence.due_ms = now_ms.saturating_add(SILENT_INTERVAL_MS);
+        std::mem::replace(&mut silence.is_second_interval, true)
+    }
+
+    /// Delays a response until the replay has ended. Otherwise a busy application would never fall silent, and all
+    /// its branches would fail. Beyond the limit, the oldest request is dropped: it belongs to a finished branch.
+    pub(super) fn defer(&mut self, command: i32, verdict: Verdict) {
+        self.deferred.insert(command, verdict);
+        if self.deferred.len() > TRANSACTIONS_MAX {
+            self.deferred.pop_first();
+        }
+    }
+
+    /// The client begins a local transaction with this command.
     pub(super) fn note(&mut self, id: &TransactionId, command: i32) {
-        if self.goes_on && self.transactions.len() < TRANSACTIONS_MAX {
+        if self.checks_local && self.transactions.len() < TRANSACTIONS_MAX {
             let repeated = Repeated {
                 first: command,
                 commands: 1,
                 session: None,
-                is_stored: false,
             };
             self.transactions.insert(id.clone(), repeated);
         }
     }
 
-    /// It is a branch, and the core answers with this. Whether it may be one that is stored.
-    pub(super) fn ask(&mut self, receipt: Receipt) -> bool {
-        self.asked = Some(receipt).filter(|_| self.goes_on);
-        self.goes_on
-    }
-
-    /// What the client says may belong to one of them, or show that it repeats nothing any more.
-    pub(super) fn hear(&mut self, command: &Structure) {
-        if !self.goes_on && self.transactions.is_empty() {
-            return;
+    /// Accounts for a command of the client. Returns true if it ends the replay.
+    pub(super) fn hear(&mut self, command: &Structure) -> bool {
+        if let Structure::TransactionInfo(info) = command {
+            let is_branch = matches!(info.transaction_id, Some(TransactionId::Xa(_)));
+            self.compare(info.base.command_id, is_branch && info.operation == BEGIN);
         }
-        match command {
-            Structure::SessionInfo(_)
-            | Structure::ProducerInfo(_)
-            | Structure::ConsumerInfo(_)
-            | Structure::DestinationInfo(_)
-            | Structure::RemoveInfo(_) => {}
+        if !self.goes_on && !self.checks_local && self.transactions.is_empty() {
+            return false;
+        }
+        self.silence = None;
+        // Destinations, sessions and consumers are restored before any transaction.
+        let is_before_transactions = self.highest.is_none();
+        let may_be_replayed = match command {
+            Structure::SessionInfo(_) | Structure::DestinationInfo(_) => is_before_transactions,
+            Structure::ConsumerInfo(info) => {
+                let session = info.consumer_id.as_ref().map(|id| id.session_id);
+                let name = info.destination.as_ref().map(|it| &it.physical_name);
+                if session != Some(CONNECTION_SESSION) {
+                    self.consuming = self.consuming.max(Consuming::InSessions);
+                } else if !name.is_some_and(|name| name.starts_with("ActiveMQ.Advisory.Temp")) {
+                    // The exception is the client library's own consumer.
+                    self.consuming = Consuming::ForAnySession;
+                }
+                is_before_transactions
+            }
+            Structure::ProducerInfo(_) => true,
+            // A closed producer is restored for its transaction, and removed by a command without an id.
+            Structure::RemoveInfo(info) => {
+                matches!(info.object_id, Some(ObjectId::Producer(_))) && info.base.command_id == 0
+            }
             Structure::TransactionInfo(info) => {
-                // Of a commit in one phase nobody knows whether it was done, and the client gives up.
-                self.goes_on &= info.operation != COMMIT_ONE_PHASE;
                 if let Some(id) = &info.transaction_id {
                     self.count(id, None);
                 }
+                // The client reports an unanswered one-phase commit as in doubt instead of repeating it.
+                info.transaction_id.is_some() && info.operation != COMMIT_ONE_PHASE
             }
             Structure::Message(Message {
                 transaction_id: Some(id),
                 producer_id,
                 ..
-            }) => self.count(id, producer_id.as_ref().map(|id| id.session_id)),
+            }) => {
+                self.count(id, producer_id.as_ref().map(|id| id.session_id));
+                true
+            }
             Structure::MessageAck(ack) => {
-                self.goes_on = false;
                 if let Some(id) = ack.transaction_id.as_ref().filter(|_| is_final(ack)) {
                     self.forget(id);
                 }
+                false
             }
-            _ => self.goes_on = false,
+            _ => false,
+        };
+        self.checks_local &= may_be_replayed;
+        self.goes_on && !may_be_replayed
+    }
+
+    /// Tracks the highest id in the replay. A later `start` with a lower id shows that the replay had only stalled.
+    fn compare(&mut self, command: i32, starts_branch: bool) {
+        let ahead = self.highest.map(|highest| command.wrapping_sub(highest));
+        if self.goes_on {
+            if ahead.is_none_or(|ahead| ahead > 0) {
+                self.highest = Some(command);
+            }
+        } else if let Some(ahead) = ahead {
+            if ahead.unsigned_abs() > COMMAND_DISTANCE_MAX {
+                self.highest = None;
+            } else {
+                self.goes_on = starts_branch && ahead < 0;
+            }
         }
     }
 
@@ -121,69 +223,53 @@ impl Replay {
         }
     }
 
-    pub(super) fn is_stored(&self, id: &TransactionId) -> bool {
-        let known = self.transactions.get(id);
-        known.is_some_and(|repeated| repeated.is_stored)
-    }
-
     pub(super) fn forget(&mut self, id: &TransactionId) {
         self.transactions.remove(id);
-    }
-
-    /// The core has taken a branch for a new one, or refused it: then this tells whether it is stored, so
-    /// that all is well.
-    pub(super) fn answered(
-        &mut self,
-        receipt: Receipt,
-        id: &TransactionId,
-        refusal: Option<&Refusal>,
-    ) -> bool {
-        if self.asked != Some(receipt) {
-            return false;
-        }
-        self.asked = None;
-        let is_stored = matches!(
-            refusal,
-            Some(Refusal::Branch {
-                fault: BranchFault::Exists,
-                ..
-            })
-        );
-        if let Some(repeated) = self.transactions.get_mut(id) {
-            repeated.is_stored = is_stored;
-        }
-        is_stored
     }
 }
 
 impl Session {
-    /// A transaction is to be committed or prepared by this command. Refused if its acknowledgements were
+    pub(super) fn end_replay(&mut self, write: &mut BytesMut) {
+        self.replay.goes_on = false;
+        self.replay.silence = None;
+        for (correlation_id, verdict) in std::mem::take(&mut self.replay.deferred) {
+            match verdict {
+                Verdict::Confirmed => self.respond(Some(correlation_id), write),
+                // Most of these belong to finished branches, so they are not counted as refusals.
+                Verdict::Interrupted => {
+                    let response = ExceptionResponse {
+                        correlation_id,
+                        exception: Some(Box::new(Exception::branch_interrupted().throwable())),
+                        ..ExceptionResponse::default()
+                    };
+                    self.say(&response, write);
+                }
+            }
+        }
+    }
+
+    /// A local transaction is to be committed by this command. Refused if its acknowledgements were
     /// lost: then it has to be rolled back.
     pub(super) fn check_whole(
         &mut self,
         id: &TransactionId,
         command: i32,
     ) -> Result<(), Exception> {
-        if self.replay.is_stored(id) {
-            return Ok(());
-        }
         let Some(repeated) = self.replay.transactions.remove(id) else {
             return Ok(());
         };
         let numbers = command.wrapping_sub(repeated.first).wrapping_add(1);
         // A session without consumers has acknowledged nothing.
-        let consumes = |session| !self.consumers.of_session(session).is_empty();
+        let consumes = |session| {
+            self.replay.consuming == Consuming::ForAnySession
+                || !self.consumers.of_session(session).is_empty()
+        };
         if numbers <= repeated.commands || !repeated.session.is_none_or(consumes) {
             return Ok(());
         }
         let message = format!(
             "{id} was rolled back: the connection was lost after messages were acknowledged in it, and they will be redelivered"
         );
-        Err(match id {
-            TransactionId::Local(_) => Exception::new(Class::TransactionRolledBack, message),
-            TransactionId::Xa(_) => {
-                Exception::new(Class::Xa, format!("{message} xaErrorCode:{XA_RBCOMMFAIL}"))
-            }
-        })
+        Err(Exception::new(Class::TransactionRolledBack, message))
     }
 }

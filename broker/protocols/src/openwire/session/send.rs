@@ -63,14 +63,6 @@ impl Session {
         commands: &mut Vec<Command>,
     ) -> Result<(), Failure> {
         let transaction = sent.transaction_id.as_ref();
-        if transaction.is_some_and(|id| self.replay.is_stored(id)) {
-            // It is stored with its branch.
-            if let Some(answer) = answer {
-                let receipt = self.owed.push(answer);
-                commands.push(Command::Flush { receipt });
-            }
-            return Ok(());
-        }
         let transaction = self.transaction_of(transaction)?;
         // A client that lost its connection sends again what was not answered: not what is in a
         // transaction, which ends with the connection.
@@ -120,7 +112,7 @@ impl Session {
     }
 
     /// What opens the producer's window again, if it has one.
-    fn window_of(&self, sent: &Message) -> Option<Answer> {
+    pub(super) fn window_of(&self, sent: &Message) -> Option<Answer> {
         let id = sent.producer_id.as_ref()?;
         let local: Local = (id.session_id, id.value);
         let producer = self.producers.get(&local)?;

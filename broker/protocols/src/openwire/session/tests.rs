@@ -1,7 +1,9 @@
 //! Transcripts: what a client says, what the core hears, what the client gets.
 
 mod acknowledge;
+mod branch;
 mod bridge;
+mod closing;
 mod connect;
 mod consume;
 mod failover;

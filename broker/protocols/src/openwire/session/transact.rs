@@ -1,23 +1,20 @@
-//! `TransactionInfo`: local transactions, and branches of distributed ones.
+//! `TransactionInfo`: local transactions. `branch` handles XA.
 
-use replicamq_core::{self as core, Command, Xa, XaStep, Xid};
+use replicamq_core::{self as core, Command};
 
 use super::exception::{Class, Exception};
 use super::{Answer, Failure, Fault, Session, wanted};
-use crate::openwire::{BaseCommand, TransactionId, TransactionInfo, XaTransactionId};
+use crate::openwire::{BaseCommand, TransactionId, TransactionInfo};
 use crate::session::Outputs;
 
-const BEGIN: i8 = 0;
-const PREPARE: i8 = 1;
+pub(super) const BEGIN: i8 = 0;
+pub(super) const PREPARE: i8 = 1;
 pub(super) const COMMIT_ONE_PHASE: i8 = 2;
-const COMMIT_TWO_PHASE: i8 = 3;
-const ROLLBACK: i8 = 4;
+pub(super) const COMMIT_TWO_PHASE: i8 = 3;
+pub(super) const ROLLBACK: i8 = 4;
 const RECOVER: i8 = 5;
-const FORGET: i8 = 6;
-const END: i8 = 7;
-
-/// XA's number for a name that is none.
-const XAER_INVAL: i32 = -5;
+pub(super) const FORGET: i8 = 6;
+pub(super) const END: i8 = 7;
 
 impl Session {
     pub(super) fn transact(
@@ -32,11 +29,14 @@ impl Session {
             out.commands.push(Command::Recover { receipt });
             return Ok(());
         }
-        let field = "TransactionInfo.transactionId";
-        let id = info.transaction_id.ok_or(Fault::Missing { field })?;
+        // The Java client omits the id when `close()` and another thread end a transaction together.
+        let id = info.transaction_id.ok_or_else(|| {
+            let field = "TransactionInfo.transactionId";
+            Exception::new(Class::Jms, Fault::Missing { field }.to_string())
+        })?;
         match (info.operation, id) {
+            (operation, TransactionId::Xa(id)) => self.branch(operation, id, info.base, out),
             (BEGIN, id) if self.transactions.get(&id).is_some() => {
-                self.transactions.join(&id, info.base.command_id);
                 self.respond(command, &mut out.write);
                 Ok(())
             }
@@ -64,14 +64,14 @@ impl Session {
                     self.respond(command, &mut out.write);
                     return Ok(());
                 };
-                let receipt = self.answer_to(info.base);
+                // The core may have refused to begin it, but only a rollback that succeeds resets the client's consumers.
+                let receipt = Some(self.owed.push(Answer::Regardless(command)));
                 out.commands.push(Command::Abort {
                     transaction,
                     receipt,
                 });
                 Ok(())
             }
-            (operation, TransactionId::Xa(id)) => self.branch(operation, id, info.base, out),
             (END, TransactionId::Local(_)) => {
                 self.respond(command, &mut out.write);
                 Ok(())
@@ -86,91 +86,24 @@ impl Session {
         base: BaseCommand,
         commands: &mut Vec<Command>,
     ) -> Result<(), Failure> {
-        let command = wanted(base);
-        let limit = self.config.transactions_max;
-        if self.transactions.len() >= limit {
-            let message = format!(
-                "this connection already has {limit} open transactions: commit some first, or use another connection"
-            );
-            return Err(Exception::new(Class::ResourceAllocation, message).into());
-        }
-        let xid = match &id {
-            TransactionId::Local(_) => None,
-            TransactionId::Xa(id) => Some((xid(id)?, id.clone())),
-        };
+        self.check_transaction_limit()?;
         self.replay.note(&id, base.command_id);
-        let transaction = self.transactions.add(id, base.command_id);
-        let Some((xid, id)) = xid else {
-            let receipt = command.map(|command| self.owed.push(Answer::Done(Some(command))));
-            commands.push(Command::Begin {
-                transaction,
-                receipt,
-            });
-            return Ok(());
-        };
-        let receipt = self.owed.push(Answer::Begun(id, command));
-        let step = if self.replay.ask(receipt) {
-            XaStep::Restart(transaction)
-        } else {
-            XaStep::Start(transaction)
-        };
-        commands.push(Command::Xa(Box::new(Xa { xid, step, receipt })));
+        commands.push(Command::Begin {
+            transaction: self.transactions.add(id, base.command_id),
+            receipt: self.answer_to(base),
+        });
         Ok(())
     }
 
-    /// Steps of two-phase commit. Any connection may take those after the branch was left.
-    fn branch(
-        &mut self,
-        operation: i8,
-        id: XaTransactionId,
-        base: BaseCommand,
-        out: &mut Outputs,
-    ) -> Result<(), Failure> {
-        let xid = xid(&id)?;
-        if operation == END && self.transactions.leave(&id) {
-            self.flush(base, &mut out.commands);
+    pub(super) fn check_transaction_limit(&self) -> Result<(), Exception> {
+        let limit = self.config.transactions_max;
+        if self.transactions.len() < limit {
             return Ok(());
         }
-        let id = id.into();
-        let worked_in = self.transactions.remove(&id);
-        let done = Answer::Done(wanted(base));
-        match operation {
-            PREPARE | COMMIT_ONE_PHASE => {
-                if let Err(exception) = self.check_whole(&id, base.command_id) {
-                    self.step(xid, XaStep::Rollback, Answer::Done(None), &mut out.commands);
-                    return Err(exception.into());
-                }
-            }
-            COMMIT_TWO_PHASE | ROLLBACK | FORGET => self.replay.forget(&id),
-            _ => {}
-        }
-        let (step, answer) = match (operation, worked_in) {
-            (END, Some(transaction)) => (XaStep::End(transaction), done),
-            (END, None) => {
-                let receipt = self.owed.push(done);
-                out.commands.push(Command::Flush { receipt });
-                return Ok(());
-            }
-            (PREPARE, _) => {
-                let answer = Answer::Prepared(Box::new(xid.clone()), base.command_id);
-                (XaStep::Prepare, answer)
-            }
-            (COMMIT_ONE_PHASE, _) => {
-                let answer = Answer::CommittedAtOnce(Box::new(xid.clone()), wanted(base));
-                (XaStep::Commit { one_phase: true }, answer)
-            }
-            (COMMIT_TWO_PHASE, _) => (XaStep::Commit { one_phase: false }, done),
-            (ROLLBACK, _) => (XaStep::Rollback, done),
-            (FORGET, _) => (XaStep::Forget, done),
-            _ => return Err(unheard_of()),
-        };
-        self.step(xid, step, answer, &mut out.commands);
-        Ok(())
-    }
-
-    fn step(&mut self, xid: Xid, step: XaStep, answer: Answer, commands: &mut Vec<Command>) {
-        let receipt = self.owed.push(answer);
-        commands.push(Command::Xa(Box::new(Xa { xid, step, receipt })));
+        let message = format!(
+            "this connection already has {limit} open transactions: commit some first, or use another connection"
+        );
+        Err(Exception::new(Class::ResourceAllocation, message))
     }
 
     /// The transaction that a send or an acknowledgement belongs to.
@@ -186,19 +119,14 @@ impl Session {
     }
 }
 
-fn unknown(id: &TransactionId) -> Exception {
+pub(super) fn unknown(id: &TransactionId) -> Exception {
     let message = format!(
         "transaction {id} is not open on this connection: it was not started, or has ended"
     );
     Exception::new(Class::TransactionRolledBack, message)
 }
 
-fn unheard_of() -> Failure {
+pub(super) fn unheard_of() -> Failure {
     let command = "TransactionInfo of this type";
     Fault::NotForBrokers { command }.into()
-}
-
-fn xid(id: &XaTransactionId) -> Result<Xid, Exception> {
-    Xid::try_from(id)
-        .map_err(|invalid| Exception::new(Class::Xa, format!("{invalid} xaErrorCode:{XAER_INVAL}")))
 }

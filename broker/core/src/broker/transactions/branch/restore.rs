@@ -20,7 +20,7 @@ use crate::state::connection::Source;
 use crate::state::duplicate::ChosenId;
 use crate::state::entry::{Entry, Held, cost};
 use crate::state::queue::feed::{Feed, Owner};
-use crate::state::transaction::branch::{Branch, Stage};
+use crate::state::transaction::branch::{Branch, Participants, Stage};
 use crate::state::transaction::{Acknowledged, Copied, Plan, Prepared, Target, Transaction};
 use crate::util::slab::Key;
 
@@ -105,6 +105,7 @@ impl Broker {
                 number,
                 prepared_ms: record.prepared_ms,
                 owner: record.owner,
+                participants: Participants::default(),
             };
             self.branches.by_xid.insert(xid, branch);
         }

@@ -1,18 +1,13 @@
 //! What a client does that lost its connection in the middle of transactions, as ActiveMQ's does it.
 
-use replicamq_core::BranchFault;
-
-use super::transact::{branch, local, step};
+use super::transact::{local, step};
 use super::*;
 use crate::openwire::{
     ConsumerInfo, Message, MessageAck, MessageId, ObjectId, ProducerId, RemoveInfo, TransactionId,
 };
 
 const BEGIN: i8 = 0;
-const PREPARE: i8 = 1;
 const COMMIT: i8 = 2;
-const COMMIT_PREPARED: i8 = 3;
-const END: i8 = 7;
 
 /// One that has a consumer, and a transaction open.
 fn back(transaction: TransactionId) -> Talk {
@@ -39,7 +34,7 @@ fn back(transaction: TransactionId) -> Talk {
 }
 
 /// Something that the first session sends.
-fn sent(command_id: i32, transaction: TransactionId) -> Message {
+pub(super) fn sent(command_id: i32, transaction: TransactionId) -> Message {
     let producer = ProducerId {
         connection_id: OWN.into(),
         session_id: 1,
@@ -72,21 +67,6 @@ fn acknowledgements_that_were_lost_take_their_transaction_with_them() {
     let told = talk.gets().concat();
     assert!(
         told.contains("correlation_id: 13") && told.contains("TransactionRolledBackException"),
-        "{told}"
-    );
-
-    let mut talk = back(branch());
-    talk.says(sent(11, branch()));
-    talk.says(step(13, END, branch()));
-    talk.hears();
-    talk.says(step(14, PREPARE, branch()));
-    assert_eq!(
-        talk.hears(),
-        ["roll back XID:[17,globalId=01,branchId=02] owed=4"]
-    );
-    let told = talk.gets().concat();
-    assert!(
-        told.contains("correlation_id: 14") && told.contains("xaErrorCode:101\""),
         "{told}"
     );
 }
@@ -142,33 +122,25 @@ fn a_transaction_that_is_begun_later_is_like_any_other() {
     assert_eq!(talk.hears(), ["commit 2 owed=5"]);
 }
 
-/// The client did not hear that it is, or does not say so: what is in it is stored.
 #[test]
-fn a_branch_that_is_stored_already_is_left_as_it_is() {
-    let mut talk = back(local(5));
-    assert_eq!(talk.says(step(11, BEGIN, branch())), Flow::Wait);
-    assert_eq!(
-        talk.hears(),
-        ["restart 2 XID:[17,globalId=01,branchId=02] owed=3"]
-    );
-    let TransactionId::Xa(id) = branch() else {
-        unreachable!("it is a branch")
-    };
-    let xid = Box::new(Xid::try_from(&id).unwrap());
-    let fault = BranchFault::Exists;
-    talk.refused(Some(3), Refusal::Branch { xid, fault });
-    assert_eq!(talk.gets(), ["Response { correlation_id: 11 }"]);
-    talk.says(sent(12, branch()));
-    assert_eq!(talk.hears(), [""; 0]);
-    talk.says(step(14, END, branch()));
-    assert_eq!(talk.hears(), ["flush owed=4"]);
-    talk.says(step(15, PREPARE, branch()));
-    talk.says(step(16, COMMIT_PREPARED, branch()));
-    assert_eq!(
-        talk.hears(),
-        [
-            "prepare XID:[17,globalId=01,branchId=02] owed=5",
-            "commit XID:[17,globalId=01,branchId=02] owed=6"
-        ]
-    );
+fn any_session_may_have_acknowledged_for_a_connection_consumer() {
+    for (name, expected) in [
+        ("a", "abort 1"),
+        ("ActiveMQ.Advisory.TempQueue", "commit 1"),
+    ] {
+        let mut talk = branch::reconnected();
+        talk.says(ConsumerInfo {
+            consumer_id: Some(ConsumerId {
+                session_id: -1,
+                ..consumer(1)
+            }),
+            destination: Some(queue(name)),
+            ..ConsumerInfo::default()
+        });
+        talk.says(step(10, BEGIN, local(5)));
+        talk.says(sent(11, local(5)));
+        talk.hears();
+        talk.says(step(13, COMMIT, local(5)));
+        assert!(talk.hears().concat().starts_with(expected), "{name}");
+    }
 }

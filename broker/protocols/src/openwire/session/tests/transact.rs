@@ -233,3 +233,14 @@ fn a_branch_that_cannot_be_committed_is_rolled_back() {
         assert_eq!(talk.gets(), [""; 0]);
     }
 }
+
+#[test]
+fn a_rollback_succeeds_after_a_refused_begin() {
+    let mut talk = Talk::connected();
+    talk.says(step(1, 0, local(5)));
+    talk.refused(Some(1), Refusal::QueueInUse);
+    talk.gets();
+    talk.says(step(2, 4, local(5)));
+    talk.refused(Some(2), Refusal::TransactionUnknown);
+    assert_eq!(talk.gets(), ["Response { correlation_id: 2 }"]);
+}
