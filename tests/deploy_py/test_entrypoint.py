@@ -1,0 +1,83 @@
+"""The image's entry point, run without a container."""
+
+import shutil
+import subprocess
+import tomllib
+import uuid
+from contextlib import contextmanager
+
+import pytest
+
+from cluster_handle import free_ports
+from support import ROOT
+from support.brokers.nodes import WAIT_SECONDS, replicamq
+
+SERVE = [ROOT / "deploy/docker/entrypoint", "serve"]
+CLIENT = {"ACTIVEMQ_CONNECTION_USER": "shop", "ACTIVEMQ_CONNECTION_PASSWORD": "secret"}
+USER = '[[user]]\nname = "shop"\npassword = "secret"\n'
+
+
+@pytest.fixture
+def variables(environment, tmp_path):
+    host = f"test-{uuid.uuid4()}"
+    ports = zip(("OPENWIRE", "STOMP", "ADMIN"), free_ports(3), strict=True)
+    listeners = {f"REPLICAMQ_{name}": f"tcp://127.0.0.1:{port}" for name, port in ports}
+    yield environment | listeners | {"HOSTNAME": host, "REPLICAMQ_DIRECTORY": str(tmp_path / "data")}
+    shutil.rmtree(f"/dev/shm/replicamq-logins-{host}", ignore_errors=True)
+
+
+@contextmanager
+def serving(variables):
+    """Yields a function that runs an admin command."""
+
+    def command(*arguments):
+        return replicamq(*arguments, "--node", variables["REPLICAMQ_ADMIN"].removeprefix("tcp://"))
+
+    with subprocess.Popen(SERVE, env=variables) as process:
+        try:
+            assert command("check", "master", "--wait", f"{WAIT_SECONDS}s").returncode == 0
+            yield command
+        finally:
+            process.terminate()
+
+
+def test_with_a_client_user_only_an_administrator_changes_anything(variables):
+    purge = ("queue", "purge", "orders", "--yes")
+    with serving(variables) as command:
+        assert command("queue", "create", "orders").returncode == 0
+    with serving(variables | CLIENT) as command:
+        for change in (purge, ("queue", "delete", "orders", "--yes"), ("queue", "pause", "orders"), ("reload",)):
+            assert "a login is required" in command(*change).stderr
+        assert "no role" in command(*purge, "--user", "shop", "--password", "secret").stderr
+        assert command("check", "ready").returncode == 0
+    with serving(variables | CLIENT | {"ACTIVEMQ_WEB_PASSWORD": "other"}) as command:
+        assert command(*purge, "--user", "admin", "--password", "other").returncode == 0
+
+
+def test_definitions_without_an_administrator_start_guarded(variables, tmp_path):
+    (tmp_path / "definitions.toml").write_text(USER)
+    with serving(variables | {"REPLICAMQ_DEFINITIONS_FILE": str(tmp_path / "definitions.toml")}) as command:
+        assert "a login is required" in command("queue", "create", "orders").stderr
+
+
+@pytest.mark.parametrize(
+    ("configuration", "given", "expected"),
+    [
+        ("", {}, False),
+        (USER, {}, True),
+        ("", {"REPLICAMQ_CLIENT_LOGIN": "true"}, True),
+        ("", CLIENT | {"ACTIVEMQ_CONNECTION_PASSWORD": "ENC(abcd)"}, True),
+        ('ldap_url = "ldap://127.0.0.1:1"\nldap_user_base = "dc=example"', {}, True),
+        ('[[issuer]]\nname = "corp"\nurl = "https://127.0.0.1:1"\naudience = "mq"', {}, True),
+        ("admin_login = false", CLIENT, False),
+        (USER, {"REPLICAMQ_ADMIN_LOGIN": "false"}, False),
+        (USER, {"REPLICAMQ_SECURITY_TOKEN": "t" * 32}, False),
+    ],
+)
+def test_every_source_of_logins_changes_the_default(variables, tmp_path, configuration, given, expected):
+    (tmp_path / "node.toml").write_text(configuration)
+    command = [*SERVE, "--config", tmp_path / "node.toml", "--check-config"]
+    checked = subprocess.run(command, env=variables | given, capture_output=True, text=True)
+    assert checked.returncode == 0, checked.stderr
+    assert tomllib.loads(checked.stdout)["admin_login"] == expected
+    assert ("there is no administrator" in checked.stderr) == expected
