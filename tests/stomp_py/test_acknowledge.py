@@ -106,3 +106,24 @@ def test_a_send_again_with_the_same_message_id_is_stored_once(client, queue):
     for _ in range(3):
         one.send(queue, b"once", message_id="the-same")
     assert [frame.body for frame in left_in(client, queue, 1)] == [b"once"]
+
+
+@pytest.mark.parametrize(
+    ("version", "ack", "left"), [("1.2", "client", 6), ("1.2", "client-individual", 6), ("1.1", "client-individual", 5)]
+)
+def test_an_ack_from_an_earlier_connection_removes_no_other_message(client, queue, version, ack, left):
+    other, worker = client(), client(version)
+    other.subscribe(queue, ack="client", prefetch_count="3")
+    fill(other, queue, 6)
+    other.take(3)
+    worker.subscribe(queue, ack=ack)
+    last = worker.take(3)[-1]
+    assert last.body == b"m6"
+    for consumer in (worker, other):
+        consumer.with_receipt(consumer.connection.unsubscribe, "1")
+    reconnected = client(version)
+    reconnected.subscribe(queue, ack=ack)
+    reconnected.take(6)
+    reconnected.ack(last)
+    reconnected.with_receipt(reconnected.connection.unsubscribe, "1")
+    assert [frame.body for frame in left_in(client, queue, left)] == [b"m%d" % (it + 1) for it in range(left)]
