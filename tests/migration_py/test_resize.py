@@ -13,7 +13,7 @@ from support.brokers.nodes import until
 from support.brokers.resizable import Resizable
 from support.networks.ledger import Receiver, Sender, duplicates
 
-FIXTURE = Path(__file__).resolve().parents[1] / "released/0.2.0/resized.tar.gz"
+FIXTURES = sorted(Path(__file__).resolve().parents[1].glob("released/*/resized.tar.gz"))
 
 
 @pytest.fixture
@@ -72,8 +72,9 @@ def test_a_standalone_broker_grows_to_three_and_five_nodes_and_shrinks_to_three(
     assert kept(cluster.master(3)) == 50
 
 
-def test_the_released_formats_keep_the_members(cluster):
-    with tarfile.open(FIXTURE) as archive:
+@pytest.mark.parametrize("fixture", FIXTURES, ids=lambda path: path.parent.name)
+def test_the_released_formats_keep_the_members(cluster, fixture):
+    with tarfile.open(fixture) as archive:
         archive.extractall(cluster.folder, filter="data")
     cluster.join("n2")
     until("n2 reads its table", lambda: ask(cluster.nodes["n2"].configuration)["replicas"] == 2)

@@ -1,4 +1,4 @@
-"""The AMQP messages and MQTT state that release 0.2.0 wrote open with the current binary."""
+"""The AMQP messages and MQTT state that each release wrote open with the current binary."""
 
 import tarfile
 from pathlib import Path
@@ -9,13 +9,13 @@ from support.brokers.servers import Broker
 from support.clients.amqp import Amqp
 from support.clients.mqtt import PUBREC, PUBREL, publish_packet
 
-FIXTURE = Path(__file__).resolve().parents[1] / "released" / "0.2.0" / "protocols.tar.gz"
+FIXTURES = sorted(Path(__file__).resolve().parents[1].glob("released/*/protocols.tar.gz"))
 
 
-@pytest.fixture(scope="module")
-def recorded(tmp_path_factory):
+@pytest.fixture(scope="module", params=FIXTURES, ids=lambda path: path.parent.name)
+def recorded(request, tmp_path_factory):
     folder = tmp_path_factory.mktemp("recorded")
-    with tarfile.open(FIXTURE) as archive:
+    with tarfile.open(request.param) as archive:
         archive.extractall(folder / "data", filter="data")
     with Broker(folder) as broker:
         yield broker

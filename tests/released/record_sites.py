@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Records the data directories of a primary and its standby site.
 
-    REPLICAMQ_BIN=BINARY tests/released/record_sites.py tests/site_py/sites-v7.tar.gz
+    REPLICAMQ_BIN=BINARY tests/released/record_sites.py tests/released/VERSION/sites.tar.gz
 
 tests/site_py/test_export.py opens the result with the current binary. The sites have switched over twice. The queue
 `orders` has two messages at both sites, and a third only at the primary, `east`.

@@ -87,12 +87,13 @@ class Stomp:
         while line := self._line():
             name, _, value = line.partition(":")
             headers.setdefault(name, re.sub(r"\\.", lambda match: UNESCAPES[match[0]], value))
-        body = self._input.read(int(headers.get("content-length", 0)))
-        while (byte := self._input.read(1)) not in (b"\0", b""):
-            body += byte
+        body = bytearray(self._input.read(int(headers.get("content-length", 0))))
+        while text := self._input.peek().partition(b"\0")[0]:
+            body += self._input.read(len(text))
+        self._input.read(1)
         if command == "ERROR":
             raise ConnectionError(f"the broker sent an ERROR frame: {headers} {body!r}")
-        return Frame(command, headers, body)
+        return Frame(command, headers, bytes(body))
 
     def _line(self) -> str:
         line = self._input.readline()

@@ -14,7 +14,7 @@ from support.java.launch import java_command
 from support.networks.traffic import Durable, remaining
 
 # Written by tests/released/record_sites.py.
-FIXTURE = Path(__file__).with_name("sites-v7.tar.gz")
+FIXTURES = [Path(__file__).with_name("sites-v7.tar.gz"), *sorted(HERE.glob("*/sites.tar.gz"))]
 LARGE = random.Random(48).randbytes(1_200_000)
 LATER = {"AMQ_SCHEDULED_DELAY": "3600000", "persistent": "true"}
 
@@ -166,12 +166,13 @@ def test_mqtt_packet_ids_of_the_former_primary_suppress_no_message(pair):
         assert abs(delivery.packet_id - held) > 10_000
 
 
-def test_the_fixture_of_two_diverged_sites_is_exported_and_rejoined(new_pair, file):
+@pytest.mark.parametrize("fixture", FIXTURES, ids=lambda path: path.parent.name)
+def test_the_fixture_of_two_diverged_sites_is_exported_and_rejoined(new_pair, file, fixture):
     pair = new_pair()
     for site in pair.sites:
         directory = site.nodes[0].directory
         directory.mkdir(parents=True, exist_ok=True)
-        subprocess.run(["tar", "-xzf", FIXTURE, "-C", directory, "--strip-components=1", site.name], check=True)
+        subprocess.run(["tar", "-xzf", fixture, "-C", directory, "--strip-components=1", site.name], check=True)
     pair.west.start().wait(role="standby")
     pair.promote()
     pair.east.start().wait(role="superseded")

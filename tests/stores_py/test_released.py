@@ -1,4 +1,4 @@
-"""The tables and the journal that release 0.2.0 wrote open with the current binary."""
+"""The tables and the journal that each release wrote open with the current binary."""
 
 import shutil
 import tarfile
@@ -8,12 +8,13 @@ import pytest
 
 from support.networks.traffic import numbered
 
-FIXTURE = Path(__file__).resolve().parents[1] / "released" / "0.2.0" / "sql.tar.gz"
+FIXTURES = sorted(Path(__file__).resolve().parents[1].glob("released/*/sql.tar.gz"))
 
 
 @pytest.mark.mariadb
-def test_recorded_tables_and_journal_are_continued(groups, database, tmp_path):
-    with tarfile.open(FIXTURE) as archive:
+@pytest.mark.parametrize("fixture", FIXTURES, ids=lambda path: path.parent.name)
+def test_recorded_tables_and_journal_are_continued(groups, database, fixture, tmp_path):
+    with tarfile.open(fixture) as archive:
         archive.extractall(tmp_path / "recorded", filter="data")
     recorded = tmp_path / "recorded" / ("postgres" if database.is_postgres else "mariadb")
     owner = f"SET ROLE {database.user};\n" if database.is_postgres else ""
