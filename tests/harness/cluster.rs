@@ -5,7 +5,7 @@ use std::io::{self, Write as _};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::ops::Range;
 use std::path::Path;
-use std::sync::atomic::{AtomicU16, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicU16, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
@@ -132,17 +132,17 @@ impl Cluster {
     }
 
     fn without_nodes(size: usize, zookeeper: &Arc<Mutex<ZooKeeper>>) -> Self {
-        static NUMBER: AtomicU32 = AtomicU32::new(0);
-        let number = NUMBER.fetch_add(1, Ordering::Relaxed);
         let directory = tempfile::Builder::new()
             .prefix("replicamq-cluster-")
             .tempdir()
             .expect("there is room for temporary files");
+        // A process id could recur during the life of a shared ZooKeeper.
+        let unique = directory.path().file_name().expect("it has a name");
         let zk_address = locked(zookeeper).address.clone();
         Self {
             nodes: Vec::new(),
             zookeeper: Arc::clone(zookeeper),
-            zk_path: format!("/tests/{}-{number}", std::process::id()),
+            zk_path: format!("/tests/{}", unique.display()),
             size,
             zk_address,
             directory: Some(directory),
@@ -171,11 +171,17 @@ impl Cluster {
         let hostname = stomp.ip();
         let directory = root.join(format!("data-{name}"));
         let (zk_address, zk_path, replicas) = (&self.zk_address, &self.zk_path, self.size);
+        // With the default size, every new node would write a spare segment of 64 MiB.
+        let segments = if lines.contains("log_segment_bytes") {
+            ""
+        } else {
+            "log_segment_bytes = \"8MiB\"\n"
+        };
         let text = format!(
             "node = \"{name}\"\nhostname = \"{hostname}\"\ndirectory = \"{}\"\n\
              stomp = \"tcp://{stomp}\"\nadmin = \"tcp://{admin}\"\nbind = \"tcp://{replication}\"\n\
              zk_address = \"{zk_address}\"\nzk_path = \"{zk_path}\"\nzk_session_timeout = \"2s\"\n\
-             security_token = \"{TOKEN}\"\nreplicas = {replicas}\n{lines}\n",
+             security_token = \"{TOKEN}\"\nreplicas = {replicas}\n{segments}{lines}\n",
             directory.display()
         );
         let configuration = root.join(format!("{name}.toml"));
@@ -349,14 +355,14 @@ pub fn accepts(address: SocketAddr) -> bool {
     TcpStream::connect_timeout(&address, Duration::from_secs(1)).is_ok()
 }
 
-/// One ZooKeeper for all tests that run at the same time; it ends with the last of them.
+/// One ZooKeeper for all tests that run at the same time.
 pub fn shared_zookeeper() -> Arc<Mutex<ZooKeeper>> {
     static SHARED: Mutex<Weak<Mutex<ZooKeeper>>> = Mutex::new(Weak::new());
     let mut shared = SHARED.lock().unwrap_or_else(PoisonError::into_inner);
     if let Some(zookeeper) = shared.upgrade() {
         return zookeeper;
     }
-    let zookeeper = ZooKeeper::start().expect("ZooKeeper starts");
+    let zookeeper = ZooKeeper::shared().expect("ZooKeeper starts");
     let zookeeper = Arc::new(Mutex::new(zookeeper));
     *shared = Arc::downgrade(&zookeeper);
     zookeeper

@@ -6,7 +6,7 @@
 
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
-use std::net::{Ipv4Addr, SocketAddr, TcpStream};
+use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -16,6 +16,7 @@ use std::time::Duration;
 use crate::cluster::free_address;
 use crate::network::{Host, Network};
 use crate::process::program_in;
+use crate::wait;
 
 /// Where distributions and the operator may have put it.
 const JARS: [&str; 2] = [
@@ -75,7 +76,22 @@ impl ZooKeeper {
         }
     }
 
-    /// The same, on its host in a network.
+    /// The server of `with-zookeeper`, or a new one if the tests run without that script.
+    /// Other tests use it at the same time, so a test must keep to its own path and never stop it.
+    pub(crate) fn shared() -> io::Result<Self> {
+        let Ok(address) = std::env::var("TEST_ZOOKEEPER") else {
+            return Self::start();
+        };
+        let address: SocketAddrV4 = address.parse().map_err(io::Error::other)?;
+        let mut zookeeper = Self::prepare()?;
+        zookeeper.listen_at(*address.ip(), address.port());
+        wait::until("the shared ZooKeeper serves", || {
+            zookeeper.is_in_mode("standalone").then_some(())
+        });
+        Ok(zookeeper)
+    }
+
+    /// Starts one on its host in a network.
     ///
     /// # Errors
     /// If there is no Java or no ZooKeeper, or if it does not answer.

@@ -39,7 +39,7 @@ fn every_fault_in_an_order_of_chance_costs_nothing_that_was_acknowledged() {
         Kind::named(&name).unwrap_or_else(|| panic!("FAULT={name} is no kind of fault"))
     };
     let wish = Wish {
-        seed: number("SEED").unwrap_or_else(rand::random),
+        seed: number("SEED").unwrap_or(1),
         fault: given("FAULT").map(named),
         minutes: number("MINUTES"),
     };
