@@ -153,6 +153,7 @@ TEST_LISTS := $(CARGO_TARGET_DIR)/test-lists
 build-tests: $(NEXTEST) ## compile the Rust tests
 	@mkdir -p $(TEST_LISTS)
 	cargo metadata --locked --format-version 1 >$(TEST_LISTS)/cargo.json
+	export RUSTC_WRAPPER=$${RUSTC_WRAPPER-$(CURDIR)/tests/harness/rustc-wrapper}
 	deploy/with-rocksdb $(NEXTEST) nextest list --locked --workspace --list-type binaries-only --message-format json >$(TEST_LISTS)/binaries.json
 
 .PHONY: test-rust
