@@ -386,6 +386,8 @@ keys! {
     "Limits" {
         /// Maximum size of a client frame, and therefore of a message, 1KiB to 512MiB [default: 128MiB]
         frame_bytes_max: Bytes, "REPLICAMQ_FRAME_BYTES_MAX", "BYTES";
+        /// Maximum size to which a compressed JMS body is inflated for a consumer of another protocol, 1KiB to 512MiB [default: half of connection_bytes_max, from 32MiB to 100MiB]
+        inflated_bytes_max: Bytes, "REPLICAMQ_INFLATED_BYTES_MAX", "BYTES";
         /// Maximum number of concurrent client connections across all connectors; the open file limit may lower it [default: 100000]
         connections_max: u32, "REPLICAMQ_CONNECTIONS_MAX", "COUNT";
         /// Threads for the sockets, TLS and codecs of client connections, 0 to 64; with 0 they run on the node's thread [default: 0 with up to 3 cores, otherwise half of the cores, at most 8]

@@ -264,10 +264,11 @@ impl Broker {
         command: Command,
         effects: &mut Vec<Effect>,
     ) -> Result<Safe, Refusal> {
+        // A session's own rejection must count wherever a later `Written` does, which would consume the message.
         let is_last = matches!(
             command,
             Command::Disconnect | Command::Written { .. } | Command::SetPrincipal(_)
-        );
+        ) || matches!(&command, Command::Acknowledge(it) if it.cause.is_some() && it.receipt.is_none());
         let connection = match self.clients.by_id.get(&id).copied() {
             Some(connection) if self.clients.connections[connection].is_over && !is_last => {
                 self.count_unprocessed(&command);

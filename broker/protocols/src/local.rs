@@ -16,7 +16,7 @@ use replicamq_proto::store::v1::{BodyType, Format, Header, Message};
 use thiserror::Error;
 
 use crate::openwire::{TEXT_BYTES_MAX, Unfit, take_schedule, text};
-use crate::plain::{self, Unreadable};
+use crate::plain::{self, InflateLimit, Unreadable};
 use crate::transform;
 
 #[doc(hidden)]
@@ -218,16 +218,29 @@ fn encode_body(body: Body) -> Result<(BodyType, Bytes), BuildError> {
 /// If the message has an `external_body`, `chunks` must be its concatenated chunks as they are stored.
 /// Otherwise `chunks` is ignored. A STOMP text that is not UTF-8 is returned as [`Body::Bytes`].
 pub fn read(message: &Message, chunks: Option<Bytes>) -> Result<Parts, ReadError> {
+    read_within(message, chunks, InflateLimit::DEFAULT)
+}
+
+/// Like [`read`], with a configured limit.
+#[doc(hidden)]
+pub fn read_within(
+    message: &Message,
+    chunks: Option<Bytes>,
+    limit: InflateLimit,
+) -> Result<Parts, ReadError> {
     let body = match &message.external_body {
-        None => decode_body(message)?,
+        None => decode_body(message, limit)?,
         Some(external) => {
             let length = external.length;
             let chunks = chunks.filter(|chunks| chunks.len() as u64 == length);
-            decode_body(&Message {
-                body: chunks.ok_or(ReadError::BodyMissing { length })?,
-                external_body: None,
-                ..message.clone()
-            })?
+            decode_body(
+                &Message {
+                    body: chunks.ok_or(ReadError::BodyMissing { length })?,
+                    external_body: None,
+                    ..message.clone()
+                },
+                limit,
+            )?
         }
     };
     let view = MessageView::new(message);
@@ -253,7 +266,7 @@ pub fn read(message: &Message, chunks: Option<Bytes>) -> Result<Parts, ReadError
     })
 }
 
-fn decode_body(message: &Message) -> Result<Body, ReadError> {
+fn decode_body(message: &Message, limit: InflateLimit) -> Result<Body, ReadError> {
     let view = MessageView::new(message);
     // Borrowed bytes are a part of the stored body, so they need no copy.
     let share = |bytes: Cow<'_, [u8]>| match bytes {
@@ -263,14 +276,20 @@ fn decode_body(message: &Message) -> Result<Body, ReadError> {
     let opaque = |kind, content| Body::Opaque { kind, content };
     Ok(match view.body_kind() {
         BodyKind::Empty => Body::Empty,
-        BodyKind::Bytes => Body::Bytes(share(plain::body(message)?)),
-        BodyKind::Text => match String::from_utf8(plain::body(message)?.into_owned()) {
+        BodyKind::Bytes => Body::Bytes(share(plain::body(message, limit)?)),
+        BodyKind::Text => match String::from_utf8(plain::body(message, limit)?.into_owned()) {
             Ok(text) => Body::Text(text),
             Err(error) => Body::Bytes(error.into_bytes().into()),
         },
-        BodyKind::Map => Body::Map(decode_map(&transform::content(message)?)?),
-        BodyKind::Stream => opaque(OpaqueKind::Stream, share(transform::content(message)?)),
-        BodyKind::Object => opaque(OpaqueKind::Object, share(transform::content(message)?)),
+        BodyKind::Map => Body::Map(decode_map(&transform::content(message, limit)?)?),
+        BodyKind::Stream => opaque(
+            OpaqueKind::Stream,
+            share(transform::content(message, limit)?),
+        ),
+        BodyKind::Object => opaque(
+            OpaqueKind::Object,
+            share(transform::content(message, limit)?),
+        ),
         BodyKind::Blob => {
             let url = view.header(header::BLOB_URL).unwrap_or_default();
             opaque(OpaqueKind::Blob, url.to_owned().into())

@@ -6,7 +6,7 @@
 use std::borrow::Cow;
 use std::fmt::{Debug, LowerExp};
 
-use miniz_oxide::inflate::decompress_to_vec_zlib_with_limit;
+use miniz_oxide::inflate::{TINFLStatus, decompress_to_vec_zlib_with_limit};
 use replicamq_core::{BodyKind, Content, MESSAGE_BYTES_MAX, MessageView, Primitive, Text};
 use replicamq_proto::store::v1::{BodyType, Message};
 use thiserror::Error;
@@ -19,6 +19,26 @@ const LENGTH_BYTES: usize = 4;
 
 /// A deflated body of this length is inflated at once: it comes to 1 MiB at most.
 const AT_ONCE_BYTES_MAX: usize = 1024;
+
+/// The largest size to which a compressed body is inflated.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct InflateLimit(pub usize);
+
+impl InflateLimit {
+    /// The default of ActiveMQ's `maxInflatedDataSize`.
+    pub const DEFAULT: Self = Self(100 << 20);
+
+    /// The largest JSON or XML text. A low limit does not restrict bodies that were never compressed.
+    pub(crate) fn converted_bytes_max(self) -> usize {
+        self.0.max(MESSAGE_BYTES_MAX)
+    }
+
+    /// The largest stored body that is loaded for a conversion. Compression makes random data slightly larger.
+    pub fn stored_bytes_max(self) -> u64 {
+        self.converted_bytes_max() as u64 + (1 << 20)
+    }
+}
 
 /// The body of a message, made beforehand.
 #[derive(Debug)]
@@ -33,7 +53,13 @@ impl Body {
     /// The same, with the conversion that a subscription asks for.
     #[doc(hidden)]
     pub fn converted(message: &Message, conversion: Option<Conversion>) -> Self {
-        Self(transform::body(message, conversion).map(Cow::into_owned))
+        Self::within(message, conversion, InflateLimit::DEFAULT)
+    }
+
+    /// The same, with a configured limit.
+    #[doc(hidden)]
+    pub fn within(message: &Message, conversion: Option<Conversion>, limit: InflateLimit) -> Self {
+        Self(transform::body(message, conversion, limit).map(Cow::into_owned))
     }
 
     /// The memory that it takes.
@@ -58,16 +84,16 @@ pub(crate) fn is_laborious(message: &Message) -> bool {
 pub(crate) enum Unreadable {
     #[error("the body does not match its declared message type")]
     Malformed,
-    #[error(
-        "the body cannot be decompressed, or is larger than {MESSAGE_BYTES_MAX} bytes when decompressed"
-    )]
+    #[error("the body cannot be decompressed")]
     Compressed,
     #[error(
         "the body is a serialized Java object other than a string, which the broker does not deserialize"
     )]
     Opaque,
-    #[error("the body is larger than {MESSAGE_BYTES_MAX} bytes when transformed")]
-    TooLarge,
+    #[error(
+        "the body is larger than {0} bytes when decompressed or converted: raise inflated_bytes_max"
+    )]
+    TooLarge(usize),
 }
 
 /// What its application added to the message of a JMS client, as texts. Octets, maps and lists are left out.
@@ -77,12 +103,12 @@ pub(crate) fn properties(message: &Message) -> impl Iterator<Item = (Cow<'_, str
 }
 
 /// The body, inflated if it has to be.
-pub(crate) fn body(message: &Message) -> Result<Cow<'_, [u8]>, Unreadable> {
+pub(crate) fn body(message: &Message, limit: InflateLimit) -> Result<Cow<'_, [u8]>, Unreadable> {
     let view = MessageView::new(message);
     let (bytes, is_compressed) = match view.content() {
         Content::Plain(bytes) => return Ok(Cow::Borrowed(bytes)),
         Content::Amqp(_) if matches!(view.body_type(), BodyType::Map | BodyType::Stream) => {
-            return transform::body(message, Some(Conversion::DESCRIBED));
+            return transform::body(message, Some(Conversion::DESCRIBED), limit);
         }
         Content::Amqp(sections) => {
             return Ok(amqp::message::decode_body(sections, view.body_type()));
@@ -94,13 +120,20 @@ pub(crate) fn body(message: &Message) -> Result<Cow<'_, [u8]>, Unreadable> {
     };
     match view.body_type() {
         BodyType::Bytes | BodyType::Text if message.external_body.is_some() => {
-            Err(Unreadable::Compressed)
+            Err(Unreadable::TooLarge(limit.0))
         }
-        BodyType::Bytes if is_compressed => octets(bytes),
+        BodyType::Bytes if is_compressed => octets(bytes, limit),
         BodyType::Bytes => Ok(Cow::Borrowed(bytes)),
         BodyType::Text if is_compressed => {
-            let content = inflated(bytes)?;
-            Ok(Cow::Owned(characters(&content)?.into_owned()))
+            let mut content = inflated_behind(LENGTH_BYTES, bytes, limit)?;
+            let length = match characters(&content)? {
+                Cow::Borrowed(text) => text.len(),
+                Cow::Owned(text) => return Ok(Cow::Owned(text)),
+            };
+            // A copy would double the memory that a large text takes.
+            content.drain(..LENGTH_BYTES.min(content.len()));
+            content.truncate(length);
+            Ok(Cow::Owned(content))
         }
         BodyType::Text => characters(bytes),
         BodyType::Unspecified
@@ -125,13 +158,20 @@ pub(crate) fn is_utf8_text(message: &Message) -> bool {
 }
 
 /// Deflated octets. Clients deflate what lies behind them in their memory, too.
-fn octets(body: &[u8]) -> Result<Cow<'_, [u8]>, Unreadable> {
+fn octets(body: &[u8], limit: InflateLimit) -> Result<Cow<'_, [u8]>, Unreadable> {
     let Some((length, deflated)) = body.split_first_chunk() else {
         return empty(body);
     };
-    let mut octets = inflated(deflated)?;
-    let length = length_of(*length).filter(|length| *length <= octets.len());
-    octets.truncate(length.ok_or(Unreadable::Malformed)?);
+    let length = length_of(*length).ok_or(Unreadable::Malformed)?;
+    if length > limit.0 {
+        return Err(Unreadable::TooLarge(limit.0));
+    }
+    // One more byte lets the decoder reach the checksum of a body without padding.
+    let mut octets = inflate_up_to(deflated, length + 1)?;
+    if octets.len() < length {
+        return Err(Unreadable::Malformed);
+    }
+    octets.truncate(length);
     Ok(Cow::Owned(octets))
 }
 
@@ -160,12 +200,34 @@ fn length_of(bytes: [u8; LENGTH_BYTES]) -> Option<usize> {
     usize::try_from(i32::from_be_bytes(bytes)).ok()
 }
 
-pub(crate) fn inflated(deflated: &[u8]) -> Result<Vec<u8>, Unreadable> {
+pub(crate) fn inflated(deflated: &[u8], limit: InflateLimit) -> Result<Vec<u8>, Unreadable> {
+    inflated_behind(0, deflated, limit)
+}
+
+/// The first `prefix_bytes` of the result do not count towards the limit.
+fn inflated_behind(
+    prefix_bytes: usize,
+    deflated: &[u8],
+    limit: InflateLimit,
+) -> Result<Vec<u8>, Unreadable> {
+    let bytes_max = prefix_bytes + limit.0;
+    let content = inflate_up_to(deflated, bytes_max + 1)?;
+    if content.len() > bytes_max {
+        return Err(Unreadable::TooLarge(limit.0));
+    }
+    Ok(content)
+}
+
+/// Ignores any content after the first `bytes_max` bytes.
+fn inflate_up_to(deflated: &[u8], bytes_max: usize) -> Result<Vec<u8>, Unreadable> {
     if deflated.is_empty() {
         return Ok(Vec::new());
     }
-    decompress_to_vec_zlib_with_limit(deflated, MESSAGE_BYTES_MAX)
-        .map_err(|_| Unreadable::Compressed)
+    match decompress_to_vec_zlib_with_limit(deflated, bytes_max) {
+        Ok(content) => Ok(content),
+        Err(error) if error.status == TINFLStatus::HasMoreOutput => Ok(error.output),
+        Err(_) => Err(Unreadable::Compressed),
+    }
 }
 
 /// A value as Java writes it. Null is none, as are octets, maps and lists.

@@ -30,6 +30,7 @@ mod opening;
 mod owed;
 mod refusals;
 mod speaker;
+mod unconverted;
 
 use std::sync::Arc;
 
@@ -43,6 +44,8 @@ use opening::Opening;
 #[doc(hidden)]
 pub use crate::openwire::{BridgeState, Dial};
 pub use crate::plain::Body;
+#[doc(hidden)]
+pub use crate::plain::InflateLimit;
 pub use crate::transform::Conversion;
 #[doc(hidden)]
 pub use config::{AmqpSettings, MqttSettings};
@@ -58,6 +61,8 @@ pub(crate) use login::LoginMethods;
 pub use login::{Denied, Login};
 #[doc(hidden)]
 pub use refusals::Refusals;
+#[doc(hidden)]
+pub use unconverted::Unconverted;
 
 pub(crate) use heartbeat::{GRACE_PERCENT, Pulse};
 pub(crate) use intake::Intake;
@@ -167,7 +172,7 @@ impl Session {
         }
     }
 
-    /// A message whose body has to be inflated for this effect, and may come to 32 MiB. Make its [`Body`] where that
+    /// A message whose body has to be inflated for this effect, and may become large. Make its [`Body`] where that
     /// holds up nobody, and [`Session::prepare`] it before [`Session::effect`].
     pub fn laborious<'a>(&self, effect: &'a Effect) -> Option<&'a Arc<Message>> {
         self.speaker()?.laborious(effect)
@@ -229,6 +234,14 @@ impl Session {
     #[doc(hidden)]
     pub fn take_deferred(&mut self) -> Option<Effect> {
         self.speaker_mut()?.take_deferred()
+    }
+
+    /// The deliveries that [`Session::effect`] could not convert. The caller submits their rejections at once.
+    /// Without this call, they are the first commands of the next [`Session::receive`] or [`Session::written`].
+    #[doc(hidden)]
+    pub fn take_unconverted(&mut self) -> Option<Vec<Unconverted>> {
+        let all = self.speaker_mut()?.unconverted()?;
+        (!all.is_empty()).then(|| std::mem::take(all))
     }
 
     /// Where the frame that [`Session::effect`] has just written lacks an external body.

@@ -16,7 +16,7 @@ use std::borrow::Cow;
 use replicamq_core::{Content, MessageView, Primitive, PrimitiveList, PrimitiveMap, StoredFormat};
 use replicamq_proto::store::v1::{BodyType, Message};
 
-use crate::plain::{self, Unreadable};
+use crate::plain::{self, InflateLimit, Unreadable};
 use crate::{amqp, mqtt};
 
 pub(crate) use parse::transform_sent;
@@ -208,11 +208,14 @@ pub(crate) fn is_laborious(message: &Message, conversion: Option<Conversion>) ->
 pub(crate) fn body(
     message: &Message,
     conversion: Option<Conversion>,
+    limit: InflateLimit,
 ) -> Result<Cow<'_, [u8]>, Unreadable> {
     let style = match conversion {
-        None => return plain::body(message),
-        Some(Conversion::AMQP) => return amqp::message::body_section(message).map(Cow::Owned),
-        Some(Conversion::MQTT) => return mqtt::message::inline_payload(message),
+        None => return plain::body(message, limit),
+        Some(Conversion::AMQP) => {
+            return amqp::message::body_section(message, limit).map(Cow::Owned);
+        }
+        Some(Conversion::MQTT) => return mqtt::message::inline_payload(message, limit),
         Some(Conversion(style)) => style,
     };
     let view = MessageView::new(message);
@@ -225,34 +228,38 @@ pub(crate) fn body(
             advisory::element(message).render(syntax)
         }
         (Subject::Map, _) => {
-            let content = content(message)?;
-            render::value(&Primitive::Map(PrimitiveMap::new(&content)), style)?
+            let content = content(message, limit)?;
+            render::value(&Primitive::Map(PrimitiveMap::new(&content)), style, limit)?
         }
         (Subject::Object, _) => {
-            let content = content(message)?;
+            let content = content(message, limit)?;
             match (object::string(&content)?, style) {
                 (text, Style::Described | Style::Amqp | Style::Mqtt) => text
                     .map(|text| text.read().into_owned())
                     .unwrap_or_default(),
                 (text, Style::ActiveMq(_)) => {
-                    render::value(&text.map_or(Primitive::Null, Primitive::Text), style)?
+                    render::value(&text.map_or(Primitive::Null, Primitive::Text), style, limit)?
                 }
             }
         }
         (Subject::Any, Style::Described) if is_stream => {
-            let content = content(message)?;
-            render::value(&Primitive::List(PrimitiveList::stream(&content)), style)?
+            let content = content(message, limit)?;
+            render::value(
+                &Primitive::List(PrimitiveList::stream(&content)),
+                style,
+                limit,
+            )?
         }
-        (Subject::Any | Subject::Advisory, _) => return plain::body(message),
+        (Subject::Any | Subject::Advisory, _) => return plain::body(message, limit),
     };
     Ok(Cow::Owned(text.into_bytes()))
 }
 
 /// The decompressed body of a map, stream or object message.
-pub(crate) fn content(message: &Message) -> Result<Cow<'_, [u8]>, Unreadable> {
+pub(crate) fn content(message: &Message, limit: InflateLimit) -> Result<Cow<'_, [u8]>, Unreadable> {
     if message.external_body.is_some() {
         // The connection loads every body that is small enough to convert.
-        return Err(Unreadable::TooLarge);
+        return Err(Unreadable::TooLarge(limit.converted_bytes_max()));
     }
     let view = MessageView::new(message);
     match view.content() {
@@ -260,7 +267,7 @@ pub(crate) fn content(message: &Message) -> Result<Cow<'_, [u8]>, Unreadable> {
         Content::OpenWire {
             bytes,
             is_compressed: true,
-        } => plain::inflated(bytes).map(Cow::Owned),
+        } => plain::inflated(bytes, limit).map(Cow::Owned),
         Content::OpenWire { bytes, .. } | Content::Plain(bytes) => Ok(Cow::Borrowed(bytes)),
     }
 }

@@ -11,6 +11,7 @@ pub(crate) mod bridge;
 mod buffers;
 mod carrier;
 mod download;
+mod effects;
 mod entry;
 mod keep_alive;
 mod login;
@@ -33,8 +34,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use replicamq_core::{ConnectionId, ConnectorRules, Effect};
-use replicamq_protocols::session::{Flow, Outputs, Session, SessionConfig, earliest};
+use replicamq_core::{ConnectionId, ConnectorRules};
+use replicamq_protocols::session::{Flow, InflateLimit, Outputs, Session, SessionConfig, earliest};
 use replicamq_protocols::websocket::{Farewell, Violation, WebSocket};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
@@ -160,6 +161,7 @@ struct Conversation<'a> {
     /// `None` once the client has logged in.
     login_budget: Option<&'a Budget>,
     rules: ConnectorRules,
+    inflate_limit: InflateLimit,
     /// `None` if the broker does not authenticate clients.
     identity: Option<&'a Identity>,
     room: Room,
@@ -544,62 +546,6 @@ impl Conversation<'_> {
         self.session
             .addresses(&addresses, clock::monotonic_ms(), &mut self.out.write);
         self.enclose(from);
-    }
-
-    /// A message may be many times as large when it is written as in the core, which bounds what is in a
-    /// group: its body may have been deflated. So each goes to the socket before the next is made.
-    async fn encode(&mut self, first: Vec<Effect>) -> Result<(), End> {
-        let now_ms = clock::monotonic_ms();
-        let mut group = Some(first);
-        while let Some(mut effects) = group.take() {
-            self.session.set_unix_ms(clock::unix_ms());
-            for effect in &mut effects {
-                if self.out.write.len() >= WRITE_BYTES {
-                    self.write_out().await?;
-                    // Others have their turn, however fast this client reads.
-                    tokio::task::yield_now().await;
-                }
-                if self.session.laborious(effect).is_some() {
-                    self.write_out().await?;
-                }
-                // The client may have left it meanwhile.
-                let mut memory = match self.session.laborious(effect).cloned() {
-                    Some(message) => {
-                        let conversion = self.session.conversion(effect);
-                        Box::pin(self.convert(message, conversion)).await?
-                    }
-                    None => None,
-                };
-                let mut stored = None;
-                if let Some(message) = whole::message_of(effect)
-                    && self.session.needs_inline_body(message)
-                {
-                    stored = Some(Arc::clone(message));
-                    memory = Box::pin(self.inline(message)).await?;
-                }
-                buffers::borrow_output(&mut self.out.write);
-                let from = self.out.write.len();
-                self.session.effect(effect, now_ms, &mut self.out.write);
-                if let Some(stored) = stored
-                    && let Some(inline) = whole::message_of(effect)
-                {
-                    // The group would keep the body in memory.
-                    *inline = stored;
-                }
-                match self.session.take_gap() {
-                    // Boxed, so that an idle connection's task does not carry its state.
-                    Some(gap) => Box::pin(self.download(&gap, from)).await?,
-                    None => self.enclose(from),
-                }
-                if let Some(memory) = memory {
-                    Box::pin(self.write_whole(memory)).await?;
-                }
-            }
-            if self.out.write.len() < WRITE_BYTES {
-                group = self.ahead.pop().or_else(|| self.outbox.try_recv().ok());
-            }
-        }
-        Ok(())
     }
 }
 

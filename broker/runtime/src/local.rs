@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use bytes::{Bytes, BytesMut};
-use replicamq_core::{CHUNK_BYTES, Command, ConnectionId, Effect, body_id};
+use replicamq_core::{CHUNK_BYTES, Command, ConnectionId, Delivery, Effect, body_id};
 use replicamq_proto::store::v1::ExternalBody;
 use replicamq_transport::clock;
 use tokio::sync::{mpsc, watch};
@@ -47,6 +47,17 @@ pub(crate) fn next_id() -> ConnectionId {
 /// The number of chunks in which a body is stored.
 pub(crate) fn chunks(body: &ExternalBody) -> u64 {
     body.length.div_ceil(CHUNK_BYTES as u64)
+}
+
+/// Logs a delivery that the broker rejects on behalf of its consumer.
+pub(crate) fn log_unconverted(delivery: &Delivery, reason: &str) {
+    tracing::warn!(
+        connection = delivery.connection.0,
+        destination = delivery.message.destination.as_str(),
+        message_id = delivery.message.id.as_str(),
+        reason,
+        "rejected a message that cannot be converted for its consumer"
+    );
 }
 
 impl LocalConnection {

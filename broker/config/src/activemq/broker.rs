@@ -74,6 +74,15 @@ pub(super) fn attributes(broker: &Element, out: &mut Output) {
     if let Some((count @ 1.., attribute)) = out.number(broker, "maxUncommittedCount") {
         out.set("transaction_messages_max", count, attribute);
     }
+    if let Some((bytes, attribute)) = out.number(broker, "maxInflatedDataSize") {
+        let allowed = bytes.clamp(1 << 10, 512 << 20);
+        if bytes > 0 {
+            out.set("inflated_bytes_max", allowed, attribute);
+        }
+        if bytes != allowed {
+            out.warning(attribute, "inflated_bytes_max is between 1KiB and 512MiB");
+        }
+    }
     fixed_flags(broker, &FIXED, out);
     if let Some(id) = broker.peek("brokerId") {
         out.unsupported(id, "the broker's id is generated and kept in its store");

@@ -126,7 +126,7 @@ impl PullPoint {
                     bytes += size;
                     taken.push(stored);
                 }
-                Err(reason) => reader.dead_letter(&stored, reason),
+                Err(reason) => reject(&reader, &stored, reason),
             }
         }
         drop(turn);
@@ -145,11 +145,19 @@ impl PullPoint {
             (output, outcome) = memory::process(stored.decoded_bytes_max(), append).await;
             match outcome {
                 Ok(()) => messages.push(stored),
-                Err(reason) => reader.dead_letter(&stored, reason),
+                Err(reason) => reject(&reader, &stored, reason),
             }
             tokio::task::coop::consume_budget().await;
         }
         let batch = Batch { reader, messages };
         Ok((output, batch, reservation))
     }
+}
+
+fn reject(reader: &Reader, stored: &Stored, reason: String) {
+    tracing::warn!(
+        message_id = stored.id(),
+        "a WS-Notification pull point rejected a message: {reason}"
+    );
+    reader.dead_letter(stored, reason);
 }

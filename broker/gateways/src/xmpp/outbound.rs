@@ -68,6 +68,12 @@ impl Feed {
         (Box::new(feed), FeedHandle(handle))
     }
 
+    fn reject(&self, delivery: &Delivery) {
+        let reason =
+            format!("the body is corrupt, or exceeds XMPP's limit of {TEXT_BYTES_MAX} bytes");
+        self.consumer.reject_stored(delivery, reason);
+    }
+
     /// `None` if the handle has been dropped.
     async fn next(mut self: Box<Self>) -> Option<(Result<Delivery, Error>, Box<Self>)> {
         let received = tokio::select! {
@@ -152,7 +158,10 @@ impl Outbound<'_, '_> {
         let bytes = may_be_text.then(|| size(delivery));
         match bytes {
             Some(bytes @ ..=SMALL_BYTES_MAX) if message.external_body.is_none() => {
-                let text = text_of(delivery, &message.body, bytes);
+                let Ok(text) = text_of(delivery, &message.body, bytes) else {
+                    feed.reject(delivery);
+                    return Ok(());
+                };
                 self.open(&header, &feed.source, bytes, text.as_deref());
                 if let Some(text) = text {
                     self.output.xml.text(&text).close("body");
@@ -160,10 +169,14 @@ impl Outbound<'_, '_> {
                 self.output.xml.close("message");
             }
             Some(bytes @ ..=STORED_BYTES_MAX) => {
-                self.deliver_large(feed, delivery, &header, bytes).await?;
+                return self.deliver_large(feed, delivery, &header, bytes).await;
             }
-            _ => {
-                self.open(&header, &feed.source, bytes.unwrap_or(0), None);
+            Some(_) => {
+                feed.reject(delivery);
+                return Ok(());
+            }
+            None => {
+                self.open(&header, &feed.source, 0, None);
                 self.output.xml.close("message");
             }
         }
@@ -184,9 +197,12 @@ impl Outbound<'_, '_> {
         let stored = feed.consumer.read_stored(delivery).await;
         let stored = stored.map_err(|_| End::closed_by_broker())?;
         let delivery = delivery.clone();
-        let decode = move || text_of(&delivery, &stored?, bytes);
+        let decode = move || text_of(&delivery, &stored.ok_or(Incomplete)?, bytes);
         let text = tokio::task::spawn_blocking(inherit(decode)).await;
-        let text = text.map_err(|_| End::closed_by_broker())?;
+        let Ok(text) = text.map_err(|_| End::closed_by_broker())? else {
+            feed.reject(delivery);
+            return Ok(());
+        };
         self.open(header, &feed.source, bytes, text.as_deref());
         if let Some(mut rest) = text.as_deref() {
             let deadline = socket::deadline(RESERVED_TIME_MAX);
@@ -202,6 +218,7 @@ impl Outbound<'_, '_> {
             self.output.xml.close("body");
         }
         self.output.xml.close("message");
+        feed.consumer.ack_stored(delivery);
         Ok(())
     }
 
@@ -213,7 +230,7 @@ impl Outbound<'_, '_> {
         } else if bytes > 0 && !std::mem::replace(&mut self.has_logged_omission, true) {
             tracing::warn!(
                 user = self.account.user.as_str(),
-                "an XMPP client gets a message without its text, which is binary or exceeds {TEXT_BYTES_MAX} bytes"
+                "an XMPP client gets a message without its text, which is binary"
             );
         }
     }
@@ -234,15 +251,20 @@ fn size(delivery: &Delivery) -> usize {
     bytes.max(message.body.len())
 }
 
-/// `None` if the body is too long or binary. `bytes` is its [`size`].
-fn text_of(delivery: &Delivery, stored: &[u8], bytes: usize) -> Option<String> {
+/// A body is too long or corrupt, so only a part of it could be decoded.
+struct Incomplete;
+
+/// `None` if the body is binary. `bytes` is its [`size`].
+fn text_of(delivery: &Delivery, stored: &[u8], bytes: usize) -> Result<Option<String>, Incomplete> {
     // A malformed byte of a Java string becomes U+FFFD, which has three.
     let limit = bytes.max(3 * stored.len()).min(TEXT_BYTES_MAX);
     let preview = Preview::of(&delivery.message, stored, limit);
     let is_control = |byte: &u8| *byte < b' ' && !b"\t\n\r".contains(byte);
     let is_binary = preview.kind == BodyKind::Bytes && preview.content.iter().any(is_control);
-    if is_binary || preview.is_truncated {
-        return None;
+    if preview.is_truncated {
+        return Err(Incomplete);
     }
-    String::from_utf8(preview.content).ok()
+    Ok(String::from_utf8(preview.content)
+        .ok()
+        .filter(|_| !is_binary))
 }

@@ -31,7 +31,7 @@ use sections::Sections;
 pub(crate) use address::{address, amqp_address};
 pub(crate) use body::decode_body;
 pub(crate) use incoming::Incoming;
-pub(crate) use outgoing::{body_section, encode, is_laborious};
+pub(crate) use outgoing::{Options, body_section, encode, is_laborious};
 
 /// The content type of a JMS `ObjectMessage`.
 pub(crate) const SERIALIZED_OBJECT: &str = "application/x-java-serialized-object";

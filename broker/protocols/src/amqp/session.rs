@@ -31,7 +31,7 @@ use super::types::DecodeError;
 use super::{descriptor, message};
 use crate::session::{
     Body, Conversion, Denied, Flow, Framing, Gap, HeartBeat, Intake, Login, LoginMethods, Outputs,
-    Owed, Pulse, Refusals, SessionConfig, Speaker, UNCONNECTED_BYTES_MAX,
+    Owed, Pulse, Refusals, SessionConfig, Speaker, UNCONNECTED_BYTES_MAX, Unconverted,
 };
 use answer::{Answer, Confirmed};
 use attach::Attaching;
@@ -130,6 +130,7 @@ pub(crate) struct Session {
     may_chunk: bool,
     unfinished: Unfinished,
     prepared: Option<Body>,
+    unconverted: Vec<Unconverted>,
     gap: Option<Gap>,
     framing: Option<Framing>,
     refusals: Refusals,
@@ -174,6 +175,7 @@ impl Session {
             may_chunk: false,
             unfinished: Unfinished::default(),
             prepared: None,
+            unconverted: Vec::new(),
             gap: None,
             framing: None,
             refusals: Refusals::default(),
@@ -284,6 +286,7 @@ impl Session {
     }
 
     fn hand_over(&mut self, commands: &mut Vec<Command>) {
+        Unconverted::reject_all(&mut self.unconverted, commands);
         self.update_credit();
         self.last_acknowledged = None;
         if commands.is_empty() {
@@ -470,6 +473,10 @@ impl Speaker for Session {
 
     fn conversion(&self, _effect: &Effect) -> Option<Conversion> {
         Some(Conversion::AMQP)
+    }
+
+    fn unconverted(&mut self) -> Option<&mut Vec<Unconverted>> {
+        Some(&mut self.unconverted)
     }
 
     fn prepare(&mut self, body: Body) {

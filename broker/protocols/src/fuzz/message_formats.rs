@@ -79,13 +79,20 @@ fn to_amqp(message: &Message) -> BytesMut {
         begins_group: false,
     };
     let mut out = BytesMut::new();
-    amqp::encode(&delivery, None, 1, Compatibility::ActiveMq, &mut out);
+    let options = amqp::Options {
+        compatibility: Compatibility::ActiveMq,
+        limit: plain::InflateLimit::DEFAULT,
+        is_browser: true,
+    };
+    amqp::encode(&delivery, None, 1, options, &mut out).expect("a browser gets every message");
     out
 }
 
 fn convert(message: &Message) {
     to_amqp(message);
-    drop((plain::body(message), mqtt::payload(message, None)));
+    let limit = plain::InflateLimit::DEFAULT;
+    drop(plain::body(message, limit));
+    drop(mqtt::payload(message, None, limit));
     assert!(Preview::of(message, &message.body, 8).content.len() <= 8);
     let mut properties = BytesMut::new();
     mqtt::put_properties(message, 1, &mut properties);

@@ -119,7 +119,7 @@ fn reaches_everybody(terms: &Terms, message: Message) {
         return;
     };
     assert!(plain::properties(&stored).count() <= stored.properties.len());
-    drop(plain::body(&stored));
+    drop(plain::body(&stored, plain::InflateLimit::DEFAULT));
     let mut encoder = Encoder::default();
     encoder.agree(terms);
     let mut decoder = Decoder::default();

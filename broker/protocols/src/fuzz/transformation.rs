@@ -5,6 +5,7 @@ use replicamq_core::{Content, MessageView};
 use replicamq_proto::store::v1::{BodyType, Format, Header, Message};
 
 use crate::local::Preview;
+use crate::plain::InflateLimit;
 use crate::transform::{self, HEADER, Transformation, Wanted, transform_sent};
 
 const NAMES: [&str; 4] = [
@@ -29,7 +30,11 @@ pub fn transformation(data: &[u8]) {
             ..Message::default()
         };
         transform_sent(&mut message);
-        let rendered = transform::body(&message, Wanted::Unspecified.conversion(&message));
+        let rendered = transform::body(
+            &message,
+            Wanted::Unspecified.conversion(&message),
+            InflateLimit::DEFAULT,
+        );
         let rendered = rendered.expect("what was accepted can be delivered");
         match MessageView::new(&message).content() {
             Content::Plain(_) => assert_eq!(*rendered, *data),
@@ -48,7 +53,7 @@ pub fn transformation(data: &[u8]) {
             let conversion = wanted.conversion(&message);
             let name = conversion.and_then(transform::Conversion::name);
             let is_json = name.map_or(body_type != BodyType::Object, |name| name.ends_with("json"));
-            if let Ok(text) = transform::body(&message, conversion)
+            if let Ok(text) = transform::body(&message, conversion, InflateLimit::DEFAULT)
                 && is_json
                 && !text.is_empty()
             {

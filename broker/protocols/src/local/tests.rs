@@ -160,7 +160,10 @@ fn a_stomp_consumer_gets_text_headers_and_a_utf8_body() {
     let headers = plain::properties(&message).map(|(name, value)| format!("{name}:{value}"));
     let headers: Vec<String> = headers.collect();
     assert_eq!(headers, ["count:7", "face:😀", "ratio:0.5"]);
-    assert_eq!(*plain::body(&message).unwrap(), *"a😀".as_bytes());
+    assert_eq!(
+        *plain::body(&message, InflateLimit::DEFAULT).unwrap(),
+        *"a😀".as_bytes()
+    );
 }
 
 #[test]

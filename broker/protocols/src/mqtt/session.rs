@@ -31,7 +31,7 @@ use super::wire::{Reader, Version, kind};
 use super::write::{PINGRESP, Writer};
 use crate::session::{
     Body, Conversion, Denied, Flow, Gap, HeartBeat, Intake, Login, Outputs, Pulse, Refusals,
-    SessionConfig, Speaker, earliest,
+    SessionConfig, Speaker, Unconverted, earliest,
 };
 
 /// A client is read no further once it has published this much behind a blocked publication. The core does not
@@ -389,6 +389,10 @@ impl Speaker for Session {
 
     fn conversion(&self, _effect: &Effect) -> Option<Conversion> {
         Some(Conversion::MQTT)
+    }
+
+    fn unconverted(&mut self) -> Option<&mut Vec<Unconverted>> {
+        Some(&mut self.deliveries.unconverted)
     }
 
     fn prepare(&mut self, body: Body) {

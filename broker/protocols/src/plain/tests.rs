@@ -5,6 +5,12 @@ use replicamq_proto::store::v1::Format;
 
 use super::*;
 
+const LIMIT: usize = 100_000;
+
+fn body(message: &Message) -> Result<Cow<'_, [u8]>, Unreadable> {
+    super::body(message, InflateLimit(LIMIT))
+}
+
 fn message(kind: BodyType, body: &[u8]) -> Message {
     Message {
         format: Format::Openwire.into(),
@@ -88,7 +94,25 @@ fn a_small_body_cannot_become_a_huge_one() {
     let bomb = compress_to_vec_zlib(&vec![0; MESSAGE_BYTES_MAX + 1], 6);
     assert!(bomb.len() < 100_000);
     let message = compressed(BodyType::Text, &bomb);
-    assert_eq!(body(&message), Err(Unreadable::Compressed));
+    assert_eq!(body(&message), Err(Unreadable::TooLarge(LIMIT)));
+}
+
+#[test]
+fn the_limit_counts_neither_the_length_nor_the_padding() {
+    for (length, expected) in [
+        (LIMIT, Ok(LIMIT)),
+        (LIMIT + 1, Err(Unreadable::TooLarge(LIMIT))),
+    ] {
+        let prefix = u32::try_from(length).unwrap().to_be_bytes().to_vec();
+        let text = compress_to_vec_zlib(&[prefix.clone(), vec![b'x'; length]].concat(), 1);
+        let padded = [prefix, compress_to_vec_zlib(&vec![1; 2 * length], 1)].concat();
+        for message in [
+            compressed(BodyType::Text, &text),
+            compressed(BodyType::Bytes, &padded),
+        ] {
+            assert_eq!(body(&message).map(|it| it.len()), expected);
+        }
+    }
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use replicamq_core::Compatibility;
 
 use crate::detect::Protocol;
+use crate::plain::InflateLimit;
 use crate::stomp;
 
 /// Settings and bounds of a session, whatever it speaks.
@@ -39,6 +40,9 @@ pub struct SessionConfig {
     /// Whether STOMP heartbeats are negotiated and the MQTT keep-alive is enforced.
     #[doc(hidden)]
     pub monitors_inactivity: bool,
+    /// Bounds the bodies that are decompressed for a consumer.
+    #[doc(hidden)]
+    pub inflate_limit: InflateLimit,
     /// What only STOMP has.
     pub stomp: stomp::Settings,
     /// What only OpenWire has.
@@ -174,6 +178,7 @@ impl Default for SessionConfig {
             keeps_user_id: false,
             disabled_protocols: Vec::new(),
             monitors_inactivity: true,
+            inflate_limit: InflateLimit::DEFAULT,
             stomp: stomp::Settings::default(),
             openwire: OpenWireSettings::default(),
             amqp: AmqpSettings::default(),

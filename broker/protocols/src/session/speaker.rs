@@ -7,7 +7,10 @@ use bytes::BytesMut;
 use replicamq_core::{Command, Effect};
 use replicamq_proto::store::v1::Message;
 
-use super::{Body, BridgeState, Conversion, Denied, Flow, Framing, Gap, Login, Outputs, Refusals};
+use super::{
+    Body, BridgeState, Conversion, Denied, Flow, Framing, Gap, Login, Outputs, Refusals,
+    Unconverted,
+};
 
 /// Each method has the contract of the method of [`Session`](super::Session) with the same name.
 /// The defaults suit a protocol that lacks the feature.
@@ -68,6 +71,10 @@ pub(crate) trait Speaker: Debug + Send + Sync {
     }
 
     fn conversion(&self, _effect: &Effect) -> Option<Conversion> {
+        None
+    }
+
+    fn unconverted(&mut self) -> Option<&mut Vec<Unconverted>> {
         None
     }
 
@@ -170,6 +177,10 @@ impl Speaker for crate::stomp::Session {
 
     fn conversion(&self, effect: &Effect) -> Option<Conversion> {
         self.conversion(effect)
+    }
+
+    fn unconverted(&mut self) -> Option<&mut Vec<Unconverted>> {
+        Some(self.unconverted())
     }
 
     fn prepare(&mut self, body: Body) {

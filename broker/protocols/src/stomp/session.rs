@@ -20,13 +20,13 @@ use replicamq_proto::store::v1::Message;
 
 use self::owed::{Answer, Owed, Request};
 use self::recover::Recovery;
-use self::subscriptions::Subscriptions;
+use self::subscriptions::{Style, Subscriptions};
 use super::write::Writer;
 use super::{Decoder, Frame, HeartBeat, Limits, Verb, Version};
 use crate::plain::Body;
 use crate::session::{
     Flow, Gap, Intake, Login, Outputs, Pulse, Refusals, SessionConfig, UNCONNECTED_BYTES_MAX,
-    earliest,
+    Unconverted, earliest,
 };
 use crate::transform::{Conversion, is_laborious};
 
@@ -121,6 +121,7 @@ impl Session {
             self.pulse.received(now_ms);
         }
         let written = out.write.len();
+        Unconverted::reject_all(self.unconverted(), &mut out.commands);
         self.abort_refused_commits(&mut out.commands);
         self.part(out);
         let mut frame = std::mem::replace(&mut self.frame, Frame::new(Verb::Send));
@@ -315,6 +316,10 @@ impl Session {
         self.decoder.allow_chunks(allowed);
     }
 
+    pub(crate) fn unconverted(&mut self) -> &mut Vec<Unconverted> {
+        &mut self.subscriptions.unconverted
+    }
+
     pub(crate) fn take_gap(&mut self) -> Option<Gap> {
         self.subscriptions.gap.take()
     }
@@ -338,7 +343,9 @@ impl Session {
             // After DISCONNECT nobody reads it: it goes to another consumer.
             Effect::Deliver(delivery) if self.phase == Phase::Connected => {
                 let (escapes, body) = (self.version.into(), self.prepared.take());
-                self.subscriptions.deliver(delivery, body, escapes, write);
+                let limit = self.config.inflate_limit;
+                self.subscriptions
+                    .deliver(delivery, body, Style { escapes, limit }, write);
             }
             Effect::BrowseEnd { subscription, .. } => {
                 if let Some(subscription) = self.subscriptions.get(*subscription) {

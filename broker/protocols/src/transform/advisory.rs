@@ -136,7 +136,10 @@ fn quoted_text(message: &Message) -> Option<Field> {
     if message.body.is_empty() || message.compressed || !plain::is_utf8_text(message) {
         return None;
     }
-    text("text", str::from_utf8(&plain::body(message).ok()?).ok())
+    text(
+        "text",
+        str::from_utf8(&plain::body(message, plain::InflateLimit::DEFAULT).ok()?).ok(),
+    )
 }
 
 fn connection(id: &ConnectionId) -> Vec<Field> {

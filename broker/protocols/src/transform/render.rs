@@ -4,10 +4,10 @@ use std::borrow::Cow;
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use replicamq_core::{MESSAGE_BYTES_MAX, Malformed, Primitive, PrimitiveList, PrimitiveMap};
+use replicamq_core::{Malformed, Primitive, PrimitiveList, PrimitiveMap};
 
 use super::{Style, Syntax};
-use crate::plain::{self, Unreadable};
+use crate::plain::{self, InflateLimit, Unreadable};
 
 type Written = Result<(), Unreadable>;
 
@@ -20,8 +20,15 @@ impl From<Malformed> for Unreadable {
     }
 }
 
-pub(super) fn value(value: &Primitive<'_>, style: Style) -> Result<String, Unreadable> {
-    let mut out = Output(String::new());
+pub(super) fn value(
+    value: &Primitive<'_>,
+    style: Style,
+    limit: InflateLimit,
+) -> Result<String, Unreadable> {
+    let mut out = Output {
+        text: String::new(),
+        bytes_max: limit.converted_bytes_max(),
+    };
     match style {
         Style::Described | Style::Amqp | Style::Mqtt => out.json(value)?,
         Style::ActiveMq(transformation) if transformation.syntax == Syntax::Xml => {
@@ -33,7 +40,7 @@ pub(super) fn value(value: &Primitive<'_>, style: Style) -> Result<String, Unrea
             out.put("}")?;
         }
     }
-    Ok(out.0)
+    Ok(out.text)
 }
 
 /// The name that XStream gives to the type of a value.
@@ -91,14 +98,17 @@ pub(super) fn xml_escaped(text: &str) -> String {
     escaped
 }
 
-struct Output(String);
+struct Output {
+    text: String,
+    bytes_max: usize,
+}
 
 impl Output {
     fn put(&mut self, text: &str) -> Written {
-        if self.0.len() + text.len() > MESSAGE_BYTES_MAX {
-            return Err(Unreadable::TooLarge);
+        if self.text.len() + text.len() > self.bytes_max {
+            return Err(Unreadable::TooLarge(self.bytes_max));
         }
-        self.0.push_str(text);
+        self.text.push_str(text);
         Ok(())
     }
 

@@ -36,7 +36,7 @@ fn wanting(name: &str) -> Wanted {
 }
 
 fn shown(message: &Message, wanted: Wanted) -> Result<String, Unreadable> {
-    let body = body(message, wanted.conversion(message))?;
+    let body = body(message, wanted.conversion(message), InflateLimit::DEFAULT)?;
     Ok(String::from_utf8(body.into_owned()).unwrap())
 }
 

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use futures::FutureExt;
 use replicamq_panics::{Scope, contain};
+use replicamq_protocols::session::InflateLimit;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinSet;
 
@@ -35,6 +36,7 @@ impl Connector {
 /// Starts the task that accepts and serves connections in `tasks`.
 pub(crate) fn start(
     (slots, message_bytes_max): (Places, usize),
+    inflate_limit: InflateLimit,
     inbox: InboxSender,
     lease: watch::Receiver<u64>,
     tasks: &mut JoinSet<()>,
@@ -45,6 +47,7 @@ pub(crate) fn start(
         inbox,
         lease,
         message_bytes_max,
+        inflate_limit,
     };
     tasks.spawn(acceptor.run(requests));
     Connector(connector)
@@ -55,6 +58,7 @@ struct Acceptor {
     inbox: InboxSender,
     lease: watch::Receiver<u64>,
     message_bytes_max: usize,
+    inflate_limit: InflateLimit,
 }
 
 impl Acceptor {
@@ -83,6 +87,10 @@ impl Acceptor {
         let mailbox = Arc::new(Mailbox::default());
         let driver = Driver::new(local, Arc::clone(&mailbox), slot);
         drivers.spawn(contain(Scope::Connection, driver.run(effects)).map(drop));
-        Ok(Session::new(mailbox, self.message_bytes_max))
+        Ok(Session::new(
+            mailbox,
+            self.message_bytes_max,
+            self.inflate_limit,
+        ))
     }
 }

@@ -132,6 +132,12 @@ impl Consumer {
         self.session.tell(Command::Acknowledge(accepted));
     }
 
+    /// Dead-letters and logs a delivery from [`Self::receive_stored`] that cannot be converted.
+    #[doc(hidden)]
+    pub fn reject_stored(&self, delivery: &core::Delivery, reason: String) {
+        reject(&self.session, delivery, reason);
+    }
+
     fn demand(&self, drained: Option<Receipt>) -> Command {
         Command::Credit {
             subscription: self.id,
@@ -191,7 +197,7 @@ fn decode(
         delivery.delivery,
         Disposition::Accepted,
     );
-    match local::read(&delivery.message, body) {
+    match local::read_within(&delivery.message, body, session.inflate_limit) {
         Ok(parts) => Ok(Delivery {
             message: Message::received(parts),
             session: Arc::clone(session),
@@ -200,14 +206,22 @@ fn decode(
             redeliveries: delivery.redeliveries,
         }),
         Err(error) => {
-            session.tell(Command::Acknowledge(Acknowledge {
-                disposition: Disposition::Poisoned,
-                cause: Some(error.to_string()),
-                ..acknowledge
-            }));
+            reject(session, delivery, error.to_string());
             Err(Error::Unreadable(error.to_string()))
         }
     }
+}
+
+fn reject(session: &Session, delivery: &core::Delivery, reason: String) {
+    crate::local::log_unconverted(delivery, &reason);
+    session.tell(Command::Acknowledge(Acknowledge {
+        cause: Some(reason),
+        ..Acknowledge::plain(
+            delivery.subscription,
+            delivery.delivery,
+            Disposition::Poisoned,
+        )
+    }));
 }
 
 impl Stream for Consumer {

@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use bytes::Bytes;
 use replicamq_core::{Command, Delivery, Receipt, Send, Subscribe, SubscriptionId};
 use replicamq_proto::store::v1::ExternalBody;
+use replicamq_protocols::session::InflateLimit;
 use tokio::sync::{Notify, Semaphore, mpsc, oneshot};
 
 use crate::Error;
@@ -94,15 +95,21 @@ impl Mailbox {
 pub(super) struct Session {
     mailbox: Arc<Mailbox>,
     pub(super) message_bytes_max: usize,
+    pub(super) inflate_limit: InflateLimit,
     pub(super) pending_replies: Semaphore,
     last_number: AtomicU64,
 }
 
 impl Session {
-    pub(super) fn new(mailbox: Arc<Mailbox>, message_bytes_max: usize) -> Self {
+    pub(super) fn new(
+        mailbox: Arc<Mailbox>,
+        message_bytes_max: usize,
+        inflate_limit: InflateLimit,
+    ) -> Self {
         Self {
             mailbox,
             message_bytes_max,
+            inflate_limit,
             pending_replies: Semaphore::new(PENDING_REPLIES_MAX),
             last_number: AtomicU64::new(0),
         }

@@ -117,8 +117,10 @@ impl Reader {
             Some(body) => (self.session.read_body(body).await).map_err(|_| Error::Closed)?,
             None => None,
         };
+        let limit = self.session.inflate_limit;
         Ok(move || {
-            let parts = local::read(&message, chunks).map_err(|error| error.to_string())?;
+            let parts =
+                local::read_within(&message, chunks, limit).map_err(|error| error.to_string())?;
             Ok(Message::received(parts))
         })
     }

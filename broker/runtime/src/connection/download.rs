@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use bytes::{Buf, Bytes, BytesMut};
-use replicamq_core::{CHUNK_BYTES, MESSAGE_BYTES_MAX, Transcoder};
+use replicamq_core::{CHUNK_BYTES, Transcoder};
 use replicamq_proto::store::v1::{ExternalBody, Message};
 use replicamq_protocols::session::{Conversion, Framing, Gap};
 use tokio::sync::OwnedSemaphorePermit;
@@ -138,7 +138,7 @@ impl Conversation<'_> {
             let turn = self.keeping_alive(self.budget.turn()).await?;
             let whole = self.load(&message).await?;
             let body = self
-                .keeping_alive(convert(whole, conversion, turn))
+                .keeping_alive(convert(whole, conversion, self.inflate_limit, turn))
                 .await??;
             if body.bytes() > CHUNK_BYTES && memory.is_none() {
                 memory = self.budget.try_converted(body.bytes());
@@ -172,7 +172,8 @@ impl Conversation<'_> {
     /// The message with its body inline, unless that is too large to convert.
     pub(super) async fn load(&mut self, message: &Arc<Message>) -> Result<Arc<Message>, End> {
         let body = message.external_body.as_ref();
-        let Some(body) = body.filter(|body| body.length <= MESSAGE_BYTES_MAX as u64) else {
+        let Some(body) = body.filter(|body| body.length <= self.inflate_limit.stored_bytes_max())
+        else {
             return Ok(Arc::clone(message));
         };
         let whole = self.keeping_alive(self.local.read_body(body)).await??;

@@ -3,8 +3,10 @@
 use std::net::SocketAddr;
 
 use replicamq_core::{Command, ConnectionId};
-use replicamq_protocols::session::Refusals;
+use replicamq_protocols::session::{Refusals, Unconverted};
 use replicamq_transport::clock;
+
+use crate::local::log_unconverted;
 
 /// The refusals of one connection that get a line each in one interval.
 const LINES_MAX: u32 = 10;
@@ -64,11 +66,7 @@ impl RefusalLog {
         if refusals.texts.is_empty() && self.unlogged == 0 {
             return;
         }
-        let now_ms = clock::monotonic_ms();
-        if now_ms >= self.interval_ends_ms {
-            self.summarize();
-            (self.interval_ends_ms, self.lines) = (now_ms + INTERVAL_MS, 0);
-        }
+        self.renew_interval();
         self.unlogged += refusals.more;
         let (connection, user) = (self.connection.0, self.user.as_deref());
         let client_id = self.client_id.as_deref();
@@ -79,6 +77,24 @@ impl RefusalLog {
             } else {
                 self.unlogged += 1;
             }
+        }
+    }
+
+    pub(super) fn write_unconverted(&mut self, one: &Unconverted) {
+        self.renew_interval();
+        if self.lines < LINES_MAX {
+            self.lines += 1;
+            log_unconverted(one.delivery(), &one.reason());
+        } else {
+            self.unlogged += 1;
+        }
+    }
+
+    fn renew_interval(&mut self) {
+        let now_ms = clock::monotonic_ms();
+        if now_ms >= self.interval_ends_ms {
+            self.summarize();
+            (self.interval_ends_ms, self.lines) = (now_ms + INTERVAL_MS, 0);
         }
     }
 

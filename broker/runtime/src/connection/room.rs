@@ -11,12 +11,12 @@ use futures::future::BoxFuture;
 use replicamq_core::CHUNK_BYTES;
 use replicamq_panics::inherit;
 use replicamq_proto::store::v1::Message;
-use replicamq_protocols::session::{Body, Conversion};
+use replicamq_protocols::session::{Body, Conversion, InflateLimit};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::base::memory::Shares;
 
-/// Bodies that are inflated at the same time: each takes a thread, and up to 32 MiB twice.
+/// Bodies that are inflated at the same time: each takes a thread, and up to `inflated_bytes_max` twice.
 pub(super) const INFLATING_MAX: usize = 2;
 
 /// What all connections may have together.
@@ -99,11 +99,12 @@ async fn acquire(share: &Arc<Semaphore>, count: usize) -> OwnedSemaphorePermit {
 pub(super) async fn convert(
     message: Arc<Message>,
     conversion: Option<Conversion>,
+    limit: InflateLimit,
     turn: OwnedSemaphorePermit,
 ) -> io::Result<Body> {
     let convert = move || {
         let _turn = turn;
-        Body::converted(&message, conversion)
+        Body::within(&message, conversion, limit)
     };
     Ok(tokio::task::spawn_blocking(inherit(convert)).await?)
 }

@@ -47,6 +47,7 @@ impl<'a> Conversation<'a> {
             budget: &settings.budget,
             login_budget: settings.login_budget.as_ref(),
             rules: settings.rules,
+            inflate_limit: settings.session.inflate_limit,
             identity,
             room: Room::Own,
             withheld: None,

@@ -389,8 +389,11 @@ async fn a_body_is_inflated_where_it_holds_up_nobody() {
     let early = one.try_read(&mut [0]).map_err(|error| error.kind());
     assert_eq!(early, Err(io::ErrorKind::WouldBlock));
     drop(taken);
-    let said = until_nul(one).await;
-    assert!(said.contains("transformation-error:"), "{said}");
+    assert!(matches!(port.hears().await, Command::Written { .. }));
+    let Command::Acknowledge(rejection) = port.hears().await else {
+        panic!("the corrupt body was not rejected");
+    };
+    assert_eq!(rejection.cause.unwrap(), "the body cannot be decompressed");
 }
 
 #[tokio::test]

@@ -13,6 +13,7 @@ use replicamq_core::{ClientKind, Peer, Principal};
 use replicamq_panics::{Scope, contain};
 use replicamq_proto::archive::v1::{Target, TargetKind};
 use replicamq_protocols::detect::{DETECT_BYTES_MAX, TLS_FIRST_BYTE};
+use replicamq_protocols::session::InflateLimit;
 use replicamq_transport::{clock, proxy};
 use tokio::net::TcpStream;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -102,9 +103,10 @@ impl Context {
         // A client is counted once, by `admit`. This second limit bounds the connections that have no client.
         let connections = Places::of_broker(port.setup.config.limits.connections_max);
         let lease = port.settings.lease().clone();
+        let limit = InflateLimit(port.setup.config.inflated_bytes_max());
         let bytes_max = port.setup.port.frame_bytes_max;
         Self(Arc::new(Shared {
-            connector: client::start((connections, bytes_max), inbox.clone(), lease, tasks),
+            connector: client::start((connections, bytes_max), limit, inbox.clone(), lease, tasks),
             setup: port.setup,
             settings: port.settings,
             spawner: port.spawner,

@@ -1,6 +1,7 @@
 //! Opens and closes the in-process transport together with the client ports.
 
 use replicamq_config::Config;
+use replicamq_protocols::session::InflateLimit;
 use tokio::sync::watch;
 use tokio::task::{JoinError, JoinSet};
 
@@ -13,6 +14,7 @@ use crate::progress::Progress;
 #[derive(Debug)]
 pub(crate) struct InProcess {
     message_bytes_max: usize,
+    inflate_limit: InflateLimit,
     lease: watch::Receiver<u64>,
     progress: Progress,
     tasks: JoinSet<()>,
@@ -22,6 +24,7 @@ impl InProcess {
     pub(crate) fn new(config: &Config, lease: watch::Receiver<u64>, progress: Progress) -> Self {
         Self {
             message_bytes_max: config.limits.frame_bytes_max,
+            inflate_limit: InflateLimit(config.inflated_bytes_max()),
             lease,
             progress,
             tasks: JoinSet::new(),
@@ -30,7 +33,13 @@ impl InProcess {
 
     pub(crate) fn open(&mut self, slots: Places, inbox: InboxSender) {
         let limits = (slots, self.message_bytes_max);
-        let connector = start(limits, inbox, self.lease.clone(), &mut self.tasks);
+        let connector = start(
+            limits,
+            self.inflate_limit,
+            inbox,
+            self.lease.clone(),
+            &mut self.tasks,
+        );
         self.progress.serving(Some(connector));
     }
 

@@ -4,7 +4,7 @@ mod overrides;
 
 use std::sync::Arc;
 
-use replicamq_protocols::session::{OpenWireSettings, SessionConfig};
+use replicamq_protocols::session::{InflateLimit, OpenWireSettings, SessionConfig};
 use replicamq_protocols::stomp;
 use replicamq_protocols::websocket::Origins;
 use tokio::sync::{Semaphore, watch};
@@ -148,6 +148,7 @@ fn settings(config: &Config, tls: Option<Arc<Acceptor>>, shares: Shares) -> Sett
     let session = SessionConfig {
         large_frames_bytes_max: shares.frames,
         compatibility: config.compatibility,
+        inflate_limit: InflateLimit(config.inflated_bytes_max()),
         keeps_user_id: !config.populate_jmsx_user_id,
         stomp,
         openwire,

@@ -26,7 +26,7 @@ use super::{
     SCHEDULING, SERIALIZED_OBJECT, content_type,
 };
 use crate::amqp::types::{Reader, Value, Writer, code};
-use crate::plain::{self, Body, Unreadable};
+use crate::plain::{self, Body, InflateLimit, Unreadable};
 use crate::session::{Gap, Rendition, for_amqp, for_bytes};
 use crate::transform::{self, Conversion};
 
@@ -48,14 +48,23 @@ fn is_native(message: &Message) -> bool {
     }
 }
 
+/// The settings of a delivery that depend on its link.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Options {
+    pub(crate) compatibility: Compatibility,
+    pub(crate) limit: InflateLimit,
+    /// A browser consumes nothing, so it gets an error property in place of a body that cannot be converted.
+    pub(crate) is_browser: bool,
+}
+
 /// Appends the sections of a delivery. If its body is stored in chunks, the result says where they belong.
 pub(crate) fn encode(
     delivery: &Delivery,
     prepared: Option<Body>,
     unix_ms: u64,
-    compatibility: Compatibility,
+    options: Options,
     out: &mut BytesMut,
-) -> Option<Gap> {
+) -> Result<Option<Gap>, Unreadable> {
     let message = &*delivery.message;
     let rendition = for_amqp(message).filter(|_| prepared.is_none());
     let mut tail_bytes = 0;
@@ -64,18 +73,28 @@ pub(crate) fn encode(
         let mut transport = sections.header;
         let priority = transport.nth(1).and_then(|field| field.ok()?.integer());
         put_header(delivery, priority, unix_ms, out);
-        put_native(message, &sections, rendition, compatibility, out);
+        put_native(message, &sections, rendition, options.compatibility, out);
         tail_bytes = sections.footer.len();
     } else {
+        let body = match (prepared, rendition) {
+            (Some(Body(made)), _) => made.map(Converted::Section),
+            (None, Some(_)) => Ok(Converted::Payload(Cow::default())),
+            (None, None) => convert(message, options.limit),
+        };
+        if let Err(reason) = body
+            && !options.is_browser
+        {
+            return Err(reason);
+        }
         put_header(delivery, None, unix_ms, out);
-        put_converted(message, prepared, rendition, out);
+        put_converted(message, body, rendition, out);
     }
-    rendition.map(|(conversion, bytes)| Gap {
+    Ok(rendition.map(|(conversion, bytes)| Gap {
         message: Arc::clone(&delivery.message),
         conversion,
         bytes,
         tail_bytes,
-    })
+    }))
 }
 
 /// `sent_priority` is the producer's, which may exceed the range of JMS.
@@ -185,16 +204,11 @@ enum Converted<'a> {
 
 fn put_converted(
     message: &Message,
-    prepared: Option<Body>,
+    body: Result<Converted<'_>, Unreadable>,
     rendition: Option<Rendition>,
     out: &mut BytesMut,
 ) {
     let view = MessageView::new(message);
-    let body = match (prepared, rendition) {
-        (Some(Body(made)), _) => made.map(Converted::Section),
-        (None, Some(_)) => Ok(Converted::Payload(Cow::default())),
-        (None, None) => convert(message),
-    };
     // The first of several properties with one name counts, because an AMQP map must not repeat a key.
     let mut seen = BTreeSet::new();
     let is_simple =
@@ -334,7 +348,7 @@ fn put_payload_head(message: &Message, length: u64, out: &mut BytesMut) {
     put_length(format, length, out);
 }
 
-fn convert(message: &Message) -> Result<Converted<'_>, Unreadable> {
+fn convert(message: &Message, limit: InflateLimit) -> Result<Converted<'_>, Unreadable> {
     let view = MessageView::new(message);
     let section = |value: Primitive<'_>| {
         let mut out = BytesMut::new();
@@ -344,13 +358,13 @@ fn convert(message: &Message) -> Result<Converted<'_>, Unreadable> {
     match view.body_kind() {
         BodyKind::Empty => section(Primitive::Null),
         BodyKind::Text if is_null_text(message) => section(Primitive::Null),
-        BodyKind::Text | BodyKind::Bytes => plain::body(message).map(Converted::Payload),
-        BodyKind::Object => transform::content(message).map(Converted::Payload),
+        BodyKind::Text | BodyKind::Bytes => plain::body(message, limit).map(Converted::Payload),
+        BodyKind::Object => transform::content(message, limit).map(Converted::Payload),
         BodyKind::Map => section(Primitive::Map(PrimitiveMap::new(&transform::content(
-            message,
+            message, limit,
         )?))),
         BodyKind::Stream => section(Primitive::List(PrimitiveList::stream(&transform::content(
-            message,
+            message, limit,
         )?))),
         BodyKind::Blob => {
             let url = view.header(header::BLOB_URL).unwrap_or_default();
@@ -360,14 +374,16 @@ fn convert(message: &Message) -> Result<Converted<'_>, Unreadable> {
 }
 
 /// The body section for a message of another format, whose body is in memory.
-pub(crate) fn body_section(message: &Message) -> Result<Vec<u8>, Unreadable> {
-    match convert(message)? {
+pub(crate) fn body_section(message: &Message, limit: InflateLimit) -> Result<Vec<u8>, Unreadable> {
+    match convert(message, limit)? {
         Converted::Section(section) => Ok(section),
         Converted::Payload(bytes) => {
-            let mut out = BytesMut::with_capacity(bytes.len() + 8);
-            put_payload_head(message, bytes.len() as u64, &mut out);
-            out.put_slice(&bytes);
-            Ok(out.into())
+            let mut head = BytesMut::new();
+            put_payload_head(message, bytes.len() as u64, &mut head);
+            let mut section = bytes.into_owned();
+            section.reserve_exact(head.len());
+            section.splice(..0, head);
+            Ok(section)
         }
     }
 }

@@ -74,17 +74,18 @@ fn delivery(message: &Message) -> Delivery {
     }
 }
 
+const OPTIONS: Options = Options {
+    compatibility: Compatibility::Native,
+    limit: plain::InflateLimit::DEFAULT,
+    is_browser: false,
+};
+
 fn delivered(message: &Message) -> BytesMut {
     let mut out = BytesMut::new();
     assert!(
-        encode(
-            &delivery(message),
-            None,
-            NOW_MS,
-            Compatibility::Native,
-            &mut out
-        )
-        .is_none()
+        encode(&delivery(message), None, NOW_MS, OPTIONS, &mut out)
+            .unwrap()
+            .is_none()
     );
     out
 }
@@ -193,7 +194,7 @@ fn each_body_has_its_jms_type() {
     ] {
         let message = stored(&bytes);
         assert_eq!(message.body_type(), body_type, "{bytes:x?}");
-        assert_eq!(*plain::body(&message).unwrap(), *content);
+        assert_eq!(*plain::body(&message, OPTIONS.limit).unwrap(), *content);
         assert_eq!(bare(&delivered(&message)), bytes);
     }
 }
@@ -230,7 +231,7 @@ fn the_broker_changes_only_the_header_and_the_annotations() {
         ..delivery(&message)
     };
     let mut out = BytesMut::new();
-    encode(&again, None, NOW_MS + 100, Compatibility::Native, &mut out);
+    encode(&again, None, NOW_MS + 100, OPTIONS, &mut out).unwrap();
     let header = encoded(|out| {
         out.composite(HEADER, |it| {
             it.null().ubyte(200).uint(400).null().uint(2);
@@ -365,14 +366,9 @@ fn a_large_payload_passes_in_chunks() {
         let (message, body) = uploaded(&bytes, frame_bytes);
         assert!(message.body_type() == BodyType::Text && body == text.as_bytes());
         let mut out = BytesMut::new();
-        let gap = encode(
-            &delivery(&message),
-            None,
-            NOW_MS,
-            Compatibility::Native,
-            &mut out,
-        )
-        .unwrap();
+        let gap = encode(&delivery(&message), None, NOW_MS, OPTIONS, &mut out)
+            .unwrap()
+            .unwrap();
         let (head, tail) = out.split_at(out.len() - gap.tail_bytes);
         assert!(bare(&[head, &body, tail].concat()) == bytes);
     }
@@ -418,7 +414,14 @@ fn a_body_that_cannot_be_converted_is_reported() {
     })
     .unwrap();
     message.compressed = true;
-    let parts = local::read(&stored(&delivered(&message)), None).unwrap();
+    let (delivery, mut out) = (delivery(&message), BytesMut::new());
+    assert!(encode(&delivery, None, NOW_MS, OPTIONS, &mut out).is_err());
+    let browser = Options {
+        is_browser: true,
+        ..OPTIONS
+    };
+    encode(&delivery, None, NOW_MS, browser, &mut out).unwrap();
+    let parts = local::read(&stored(&out), None).unwrap();
     assert!(parts.properties.contains_key("transformation-error"));
 }
 

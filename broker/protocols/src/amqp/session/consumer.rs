@@ -112,6 +112,12 @@ impl Consumer {
         self.taken += 1;
     }
 
+    /// Counts a delivery that used the core's credit but not the client's. Returns whether that made the grant stale.
+    pub(super) fn skip(&mut self) -> bool {
+        self.taken += 1;
+        std::mem::replace(&mut self.grant, Grant::Stale) != Grant::Stale
+    }
+
     fn may_send(&self, channel: &Channel) -> bool {
         let may_begin = self.credit > 0 && channel.busy.is_none();
         channel.remote_window > 0 && (may_begin || self.outgoing.is_some())

@@ -4,11 +4,12 @@ use bytes::{Bytes, BytesMut};
 use replicamq_core::Delivery;
 
 use super::Session;
+use super::consumer::Consumer;
 use super::settle::{Unsettled, wire_id};
 use crate::amqp::error::{Error, condition};
 use crate::amqp::types::code;
 use crate::amqp::{descriptor, frame, message};
-use crate::session::{Framing, Gap};
+use crate::session::{Framing, Gap, Unconverted};
 
 /// The largest frame that the broker sends, whatever the client accepts.
 const FRAME_BYTES_MAX: usize = 1 << 20;
@@ -87,7 +88,7 @@ fn set_more(header: &mut [u8], more: bool) {
 }
 
 impl Session {
-    /// Starts or continues a delivery that has credit and window. Returns whether its last frame is written.
+    /// Starts or continues a delivery that has credit and window. Returns whether it is complete or rejected.
     pub(super) fn send_frames(
         &mut self,
         delivery: &Delivery,
@@ -102,21 +103,23 @@ impl Session {
         };
         if consumer.outgoing.is_none() {
             let start = write.len();
-            frame::put(
-                write,
-                consumer.place.channel,
-                descriptor::TRANSFER,
-                |fields| {
-                    fields
-                        .uint(consumer.place.handle)
-                        .uint(wire_id(channel.next_delivery));
-                    fields.binary(&delivery.delivery.0.to_be_bytes()).uint(0);
-                    fields.bool(consumer.is_presettled).bool(false);
-                },
-            );
+            put_transfer(consumer, channel.next_delivery, delivery, write);
             let payload_at = write.len();
-            let (body, mode) = (self.prepared.take(), self.config.compatibility);
-            let gap = message::encode(delivery, body, self.unix_ms, mode, write);
+            let options = message::Options {
+                compatibility: self.config.compatibility,
+                limit: self.config.inflate_limit,
+                is_browser: consumer.is_browser,
+            };
+            let body = self.prepared.take();
+            let gap = match message::encode(delivery, body, self.unix_ms, options, write) {
+                Ok(gap) => gap,
+                Err(reason) => {
+                    write.truncate(start);
+                    self.unconverted.push(Unconverted::new(delivery, reason));
+                    self.stale_credit.extend(consumer.skip().then_some(link));
+                    return Ok(true);
+                }
+            };
             let bytes = (write.len() - payload_at) as u64 + gap.as_ref().map_or(0, |gap| gap.bytes);
             if (1..bytes).contains(&consumer.message_bytes_max) {
                 write.truncate(start);
@@ -155,6 +158,19 @@ impl Session {
         }
         Ok(true)
     }
+}
+
+fn put_transfer(consumer: &Consumer, number: u64, delivery: &Delivery, write: &mut BytesMut) {
+    frame::put(
+        write,
+        consumer.place.channel,
+        descriptor::TRANSFER,
+        |fields| {
+            fields.uint(consumer.place.handle).uint(wire_id(number));
+            fields.binary(&delivery.delivery.0.to_be_bytes()).uint(0);
+            fields.bool(consumer.is_presettled).bool(false);
+        },
+    );
 }
 
 /// Removes a delivery that was written as one frame from the output.

@@ -11,7 +11,7 @@ use super::{QOS, RETAIN, RETAINED, printable};
 use crate::amqp::message::id::Id;
 use crate::amqp::message::{SERIALIZED_OBJECT, content_type};
 use crate::mqtt::topic;
-use crate::plain::{self, Body, Unreadable};
+use crate::plain::{self, Body, InflateLimit, Unreadable};
 use crate::session::for_bytes;
 use crate::transform::{self, Conversion};
 
@@ -37,23 +37,32 @@ pub(crate) fn is_laborious(message: &Message) -> bool {
     for_bytes(message).is_none() && transform::is_laborious(message, Some(Conversion::MQTT))
 }
 
-/// A body that cannot be decompressed or converted yields an empty payload.
-pub(crate) fn payload(message: &Message, prepared: Option<Body>) -> Payload<'_> {
-    match (prepared, for_bytes(message)) {
-        (Some(Body(made)), _) => Payload::Inline(made.unwrap_or_default().into()),
+/// Fails if the body cannot be decompressed or converted.
+pub(crate) fn payload(
+    message: &Message,
+    prepared: Option<Body>,
+    limit: InflateLimit,
+) -> Result<Payload<'_>, Unreadable> {
+    Ok(match (prepared, for_bytes(message)) {
+        (Some(Body(made)), _) => Payload::Inline(made?.into()),
         (None, Some((conversion, length))) => Payload::External(conversion, length),
-        (None, None) => Payload::Inline(inline_payload(message).unwrap_or_default()),
-    }
+        (None, None) => Payload::Inline(inline_payload(message, limit)?),
+    })
 }
 
 /// The payload of a message whose body is in memory.
-pub(crate) fn inline_payload(message: &Message) -> Result<Cow<'_, [u8]>, Unreadable> {
+pub(crate) fn inline_payload(
+    message: &Message,
+    limit: InflateLimit,
+) -> Result<Cow<'_, [u8]>, Unreadable> {
     let view = MessageView::new(message);
     match view.body_kind() {
         BodyKind::Empty => Ok(Cow::default()),
-        BodyKind::Text | BodyKind::Bytes => plain::body(message),
-        BodyKind::Map | BodyKind::Stream => transform::body(message, Some(Conversion::DESCRIBED)),
-        BodyKind::Object => transform::content(message),
+        BodyKind::Text | BodyKind::Bytes => plain::body(message, limit),
+        BodyKind::Map | BodyKind::Stream => {
+            transform::body(message, Some(Conversion::DESCRIBED), limit)
+        }
+        BodyKind::Object => transform::content(message, limit),
         BodyKind::Blob => Ok(view
             .header(header::BLOB_URL)
             .unwrap_or_default()

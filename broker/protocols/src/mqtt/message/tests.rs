@@ -178,7 +178,7 @@ fn a_jms_map_becomes_json_and_its_properties_valid_strings() {
     ];
     assert_eq!(forwarded(&message, NOW_MS), expected.concat());
     assert_eq!(
-        payload(&message, None),
+        payload(&message, None, crate::plain::InflateLimit::DEFAULT).unwrap(),
         Payload::Inline(br#"{"k":1}"#.into())
     );
 }

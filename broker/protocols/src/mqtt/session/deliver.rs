@@ -21,7 +21,7 @@ use crate::mqtt::message;
 use crate::mqtt::packet::{Ack, ConnectProperties};
 use crate::mqtt::wire::kind;
 use crate::mqtt::write::Writer;
-use crate::session::Outputs;
+use crate::session::{Outputs, Unconverted};
 
 /// The unacknowledged deliveries of a client that sets no receive maximum.
 const WINDOW_DEFAULT: u32 = 256;
@@ -81,6 +81,7 @@ enum Flight {
 #[derive(Debug, Default)]
 pub(super) struct Deliveries {
     pub(super) encoder: Encoder,
+    pub(super) unconverted: Vec<Unconverted>,
     window: u32,
     credit: u32,
     qos_0_credit: u32,
@@ -137,6 +138,7 @@ impl Deliveries {
     }
 
     pub(super) fn take_commands(&mut self, commands: &mut Vec<Command>) {
+        Unconverted::reject_all(&mut self.unconverted, commands);
         if !self.commands.is_empty() {
             commands.extend(std::mem::take(&mut self.commands));
         }
@@ -144,6 +146,7 @@ impl Deliveries {
 
     /// Acknowledges the QoS 0 deliveries that have been written.
     pub(super) fn report(&mut self, commands: &mut Vec<Command>) {
+        Unconverted::reject_all(&mut self.unconverted, commands);
         if !self.unwritten.is_empty() {
             commands.extend(std::mem::take(&mut self.unwritten));
         }
@@ -318,6 +321,14 @@ impl Session {
         if may_expire && (1..=self.unix_ms).contains(&delivery.message.expires_ms) {
             return handle.acknowledge(Disposition::Expired, &mut deliveries.commands);
         }
+        let payload = match message::payload(&delivery.message, body, self.config.inflate_limit) {
+            Ok(payload) => payload,
+            Err(reason) => {
+                return deliveries
+                    .unconverted
+                    .push(Unconverted::new(delivery, reason));
+            }
+        };
         let header = Header {
             writer: self.writer,
             qos,
@@ -327,7 +338,7 @@ impl Session {
             virtual_topics: self.config.mqtt.virtual_topics,
         };
         let encoder = &mut deliveries.encoder;
-        if let Err(oversized) = encoder.publish(header, &delivery.message, body, write) {
+        if let Err(oversized) = encoder.publish(header, &delivery.message, payload, write) {
             self.refusals.add(&oversized);
             return handle.acknowledge(Disposition::Accepted, &mut deliveries.commands);
         }

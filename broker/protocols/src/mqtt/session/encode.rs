@@ -68,7 +68,7 @@ impl Encoder {
         &mut self,
         header: Header,
         message: &Arc<Message>,
-        body: Option<Body>,
+        payload: Payload<'_>,
         out: &mut BytesMut,
     ) -> Result<(), Oversized> {
         let is_v5 = header.writer.version == Version::V5;
@@ -81,7 +81,6 @@ impl Encoder {
             None if header.virtual_topics => topic::name_of_virtual(&message.destination),
             None => topic::name(&message.destination),
         };
-        let payload = message::payload(message, body);
         let mut length = 2 + name.len() + header.packet_id.map_or(0, |_| 2);
         length += match &payload {
             Payload::Inline(bytes) => bytes.len(),

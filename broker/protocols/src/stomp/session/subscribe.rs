@@ -68,6 +68,7 @@ impl Session {
             name,
             mode,
             wanted: wanted(frame),
+            is_browser: browse,
             destination: destination.to_owned(),
             durable: durable.map(str::to_owned),
             acknowledges: asked != AcknowledgeMode::Auto,

@@ -9,8 +9,8 @@ use replicamq_core::{AcknowledgeMode, Command, Delivery, DeliveryId, MessageView
 use replicamq_proto::store::v1::{BodyType, Message};
 
 use super::outstanding::Outstanding;
-use crate::plain::{self, Body};
-use crate::session::{Gap, for_stomp};
+use crate::plain::{self, Body, InflateLimit, Unreadable};
+use crate::session::{Gap, Unconverted, for_stomp};
 use crate::stomp::Version;
 use crate::stomp::write::{
     Escapes, Part, put_bare_body, put_body, put_decimal, put_gap, put_header, put_number_header,
@@ -51,6 +51,9 @@ pub(super) struct Subscription {
     pub(super) durable: Option<String>,
     pub(super) outstanding: Outstanding,
     pub(super) wanted: Wanted,
+    /// A body that cannot be converted is replaced by an error header. A browser consumes nothing, and a client
+    /// that asks for descriptions leaves such a message in its queue.
+    accepts_errors: bool,
     /// The newest delivery that the client has to acknowledge.
     pub(super) last_delivery: Option<DeliveryId>,
     destination: String,
@@ -68,10 +71,18 @@ pub(super) struct Opening {
     pub(super) name: Name,
     pub(super) mode: AcknowledgeMode,
     pub(super) wanted: Wanted,
+    pub(super) is_browser: bool,
     pub(super) destination: String,
     pub(super) durable: Option<String>,
     /// The client means to send ACKs, even if a browser needs none.
     pub(super) acknowledges: bool,
+}
+
+/// The settings of a session that affect its MESSAGE frames.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Style {
+    pub(super) escapes: Escapes,
+    pub(super) limit: InflateLimit,
 }
 
 /// All subscriptions of a session.
@@ -85,6 +96,7 @@ pub(super) struct Subscriptions {
     unreported: Vec<SubscriptionId>,
     /// Where the last MESSAGE lacks its body.
     pub(super) gap: Option<Gap>,
+    pub(super) unconverted: Vec<Unconverted>,
 }
 
 impl Subscriptions {
@@ -166,6 +178,7 @@ impl Subscriptions {
 
     /// Tells the core what has gone to the socket.
     pub(super) fn report(&mut self, commands: &mut Vec<Command>) {
+        Unconverted::reject_all(&mut self.unconverted, commands);
         for id in self.unreported.drain(..) {
             let subscription = self.by_id.get_mut(&id);
             if let Some(last) = subscription.and_then(|each| each.unreported.take()) {
@@ -183,13 +196,16 @@ impl Subscriptions {
         &mut self,
         delivery: &Delivery,
         body: Option<Body>,
-        escapes: Escapes,
+        style: Style,
         out: &mut BytesMut,
     ) {
         let Some(subscription) = self.by_id.get_mut(&delivery.subscription) else {
             return;
         };
-        self.gap = subscription.write(delivery, body, escapes, out);
+        match subscription.write(delivery, body, style, out) {
+            Ok(gap) => self.gap = gap,
+            Err(reason) => return self.unconverted.push(Unconverted::new(delivery, reason)),
+        }
         match subscription.mode {
             AcknowledgeMode::Auto => {
                 if subscription.unreported.replace(delivery.delivery).is_none() {
@@ -229,6 +245,7 @@ impl Subscription {
             durable: opening.durable,
             outstanding,
             wanted: opening.wanted,
+            accepts_errors: opening.is_browser || opening.wanted == Wanted::Described,
             last_delivery: None,
             destination: opening.destination,
             head: head.to_vec(),
@@ -241,19 +258,23 @@ impl Subscription {
         &self,
         delivery: &Delivery,
         body: Option<Body>,
-        escapes: Escapes,
+        style: Style,
         out: &mut BytesMut,
-    ) -> Option<Gap> {
+    ) -> Result<Option<Gap>, Unreadable> {
         let message: &Message = &delivery.message;
-        self.write_head(delivery, escapes, out);
+        let Style { escapes, limit } = style;
         let streamed = for_stomp(message).filter(|_| body.is_none());
         let conversion = self.wanted.conversion(message);
         let body = body.map_or_else(
-            || transform::body(message, conversion),
+            || transform::body(message, conversion, limit),
             |Body(made)| made.map(Cow::Owned),
         );
+        let failure = body.as_ref().err().filter(|_| streamed.is_none());
+        if let Some(reason) = failure.filter(|_| !self.accepts_errors) {
+            return Err(*reason);
+        }
+        self.write_head(delivery, escapes, out);
         if self.wanted == Wanted::Described {
-            let failure = body.as_ref().err().filter(|_| streamed.is_none());
             let description = transform::description(message, failure.copied());
             put_header(out, transform::BODY_TYPE_HEADER, description, escapes);
         }
@@ -278,12 +299,12 @@ impl Subscription {
                 .external_body
                 .as_ref()
                 .is_some_and(|body| body.has_nul);
-            return Some(Gap {
+            return Ok(Some(Gap {
                 message: Arc::clone(&delivery.message),
                 conversion,
                 bytes,
                 tail_bytes: put_gap(out, (has_nul || !is_text).then_some(bytes)),
-            });
+            }));
         }
         let body = body.unwrap_or_else(|unreadable| {
             put_header(
@@ -299,7 +320,7 @@ impl Subscription {
         } else {
             put_body(out, &body);
         }
-        None
+        Ok(None)
     }
 
     /// Writes the command and the headers that the broker sets on every MESSAGE.

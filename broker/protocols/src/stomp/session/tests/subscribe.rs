@@ -357,7 +357,7 @@ fn a_browser_is_told_the_end() {
 #[test]
 fn a_message_of_a_jms_client_is_headers_and_a_body() {
     let mut talk = Talk::connected(Version::V1_2);
-    talk.says("SUBSCRIBE\nid:s\ndestination:/queue/a\n\n\0");
+    talk.says("SUBSCRIBE\nid:s\nbrowser:true\ndestination:/queue/a\n\n\0");
     let head =
         "MESSAGE\nsubscription:s\nmessage-id:m\ndestination:/queue/a\ntimestamp:5\npriority:4\n";
     for (kind, body, expected) in [
@@ -427,8 +427,13 @@ fn a_body_that_takes_long_to_inflate_may_be_made_before() {
     let text = talk.gets();
     assert!(text.ends_with("\n\ninflated^@"), "{text}");
     talk.effect(&large);
-    let text = talk.gets();
-    assert!(text.contains("transformation-error:"), "{text}");
+    assert_eq!(talk.gets(), "");
+    let mut commands = Vec::new();
+    talk.session.written(&mut commands);
+    let [Command::Acknowledge(rejection), Command::Written { .. }] = &commands[..] else {
+        panic!("{commands:?}");
+    };
+    assert_eq!(rejection.disposition, replicamq_core::Disposition::Poisoned);
 }
 
 #[test]

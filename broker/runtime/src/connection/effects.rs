@@ -1,0 +1,79 @@
+//! Passes the core's effects to the session, and writes the resulting frames.
+
+use std::sync::Arc;
+
+use replicamq_core::Effect;
+use replicamq_protocols::session::Unconverted;
+use replicamq_transport::clock;
+
+use super::{Conversation, End, WRITE_BYTES, buffers, whole};
+
+impl Conversation<'_> {
+    /// A message may be many times as large when it is written as in the core, which bounds what is in a
+    /// group: its body may have been deflated. So each goes to the socket before the next is made.
+    pub(super) async fn encode(&mut self, first: Vec<Effect>) -> Result<(), End> {
+        let now_ms = clock::monotonic_ms();
+        let mut group = Some(first);
+        while let Some(mut effects) = group.take() {
+            self.session.set_unix_ms(clock::unix_ms());
+            for effect in &mut effects {
+                if self.out.write.len() >= WRITE_BYTES {
+                    self.write_out().await?;
+                    // Others have their turn, however fast this client reads.
+                    tokio::task::yield_now().await;
+                }
+                if self.session.laborious(effect).is_some() {
+                    self.write_out().await?;
+                }
+                // The client may have left it meanwhile.
+                let mut memory = match self.session.laborious(effect).cloned() {
+                    Some(message) => {
+                        let conversion = self.session.conversion(effect);
+                        Box::pin(self.convert(message, conversion)).await?
+                    }
+                    None => None,
+                };
+                let mut stored = None;
+                if let Some(message) = whole::message_of(effect)
+                    && self.session.needs_inline_body(message)
+                {
+                    stored = Some(Arc::clone(message));
+                    memory = Box::pin(self.inline(message)).await?;
+                }
+                buffers::borrow_output(&mut self.out.write);
+                let from = self.out.write.len();
+                self.session.effect(effect, now_ms, &mut self.out.write);
+                if let Some(stored) = stored
+                    && let Some(inline) = whole::message_of(effect)
+                {
+                    // The group would keep the body in memory.
+                    *inline = stored;
+                }
+                match self.session.take_gap() {
+                    // Boxed, so that an idle connection's task does not carry its state.
+                    Some(gap) => Box::pin(self.download(&gap, from)).await?,
+                    None => self.enclose(from),
+                }
+                if let Some(all) = self.session.take_unconverted() {
+                    Box::pin(self.reject(all)).await?;
+                }
+                if let Some(memory) = memory {
+                    Box::pin(self.write_whole(memory)).await?;
+                }
+            }
+            if self.out.write.len() < WRITE_BYTES {
+                group = self.ahead.pop().or_else(|| self.outbox.try_recv().ok());
+            }
+        }
+        Ok(())
+    }
+
+    /// The rejections bypass the quota's backlog, as the reports of later written deliveries do.
+    async fn reject(&mut self, all: Vec<Unconverted>) -> Result<(), End> {
+        for one in all {
+            self.refusals.write_unconverted(&one);
+            self.out.commands.push(one.rejection());
+        }
+        self.hand_over(0).await
+    }
+}
