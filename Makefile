@@ -207,6 +207,10 @@ sim: ## simulate a cluster under faults: SEEDS=n [FROM=m] runs many seeds, SEED=
 sim-resize: ## simulate a cluster that grows and shrinks under faults, with the same variables as sim
 	@cargo sim --locked -- --exact every_seed_keeps_the_promises_while_the_size_changes
 
+.PHONY: sim-jms
+sim-jms: ## simulate a cluster whose consumers behave like ActiveMQ's Java client, with the same variables as sim
+	@cargo sim --locked -- --exact every_seed_removes_only_what_java_clients_finished
+
 .PHONY: sim-network
 sim-network: ## simulate a network of two or three clusters under faults, with the same variables as sim
 	@cargo sim --locked -- --exact every_seed_of_a_network_consumes_each_message_once

@@ -4,7 +4,7 @@
 //! `cargo sim` runs a bounded batch; `make sim SEEDS=100000` more of them,
 //! `FROM=5000` from another one on; `make sim SEED=17` shows one seed's history.
 //! `make sim-network` does the same for networks of brokers, and `make sim-resize` for clusters that change their size.
-//! `make sim-sites` runs a primary site and its standby site.
+//! `make sim-sites` runs a primary site and its standby site, and `make sim-jms` a cluster with Java clients.
 
 use std::time::Duration;
 
@@ -12,7 +12,9 @@ use replicamq_simulation::bridges::faults::LINK_FAULTS;
 use replicamq_simulation::faults::RESIZE_STEPS;
 use replicamq_simulation::pace::Since;
 use replicamq_simulation::plan::{FAULTS, Fault};
-use replicamq_simulation::simulation::{CLUSTER, NETWORK, Outcome, RESIZING, SITES, Suite, drill};
+use replicamq_simulation::simulation::{
+    CLUSTER, JMS, NETWORK, Outcome, RESIZING, SITES, Suite, drill,
+};
 use replicamq_simulation::sites::steps::STEPS;
 use replicamq_simulation::terminal::{number, tell};
 use replicamq_simulation::world::Figures;
@@ -21,6 +23,7 @@ use replicamq_simulation::world::Figures;
 const SEEDS: u64 = 400;
 const NETWORK_SEEDS: u64 = 200;
 const RESIZING_SEEDS: u64 = 100;
+const JMS_SEEDS: u64 = 200;
 const SITES_SEEDS: u64 = 150;
 /// Runs of each drill, unless `DRILLS` is set.
 const DRILLS: u64 = 8;
@@ -44,6 +47,11 @@ fn a_seed_gives_one_history_of_a_network() {
 #[test]
 fn a_seed_gives_one_history_of_two_sites() {
     assert_deterministic(SITES, 2);
+}
+
+#[test]
+fn a_seed_gives_one_history_with_java_clients() {
+    assert_deterministic(JMS, 2);
 }
 
 fn assert_deterministic(Suite { simulate, .. }: Suite, seeds: u64) {
@@ -194,6 +202,24 @@ fn every_seed_of_two_sites_keeps_the_invariants() {
         let faults = sites.crashes.into_iter().chain(sites.partitions);
         let mut counts = faults.chain([sites.rollbacks, sites.blocked]);
         assert!(counts.all(|count| count > 0), "{sites:?}");
+    }
+}
+
+#[test]
+fn every_seed_removes_only_what_java_clients_finished() {
+    let Some(batch) = run_batch(JMS, JMS_SEEDS) else {
+        return;
+    };
+    let jms = batch.figures.jms;
+    tell(&format!("{jms:?}"));
+    if batch.seeds >= JMS_SEEDS {
+        let cases = [
+            jms.reordered_ranges,
+            jms.stale_ranges,
+            jms.suppressed,
+            jms.failed_commits,
+        ];
+        assert!(cases.into_iter().all(|count| count > 0), "{jms:?}");
     }
 }
 

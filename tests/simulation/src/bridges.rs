@@ -4,7 +4,7 @@
 //! them in one simulated time. They share one history, one ledger and one [`Custody`] checker,
 //! which move to whichever group runs.
 
-mod endpoint;
+pub(crate) mod endpoint;
 pub mod faults;
 pub mod gateway;
 mod links;

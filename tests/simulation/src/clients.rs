@@ -138,6 +138,9 @@ impl World {
             let producer = Producer::new(&plan, &mut self.random);
             self.hire(Work::Produce(producer), START_US);
         }
+        if plan.is_jms {
+            return;
+        }
         for consumer in Consumer::all(&plan, &mut self.random) {
             self.hire(Work::Consume(consumer), START_US);
         }

@@ -13,6 +13,7 @@ pub mod effects;
 pub mod faults;
 mod files;
 pub mod ground;
+pub mod jms;
 pub mod keeper;
 pub mod log;
 pub mod model;

@@ -253,6 +253,8 @@ pub struct ClientPlan {
     pub hold_ppm: u32,
     /// Messages that expire.
     pub mortal_ppm: u32,
+    /// Java clients replace the consumers, and messages have JMS ids and mixed priorities.
+    pub is_jms: bool,
 }
 
 impl Plan {
@@ -378,6 +380,7 @@ impl Plan {
                 leave_ppm: 0,
                 hold_ppm: 10_000,
                 mortal_ppm: 0,
+                is_jms: false,
             },
             turn_us: (10, 300),
             skew_ppm: 1_000,
@@ -553,7 +556,7 @@ fn broker(random: &mut Random) -> replicamq_core::Limits {
 
 /// The ledger has one place for the dead letter of a message, which for one of a topic is that of
 /// a durable subscription: what expires there leaves none.
-fn policies(settings: &Settings) -> Policies {
+pub(crate) fn policies(settings: &Settings) -> Policies {
     let rule = |kind, settings| Rule {
         kind,
         pattern: Pattern::parse(">").expect("it is one"),
@@ -588,5 +591,6 @@ pub(crate) fn clients(random: &mut Random) -> ClientPlan {
         leave_ppm: random.pick(&[0, 5_000, 50_000]),
         hold_ppm: random.pick(&[0, 100_000, 800_000]),
         mortal_ppm: random.pick(&[0, 0, 100_000]),
+        is_jms: false,
     }
 }

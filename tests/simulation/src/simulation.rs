@@ -5,6 +5,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use crate::bridges::Network;
 use crate::checkers::Violation;
+use crate::jms::JmsCluster;
 use crate::plan::{Fault, Plan};
 use crate::random::Random;
 use crate::sites::Sites;
@@ -63,6 +64,14 @@ pub fn simulate_sites(seed: u64, text: bool) -> Outcome {
     let mut sites = Sites::new(seed, text);
     let ended = catch_unwind(AssertUnwindSafe(|| sites.run()));
     outcome(seed, sites.into_world(), ended)
+}
+
+/// Runs a seed with Java clients as consumers.
+#[must_use]
+pub fn simulate_jms(seed: u64, text: bool) -> Outcome {
+    let mut cluster = JmsCluster::new(seed, text);
+    let ended = catch_unwind(AssertUnwindSafe(|| cluster.run()));
+    outcome(seed, cluster.into_world(), ended)
 }
 
 fn run(seed: u64, mut world: World) -> Outcome {
@@ -125,6 +134,12 @@ pub const NETWORK: Suite = Suite {
 pub const SITES: Suite = Suite {
     simulate: simulate_sites,
     target: "sim-sites",
+};
+
+/// One cluster with Java clients as consumers.
+pub const JMS: Suite = Suite {
+    simulate: simulate_jms,
+    target: "sim-jms",
 };
 
 impl Suite {

@@ -15,6 +15,7 @@ use crate::calendar;
 use crate::checkers::Checkers;
 use crate::clients::{self, Clients};
 use crate::disk::Disk;
+use crate::jms::JmsFigures;
 use crate::keeper::{Claim, KeeperClient, KeeperService};
 use crate::network::{End, Network, StreamId};
 use crate::node::{Applier, Clock, Node, Process, Writer};
@@ -221,6 +222,8 @@ pub struct Figures {
     pub resizes: ResizeFigures,
     /// What two sites did.
     pub sites: SiteFigures,
+    /// What Java clients did.
+    pub jms: JmsFigures,
 }
 
 impl Figures {
@@ -241,6 +244,7 @@ impl Figures {
         self.bridges += other.bridges;
         self.resizes += other.resizes;
         self.sites += other.sites;
+        self.jms += other.jms;
     }
 }
 

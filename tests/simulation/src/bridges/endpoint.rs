@@ -24,7 +24,7 @@ const FAILOVER_INACTIVITY_MS: u64 = 1_500;
 
 /// Why an endpoint stops.
 #[derive(Debug)]
-pub(super) enum Ending {
+pub(crate) enum Ending {
     /// Its process died or stopped being master.
     Retired,
     /// The other end closed or reset the connection.
@@ -34,12 +34,12 @@ pub(super) enum Ending {
 }
 
 #[derive(Debug)]
-pub(super) struct Endpoint {
+pub(crate) struct Endpoint {
     pub(super) group: usize,
-    pub(super) node: usize,
+    pub(crate) node: usize,
     pub(super) connection: ConnectionId,
     /// The bytes from the other end.
-    pub(super) socket: Socket,
+    pub(crate) socket: Socket,
     /// When it runs next.
     pub(super) wake_us: u64,
     session: Session,
@@ -51,14 +51,14 @@ pub(super) struct Endpoint {
 
 /// A node of a group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Host {
-    pub(super) group: usize,
-    pub(super) node: usize,
+pub(crate) struct Host {
+    pub(crate) group: usize,
+    pub(crate) node: usize,
 }
 
 impl Endpoint {
     /// Opens a connection on a master: the dialing end if there are `options`, or the accepting one.
-    pub(super) fn open(
+    pub(crate) fn open(
         world: &mut World,
         Host { group, node }: Host,
         options: Option<BridgeOptions>,
@@ -107,7 +107,7 @@ impl Endpoint {
 
     /// Runs until it has to wait, and sets `wake_us`. Its writes are appended to `sent`.
     /// Nothing arrives unless the other end `is_reachable`.
-    pub(super) fn turn(
+    pub(crate) fn turn(
         &mut self,
         world: &mut World,
         is_reachable: bool,
@@ -215,7 +215,7 @@ impl Endpoint {
     }
 
     /// Tells the node that the connection is gone.
-    pub(super) fn close(self, world: &mut World) {
+    pub(crate) fn close(self, world: &mut World) {
         if self.process(world).is_some() {
             let links = &mut world.nodes[self.node].process_mut().links;
             links.remove(&self.connection);

@@ -11,7 +11,7 @@ use crate::world::World;
 pub struct Gateway {
     outboxes: BTreeMap<ConnectionId, Vec<Effect>>,
     /// The connections that got effects or were dropped since the network last looked.
-    pub(super) notified: Vec<ConnectionId>,
+    pub(crate) notified: Vec<ConnectionId>,
 }
 
 impl Gateway {

@@ -8,7 +8,7 @@ use crate::random::Random;
 
 /// The bytes on their way to one endpoint.
 #[derive(Debug, Default)]
-pub(super) struct Socket {
+pub(crate) struct Socket {
     /// Each with its time of arrival. An empty segment is the end of the stream.
     segments: VecDeque<(u64, Bytes)>,
     /// Nothing arrives before this time.
@@ -18,7 +18,7 @@ pub(super) struct Socket {
 }
 
 impl Socket {
-    pub(super) fn send(&mut self, at_us: u64, bytes: Bytes) {
+    pub(crate) fn send(&mut self, at_us: u64, bytes: Bytes) {
         if !self.is_cut {
             self.segments.push_back((at_us, bytes));
         }

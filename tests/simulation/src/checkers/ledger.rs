@@ -259,9 +259,19 @@ impl Ledger {
         messages: impl Iterator<Item = &'a Message>,
         is_whole: bool,
     ) -> usize {
+        self.settle_numbers(feed, messages.map(number), is_whole)
+    }
+
+    /// Like `settles`, for messages that are known by their numbers.
+    pub(crate) fn settle_numbers(
+        &mut self,
+        feed: Option<Feed>,
+        messages: impl Iterator<Item = usize>,
+        is_whole: bool,
+    ) -> usize {
         let settle = self.settles.len();
         let slot = feed.map_or(0, Feed::copy);
-        let copies: Vec<(usize, usize)> = messages.map(|message| (number(message), slot)).collect();
+        let copies: Vec<(usize, usize)> = messages.map(|message| (message, slot)).collect();
         for &(message, slot) in &copies {
             self.sent[message].copies[slot].settles.push(settle);
         }
@@ -276,8 +286,33 @@ impl Ledger {
     /// A consumer gives these back.
     pub fn rejects<'a>(&mut self, feed: Feed, messages: impl Iterator<Item = &'a Message>) {
         for message in messages {
-            self.sent[number(message)].copies[feed.copy()].is_rejected = true;
+            self.reject(feed, number(message));
         }
+    }
+
+    pub(crate) fn reject(&mut self, feed: Feed, message: usize) {
+        self.sent[message].copies[feed.copy()].is_rejected = true;
+    }
+
+    /// Withdraws the acknowledgements of a transaction that did not commit.
+    pub(crate) fn retract(&mut self, settle: usize) {
+        for &(message, slot) in &self.settles[settle].copies {
+            let settles = &mut self.sent[message].copies[slot].settles;
+            settles.retain(|own| *own != settle);
+        }
+    }
+
+    /// Whether consumers have finished or rejected every stored message that cannot expire.
+    pub(crate) fn is_finished(&self) -> bool {
+        self.contents.kept.values().all(|&(message, _)| {
+            let sent = &self.sent[message];
+            let copies = match sent.place {
+                Place::Queue(_) => &sent.copies[..1],
+                Place::Topic => &sent.copies[..self.durables_wanted],
+            };
+            let is_finished = |copy: &Copy| copy.is_rejected || !copy.settles.is_empty();
+            sent.is_mortal || copies.iter().all(is_finished)
+        })
     }
 
     /// A consumer got a receipt: so many messages are consumed for good.
@@ -376,12 +411,8 @@ impl Ledger {
         sent.copies[slot].delivered.get_or_insert(epoch);
         // Whatever acknowledgement was under way has not happened, nor will it.
         for settle in std::mem::take(&mut sent.copies[slot].settles) {
-            if !self.settles[settle].is_whole {
-                continue;
-            }
-            for &(other, slot) in &self.settles[settle].copies {
-                let settles = &mut self.sent[other].copies[slot].settles;
-                settles.retain(|own| *own != settle);
+            if self.settles[settle].is_whole {
+                self.retract(settle);
             }
         }
         let sent = &self.sent[message];
@@ -442,10 +473,17 @@ impl Ledger {
 
 /// The number in a message's id.
 pub(crate) fn number(message: &Message) -> usize {
-    let number = message.id.strip_prefix('m').map(str::parse);
+    number_in(&message.id)
+}
+
+pub(crate) fn number_in(id: &str) -> usize {
+    let number = id
+        .trim_start_matches("ID:")
+        .strip_prefix('m')
+        .map(str::parse);
     match number {
         Some(Ok(number)) => number,
-        _ => panic!("no producer sent {:?}", message.id),
+        _ => panic!("no producer sent {id:?}"),
     }
 }
 

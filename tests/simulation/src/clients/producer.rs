@@ -187,14 +187,19 @@ impl World {
         let mut messages = Vec::new();
         for message in numbers {
             let padding = self.random.below(plan.message_bytes_max);
+            let (prefix, priority) = if plan.is_jms {
+                ("ID:", self.random.pick(&[4, 4, 4, 4, 0, 9]))
+            } else {
+                ("", 4)
+            };
             messages.push((
                 message,
                 Message {
-                    id: format!("m{message}"),
+                    id: format!("{prefix}m{message}"),
                     destination: place.address(),
                     persistent: true,
                     expires_ms,
-                    priority: 4,
+                    priority,
                     format: Format::Stomp.into(),
                     headers: vec![Header {
                         name: "odd".to_owned(),
