@@ -65,6 +65,14 @@ impl Broker {
         if is_allowed || rights.may_act_for(&branch.owner) {
             return Ok(());
         }
+        if branch.participants.is_contender(connection) {
+            if xa.step == XaStep::Rollback {
+                return Ok(());
+            }
+            // Unlike a denial, this makes the session roll the branch back.
+            let reason = "another user's connection started this branch first: repeat the transaction, and use one login or an other_users permission".to_owned();
+            return Err(Refusal::Unfit { reason });
+        }
         Err(denied(
             rights,
             ClientAction::UseTransaction,

@@ -45,6 +45,10 @@ pub(crate) struct Participants {
     /// The transaction manager completes a branch through the connection that it enlisted first. OpenWire does
     /// not mark a join, so that can be any of these.
     initiators: BTreeSet<Key<Connection>>,
+    /// These started as early, but after an `end`. One of them may still have been enlisted first, so they may
+    /// roll the branch back: nobody else would release its messages.
+    contenders: BTreeSet<Key<Connection>>,
+    has_seen_end: bool,
     /// A start before this time counts as simultaneous with the first.
     simultaneous_until_ms: u64,
 }
@@ -55,18 +59,26 @@ impl Participants {
             self.simultaneous_until_ms = now_ms.saturating_add(SIMULTANEOUS_MS);
         }
         if now_ms < self.simultaneous_until_ms {
-            self.initiators.insert(connection);
+            if self.has_seen_end {
+                self.contenders.insert(connection);
+            } else {
+                self.initiators.insert(connection);
+            }
         }
         self.working.insert(connection);
     }
 
     pub(crate) fn end(&mut self, connection: Key<Connection>) {
         self.working.remove(&connection);
-        self.simultaneous_until_ms = 0;
+        self.has_seen_end = true;
     }
 
     pub(crate) fn is_initiator(&self, connection: Key<Connection>) -> bool {
         self.initiators.contains(&connection)
+    }
+
+    pub(crate) fn is_contender(&self, connection: Key<Connection>) -> bool {
+        self.contenders.contains(&connection)
     }
 
     pub(crate) fn is_working(&self, connection: Key<Connection>) -> bool {

@@ -56,7 +56,9 @@ impl Harness {
 #[test]
 fn a_second_user_adds_work_but_cannot_complete_the_branch() {
     let mut harness = two_users();
-    assert!(harness.contributes(A, "a") && harness.contributes(B, "b"));
+    assert!(harness.contributes(A, "a"));
+    harness.tick(harness.now_ms + 1_000);
+    assert!(harness.contributes(B, "b"));
     for next in [XaStep::Prepare, COMMIT] {
         for step in [
             XaStep::Prepare,
@@ -93,6 +95,21 @@ fn a_start_that_was_overtaken_still_owns_the_branch() {
         assert_eq!(harness.confirms(B, XaStep::Rollback), !is_owner);
         assert_eq!(harness.confirms(C, COMMIT), is_owner);
     }
+}
+
+#[test]
+fn a_start_that_an_end_overtook_can_only_roll_back() {
+    let mut harness = two_users();
+    assert!(harness.contributes(B, "b") && harness.contributes(A, "a"));
+    for step in [XaStep::Prepare, ONE_PHASE] {
+        assert!(!harness.confirms(A, step));
+        assert!(matches!(
+            harness.refusals.pop(),
+            Some(Refusal::Unfit { .. })
+        ));
+    }
+    assert!(harness.confirms(A, XaStep::Rollback));
+    assert!(!harness.confirms(B, ONE_PHASE));
 }
 
 #[test]
