@@ -12,6 +12,7 @@ from contextlib import AbstractContextManager, contextmanager, suppress
 from pathlib import Path
 
 from support.kubernetes import images
+from support.kubernetes.images.dockerfile import Image
 from support.kubernetes.network import joined
 from support.kubernetes.programs import HELM, HERE, KUBECTL, KUBERNETES, run
 from support.kubernetes.waiting import WAIT_SECONDS, until
@@ -30,13 +31,9 @@ class NodeError(Exception):
 
 def missing_requirement() -> str | None:
     """The reason why this machine cannot run a node, if there is one."""
-    for program in (HELM, KUBECTL, "/usr/lib/cni/bridge"):
+    for program in (HELM, KUBECTL, "/usr/lib/cni/bridge", "containerd", "ctr", "runc", "debootstrap"):
         if not shutil.which(program):
             return f"no {program}: run `make deps DEPS=kubernetes`"
-    if not all(map(shutil.which, ("docker", "containerd", "ctr", "runc"))):
-        return "Docker Engine is not installed, with its containerd and runc"
-    if subprocess.run(["docker", "info"], capture_output=True).returncode != 0:
-        return "Docker is not usable on this machine"
     if subprocess.run([*UNSHARE, "true"], capture_output=True).returncode != 0:
         return "Linux namespaces cannot be created: the node needs root"
     return None
@@ -122,17 +119,13 @@ class Node:
         """Clients in this block have OUTSIDE_ADDRESS and no DNS, and reach only NODE_ADDRESS."""
         return joined(Path(f"/proc/{self.pid}/root/run/netns/outside"), self.root / "etc/resolv.conf")
 
-    def load(self, *tags: str) -> None:
-        """Copies images from Docker to the node's own containerd."""
+    def load(self, *built: Image) -> None:
+        """Imports images into the node's own containerd."""
         with tempfile.TemporaryDirectory(dir=self.root / "tmp") as name:
-            archive = Path(name) / "images.tar"
-            run("docker", "save", "--output", archive, *tags)
-            self.ctr("images", "import", "/" / archive.relative_to(self.root))
-
-    def has_image(self, tag: str) -> bool:
-        """Whether the node has the image that `tag` currently names in Docker."""
-        identity = run("docker", "image", "inspect", "--format={{.Id}}", tag).strip()
-        return identity in self.ctr("images", "list", "--quiet").split()
+            archive = Path(name) / "image.tar"
+            for image in built:
+                image.save(archive)
+                self.ctr("images", "import", "/" / archive.relative_to(self.root))
 
     def load_broker(self) -> None:
         """Containers that start after this call run the binary under test."""

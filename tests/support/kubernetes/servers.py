@@ -2,7 +2,6 @@
 
 from support.kubernetes import images
 from support.kubernetes.namespaces import Namespace, Object, is_ready
-from support.kubernetes.programs import run
 from support.kubernetes.waiting import until
 
 
@@ -39,12 +38,10 @@ def start_zookeeper(namespace: Namespace) -> str:
 def start_postgres(namespace: Namespace, password: str) -> str:
     """The database and its owner are both named `activemq`."""
     image = images.postgres_image()
-    if not namespace.node.has_image(image):
-        namespace.node.load(image)
-    user = int(run("docker", "run", "--rm", "--network=none", "--entrypoint=id", image, "--user"))
+    namespace.node.load(image)
     container = {
-        "image": image,
+        "image": image.tag,
         "env": [{"name": "DATABASE_PASSWORD", "value": password}],
         "volumeMounts": [{"name": "data", "mountPath": "/var/lib/database"}],
     }
-    return start_server(namespace, "postgres", 5432, container, user)
+    return start_server(namespace, "postgres", 5432, container, image.user_id())
