@@ -64,7 +64,13 @@ def route(request, members):
     return source, target
 
 
-BOTH_WAYS = [route for name in DUPLEX for route in (f"{name} to apache", f"apache to {name}")]
+BOTH_WAYS = [
+    "apache to dials-duplex",
+    "accepts-duplex to apache",
+    # In these directions, a duplex bridge forwards like a one-way bridge.
+    pytest.param("dials-duplex to apache", marks=pytest.mark.long),
+    pytest.param("apache to accepts-duplex", marks=pytest.mark.long),
+]
 pair = pytest.fixture(route, name="pair", params=["dials to apache", "apache to accepts", *BOTH_WAYS])
 two_way = pytest.fixture(route, name="two_way", params=BOTH_WAYS)
 
@@ -184,7 +190,7 @@ def test_activemq_is_refused_with_a_wrong_password(members, queue):
     assert apache.consumer(queue).bodies(3) == numbered(3)
 
 
-@pytest.mark.parametrize("dialer", ["group", "apache"])
+@pytest.mark.parametrize("dialer", ["group", pytest.param("apache", marks=pytest.mark.long)])
 def test_nothing_is_lost_when_either_end_is_killed(network, dialer):
     group, apache = network.group("group"), network.activemq("apache")
     if dialer == "group":

@@ -31,7 +31,7 @@ def assert_receives(durable, source, bodies, **headers):
     assert remaining(subscriber, source, durable.topic, **headers) == []
 
 
-@pytest.mark.parametrize("restarted", ["neither", "source", "target"])
+@pytest.mark.parametrize("restarted", [pytest.param("neither", marks=pytest.mark.long), "source", "target"])
 def test_messages_are_collected_while_the_link_is_down(linked, topic, restarted):
     source, target, link = linked
     durable = Durable(target, topic)

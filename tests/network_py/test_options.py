@@ -158,7 +158,7 @@ def test_a_static_queue_on_a_duplex_bridge_does_not_bounce(network):
 
 
 @pytest.mark.parametrize("kind", ["queue", "topic"])
-@pytest.mark.parametrize("subscription", ["shop.>", "shop.open.1,shop.secret.1"])
+@pytest.mark.parametrize("subscription", ["shop.>", pytest.param("shop.open.1,shop.secret.1", marks=pytest.mark.long)])
 @pytest.mark.parametrize(
     "filters",
     [

@@ -44,7 +44,7 @@ FAULTS = {
 }
 
 
-@pytest.fixture(scope="module", params=["broker", "activemq"])
+@pytest.fixture(scope="module", params=["broker", pytest.param("activemq", marks=pytest.mark.long)])
 def bridged(request, new_network):
     with new_network() as network:
         far = getattr(network, request.param)("far").start()
