@@ -8,10 +8,10 @@ from contextlib import ExitStack, closing, suppress
 from pathlib import Path
 from typing import Any, Self
 
-from cluster_handle import binary, clean_environment, free_ports
+from cluster_handle import binary, free_ports
 from support.activemq.host import Host
 from support.activemq.xml_file import activemq_xml
-from support.brokers.nodes import WAIT_SECONDS, until
+from support.brokers.nodes import WAIT_SECONDS, serve_environment, until
 from support.clients.stomp import Client
 
 CONNECTORS = """<transportConnector name="openwire" uri="tcp://127.0.0.1:@openwire@"/>
@@ -88,7 +88,7 @@ class ReplicaMQ(Installation):
         command = [str(binary()), "serve", "--config", str(self.xml), "--admin", f"127.0.0.1:{self.port('admin')}"]
         command += options(self.properties)
         with (self.folder / "log").open("ab") as log:
-            process = subprocess.Popen(command, env=clean_environment(), stdout=log, stderr=log)
+            process = subprocess.Popen(command, env=serve_environment(self.xml), stdout=log, stderr=log)
         self.process = process
         self.running.callback(process.kill)
         self.running.callback(process.wait, WAIT_SECONDS)

@@ -4,7 +4,7 @@
     tests/released/record.py BINARY tests/released/VERSION
 
 The result is VERSION/store.tar.gz, which tests/deploy_py/test_released_data.py opens with the current binary. Record
-a fixture for each release that changes a storage format, and never replace the fixture of a published release.
+a fixture for each release, and never replace the fixture of a published release.
 
 The broker runs twice. The first run ends with a clean shutdown, so its records are in RocksDB tables. The second run
 ends with SIGKILL, so its records are only in the log. No record expires, so the fixture is valid on any date.

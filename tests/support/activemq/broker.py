@@ -1,9 +1,11 @@
 """Debian's ActiveMQ as a process of our own: what we compare ourselves with."""
 
+import os
 import subprocess
 from pathlib import Path
 
 from cluster_handle import NotReached, free_ports, wait_for_port
+from support.java.launch import QUICK_START
 
 HOME = Path("/usr/share/activemq")
 
@@ -44,6 +46,8 @@ class ActiveMQ:
         """Returns once it takes clients. A second start finds the data of the first."""
         properties = {"home": HOME, "base": self.folder, "conf": self.folder / "conf", "data": self.folder / "data"}
         command = ["java", f"-Xms{self.heap}", f"-Xmx{self.heap}", "-Dorg.apache.activemq.UseDedicatedTaskRunner=true"]
+        # Benchmarks need the optimizing compiler.
+        command += QUICK_START if "PYTEST_CURRENT_TEST" in os.environ else ()
         command += [f"-Dactivemq.{key}={value}" for key, value in properties.items()]
         command += ["-jar", str(HOME / "bin/activemq.jar"), "start"]
         with (self.folder / "log").open("ab") as log:

@@ -3,6 +3,8 @@
 import base64
 import http.client
 import json
+import os
+import re
 import signal
 import subprocess
 import time
@@ -26,6 +28,16 @@ def until(what: str, condition: Callable[[], T | None]) -> T:
         assert time.monotonic() < deadline, f"not within {WAIT_SECONDS} s: {what}"
         time.sleep(POLL_SECONDS)
     return result
+
+
+def serve_environment(configuration: Path) -> dict[str, str]:
+    """Keeps a test's broker from writing a spare log segment of 64 MiB, unless its file has settings for the store.
+
+    Benchmarks and local clusters keep the default size.
+    """
+    has_settings = re.search(r"log_segment|log_retention|\bstore =|persisten", configuration.read_text())
+    is_small = "PYTEST_CURRENT_TEST" in os.environ and not has_settings
+    return clean_environment() | ({"REPLICAMQ_LOG_SEGMENT_BYTES": "8MiB"} if is_small else {})
 
 
 def replicamq(*arguments: object, stdin: str = "") -> subprocess.CompletedProcess[str]:
@@ -134,7 +146,8 @@ class Standalone(Node):
         with path.open("ab") as log:
             offset = log.tell()
             command = [str(binary()), "serve", "--config", str(self.configuration)]
-            process = self.process = subprocess.Popen(command, env=clean_environment(), stdout=log, stderr=log)
+            environment = serve_environment(self.configuration)
+            process = self.process = subprocess.Popen(command, env=environment, stdout=log, stderr=log)
         until("the broker serves", lambda: process.poll() is not None or ready in path.read_bytes()[offset:])
         assert process.poll() is None, self.log()
         return self

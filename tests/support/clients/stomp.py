@@ -3,6 +3,7 @@
 import itertools
 import socket
 import subprocess
+from functools import partial
 from typing import Any
 
 import stomp
@@ -23,6 +24,11 @@ def tool(*arguments) -> subprocess.CompletedProcess:
 def over_websocket(hosts: list[tuple[str, int]], **options: Any) -> Any:
     header = ["Sec-WebSocket-Protocol: v12.stomp"]
     return stomp.adapter.ws.WSStompConnection(hosts, ws_path="/ws", header=header, **options)
+
+
+def receive_growing(transport: Any) -> bytes:
+    """stomp.py reads 1 KiB at a time and copies the partial frame each time, which takes seconds for a few megabytes."""
+    return transport.socket.recv(max(1024, len(transport._BaseTransport__recvbuf) // 16))
 
 
 class Inbox(Deliveries):
@@ -52,6 +58,8 @@ class Client:
         if heartbeats:
             options["heartbeats"] = heartbeats
         self.connection = (make or CONNECTIONS[version])([host], **options)
+        if make is None:
+            self.connection.transport.receive = partial(receive_growing, self.connection.transport)
         self.version = version
         self.inbox = Inbox()
         self.connection.set_listener("inbox", self.inbox)
