@@ -196,8 +196,8 @@ impl Outbound<'_, '_> {
         let _reservation = self.context.reserve_outbound(2 * bytes).await;
         let stored = feed.consumer.read_stored(delivery).await;
         let stored = stored.map_err(|_| End::closed_by_broker())?;
-        let delivery = delivery.clone();
-        let decode = move || text_of(&delivery, &stored.ok_or(Incomplete)?, bytes);
+        let owned = delivery.clone();
+        let decode = move || text_of(&owned, &stored.ok_or(Incomplete)?, bytes);
         let text = tokio::task::spawn_blocking(inherit(decode)).await;
         let Ok(text) = text.map_err(|_| End::closed_by_broker())? else {
             feed.reject(delivery);
