@@ -13,7 +13,7 @@ fn consume(harness: &mut Harness, name: &str) -> Vec<Delivery> {
     let connect = Command::Connect {
         client_id: None,
         name: Some(name.to_owned()),
-        peer: Peer::default(),
+        peer: Peer::default().with_kind(crate::ClientKind::OpenWire),
         receipt: harness.receipt(),
     };
     harness.step(D, connect);

@@ -18,7 +18,7 @@
 //! Deliveries that were counted but not identified stay outstanding without using credit. Later counts
 //! usually identify them. Otherwise they are redelivered, after [`DOUBT_MS`] or beyond [`DOUBTS_MAX`].
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Unbounded};
 use std::ops::RangeInclusive;
 
@@ -32,6 +32,9 @@ pub(crate) const DOUBT_MS: u64 = 30_000;
 
 /// How many unidentified deliveries a consumer may have.
 pub(crate) const DOUBTS_MAX: usize = 10_000;
+
+/// More refusals than this are treated like a repeated one.
+const REFUSALS_MAX: usize = 256;
 
 type Outstanding = BTreeMap<DeliveryId, Entry>;
 
@@ -130,9 +133,10 @@ pub(crate) struct Ranges {
     shuffled_to: Option<DeliveryId>,
     /// The least urgent level among the withdrawn deliveries that the client may still hold and count.
     withdrawn_level: Option<usize>,
-    /// The first end of the last refused acknowledgement.
-    refused: Option<DeliveryId>,
+    /// The first ends of refused acknowledgements.
+    refused: BTreeSet<DeliveryId>,
     sorts_by_priority: bool,
+    /// It acknowledges ranges in transactions, so it does not reorder.
     is_transacted: bool,
     /// The client has given up deliveries that could not be identified.
     has_gaps: bool,
@@ -167,6 +171,10 @@ impl Ranges {
         let Some((first, last)) = claim.positions() else {
             return self.accept_stale(claim, now_ms);
         };
+        if claim.count == 1 && self.doubt.passed.is_none() {
+            // The cost of a single acknowledgement must not grow with the number of outstanding deliveries.
+            return vec![last];
+        }
         let last_level = level(&outstanding[&last].message);
         let oldest = outstanding.keys().next().copied();
         self.delayed_to = self.delayed_to.filter(|to| Some(*to) >= oldest);
@@ -219,6 +227,10 @@ impl Ranges {
         if claim.count > 2 && position.is_some() {
             self.doubt.may_overcount = true;
             self.pass(position, claim.count - 2, now_ms);
+            if claim.last.position().is_some() && !self.sorts_by_priority {
+                // The batch began on an earlier connection, so no later count can explain it.
+                self.doubt.due_ms = Some(now_ms);
+            }
         }
         claim.with_ends(Vec::new())
     }
@@ -345,13 +357,14 @@ impl Ranges {
         outstanding: &Outstanding,
         now_ms: u64,
     ) -> Option<Vec<DeliveryId>> {
-        self.is_transacted = true;
+        self.is_transacted |= claim.count > 1;
         let meant = claim.exact().or_else(|| {
             let new = keys(outstanding.range(claim.range()?));
             (new.len() + held == claim.count).then_some(new)
         })?;
         if self.has_gaps
-            && let Some((skipped, _)) = outstanding.range(..meant.first()?).next_back()
+            && let Some(first) = meant.first()
+            && let Some((skipped, _)) = outstanding.range(..first).next_back()
         {
             self.pass(Some(*skipped), 0, now_ms);
         }
@@ -360,7 +373,7 @@ impl Ranges {
 
     /// Records a refusal. True if the client has repeated a refused acknowledgement, as it does with stale copies.
     pub(crate) fn refuse(&mut self, first: DeliveryId) -> bool {
-        self.refused.replace(first) == Some(first)
+        self.refused.len() >= REFUSALS_MAX || !self.refused.insert(first)
     }
 
     /// The deliveries that a client certainly means when it gives up a range. It has dropped the others
@@ -371,6 +384,7 @@ impl Ranges {
         outstanding: &Outstanding,
         now_ms: u64,
     ) -> Vec<DeliveryId> {
+        let was_refused = !std::mem::take(&mut self.refused).is_empty();
         if let Some(ends) = claim.exact() {
             return ends;
         }
@@ -382,7 +396,7 @@ impl Ranges {
                 claim.with_ends(proven)
             }
             // The broker's own refusals made this batch fail.
-            None if self.is_transacted || claim.positions().is_none() => Vec::new(),
+            None if was_refused || claim.positions().is_none() => Vec::new(),
             None => claim.with_ends(Vec::new()),
         };
         if meant.len() < claim.count && claim.count > 1 {
@@ -432,7 +446,9 @@ impl Ranges {
         let doubt = std::mem::take(&mut self.doubt);
         let passed = outstanding.range(..=doubt.passed.unwrap_or(DeliveryId(0)));
         let levels = passed.clone().map(|(_, entry)| level(&entry.message));
-        let held = levels.filter(|level| *level > doubt.level || self.shuffled_to.is_some());
+        let held = levels.filter(|level| {
+            (self.sorts_by_priority && *level > doubt.level) || self.shuffled_to.is_some()
+        });
         self.withdrawn_level = self.withdrawn_level.max(held.max());
         self.doubt.may_overcount = true;
         keys(passed)

@@ -186,6 +186,30 @@ fn a_batch_that_the_broker_refused_is_not_dead_lettered() {
     assert_eq!(consumer.give_up(&[3, 4, 5]), [3, 4, 5]);
 }
 
+#[test]
+fn a_repeated_refusal_is_recognized_among_others() {
+    let mut ranges = Ranges::default();
+    let repeated = [7, 8, 7].map(|first| ranges.refuse(DeliveryId(first)));
+    assert_eq!(repeated, [false, false, true]);
+}
+
+#[test]
+fn a_failed_batch_in_priority_order_still_yields_dead_letters() {
+    let mut consumer = Consumer::new(CURRENT, &[4, 4, 9, 4]);
+    consumer.commit(&[4]);
+    assert_eq!(consumer.give_up(&[3, 1, 2]), [2, 3]);
+    assert_eq!(consumer.withdraw(), [1]);
+}
+
+#[test]
+fn a_batch_that_began_on_an_earlier_connection_is_redelivered_at_once() {
+    let mut consumer = Consumer::new(DUPS_OK, &[4, 0, 4, 4, 9, 4]);
+    assert_eq!(consumer.accept(&[77, 1, 2, 3]), [3]);
+    assert_eq!(consumer.ranges.due_ms(), Some(0));
+    assert_eq!(consumer.withdraw(), [1, 2]);
+    assert_eq!(consumer.accept(&[4, 5, 6]), [4, 5, 6]);
+}
+
 /// The consumer side of the Java client.
 #[derive(Default)]
 struct Client {
