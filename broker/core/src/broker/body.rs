@@ -64,7 +64,9 @@ impl Broker {
         mut command: Command,
         effects: &mut Vec<Effect>,
     ) -> Option<Command> {
-        if let Command::Body(step) = &command {
+        if let Command::Body(step) = &command
+            && !matches!(step, BodyStep::Refuse { .. })
+        {
             self.body_step(connection, step, effects);
             return None;
         }

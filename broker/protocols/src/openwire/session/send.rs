@@ -1,6 +1,6 @@
 //! Producers, and what they send.
 
-use replicamq_core::{Command, IdKind, Schedule, Send};
+use replicamq_core::{BodyStep, Command, IdKind, Refusal, Schedule, Send};
 use replicamq_proto::store::v1 as store;
 
 use super::consumers::Local;
@@ -70,7 +70,17 @@ impl Session {
             transaction.is_none() && (sent.persistent || sent.base.response_required);
         let (message, schedule) = match (self.stored(sent), transaction) {
             (Ok(stored), _) => stored,
-            (Err(unfit), None) => return Err(Exception::from(unfit).into()),
+            (Err(unfit @ Unfit::NoDestination), None) => return Err(Exception::from(unfit).into()),
+            (Err(unfit), None) => {
+                // The core counts the message as discarded, because an asynchronous sender may miss the error.
+                let reason = unfit.to_string();
+                commands.push(Command::Body(BodyStep::Refuse {
+                    refusal: Box::new(Refusal::Unfit { reason }),
+                    transaction: None,
+                    receipt: answer.map(|answer| self.owed.push(answer)),
+                }));
+                return Ok(());
+            }
             (Err(unfit), Some(transaction)) => {
                 commands.push(Command::Spoil {
                     transaction,

@@ -42,6 +42,17 @@ fn message(base: BaseCommand, bytes: usize, transaction_id: Option<TransactionId
 /// What the client hears of it.
 const REASON: &str = "bytes on the wire, and the limit is 20000: split it into smaller messages, or raise frame_bytes_max";
 
+/// Answers the last command as the core does.
+fn refuse(talk: &mut Talk) {
+    let Some(Command::Body(BodyStep::Refuse {
+        refusal, receipt, ..
+    })) = talk.out.commands.pop()
+    else {
+        panic!("the core was not told of the refusal");
+    };
+    talk.refused(receipt.map(|it| it.0), *refusal);
+}
+
 /// The body that the core would put together from these commands, which end in a send.
 fn uploaded(commands: Vec<Command>) -> (Vec<u8>, store::Message) {
     let mut body = Vec::new();
@@ -106,6 +117,7 @@ fn content_is_cut_into_chunks_in_every_encoding_however_it_arrives() {
 fn one_is_refused_and_its_client_goes_on() {
     let mut talk = connected();
     talk.says(message(asks(7), 3_000_000, None));
+    refuse(&mut talk);
     let told = talk.gets().concat();
     assert!(told.contains("correlation_id: 7, exception"), "{told}");
     assert!(told.contains("javax.jms.JMSException"), "{told}");
@@ -114,7 +126,7 @@ fn one_is_refused_and_its_client_goes_on() {
     talk.says(message(asks(8), 2, None));
     assert_eq!(
         talk.hears(),
-        [r#"send /queue/a id=ID:c:1:2:0 key=ID:c:1:2:0 owed=1 b"xx""#]
+        [r#"send /queue/a id=ID:c:1:2:0 key=ID:c:1:2:0 owed=2 b"xx""#]
     );
 }
 
@@ -122,6 +134,7 @@ fn one_is_refused_and_its_client_goes_on() {
 fn who_waits_for_no_answer_hears_of_an_error() {
     let mut talk = connected();
     talk.says(message(BaseCommand::default(), 3_000_000, None));
+    refuse(&mut talk);
     let told = talk.gets().concat();
     assert!(told.starts_with("ConnectionError"), "{told}");
     assert!(told.contains(REASON), "{told}");
@@ -153,6 +166,7 @@ fn its_window_opens_by_all_that_was_sent() {
         ..ProducerInfo::default()
     });
     talk.says(sent);
+    refuse(&mut talk);
     let told = talk.gets();
     let [window, error] = &told[..] else {
         panic!("{told:?}");
@@ -179,5 +193,6 @@ fn nothing_of_it_is_kept_and_no_room_is_asked_for() {
             (0, 0, 0)
         );
     }
+    refuse(&mut talk);
     assert_eq!(talk.gets().len(), 1);
 }
