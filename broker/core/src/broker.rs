@@ -277,6 +277,12 @@ impl Broker {
             Some(connection) => connection,
             // The last words of a connection that was refused or is gone.
             None if is_last => return Ok(Safe::Now),
+            None if owed(&command) == Some(Receipt::FINAL) => {
+                if self.staging.owes_receipt(id) {
+                    return Ok(Safe::Later);
+                }
+                return Ok(self.outbox.everything());
+            }
             None => {
                 let Command::Connect {
                     client_id,

@@ -18,6 +18,7 @@ mod login;
 mod pipe;
 mod refusals;
 pub(crate) mod reject;
+mod revocation;
 mod room;
 mod settings;
 mod slow;
@@ -178,6 +179,8 @@ struct Conversation<'a> {
     flow: Flow,
     /// The other end is a broker, and the bridge has been established.
     is_bridge: bool,
+    /// The login was revoked, and the session has had the last answer.
+    is_answered: bool,
     /// Set on the dialing end of a bridge.
     established: Option<Established<'a>>,
 }
@@ -257,6 +260,8 @@ async fn converse(client: &Client, wire: Box<Wire>, settings: &Settings, inbox: 
     let farewell = match end {
         Err(End::Closed) if conversation.session.fault().is_none() => Farewell::Done,
         Err(End::Closed | End::Broken(_)) => Farewell::Refused,
+        // Closing a socket with unread input resets it, and the client could lose the answers.
+        Err(End::Revoked) if conversation.is_answered => Farewell::Refused,
         Ok(())
         | Err(
             End::HungUp
@@ -327,6 +332,9 @@ impl Conversation<'_> {
             self.tick().await?;
             self.write_out().await?;
             self.check_withheld()?;
+            if self.is_answered {
+                return Err(End::Revoked);
+            }
             if self.session.is_closing() || self.flow == Flow::Close {
                 return Err(End::Closed);
             }
@@ -405,6 +413,9 @@ impl Conversation<'_> {
     /// Hands over every frame that is complete.
     async fn take_input(&mut self) -> Result<(), End> {
         loop {
+            if self.local.is_revoked() {
+                self.stop_reading();
+            }
             let (before, from) = (self.input.len(), self.out.write.len());
             let was_detected = !self.session.protocol().is_empty();
             if !was_detected {
@@ -455,6 +466,10 @@ impl Conversation<'_> {
         if self.out.commands.is_empty() {
             return Ok(());
         }
+        if self.local.is_revoked() {
+            self.out.commands.clear();
+            return Ok(());
+        }
         if self.local.try_execute(&mut self.out.commands) {
             consume_budget().await;
             return Ok(());
@@ -494,7 +509,9 @@ impl Conversation<'_> {
 
     /// Waits for the client, the node loop, room or the clock.
     async fn wait(&mut self) -> Result<(), End> {
-        if let Some(effect) = self.session.take_deferred() {
+        if let Some(effect) = self.session.take_deferred()
+            && !self.local.is_revoked()
+        {
             return self.encode(vec![effect]).await;
         }
         if let Some(group) = self.ahead.pop() {

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use bytes::{Bytes, BytesMut};
-use replicamq_core::{CHUNK_BYTES, Command, ConnectionId, Delivery, Effect, body_id};
+use replicamq_core::{CHUNK_BYTES, Command, ConnectionId, Delivery, Effect, Receipt, body_id};
 use replicamq_proto::store::v1::ExternalBody;
 use replicamq_transport::clock;
 use tokio::sync::{mpsc, watch};
@@ -26,6 +26,7 @@ pub(crate) struct LocalConnection {
     /// The end of the master's lease, by [`clock::monotonic_ms`].
     lease: watch::Receiver<u64>,
     is_closed: AtomicBool,
+    is_revoked: AtomicBool,
     meter: Meter,
 }
 
@@ -75,6 +76,7 @@ impl LocalConnection {
             inbox,
             lease,
             is_closed: AtomicBool::new(false),
+            is_revoked: AtomicBool::new(false),
         };
         Ok((local, effects))
     }
@@ -138,6 +140,18 @@ impl LocalConnection {
         let mut lease = self.lease.clone();
         let held = lease.wait_for(|ends_ms| *ends_ms > clock::monotonic_ms());
         held.await.map(drop).map_err(|_| Retired)
+    }
+
+    /// Disconnects, but keeps the effects coming: the answers that are owed, and then [`Receipt::FINAL`].
+    pub(crate) async fn revoke(&self) -> Result<(), Retired> {
+        self.is_revoked.store(true, Ordering::Relaxed);
+        let receipt = Receipt::FINAL;
+        self.submit(vec![Command::Disconnect, Command::Flush { receipt }], 0)
+            .await
+    }
+
+    pub(crate) fn is_revoked(&self) -> bool {
+        self.is_revoked.load(Ordering::Relaxed)
     }
 
     /// Disconnects: unacknowledged deliveries are requeued, and open transactions are rolled back.

@@ -23,6 +23,13 @@ pub struct TransactionId(pub u64);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Receipt(pub u64);
 
+impl Receipt {
+    /// A `Flush` with this number may follow `Disconnect`. Its answer comes after all others of the connection,
+    /// or not at all if a large transaction of the connection is still being published.
+    #[doc(hidden)]
+    pub const FINAL: Self = Self(u64::MAX);
+}
+
 /// One handing-over of a message to a subscription. Rises within a
 /// subscription; a redelivery gets a new one. No two masters give the same, and it fits into 63 bits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]

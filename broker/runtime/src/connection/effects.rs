@@ -22,6 +22,9 @@ impl Conversation<'_> {
                     // Others have their turn, however fast this client reads.
                     tokio::task::yield_now().await;
                 }
+                if self.local.is_revoked() && !self.passes_after_revocation(effect) {
+                    continue;
+                }
                 if self.session.laborious(effect).is_some() {
                     self.write_out().await?;
                 }

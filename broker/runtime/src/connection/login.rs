@@ -10,6 +10,7 @@ use replicamq_core::{Command, Peer, Principal};
 use replicamq_protocols::session::{Denied, Login};
 use tokio::sync::watch;
 
+use super::revocation::enforce;
 use super::{Conversation, End, Settings};
 use crate::auth::{Authenticator, Credentials, Grant, LoginError, without_token};
 use crate::base::gated::gated;
@@ -128,10 +129,11 @@ impl Conversation<'_> {
             self.session.accept_tokens();
         }
         let revoked = gated(match identity {
-            Some(identity) => identity.watch(local, from).boxed(),
-            None => logins_required(settings.authenticator(), from)
-                .map(|()| End::Revoked)
-                .boxed(),
+            Some(identity) => enforce(identity.watch(local, from), local).boxed(),
+            None => {
+                let required = logins_required(settings.authenticator(), from);
+                enforce(required.map(|()| End::Revoked), local).boxed()
+            }
         });
         // A cancelled conversation writes nothing more: its socket is closed.
         tokio::select! {

@@ -60,6 +60,7 @@ impl<'a> Conversation<'a> {
             refusals: RefusalLog::new(local.id(), wire.address),
             flow: Flow::Read,
             is_bridge: false,
+            is_answered: false,
             established: None,
         }
     }

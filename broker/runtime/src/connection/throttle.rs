@@ -116,6 +116,9 @@ impl Conversation<'_> {
 
     /// Gives the session the responses that it may be waiting for. Fails if the broker has dropped the connection.
     fn absorb(&mut self, group: Vec<Effect>) -> Result<(), End> {
+        if self.local.is_revoked() {
+            return Err(End::Revoked);
+        }
         for effect in group {
             match effect {
                 Effect::Refused {

@@ -54,6 +54,12 @@ struct Release {
 }
 
 impl Staging {
+    /// Whether a commit of this connection waits for its messages to be published.
+    pub(in crate::broker) fn owes_receipt(&self, connection: ConnectionId) -> bool {
+        let mut waiters = self.releases.iter().filter_map(|release| release.waiter);
+        waiters.any(|(id, _)| id == connection)
+    }
+
     /// A transaction number that no record in the store has.
     pub(in crate::broker) fn reserve_number(&mut self) -> u64 {
         self.next += 1;
