@@ -16,7 +16,7 @@ use crate::api::ids::{ConnectionId, DeliveryId, Receipt, SubscriptionId};
 /// same in every redelivery, also by another master.
 ///
 /// Deliveries with any other subscription id come from the queue of a shared subscription. They have
-/// at most QoS 1 and no packet id: the connection assigns one above [`PACKET_ID_MAX`].
+/// at most QoS 1, and a packet id above [`PACKET_ID_MAX`]. If none was free, the connection assigns one.
 pub const SESSION_QUEUE: SubscriptionId = SubscriptionId(0);
 
 /// The broker's packet ids run from 1 to this number and then repeat. A connection must hold back a

@@ -1,6 +1,7 @@
 //! MQTT sessions, shared subscriptions and retained messages in memory.
 
 pub(crate) mod retained;
+pub(crate) mod shared_ids;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -14,6 +15,7 @@ use crate::state::connection::{self, Connection};
 use crate::state::queue::feed::Feed;
 use crate::util::slab::{Key, Slab};
 use retained::{Cursor, Retained};
+use shared_ids::SharedIds;
 
 /// A subscription: its session, and its number there.
 pub(crate) type Member = (Key<Session>, u32);
@@ -79,6 +81,8 @@ pub(crate) struct Session {
     /// Packet ids of QoS 2 deliveries that await PUBCOMP, each with its position among them.
     pub(crate) released: BTreeMap<u16, u64>,
     pub(crate) last_released: u64,
+    /// Created by the first QoS 1 delivery of a shared subscription.
+    pub(crate) shared_ids: Option<Box<SharedIds>>,
     /// How long the policies of its topics let it stay offline; 0: forever.
     pub(crate) forget_after_ms: u64,
     /// Its entry in [`Mqtt::timers`].
@@ -104,6 +108,7 @@ impl Session {
             received: BTreeSet::new(),
             released: BTreeMap::new(),
             last_released: 0,
+            shared_ids: None,
             forget_after_ms: 0,
             due_ms: None,
             grace_until_ms: None,

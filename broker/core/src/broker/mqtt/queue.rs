@@ -18,6 +18,7 @@ use crate::compatibility::Compatibility;
 use crate::keyspace::queue;
 use crate::state::connection::flow::Place;
 use crate::state::connection::{Connection, NewSubscription, Source, Subscription};
+use crate::state::mqtt::shared_ids::{Job, Use, shift};
 use crate::state::mqtt::{Member, Session};
 use crate::state::outbox::Safe;
 use crate::state::queue::backlog::Loaded;
@@ -274,7 +275,11 @@ impl Broker {
     }
 
     /// Applies a member's options to a copy from its group's queue, and restores a suspended expiry.
-    pub(in crate::broker) fn adapt_delivery(&self, to: Key<Subscription>, delivery: &mut Delivery) {
+    pub(in crate::broker) fn adapt_delivery(
+        &mut self,
+        to: Key<Subscription>,
+        delivery: &mut Delivery,
+    ) {
         let Some(fields) = &delivery.message.mqtt else {
             return;
         };
@@ -291,7 +296,30 @@ impl Broker {
         let Some(member) = self.mqtt.sessions[session].subscriptions.get(&number) else {
             return;
         };
-        let adapted = member.record.fields(fields.qos, fields.retain);
+        let mut adapted = member.record.fields(fields.qos, fields.retain);
+        let consumers = &self.clients.subscriptions;
+        if adapted.qos > 0 {
+            let volatile_epoch = (!delivery.message.persistent).then_some(self.epoch);
+            let job = Job {
+                subscription: number,
+                sequence: consumers[to].outstanding[&delivery.delivery].sequence,
+                shift: shift(self.packet_id_offset(), volatile_epoch),
+            };
+            let ids = self.mqtt.sessions[session]
+                .shared_ids
+                .get_or_insert_default();
+            let known = delivery.redelivered.then(|| ids.find(job)).flatten();
+            adapted.packet_id = ids
+                .assign(job, known, to, delivery.delivery)
+                .map_or(0, u32::from);
+            ids.sweep(|consumer, id| match consumers.get(consumer) {
+                Some(it) if it.outstanding.contains_key(&id) => Use::Outstanding,
+                Some(_) => Use::Settled,
+                None => Use::Abandoned,
+            });
+            // DUP tells a client that it may have had this packet itself.
+            delivery.redelivered = known.is_some();
+        }
         if **fields != adapted {
             Arc::make_mut(&mut delivery.message).mqtt = Some(Box::new(adapted));
         }

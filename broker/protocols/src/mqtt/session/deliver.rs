@@ -104,7 +104,10 @@ fn qos_and_id(delivery: &Delivery) -> (u8, Option<u16>) {
     let fields = delivery.message.mqtt.as_ref();
     let (qos, packet_id) = fields.map_or((0, 0), |fields| (fields.qos, fields.packet_id));
     let packet_id = u16::try_from(packet_id).ok();
-    let packet_id = packet_id.filter(|id| *id > 0 && delivery.subscription == SESSION_QUEUE);
+    if delivery.subscription != SESSION_QUEUE && qos > 0 {
+        return (1, packet_id.filter(|id| *id > PACKET_ID_MAX));
+    }
+    let packet_id = packet_id.filter(|id| *id > 0);
     match (qos, packet_id) {
         (0, _) => (0, None),
         (1, _) | (_, None) => (1, packet_id),
@@ -315,8 +318,8 @@ impl Session {
             deliveries.unknown_ids.release(self.writer, write);
         }
         // A client that has seen a QoS 2 PUBLISH keeps its packet id until the handshake is complete.
-        let must_finish =
-            qos == 2 || (stable_id.is_some() && self.config.compatibility.is_activemq());
+        let is_own = stable_id.is_some() && delivery.subscription == SESSION_QUEUE;
+        let must_finish = qos == 2 || (is_own && self.config.compatibility.is_activemq());
         let may_expire = !(must_finish && delivery.redelivered);
         if may_expire && (1..=self.unix_ms).contains(&delivery.message.expires_ms) {
             return handle.acknowledge(Disposition::Expired, &mut deliveries.commands);
