@@ -125,7 +125,7 @@ def test_browsers_and_the_receive_command_leave_the_message(limited, jms, name):
     jms.send(f"/queue/{name}", Note(TOO_LARGE[0]))
     with closing(Client(limited.stomp)) as stomp, Amqp(limited.amqp_url) as amqp:
         stomp.subscribe(f"/queue/{name}", browser="true")
-        assert "inflated_bytes_max" in stomp.take(1)[0].headers["transformation-error"]
+        assert "inflated_bytes_max" in stomp.take(2)[0].headers["transformation-error"]
         assert "transformation-error" in amqp.receiver(name, Copy()).take()[0].message.properties
     received = limited.command("receive", f"/queue/{name}", "--count", "1")
     assert received.returncode == 1 and "inflated_bytes_max" in received.stderr
