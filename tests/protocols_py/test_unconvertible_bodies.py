@@ -151,7 +151,7 @@ def test_a_low_limit_does_not_apply_to_an_uncompressed_map(limited, connect, nam
     assert stomp.receive().body.count("x") == 600_000
 
 
-@pytest.mark.parametrize(("value", "limit"), [(2 << 20, "2MiB"), (2**31 - 1, "512MiB"), (1, "1KiB"), (-1, None)])
+@pytest.mark.parametrize(("value", "limit"), [(2 << 20, "2MiB"), (2**31 - 1, "512MiB"), (1, "1KiB"), (-1, "100MiB")])
 def test_activemq_xml_sets_the_limit(tmp_path, value, limit):
     path = tmp_path / "activemq.xml"
     path.write_text(

@@ -53,26 +53,32 @@ fn length(bytes: u64) -> usize {
     usize::try_from(bytes).expect("a usize has 64 bits")
 }
 
+/// A broker with little memory must survive a small message that inflates to the limit.
+fn inflated_default(limits: &Limits) -> Bytes {
+    Bytes((limits.connection_bytes_max / 2).clamp(32 << 20, 100 << 20))
+}
+
 impl crate::Config {
     /// The value of the key `inflated_bytes_max`.
     #[doc(hidden)]
     pub fn inflated_bytes_max(&self) -> usize {
         let set = serde_json::from_str::<Bytes>(self.settings.get("inflated_bytes_max"));
-        // A broker with little memory must survive a small message that inflates to the limit.
-        let default = (self.limits.connection_bytes_max / 2).clamp(32 << 20, 100 << 20);
-        length(set.map_or(default, |bytes| bytes.0))
+        length(set.unwrap_or(inflated_default(&self.limits)).0)
     }
 }
 
 impl Resolver {
     pub(super) fn limits(&mut self) -> Result<Limits, Refusal> {
+        let limits = self.independent_limits()?;
+        let key: (_, Field<Bytes>) = ("inflated_bytes_max", |keys| &mut keys.inflated_bytes_max);
+        let range = Bytes(FRAME_BYTES_MIN)..=Bytes(FRAME_BYTES_MAX);
+        self.within(key, inflated_default(&limits), range)?;
+        Ok(limits)
+    }
+
+    fn independent_limits(&mut self) -> Result<Limits, Refusal> {
         let usual = replicamq_core::Limits::default();
         let (log_segment_bytes, log_retention_bytes) = self.log_bytes()?;
-        if let Some(bytes) = self.keys.inflated_bytes_max {
-            let key: (_, Field<Bytes>) =
-                ("inflated_bytes_max", |keys| &mut keys.inflated_bytes_max);
-            self.within(key, bytes, Bytes(FRAME_BYTES_MIN)..=Bytes(FRAME_BYTES_MAX))?;
-        }
         Ok(Limits {
             frame_bytes_max: self.frame_bytes_max()?,
             connections_max: self.connections_max()?,
