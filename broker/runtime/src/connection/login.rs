@@ -128,12 +128,11 @@ impl Conversation<'_> {
         if identity.is_some_and(|it| it.authenticator.has_issuers()) {
             self.session.accept_tokens();
         }
-        let revoked = gated(match identity {
-            Some(identity) => enforce(identity.watch(local, from), local).boxed(),
-            None => {
-                let required = logins_required(settings.authenticator(), from);
-                enforce(required.map(|()| End::Revoked), local).boxed()
-            }
+        let revoked = gated(if let Some(identity) = identity {
+            enforce(identity.watch(local, from), local).boxed()
+        } else {
+            let required = logins_required(settings.authenticator(), from);
+            enforce(required.map(|()| End::Revoked), local).boxed()
         });
         // A cancelled conversation writes nothing more: its socket is closed.
         tokio::select! {

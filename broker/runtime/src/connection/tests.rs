@@ -5,7 +5,7 @@ use std::net::TcpStream as BlockingStream;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 
-use replicamq_core::{Command, Delivery, DeliveryId, Receipt, SubscriptionId};
+use replicamq_core::{Command, Delivery, DeliveryId, Effect, Receipt, SubscriptionId};
 use replicamq_proto::store::v1::{BodyType, Format, Message};
 use replicamq_protocols::session::SessionConfig;
 use replicamq_protocols::stomp::{self, HeartBeat};
