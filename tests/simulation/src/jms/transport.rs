@@ -99,7 +99,7 @@ fn greeting(release: Release) -> WireFormatInfo {
     let mut info = OFFER.info();
     let mut terms = info.marshalled_properties.expect("an offer has terms");
     let mut properties = BytesMut::new();
-    properties.put_u32(terms.get_u32() + 2);
+    properties.put_u32(terms.try_get_u32().expect("the terms have a count") + 2);
     properties.put(terms);
     for (name, value) in [("ProviderName", "ActiveMQ"), ("ProviderVersion", version)] {
         properties.put_uint(name.len() as u64, 2);

@@ -181,7 +181,7 @@ fn a_transaction_takes_an_exact_range_or_nothing() {
 fn a_batch_that_the_broker_refused_is_not_dead_lettered() {
     let mut consumer = Consumer::new(CURRENT, &[4, 4, 4, 0, 4, 9]);
     assert_eq!(consumer.commit(&[77, 1, 2]), None);
-    assert_eq!(consumer.give_up(&[77, 1, 2]), []);
+    assert_eq!(consumer.give_up(&[77, 1, 2]), [0_u64; 0]);
     assert_eq!(consumer.withdraw(), [1, 2]);
     assert_eq!(consumer.give_up(&[3, 4, 5]), [3, 4, 5]);
 }
