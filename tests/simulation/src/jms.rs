@@ -58,8 +58,13 @@ impl JmsCluster {
         plan.replicas = random.pick(&[1, 1, 1, 3]);
         plan.clients.is_jms = true;
         plan.clients.queues = 1;
-        plan.clients.messages_max = random.pick(&[60, 200]);
-        plan.clients.pause_us = (10_000, random.pick(&[60_000, 400_000]));
+        plan.clients.messages_max = random.pick(&[150, 300]);
+        // Bursts fill the prefetch buffers, so that ranges are long enough to have an interior.
+        plan.clients.burst_max = 12;
+        plan.clients.window = 60;
+        plan.clients.pause_us = (10_000, random.pick(&[100_000, 600_000]));
+        plan.clients.mortal_ppm = random.pick(&[0, 150_000]);
+        plan.faults_us = 3_000_000;
         // The faults are frequent enough to exhaust any limit on redeliveries.
         plan.broker.policies = policies(&Settings {
             redeliveries_max: Some(u32::MAX),

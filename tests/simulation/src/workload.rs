@@ -9,6 +9,9 @@ use crate::world::{Happening, Phase, World};
 pub const SERVED_US_MAX: u64 = 8_000_000;
 /// …and every node be level with the master within this since the last message was consumed.
 pub const RECOVERY_US_MAX: u64 = 20_000_000;
+/// How long the broker keeps deliveries that a JMS range counted but did not identify. They can fill
+/// the small limits of a simulated broker.
+const DOUBT_US: u64 = 30_000_000;
 
 impl World {
     /// The node that serves, if there is one.
@@ -66,6 +69,9 @@ impl World {
         // Where much waits and is taken one by one, it takes long to consume it all.
         let idle_us = self.now_us - self.consumed_us.max(since_us);
         let is_late = match self.phase {
+            Phase::Joining { .. } if self.plan.clients.is_jms => {
+                idle_us > RECOVERY_US_MAX + DOUBT_US
+            }
             Phase::Joining { .. } => idle_us > RECOVERY_US_MAX,
             Phase::Faulty | Phase::Healing { .. } | Phase::Done => waited_us > SERVED_US_MAX,
         };

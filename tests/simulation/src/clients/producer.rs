@@ -180,7 +180,9 @@ impl World {
         let numbers = ledger.messages(number);
         let receipt = self.checkers.ledger.promise(Promise::Unit(number));
         let expires_ms = if mortal {
-            calendar::unix_ms(self.now_us, 0) + self.random.between((50, 5_000))
+            // Some must expire on their way to a Java client.
+            let lifetime_ms = if plan.is_jms { (5, 80) } else { (50, 5_000) };
+            calendar::unix_ms(self.now_us, 0) + self.random.between(lifetime_ms)
         } else {
             0
         };

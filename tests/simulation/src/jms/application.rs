@@ -268,18 +268,15 @@ impl Application {
 
     fn finish(&mut self, world: &mut World, epoch: Epoch) {
         let is_transacted = self.consumer.options.mode == Mode::Transacted;
-        if !self.consumer.is_recovered() {
+        if is_transacted && (self.is_rollback_only || !self.consumer.is_recovered()) {
             return self.roll_back(world);
         }
         self.consumer.acknowledge(&self.batch);
         self.flush(world);
-        if is_transacted && self.is_rollback_only {
-            return self.roll_back(world);
-        }
         let messages: BTreeSet<usize> = self.batch.drain(..).map(|one| one.number).collect();
         self.log(world, format_args!("finishes {messages:?}"));
         let (ledger, numbers) = (&mut world.checkers.ledger, messages.iter().copied());
-        let settle = ledger.settle_numbers(Some(self.feed), numbers, is_transacted);
+        let settle = ledger.settle_numbers(Some(self.feed), numbers, false);
         if is_transacted {
             self.commit = Some(Commit {
                 request: self.commands.end(Operation::Commit),
@@ -293,6 +290,10 @@ impl Application {
     }
 
     fn abandon(&mut self, world: &mut World) {
+        // The client acknowledges before a rollback too.
+        if self.commands.is_in_transaction() && self.consumer.is_recovered() {
+            self.consumer.acknowledge(&self.batch);
+        }
         self.flush(world);
         self.log(world, format_args!("abandons its batch"));
         self.batch.clear();
