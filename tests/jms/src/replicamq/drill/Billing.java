@@ -1,9 +1,7 @@
 package replicamq.drill;
 
 import java.util.ArrayList;
-import java.util.HashSet;
 import java.util.List;
-import java.util.Set;
 import javax.jms.IllegalStateException;
 import javax.jms.JMSException;
 import javax.jms.Message;
@@ -12,23 +10,26 @@ import javax.jms.MessageProducer;
 import javax.jms.Queue;
 import javax.jms.Session;
 import javax.jms.TextMessage;
+import org.apache.activemq.ActiveMQSession;
 
 /**
  * Turns orders into invoices, several per local transaction.
  *
  * <p>When a connection breaks, ActiveMQ's client empties its prefetch buffer on another thread. A receive that comes first gets a stale
  * order, which the client keeps across rollbacks and later delivers a second time, with any broker. Billing detects this and replaces its
- * consumer. It does so once per order, so an order that the broker delivers again after its commit still yields a second invoice.
+ * consumer. {@link OrderCheck} fails the drill if that happens at any other time.
  */
 final class Billing implements Worker.Step {
     private final Session session;
     private final Queue orders;
     private final MessageProducer invoices;
-    private final Set<Integer> committed = new HashSet<>();
+    private final OrderCheck check;
     private MessageConsumer consumer;
 
-    Billing(Session session, String from, String to) throws JMSException {
+    Billing(Session session, String from, String to, OrderCheck check) throws JMSException {
         this.session = session;
+        this.check = check;
+        ((ActiveMQSession) session).getConnection().addTransportListener(check);
         orders = session.createQueue(from);
         consumer = session.createConsumer(orders);
         invoices = session.createProducer(session.createQueue(to));
@@ -45,14 +46,14 @@ final class Billing implements Worker.Step {
                 }
                 invoices.send(order);
                 int position = position(order);
-                if (committed.remove(position) || received.stream().anyMatch(earlier -> earlier >= position)) {
+                if (!check.isInSequence(position, received)) {
                     replaceConsumer();
                     return;
                 }
                 received.add(position);
             }
             session.commit();
-            committed.addAll(received);
+            check.committed(received);
         } catch (IllegalStateException interrupted) {
             // The client refuses to send in a transaction that received messages before a failover.
             session.rollback();

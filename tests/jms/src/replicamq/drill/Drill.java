@@ -44,6 +44,7 @@ public final class Drill {
     private final Map<String, Book> books = new LinkedHashMap<>();
     private final List<Worker> producers = new ArrayList<>();
     private final List<Worker> consumers = new ArrayList<>();
+    private final OrderCheck orderCheck = new OrderCheck();
     /** Batches of which their producer was told that they are rolled back, which may also mean that nobody knows. */
     private final List<Integer> doubtful = Collections.synchronizedList(new ArrayList<>());
 
@@ -174,7 +175,7 @@ public final class Drill {
         Book book = book("transacted");
         producers.add(Worker.at(brokers, "orders", Session.SESSION_TRANSACTED, session -> ordering(session, book)));
         consumers.add(Worker.at(brokers, "billing", Session.SESSION_TRANSACTED,
-                session -> new Billing(session, QUEUES + "orders", QUEUES + "invoices")));
+                session -> new Billing(session, QUEUES + "orders", QUEUES + "invoices", orderCheck)));
         consumer(brokers, "invoices", Session.CLIENT_ACKNOWLEDGE, book);
     }
 
@@ -244,6 +245,12 @@ public final class Drill {
                 reportFailure(line);
                 good = false;
             }
+        }
+        if (orderCheck.violations().isEmpty() || unjudged.contains("transacted")) {
+            System.out.println(orderCheck);
+        } else {
+            reportFailure(orderCheck.toString());
+            good = false;
         }
         long torn = List.copyOf(doubtful).stream().filter(this::isTorn).count();
         System.out.printf("transactions whose producer was left in doubt: %d, torn: %d%n", doubtful.size(), torn);
