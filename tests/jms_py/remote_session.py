@@ -88,7 +88,7 @@ class Scenario(ExitStack):
         self.name = address.split("://")[1]
         self.message_ids: list[str] = []
         self.connections = 0
-        self.proxy = FaultyProxy(broker.openwire[1], address=("127.0.0.1", *free_ports(1)))
+        self.proxy = FaultyProxy(broker.openwire[1], address=("127.0.0.1", free_ports(1)[0]))
         self.callback(lambda: self.proxy.close())
         self.producer = self.connect()
 

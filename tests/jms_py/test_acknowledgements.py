@@ -321,6 +321,7 @@ def test_failing_message_is_dead_lettered_after_a_reconnection(scenario, mode):
         assert failures <= DELIVERIES_MAX
         worker.call("abandon")
     worker.finish()
+    worker.call("stop")
     assert scenario.dead_letters() == [0]
     assert scenario.remaining() == []
 
@@ -331,7 +332,9 @@ def test_duplicate_that_cannot_get_a_fresh_id_waits_for_another_connection(scena
     worker.receive()
     scenario.reconnect()
     until("status shows it", lambda: "duplicates_rejected" in scenario.broker.command("status", "--json").stdout)
-    assert_nothing_lost(scenario)
+    worker.close()
+    scenario.start_worker("INDIVIDUAL")
+    assert_nothing_lost(scenario, stays=True)
 
 
 def test_policy_dead_letters_rejected_duplicates(jvm, kind, tmp_path):

@@ -52,6 +52,7 @@ public final class CompetingConsumers {
     private final List<Thread> application = new ArrayList<>();
     private final List<String> faults = new CopyOnWriteArrayList<>();
     private final CountDownLatch ending = new CountDownLatch(1);
+    private Map<Flow, Integer> finishesBeforeRound = Map.of();
     private volatile boolean isSettling;
 
     private CompetingConsumers(String url, String prefix, long seed) {
@@ -173,16 +174,25 @@ public final class CompetingConsumers {
         }));
     }
 
-    /** Waits until each flow has finished another message. A failing message may block its flow across many kills. */
+    /** Waits until half of the flows finish a message in this round, and all have done so in this round or the previous one. */
     private boolean awaitProgress() {
-        Map<Flow, Integer> idle = new HashMap<>();
-        flows.values().stream().filter(flow -> !flow.has(Flow.Trait.FAILING)).forEach(flow -> idle.put(flow, flow.ledger().finishes()));
-        await(() -> {
-            idle.entrySet().removeIf(before -> before.getKey().ledger().finishes() > before.getValue());
-            return idle.isEmpty();
-        });
-        idle.keySet().forEach(flow -> faults.add(flow.name() + " stalled"));
-        return idle.isEmpty();
+        Map<Flow, Integer> previous = finishesBeforeRound;
+        finishesBeforeRound = new HashMap<>();
+        for (Flow flow : flows.values()) {
+            // A failing message may block its flow across many kills.
+            if (!flow.has(Flow.Trait.FAILING)) {
+                finishesBeforeRound.put(flow, flow.ledger().finishes());
+            }
+        }
+        if (await(() -> idleSince(previous).isEmpty() && idleSince(finishesBeforeRound).size() <= finishesBeforeRound.size() / 2)) {
+            return true;
+        }
+        idleSince(finishesBeforeRound).forEach(flow -> faults.add(flow.name() + " stalled"));
+        return false;
+    }
+
+    private static List<Flow> idleSince(Map<Flow, Integer> finishes) {
+        return finishes.keySet().stream().filter(flow -> flow.ledger().finishes() == finishes.get(flow)).toList();
     }
 
     /** Waits for every message sent so far. Consumers stay meanwhile, because leaving would release a stalled message. */

@@ -23,7 +23,7 @@ record Flow(String name, Set<Trait> traits, Ledger ledger) {
     }
 
     private static final int BURST_MAX = 20;
-    private static final int PAUSE_MS_MAX = 1500;
+    private static final int PAUSE_MS_MAX = 2500;
     private static final int BACKLOG_MAX = 40;
 
     boolean has(Trait trait) {

@@ -14,6 +14,8 @@ final class Ledger {
     private static final class Entry {
         Kind kind;
         int finishes;
+        int commits;
+        int unacknowledgedCommits;
         int receipts;
         boolean needsReceipt;
         boolean wasAbandoned;
@@ -26,7 +28,7 @@ final class Ledger {
             if (deadLetterCause != null && kind != Kind.FAILING && !(kind == Kind.EXPIRING && deadLetterCause.contains("expired"))) {
                 return "sound dead letter: " + deadLetterCause;
             }
-            if (receipts > 1) {
+            if (Math.max(commits, receipts) - unacknowledgedCommits > 1) {
                 return "committed twice";
             }
             if (needsReceipt && receipts == 0) {
@@ -74,11 +76,20 @@ final class Ledger {
         return true;
     }
 
-    synchronized void finished(String label, boolean needsReceipt) {
-        Entry entry = resolve(label);
-        entry.finishes++;
-        entry.needsReceipt |= needsReceipt;
+    synchronized void finished(String label) {
+        resolve(label).finishes++;
         finishes++;
+    }
+
+    synchronized void committed(String label, boolean needsReceipt) {
+        Entry entry = entries.get(label);
+        entry.commits++;
+        entry.needsReceipt |= needsReceipt;
+    }
+
+    /** The client left the message out of a commit, so the broker must deliver it again. */
+    synchronized void unacknowledged(String label) {
+        entries.get(label).unacknowledgedCommits++;
     }
 
     /** The connection broke during the commit, and no receipt can show the outcome. */
@@ -124,11 +135,12 @@ final class Ledger {
 
     synchronized String summary() {
         long finished = count(entry -> entry.finishes > 0);
-        return String.format("%-32s sent=%d finished=%d repeats=%d expired=%d rejected=%d in_doubt=%d left_over=%d",
+        return String.format("%-32s sent=%d finished=%d repeats=%d expired=%d rejected=%d in_doubt=%d left_over=%d unacknowledged=%d",
                 name, entries.size(), finished, finishes - finished,
                 count(entry -> entry.kind == Kind.EXPIRING && entry.finishes == 0),
                 count(entry -> entry.kind == Kind.FAILING && entry.deadLetterCause != null),
-                count(entry -> entry.isInDoubt && entry.finishes == 0), count(entry -> entry.isLeftOver));
+                count(entry -> entry.isInDoubt && entry.finishes == 0), count(entry -> entry.isLeftOver),
+                count(entry -> entry.unacknowledgedCommits > 0));
     }
 
     private Entry resolve(String label) {

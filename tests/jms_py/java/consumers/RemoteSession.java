@@ -138,9 +138,10 @@ public final class RemoteSession {
 
     /** The listener works on its message until the test finishes or abandons it. */
     private void onMessage(Message message) {
+        boolean isTooLate = isClosing;
         heard.add(message);
         try {
-            if (isClosing || !listenerSucceeds.take()) {
+            if (isTooLate || !listenerSucceeds.take()) {
                 throw new IllegalStateException("the listener abandons its message");
             }
         } catch (InterruptedException exception) {

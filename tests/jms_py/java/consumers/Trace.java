@@ -23,6 +23,9 @@ final class Trace extends TransportFilter {
     private static final List<String> ACK_TYPES =
             List.of("delivered", "poison", "standard", "redelivered", "individual", "unmatched", "expired");
 
+    /** How many standard acknowledgements the current thread has sent. */
+    static final ThreadLocal<Integer> STANDARD_ACKS = ThreadLocal.withInitial(() -> 0);
+
     private final String name;
     private final Map<String, String> labels = new ConcurrentHashMap<>();
     /** Runs on the thread that has just sent the acknowledgement. */
@@ -72,6 +75,9 @@ final class Trace extends TransportFilter {
             String cause = ack.getPoisonCause() == null ? "" : " " + ack.getPoisonCause().getMessage();
             log(name + "/" + ack.getConsumerId().getSessionId(), "ack " + ACK_TYPES.get(ack.getAckType()) + " "
                     + describe(ack.getFirstMessageId()) + " to " + describe(ack.getLastMessageId()) + " count=" + ack.getMessageCount() + cause);
+            if (ack.isStandardAck()) {
+                STANDARD_ACKS.set(STANDARD_ACKS.get() + 1);
+            }
             super.oneway(ack);
             afterAcknowledgement.accept(ack);
         } else {

@@ -27,6 +27,7 @@ final class Worker {
     private final List<Message> batch = new ArrayList<>();
     private final List<String> labels = new ArrayList<>();
     private boolean isListener;
+    private boolean isDetached;
     private volatile boolean mustResubscribe;
 
     Worker(CompetingConsumers drill, Flow flow, Mode mode, Connection connection, Random random) throws JMSException {
@@ -48,7 +49,8 @@ final class Worker {
             consumer.setMessageListener(this::onMessage);
         }
         long joined = System.nanoTime();
-        while (!drill.isEnding() && (drill.isSettling() ? !mustResubscribe : (System.nanoTime() - joined) / 1_000_000 < stayMs)) {
+        while (!drill.isEnding() && !isDetached
+                && (drill.isSettling() ? !mustResubscribe : (System.nanoTime() - joined) / 1_000_000 < stayMs)) {
             if (isListener) {
                 drill.pause(POLL_MS);
             } else {
@@ -128,7 +130,7 @@ final class Worker {
         }
         if (mode != Mode.TRANSACTED || commit()) {
             Trace.log(name, "finish " + labels);
-            labels.forEach(label -> flow.ledger().finished(label, receipts != null));
+            labels.forEach(flow.ledger()::finished);
         }
         clear();
     }
@@ -138,7 +140,16 @@ final class Worker {
             if (receipts != null) {
                 receipts.send(session.createTextMessage(String.join(" ", labels)));
             }
+            int acknowledgements = Trace.STANDARD_ACKS.get();
             session.commit();
+            // The client's transaction state is not thread-safe. Discarding a message that arrives expired, on the
+            // session's thread, can detach a receiver from all later transactions. No broker can see those commits.
+            if (!isListener && Trace.STANDARD_ACKS.get() == acknowledgements) {
+                Trace.log(name, "the client committed " + labels + " without acknowledging");
+                labels.forEach(flow.ledger()::unacknowledged);
+                isDetached = true;
+            }
+            labels.forEach(label -> flow.ledger().committed(label, receipts != null));
             return true;
         } catch (JMSException exception) {
             Trace.log(name, "commit of " + labels + " failed: " + exception);
