@@ -83,8 +83,8 @@ class ServerSessionTest extends BrokerTest {
             // A round trip: the subscription exists afterwards.
             connection.createXASession().createTemporaryQueue();
             send(topic, "input");
-            process(nextLoaded());
-            assertEquals(XAException.XA_RBROLLBACK, assertThrows(XAException.class, () -> process(sessions.get(1))).errorCode);
+            assertEquals(XAException.XA_RBCOMMFAIL, assertThrows(XAException.class, () -> process(nextLoaded())).errorCode);
+            process(sessions.get(1));
             assertEquals(List.of("output"), waiting(queue));
             connection.close();
         }
