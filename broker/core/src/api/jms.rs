@@ -1,4 +1,4 @@
-//! What an OpenWire session tells the core about an acknowledgement, beyond its delivery numbers and count.
+//! Details of an OpenWire acknowledgement, beyond its delivery numbers and count.
 
 /// The last header of a redelivery whose policy leaves the client's duplicate check in force.
 /// The session does not pass it on.
@@ -32,7 +32,7 @@ pub enum Purpose {
     Duplicate,
 }
 
-/// What is known about the way in which a consumer acknowledges.
+/// The known acknowledgement behavior of a consumer.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 pub struct Traits {

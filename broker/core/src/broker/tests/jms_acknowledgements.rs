@@ -1,4 +1,4 @@
-//! What the broker does with stale, doubtful and duplicate-rejecting acknowledgements of JMS clients.
+//! Tests of stale, ambiguous and duplicate-rejecting JMS acknowledgements.
 
 use super::harness::*;
 use crate::jms::{Details, Purpose};

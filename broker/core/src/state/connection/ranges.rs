@@ -106,7 +106,7 @@ impl Claim {
     }
 }
 
-/// What a consumer's acknowledgements have left open.
+/// The unresolved part of a consumer's acknowledgements.
 #[derive(Debug, Default)]
 struct Doubt {
     /// Deliveries that were counted and not identified.

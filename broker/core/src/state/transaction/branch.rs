@@ -90,7 +90,7 @@ impl Participants {
     }
 }
 
-/// What the master knows about an abandoned branch.
+/// The known outcome of an abandoned branch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Outcome {
     RolledBack,
