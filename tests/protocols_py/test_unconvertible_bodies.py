@@ -80,7 +80,7 @@ def test_no_stomp_acknowledgement_consumes_them(limited, jms, name, version, ack
     with closing(Client(limited.stomp, version)) as client:
         client.subscribe(f"/queue/{name}", ack, prefetch_count=prefetch)
         for text in FITTING:
-            [frame] = client.take(1)
+            frame = client.take_next()
             assert frame.body.decode() == text
             if ack != "auto":
                 client.ack(frame)

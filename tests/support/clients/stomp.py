@@ -104,6 +104,12 @@ class Client:
         self.taken += count
         return frames
 
+    def take_next(self) -> Any:
+        """The next message. Unlike `take`, it allows that later ones have arrived too."""
+        self.until(lambda: len(self.inbox.frames) > self.taken, "message")
+        self.taken += 1
+        return self.inbox.frames[self.taken - 1]
+
     def bodies(self, count):
         return [frame.body for frame in self.take(count)]
 
