@@ -138,7 +138,8 @@ def test_maps_and_streams_keep_their_types(carry):
     assert is_equal
 
 
-@pytest.mark.parametrize(("source", "target"), [("amqp", "stomp"), ("amqp", "mqtt"), ("openwire", "mqtt")])
+@pytest.mark.parametrize("source", ["amqp", "openwire"])
+@pytest.mark.parametrize("target", ["stomp", "mqtt"])
 def test_maps_and_streams_become_json(carry):
     large = {f"key{number}": "x" * 1000 for number in range(700)}
     for body, expected in ((MAP, PLAIN_MAP), ([1, "a"], [1, "a"]), (large, large)):

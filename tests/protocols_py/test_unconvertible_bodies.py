@@ -10,7 +10,7 @@ from proton.reactor import AtLeastOnce, AtMostOnce, Copy
 from support.brokers.nodes import replicamq, until
 from support.brokers.servers import Broker
 from support.clients.amqp import Amqp
-from support.clients.matrix_peers import Note, peers
+from support.clients.matrix_peers import Note, Serialized, peers
 from support.clients.stomp import Client
 
 LIMIT = 100_000
@@ -142,6 +142,16 @@ def test_an_object_that_cannot_be_transformed_is_dead_lettered(limited, connect,
     assert stomp.receive().body == "last"
     amqp.subscribe("/queue/ActiveMQ.DLQ", f"test = '{name}'")
     assert amqp.receive().body == serialized
+
+
+@pytest.mark.parametrize("options", ["", COMPRESSED])
+def test_an_object_reaches_stomp_serialized(broker, connect, name, options):
+    jms, stomp = connect("openwire", broker, options=options), connect("stomp", broker)
+    stomp.subscribe(f"/queue/{name}")
+    for text in ("small", random.Random(1).randbytes(700_000).hex()):
+        jms.send(f"/queue/{name}", Note(Serialized(text)))
+        body = stomp.receive().body
+        assert (body[:2], body.endswith(text.encode())) == (b"\xac\xed", True)
 
 
 def test_a_low_limit_does_not_apply_to_an_uncompressed_map(limited, connect, name):

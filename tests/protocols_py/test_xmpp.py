@@ -130,32 +130,30 @@ def test_jms_writes_to_rooms_and_users(slix, jms, name):
 
 
 @pytest.mark.parametrize("options", ["", "?jms.useCompression=true"])
-def test_only_text_up_to_the_limit_has_a_body(broker, name, options):
+def test_text_up_to_the_limit_arrives_whole(broker, name, options):
     incompressible = random.Random(1).randbytes(700_000).hex()
     texts = ["", TEXT, TEXT * 2_000, incompressible + "😀", "x" * (4 << 20)]
     texts += [TEXT.encode(), TEXT.encode() * 2_000, incompressible.encode()]
-    others = [b"\xff", b"\x08\x01", {"a": 1}, None]
     with Raw(broker.xmpp) as ann, closing(OpenWire(shared_jvm()[0], broker.openwire, options)) as service:
         ann.log_in(name, broker.authority)
-        for sent in [*texts, *others, "last"]:
+        for sent in [*texts, None, "last"]:
             service.send(f"/topic/{name}", Note(sent))
-            expected = None if sent in others else sent.decode() if isinstance(sent, bytes) else sent
+            expected = sent.decode() if isinstance(sent, bytes) else sent
             is_as_expected = body(ann.next()) == expected
             assert is_as_expected, repr(sent)[:50]
-    assert "without its text" in broker.log()
 
 
 @pytest.mark.parametrize("options", ["", "?jms.useCompression=true"])
-def test_a_text_above_the_limit_is_dead_lettered(broker, name, options):
-    texts = ["x" * ((4 << 20) + 1), b"x" * ((8 << 20) + 1)]
+def test_any_other_body_is_dead_lettered(broker, name, options):
+    texts = ["x" * ((4 << 20) + 1), b"x" * ((8 << 20) + 1), b"\xff", b"\x08\x01" * 400_000, {"a": 1}]
     with Raw(broker.xmpp) as ann, closing(OpenWire(shared_jvm()[0], broker.openwire, options)) as service:
         ann.log_in(name, broker.authority)
         for sent in [*texts, "last"]:
             service.send(f"/topic/{name}", Note(sent, {"test": name}))
         assert body(ann.next()) == "last"
         service.subscribe("/queue/ActiveMQ.DLQ", f"test = '{name}'")
-        assert [service.receive().body == sent for sent in texts] == [True, True]
-    assert "exceeds XMPP's limit" in broker.log()
+        assert [service.receive().body == sent for sent in texts] == [True] * len(texts)
+    until("it is logged", lambda: "exceeds XMPP's limit" in broker.log())
 
 
 def test_a_large_message_reaches_jms(broker, jms, name):

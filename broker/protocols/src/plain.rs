@@ -1,7 +1,7 @@
 //! A stored message for who knows nothing but texts and octets: STOMP has no types.
 //!
-//! What becomes of a JMS client's message is as in ActiveMQ (`LegacyFrameTranslator`): its properties are
-//! headers, the body of a text or of octets is the body, and what only Java understands has none.
+//! A JMS message's properties become headers, as in ActiveMQ (`LegacyFrameTranslator`). ActiveMQ drops the body
+//! of a map, stream or object. Here the first two become JSON, and an object stays serialized.
 
 use std::borrow::Cow;
 use std::fmt::{Debug, LowerExp};
@@ -136,12 +136,11 @@ pub(crate) fn body(message: &Message, limit: InflateLimit) -> Result<Cow<'_, [u8
             Ok(Cow::Owned(content))
         }
         BodyType::Text => characters(bytes),
-        BodyType::Unspecified
-        | BodyType::Map
-        | BodyType::Stream
-        | BodyType::Object
-        | BodyType::Blob
-        | BodyType::Empty => Ok(Cow::Borrowed(&[])),
+        BodyType::Map | BodyType::Stream => {
+            transform::body(message, Some(Conversion::DESCRIBED), limit)
+        }
+        BodyType::Object => transform::content(message, limit),
+        BodyType::Unspecified | BodyType::Blob | BodyType::Empty => Ok(Cow::Borrowed(&[])),
     }
 }
 

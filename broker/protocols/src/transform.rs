@@ -192,7 +192,7 @@ fn header<'a>(message: &'a Message, name: &str) -> Option<&'a str> {
 }
 
 /// Whether [`body`] may take long.
-pub(crate) fn is_laborious(message: &Message, conversion: Option<Conversion>) -> bool {
+pub(crate) fn is_laborious(message: &Message) -> bool {
     let view = MessageView::new(message);
     let is_structured = matches!(
         view.body_type(),
@@ -201,7 +201,7 @@ pub(crate) fn is_laborious(message: &Message, conversion: Option<Conversion>) ->
     let is_large = view.is_compressed()
         || message.external_body.is_some()
         || message.body.len() > AT_ONCE_BYTES_MAX;
-    plain::is_laborious(message) || conversion.is_some() && is_structured && is_large
+    plain::is_laborious(message) || is_structured && is_large
 }
 
 /// The body of a MESSAGE frame.

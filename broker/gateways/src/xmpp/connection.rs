@@ -193,7 +193,6 @@ impl<'a> Client<'a> {
             context: self.context,
             connection: &connection,
             account,
-            has_logged_omission: false,
         };
         let bound = negotiation::bound(&binding.request, account);
         let mut reading = pin!(async {

@@ -70,7 +70,7 @@ impl Feed {
 
     fn reject(&self, delivery: &Delivery) {
         let reason =
-            format!("the body is corrupt, or exceeds XMPP's limit of {TEXT_BYTES_MAX} bytes");
+            format!("the body is not text, or exceeds XMPP's limit of {TEXT_BYTES_MAX} bytes");
         self.consumer.reject_stored(delivery, reason);
     }
 
@@ -90,7 +90,6 @@ pub(super) struct Outbound<'a, 'b> {
     pub(super) context: &'a Context,
     pub(super) connection: &'a Connection,
     pub(super) account: &'a Account,
-    pub(super) has_logged_omission: bool,
 }
 
 impl Outbound<'_, '_> {
@@ -154,32 +153,25 @@ impl Outbound<'_, '_> {
         let message = &*delivery.message;
         let view = MessageView::new(message);
         let header = Header::of(view);
-        let may_be_text = matches!(view.body_kind(), BodyKind::Text | BodyKind::Bytes);
-        let bytes = may_be_text.then(|| size(delivery));
-        match bytes {
-            Some(bytes @ ..=SMALL_BYTES_MAX) if message.external_body.is_none() => {
-                let Ok(text) = text_of(delivery, &message.body, bytes) else {
+        match (view.body_kind(), size(delivery)) {
+            (BodyKind::Empty, _) => header.open(&mut self.output.xml, &feed.source, self.account),
+            (BodyKind::Text | BodyKind::Bytes, bytes @ ..=STORED_BYTES_MAX) => {
+                if bytes > SMALL_BYTES_MAX || message.external_body.is_some() {
+                    return self.deliver_large(feed, delivery, &header, bytes).await;
+                }
+                let Some(text) = text_of(delivery, &message.body, bytes) else {
                     feed.reject(delivery);
                     return Ok(());
                 };
-                self.open(&header, &feed.source, bytes, text.as_deref());
-                if let Some(text) = text {
-                    self.output.xml.text(&text).close("body");
-                }
-                self.output.xml.close("message");
+                self.open_body(&header, &feed.source);
+                self.output.xml.text(&text).close("body");
             }
-            Some(bytes @ ..=STORED_BYTES_MAX) => {
-                return self.deliver_large(feed, delivery, &header, bytes).await;
-            }
-            Some(_) => {
+            _ => {
                 feed.reject(delivery);
                 return Ok(());
             }
-            None => {
-                self.open(&header, &feed.source, 0, None);
-                self.output.xml.close("message");
-            }
         }
+        self.output.xml.close("message");
         feed.consumer.ack_stored(delivery);
         Ok(())
     }
@@ -197,42 +189,34 @@ impl Outbound<'_, '_> {
         let stored = feed.consumer.read_stored(delivery).await;
         let stored = stored.map_err(|_| End::closed_by_broker())?;
         let owned = delivery.clone();
-        let decode = move || text_of(&owned, &stored.ok_or(Incomplete)?, bytes);
+        let decode = move || text_of(&owned, &stored?, bytes);
         let text = tokio::task::spawn_blocking(inherit(decode)).await;
-        let Ok(text) = text.map_err(|_| End::closed_by_broker())? else {
+        let Some(text) = text.map_err(|_| End::closed_by_broker())? else {
             feed.reject(delivery);
             return Ok(());
         };
-        self.open(header, &feed.source, bytes, text.as_deref());
-        if let Some(mut rest) = text.as_deref() {
-            let deadline = socket::deadline(RESERVED_TIME_MAX);
-            self.output.is_intact = false;
-            while !rest.is_empty() {
-                let piece;
-                (piece, rest) = rest.split_at(rest.floor_char_boundary(WRITE_BYTES));
-                self.output.xml.text(piece);
-                self.context.wait_for_lease().await;
-                self.output.flush_until(deadline).await?;
-            }
-            self.output.is_intact = true;
-            self.output.xml.close("body");
+        self.open_body(header, &feed.source);
+        let mut rest = &*text;
+        let deadline = socket::deadline(RESERVED_TIME_MAX);
+        self.output.is_intact = false;
+        while !rest.is_empty() {
+            let piece;
+            (piece, rest) = rest.split_at(rest.floor_char_boundary(WRITE_BYTES));
+            self.output.xml.text(piece);
+            self.context.wait_for_lease().await;
+            self.output.flush_until(deadline).await?;
         }
+        self.output.is_intact = true;
+        self.output.xml.close("body");
         self.output.xml.close("message");
         feed.consumer.ack_stored(delivery);
         Ok(())
     }
 
-    /// Starts a message stanza, and its body if there is a text. `bytes` is 0 for a message of another type.
-    fn open(&mut self, header: &Header, source: &Source, bytes: usize, text: Option<&str>) {
+    /// Starts a message stanza and its body.
+    fn open_body(&mut self, header: &Header, source: &Source) {
         header.open(&mut self.output.xml, source, self.account);
-        if text.is_some() {
-            self.output.xml.open("body", &[]);
-        } else if bytes > 0 && !std::mem::replace(&mut self.has_logged_omission, true) {
-            tracing::warn!(
-                user = self.account.user.as_str(),
-                "an XMPP client gets a message without its text, which is binary"
-            );
-        }
+        self.output.xml.open("body", &[]);
     }
 }
 
@@ -251,20 +235,15 @@ fn size(delivery: &Delivery) -> usize {
     bytes.max(message.body.len())
 }
 
-/// A body is too long or corrupt, so only a part of it could be decoded.
-struct Incomplete;
-
-/// `None` if the body is binary. `bytes` is its [`size`].
-fn text_of(delivery: &Delivery, stored: &[u8], bytes: usize) -> Result<Option<String>, Incomplete> {
+/// `None` if the body is binary, corrupt or too long. `bytes` is its [`size`].
+fn text_of(delivery: &Delivery, stored: &[u8], bytes: usize) -> Option<String> {
     // A malformed byte of a Java string becomes U+FFFD, which has three.
     let limit = bytes.max(3 * stored.len()).min(TEXT_BYTES_MAX);
     let preview = Preview::of(&delivery.message, stored, limit);
     let is_control = |byte: &u8| *byte < b' ' && !b"\t\n\r".contains(byte);
     let is_binary = preview.kind == BodyKind::Bytes && preview.content.iter().any(is_control);
-    if preview.is_truncated {
-        return Err(Incomplete);
+    if preview.is_truncated || is_binary {
+        return None;
     }
-    Ok(String::from_utf8(preview.content)
-        .ok()
-        .filter(|_| !is_binary))
+    String::from_utf8(preview.content).ok()
 }

@@ -116,14 +116,15 @@ fn the_limit_counts_neither_the_length_nor_the_padding() {
 }
 
 #[test]
-fn what_only_java_understands_has_no_body() {
-    for kind in [
-        BodyType::Map,
-        BodyType::Stream,
-        BodyType::Object,
-        BodyType::Empty,
+fn maps_streams_and_objects_keep_their_content() {
+    for (kind, expected) in [
+        (BodyType::Map, "{}"),
+        (BodyType::Stream, "[null,null,null,null]"),
+        (BodyType::Object, "\0\0\0\0"),
+        (BodyType::Empty, ""),
     ] {
-        assert!(body(&message(kind, b"\0\0\0\0")).unwrap().is_empty());
+        let message = message(kind, b"\0\0\0\0");
+        assert_eq!(body(&message).unwrap(), expected.as_bytes());
     }
     let stomp = Message {
         body: "as it is".into(),

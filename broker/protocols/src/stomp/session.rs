@@ -299,8 +299,7 @@ impl Session {
         };
         let is_written = self.phase == Phase::Connected
             && self.subscriptions.get(delivery.subscription).is_some();
-        Some(&delivery.message)
-            .filter(|message| is_written && is_laborious(message, self.conversion(effect)))
+        Some(&delivery.message).filter(|message| is_written && is_laborious(message))
     }
 
     /// See [`crate::session::Session::conversion`].

@@ -133,19 +133,19 @@ fn only_a_string_object_is_read() {
 fn large_and_compressed_maps_are_converted_off_the_event_loop() {
     let small = sent("jms-map-json", ALL_TYPES);
     let conversion = Wanted::Unspecified.conversion(&small);
-    assert!(!is_laborious(&small, conversion));
+    assert!(!is_laborious(&small));
     let compressed = Message {
         compressed: true,
         body: miniz_oxide::deflate::compress_to_vec_zlib(&small.body, 6).into(),
         ..small
     };
-    assert!(is_laborious(&compressed, conversion));
+    assert!(is_laborious(&compressed));
     assert_eq!(
         plain::Body::converted(&compressed, conversion).0.unwrap(),
         ALL_TYPES.as_bytes()
     );
     let large = stored(BodyType::Map, &[0; 5_000]);
-    assert!(is_laborious(&large, conversion) && !is_laborious(&large, None));
+    assert!(is_laborious(&large));
 }
 
 proptest! {

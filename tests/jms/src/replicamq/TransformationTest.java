@@ -9,6 +9,7 @@ import javax.jms.Message;
 import javax.jms.ObjectMessage;
 import javax.jms.Session;
 import javax.jms.TextMessage;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 /** Maps, string objects and advisories as JSON and XML over STOMP. */
@@ -56,11 +57,11 @@ class TransformationTest extends BrokerTest {
             Stomp.Frame xml = toStomp(session, map, "jms-xml");
             assertEquals(XML, xml.body());
             assertEquals("jms-map-xml", xml.headers().get("transformation"));
-            assertEquals("", toStomp(session, map).body());
         }
     }
 
     @Test
+    @Tag("bulk")
     void a_large_map_reaches_stomp() throws Exception {
         Session session = session();
         MapMessage map = session.createMapMessage();

@@ -28,13 +28,11 @@ use super::{
 use crate::amqp::types::{Reader, Value, Writer, code};
 use crate::plain::{self, Body, InflateLimit, Unreadable};
 use crate::session::{Gap, Rendition, for_amqp, for_bytes};
-use crate::transform::{self, Conversion};
+use crate::transform;
 
 /// Whether the body should be prepared off the node's thread, with [`Conversion::AMQP`].
 pub(crate) fn is_laborious(message: &Message) -> bool {
-    !is_native(message)
-        && for_bytes(message).is_none()
-        && transform::is_laborious(message, Some(Conversion::AMQP))
+    !is_native(message) && for_bytes(message).is_none() && transform::is_laborious(message)
 }
 
 fn is_native(message: &Message) -> bool {

@@ -34,7 +34,7 @@ pub(crate) enum Payload<'a> {
 
 /// Whether the payload should be prepared off the node's thread, with [`Conversion::MQTT`].
 pub(crate) fn is_laborious(message: &Message) -> bool {
-    for_bytes(message).is_none() && transform::is_laborious(message, Some(Conversion::MQTT))
+    for_bytes(message).is_none() && transform::is_laborious(message)
 }
 
 /// Fails if the body cannot be decompressed or converted.
