@@ -60,6 +60,19 @@ def test_definitions_without_an_administrator_start_guarded(variables, tmp_path)
         assert "a login is required" in command("queue", "create", "orders").stderr
 
 
+def test_users_that_are_created_at_run_time_never_leave_the_port_open(variables, tmp_path):
+    (tmp_path / "definitions.toml").write_text(USER)
+    apply = ("definitions", "apply", tmp_path / "definitions.toml")
+    with serving(variables) as command:
+        assert "admin_groups" in command(*apply).stderr
+        assert command("queue", "create", "first").returncode == 0
+    with serving(variables | {"REPLICAMQ_ADMIN_LOGIN": "false"}) as command:
+        assert command(*apply).returncode == 0
+        assert command("queue", "create", "second").returncode == 0
+    with serving(variables) as command:
+        assert "a login is required" in command("queue", "create", "third").stderr
+
+
 @pytest.mark.parametrize(
     ("configuration", "given", "expected"),
     [

@@ -260,6 +260,8 @@ keys! {
         admin_groups_properties: PathBuf, "REPLICAMQ_ADMIN_GROUPS_PROPERTIES", "FILE";
         /// Whether gRPC admin calls need a login even if there is no security token: true or false [default: true with roles or permission rules]
         admin_login: bool, "REPLICAMQ_ADMIN_LOGIN", "BOOL";
+        /// Whether admin_login also turns on when stored definitions make clients log in: true or false [default: false]
+        admin_login_with_users: bool, "REPLICAMQ_ADMIN_LOGIN_WITH_USERS", "BOOL";
         /// Whether the security token is also the password of the user admin: true or false [default: true]
         admin_token_login: bool, "REPLICAMQ_ADMIN_TOKEN_LOGIN", "BOOL";
         /// Host names under which HTTP clients may reach the admin port besides hostname and IP addresses, comma-separated; * allows any name [default: *, or none if admin is a loopback address]

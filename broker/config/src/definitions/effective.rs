@@ -209,6 +209,8 @@ impl Config {
         access.roles = definitions.roles();
         access.requires_login |=
             !access.roles.is_empty() || !config.permissions.is_empty() || !console.is_empty();
+        access.requires_login |=
+            self.settings.get("admin_login_with_users") == "true" && definitions.requires_login();
         if console.is_empty() && !console.shares_roles {
             // Removing the last console user must not hand the roles to messaging users.
             access.roles = Roles::default();

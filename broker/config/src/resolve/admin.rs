@@ -34,6 +34,7 @@ impl Resolver {
                 .refuse("admin_login", problem.to_owned())
                 .cure("remove admin_login"));
         }
+        self.keys.admin_login_with_users.get_or_insert(false);
         let connections_max = *self.keys.admin_connections_max.get_or_insert(1_000);
         if !CONNECTIONS.contains(&connections_max) {
             let problem = format!("admin_connections_max = {connections_max} is out of range");
