@@ -101,6 +101,8 @@ class BrokenTest extends BrokerTest {
         send(queue, "1", "2");
         receive(consumer).acknowledge();
         assertEquals("2", text(consumer));
+        // acknowledge() does not wait for the broker, but a later request on the same connection does.
+        session.createTemporaryQueue();
         relay.cut();
         Message again = receive(consumer);
         assertEquals("2", ((TextMessage) again).getText());

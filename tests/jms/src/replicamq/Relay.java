@@ -31,9 +31,10 @@ final class Relay implements Closeable {
     /** Ends all connections that there are, without a word. The next ones are let through. */
     void cut() throws IOException {
         for (Socket socket : sockets) {
+            // A client may reconnect during the loop, and its new sockets must stay listed.
+            sockets.remove(socket);
             socket.close();
         }
-        sockets.clear();
     }
 
     /** From now on nothing that clients say comes to the broker; their connections stay. */
