@@ -15,6 +15,7 @@ from support.brokers.nodes import WAIT_SECONDS, until
 from support.clients import mqtt
 from support.clients.amqp import Amqp
 from support.clients.logins import CLASS_PATH
+from support.java.launch import java_command
 from support.services.issuers import Issuer
 
 TOKEN = f'security_token = "{"t" * 32}"\n'
@@ -31,7 +32,9 @@ def over_stomp(broker, queue, password):
         for line in client.makefile("rb"):
             if line.endswith(b"RECEIPT\n"):
                 confirmed += 1
-                client.sendall(frame)
+                # Receipts may still be unread when the broker has closed the connection.
+                with suppress(ConnectionError):
+                    client.sendall(frame)
     return confirmed
 
 
@@ -61,7 +64,7 @@ def over_mqtt(broker, queue, password):
 
 def over_openwire(broker, queue, password):
     url = "failover:(tcp://{}:{})".format(*broker.openwire)
-    command = ["java", "-cp", CLASS_PATH, Path(__file__).with_name("SendUntilRefused.java"), url, queue, password]
+    command = [*java_command(Path(__file__).with_name("SendUntilRefused.java"), CLASS_PATH), url, queue, password]
     return int(subprocess.check_output(command, timeout=4 * WAIT_SECONDS))
 
 

@@ -1,6 +1,7 @@
 """Connecting: versions, verbs, heart-beats, refusals that say what is wrong."""
 
 import socket
+import threading
 import time
 
 from support.brokers import doors
@@ -108,9 +109,9 @@ def test_a_message_over_the_limit_is_refused_by_its_announcement(master):
 def test_heart_beats_go_both_ways(client):
     """The broker's beats keep a client that counts them, and the client's keep the broker."""
     one = client(heartbeats=(500, 500))
-    beats = []
-    one.inbox.on_heartbeat = lambda: beats.append(time.monotonic())
-    one.until(lambda: len(beats) >= 4, "four heart-beats")
+    beats = threading.Semaphore(0)
+    one.inbox.on_heartbeat = beats.release
+    assert all(beats.acquire(timeout=WAIT_SECONDS / 4) for _ in range(4))
     assert not one.inbox.gone
 
 
