@@ -17,7 +17,7 @@ use crate::state::connection::behavior::{Behavior, OnRefusal};
 use crate::state::connection::flow::Flow;
 use crate::state::connection::origin::Origin;
 use crate::state::connection::{Clients, Connection, Subscription};
-use crate::state::discard::{DiscardReason, Discards};
+use crate::state::discard::Discards;
 use crate::state::duplicate::Duplicates;
 use crate::state::entry::Memory;
 use crate::state::mqtt::Mqtt;
@@ -218,8 +218,7 @@ impl Broker {
         let begin = effects.len();
         let ran = self.run(connection, command, effects);
         if is_send && let Err(refusal) = &ran {
-            self.discards
-                .add(DiscardReason::Refused, 1, &refusal.to_string());
+            self.count_refused(refusal);
         }
         self.await_release(connection, receipt);
         if !patient {

@@ -119,7 +119,7 @@ pub use state::body::{fingerprint as body_fingerprint, id as body_id};
 #[doc(hidden)]
 pub use state::connection::flow::DiskShortage;
 #[doc(hidden)]
-pub use state::discard::{DiscardReason, Discarded};
+pub use state::discard::{DiscardReason, Discarded, RemovalReason};
 pub use state::transaction::branch::BranchStatus;
 #[doc(hidden)]
 pub use util::surrogates::join_surrogates;

@@ -398,6 +398,16 @@ impl Node {
         }
     }
 
+    /// The same, followed by the reasons that are not discards.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn removed(&self) -> &[replicamq_core::Discarded] {
+        match &self.service {
+            Service::Open(open) => open.broker.removed(),
+            Service::Closed | Service::Booting { .. } => &[],
+        }
+    }
+
     /// The two-phase transactions of an open broker that are prepared.
     #[must_use]
     pub fn branches(&self) -> Vec<BranchStatus> {

@@ -12,6 +12,7 @@ use crate::api::command::Peer;
 use crate::api::ids::{ConnectionId, SubscriptionId};
 use crate::api::refusal::Refusal;
 pub use crate::keyspace::definitions::Revision;
+use crate::state::discard::RemovalReason;
 
 /// The kind and name of a queue or topic.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -267,6 +268,7 @@ pub struct DestinationDetails {
     pub enqueue_times_ms: [f64; 3],
     pub bytes_max: u64,
     pub is_dead_letter_queue: bool,
+    pub removed: Vec<(RemovalReason, u64)>,
 }
 
 /// The numbers of a durable subscription that are not in its `DurableStatus`.

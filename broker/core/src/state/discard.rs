@@ -1,17 +1,21 @@
-//! Why the broker discards messages, and how many it has discarded for each reason.
+//! Why messages leave the broker, and how many have left for each reason.
 //!
-//! Every path that ends a message without an acknowledgement or a dead letter counts it here.
+//! Every path that ends a message reports it to `Broker::record_removal`.
+
+use crate::state::connection::Subscription;
+use crate::state::transaction::Target;
+use crate::util::slab::Key;
 
 macro_rules! reasons {
     ($($variant:ident $name:literal $is_routine:literal $text:literal;)+) => {
-        /// Why a message was discarded. docs/monitoring.md lists every reason.
+        /// Why a message was removed. docs/monitoring.md lists every reason.
         #[derive(Debug, Clone, Copy, PartialEq, Eq)]
         #[non_exhaustive]
-        pub enum DiscardReason {
+        pub enum RemovalReason {
             $(#[doc = $text] $variant,)+
         }
 
-        impl DiscardReason {
+        impl RemovalReason {
             /// All reasons, in the order of their declaration.
             pub const ALL: &[Self] = &[$(Self::$variant),+];
 
@@ -51,9 +55,85 @@ reasons! {
     ScheduleRemoved "schedule_removed" true "removed from the schedule by a client";
     SessionEnded "session_ended" true "its MQTT session or shared subscription ended";
     Unmatched "unmatched" true "matched no selector of a forwarding destination";
+    Unwanted "unwanted" true "kept for a bridge or subscription that may not receive it";
+    TooLarge "too_large" false "larger than the MQTT subscriber's maximum packet size";
+    Acknowledged "acknowledged" true "acknowledged by a consumer";
+    Forwarded "forwarded" true "passed to a bridge";
+    Moved "moved" true "moved to another destination";
+    DeadLettered "dead_lettered" false "moved to a dead-letter queue";
 }
 
-/// The messages that one broker has discarded for one reason.
+/// The name for callers that deal only with discards.
+pub type DiscardReason = RemovalReason;
+
+/// The number of reasons, from the first, for which a message goes nowhere.
+const DISCARDS: usize = RemovalReason::Acknowledged as usize;
+
+impl RemovalReason {
+    /// Whether the message reached neither a consumer nor another destination.
+    pub fn is_discard(self) -> bool {
+        (self as usize) < DISCARDS
+    }
+
+    /// Whether the log reports it.
+    pub fn is_logged(self) -> bool {
+        self.is_discard() || !self.is_routine()
+    }
+}
+
+/// The circumstances of a removal. Its time is the broker's current time.
+#[derive(Debug, Clone, Copy)]
+#[must_use]
+pub(crate) struct Removal {
+    pub(crate) reason: RemovalReason,
+    /// The consumer whose answer caused it.
+    pub(crate) by: Option<Key<Subscription>>,
+    /// Where the message went.
+    pub(crate) to: Option<Target>,
+}
+
+impl Removal {
+    pub(crate) fn new(reason: RemovalReason) -> Self {
+        Self {
+            reason,
+            by: None,
+            to: None,
+        }
+    }
+
+    pub(crate) fn by(self, consumer: Key<Subscription>) -> Self {
+        Self {
+            by: Some(consumer),
+            ..self
+        }
+    }
+
+    pub(crate) fn to(self, target: Target) -> Self {
+        Self {
+            to: Some(target),
+            ..self
+        }
+    }
+}
+
+/// The removals of one destination, which rarely has more than a few reasons.
+#[derive(Debug, Default)]
+pub(crate) struct RemovalCounts(Vec<(RemovalReason, u64)>);
+
+impl RemovalCounts {
+    pub(crate) fn add(&mut self, reason: RemovalReason, count: u64) {
+        match self.0.iter_mut().find(|(known, _)| *known == reason) {
+            Some((_, total)) => *total += count,
+            None => self.0.push((reason, count)),
+        }
+    }
+
+    pub(crate) fn to_vec(&self) -> Vec<(RemovalReason, u64)> {
+        self.0.clone()
+    }
+}
+
+/// The messages that one broker has removed for one reason.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Discarded {
@@ -88,7 +168,13 @@ impl Discards {
         }
         let counter = &mut self.0[reason as usize];
         counter.count += count;
-        destination.clone_into(&mut counter.last);
+        if reason.is_logged() {
+            destination.clone_into(&mut counter.last);
+        }
+    }
+
+    pub(crate) fn discarded(&self) -> &[Discarded] {
+        &self.0[..DISCARDS]
     }
 
     pub(crate) fn all(&self) -> &[Discarded] {

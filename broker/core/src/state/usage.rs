@@ -3,12 +3,15 @@
 use replicamq_proto::management::v1::Summary;
 
 use crate::api::command::Subscribe;
+use crate::state::discard::RemovalCounts;
 
 /// The statistics of a destination, a durable subscription or the broker.
 #[derive(Debug, Default)]
 pub(crate) struct Usage {
     pub(crate) message_bytes: Summary,
     pub(crate) dispatched: u64,
+    /// A reset leaves these unchanged.
+    pub(crate) removed: RemovalCounts,
     /// Allocated on first use, which most destinations never see.
     rare: Option<Box<RareUsage>>,
 }
@@ -39,7 +42,10 @@ impl Usage {
     }
 
     pub(crate) fn reset(&mut self, baseline: Baseline) {
-        *self = Self::default();
+        *self = Self {
+            removed: std::mem::take(&mut self.removed),
+            ..Self::default()
+        };
         self.rare_mut().baseline = baseline;
     }
 

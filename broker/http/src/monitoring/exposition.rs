@@ -320,7 +320,11 @@ impl Writer<'_> {
         let discarded = status.discarded.iter();
         let discarded = discarded.map(|one| ([("reason", &*one.reason)], Count(one.count)));
         let help = "Messages that were neither acknowledged nor moved to a dead-letter queue.";
-        self.family(("discarded", Counter, help), discarded)
+        self.family(("discarded", Counter, help), discarded)?;
+        let removed = status.removed.iter();
+        let removed = removed.map(|one| ([("reason", &*one.reason)], Count(one.count)));
+        let help = "Messages that left a queue or subscription, or were not stored.";
+        self.family(("removed", Counter, help), removed)
     }
 
     fn table<T, const N: usize>(

@@ -125,10 +125,16 @@ pub(crate) fn waiting(node: &Node) -> Vec<wire::WaitingProducer> {
     waiting.collect()
 }
 
-pub(crate) fn discarded(node: &Node) -> Vec<wire::DiscardCount> {
-    let counts = node.discarded().iter().map(|counter| wire::DiscardCount {
-        reason: counter.reason.name().to_owned(),
-        count: counter.count,
-    });
+pub(crate) fn removal_count(
+    (reason, count): (replicamq_core::RemovalReason, u64),
+) -> wire::DiscardCount {
+    let reason = reason.name().to_owned();
+    wire::DiscardCount { reason, count }
+}
+
+pub(crate) fn removal_counts(counters: &[replicamq_core::Discarded]) -> Vec<wire::DiscardCount> {
+    let counts = counters
+        .iter()
+        .map(|it| removal_count((it.reason, it.count)));
     counts.collect()
 }

@@ -261,6 +261,7 @@ fn complete(status: &mut wire::StatusResponse, told: wire::StatusResponse) {
     status.durables = told.durables;
     status.waiting = told.waiting;
     status.discarded = told.discarded;
+    status.removed = told.removed;
     status.network = told.network;
     status.site_role = told.site_role;
     status.site = told.site;

@@ -169,7 +169,8 @@ impl Board {
             claimed_by: claimed_by.map_or_else(String::new, name),
             no_master: without_master::reason(quorum),
             writable_format: node.writable_format(),
-            discarded: convert::discarded(node),
+            discarded: convert::removal_counts(node.discarded()),
+            removed: convert::removal_counts(node.removed()),
             problems: drift::problems(&self.members, serving.as_ref()),
             ..Default::default()
         };

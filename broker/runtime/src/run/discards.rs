@@ -22,7 +22,9 @@ impl DiscardLog {
     pub(super) fn update(&mut self, current: &[Discarded], now_ms: u64) {
         self.take_due(current, now_ms, &mut |reason, count, last| {
             let (name, text) = (reason.name(), reason.text());
-            if reason.is_routine() {
+            if !reason.is_discard() {
+                tracing::info!(reason = name, last, "removed {count} message(s): {text}");
+            } else if reason.is_routine() {
                 tracing::info!(reason = name, last, "discarded {count} message(s): {text}");
             } else {
                 tracing::warn!(reason = name, last, "discarded {count} message(s): {text}");
@@ -59,7 +61,7 @@ impl DiscardLog {
 
 impl Counter {
     fn report(&mut self, now_ms: u64, log: &mut impl FnMut(DiscardReason, u64, &str)) {
-        if self.seen.count > self.logged && now_ms >= self.next_ms {
+        if self.seen.reason.is_logged() && self.seen.count > self.logged && now_ms >= self.next_ms {
             log(
                 self.seen.reason,
                 self.seen.count - self.logged,

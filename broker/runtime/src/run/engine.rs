@@ -224,7 +224,7 @@ impl Engine {
         }
         // The store gets all that is committed: it needs the log no more for that.
         self.on_quorum(QuorumEvent::Tick);
-        self.discards.update(self.node.discarded(), u64::MAX);
+        self.discards.update(self.node.removed(), u64::MAX);
         self.client_audit.summarize(u64::MAX);
         self.carry_out().await
     }

@@ -238,6 +238,10 @@ impl Shown {
             status.enqueue_time_average_ms, status.enqueue_time_max_ms
         );
         let is_queue = status.kind == DestinationKind::Queue.as_str();
+        let removed = status
+            .removed
+            .iter()
+            .map(|it| format!("{} {}", it.count, it.reason));
         let mut lines = fields(&[
             ("Destination", format!("/{}/{}", status.kind, status.name)),
             ("State", unless_zero(is_queue.into(), state(status))),
@@ -260,6 +264,7 @@ impl Shown {
                 "Dropped",
                 unless_zero(status.dropped, status.dropped.to_string()),
             ),
+            ("Removed", removed.collect::<Vec<_>>().join(", ")),
             ("JMS producers", status.producers.to_string()),
         ]);
         lines.push(String::new());

@@ -54,7 +54,12 @@ impl Broker {
         let address = self.address(target);
         let counters = self.counters_of(target);
         let is_queue = address.kind == DestinationKind::Queue;
+        let usage = match target {
+            Target::Queue(key) => &self.feeds[key].usage,
+            Target::Topic(key) => &self.topics[key].usage,
+        };
         DestinationDetails {
+            removed: usage.removed.to_vec(),
             producers: self.producers.of(&self.aim_at(target)).len(),
             expired: counters.expired,
             oldest_ms: self.known_oldest_ms(target),

@@ -19,7 +19,7 @@ use crate::broker::{Broker, LoadFor};
 use crate::keyspace::format;
 use crate::keyspace::message::Log;
 use crate::selector::{Redelivery, Selector, StringNumbers};
-use crate::state::discard::DiscardReason;
+use crate::state::discard::{DiscardReason, Removal, RemovalReason};
 use crate::state::entry::{Entry, Held};
 use crate::state::outbox::Safe;
 use crate::state::queue::backlog::Loaded;
@@ -326,11 +326,13 @@ impl Broker {
             if operation.dry_run {
                 continue;
             }
-            if operation.action == Action::Delete {
-                self.count_discard(DiscardReason::Purged, &entry.message);
-            }
             if !stays {
-                self.take_out(key, &entry);
+                let removal = new
+                    .as_ref()
+                    .map_or(Removal::new(DiscardReason::Purged), |new| {
+                        Removal::new(RemovalReason::Moved).to(new.target)
+                    });
+                self.take_out(key, &entry, removal);
             }
             if let Some(new) = new {
                 self.publish(new, effects);
@@ -368,7 +370,7 @@ impl Broker {
     }
 
     /// A message that nobody has leaves its queue.
-    pub(super) fn take_out(&mut self, key: Key<Feed>, entry: &Entry) {
+    pub(super) fn take_out(&mut self, key: Key<Feed>, entry: &Entry, removal: Removal) {
         let feed = &mut self.feeds[key];
         if let Some(due_ms) = feed.failed.end_wait(entry.sequence) {
             self.redeliveries
@@ -379,7 +381,7 @@ impl Broker {
             feed.views
                 .taken(entry.sequence, &entry.message, &mut self.memory);
         }
-        self.consume(key, entry);
+        self.consume(key, entry, removal);
     }
 
     /// What waits for the owners of its groups is with nobody, and in its place for a while.

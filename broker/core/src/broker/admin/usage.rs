@@ -12,7 +12,7 @@ use crate::util::slab::Key;
 
 impl Broker {
     /// `None` if the destination has been deleted.
-    fn usage_mut(&mut self, target: Target) -> Option<&mut Usage> {
+    pub(in crate::broker) fn usage_mut(&mut self, target: Target) -> Option<&mut Usage> {
         match target {
             Target::Queue(key) => Some(&mut self.feeds.get_mut(key)?.usage),
             Target::Topic(key) => Some(&mut self.topics.get_mut(key)?.usage),

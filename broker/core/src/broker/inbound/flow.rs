@@ -29,7 +29,6 @@ use crate::policy::Policy;
 use crate::state::body::external_bytes;
 use crate::state::connection::flow::{Delayed, Place, Turn};
 use crate::state::connection::{Connection, Source};
-use crate::state::discard::DiscardReason;
 use crate::state::entry::{Held, cost};
 use crate::state::outbox::Safe;
 use crate::state::queue::feed::{Feed, Owner};
@@ -531,8 +530,7 @@ impl Broker {
         if is_late && let Some(Delayed { command, .. }) = commands.pop_front() {
             left -= bytes(&command);
             if matches!(command, Command::Send(_)) {
-                let error = waiting.refusal.to_string();
-                self.discards.add(DiscardReason::Refused, 1, &error);
+                self.count_refused(&waiting.refusal);
             }
             let refused = (owed(&command), waiting.refusal.clone());
             self.refuse(connection, refused, effects);

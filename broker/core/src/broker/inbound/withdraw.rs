@@ -8,7 +8,6 @@ use crate::api::ids::Receipt;
 use crate::broker::inbound::flow::bytes;
 use crate::broker::{Broker, owed};
 use crate::state::connection::Connection;
-use crate::state::discard::DiscardReason;
 use crate::state::outbox::Safe;
 use crate::util::slab::Key;
 
@@ -24,6 +23,7 @@ impl Broker {
         if connection.waiting.is_empty() {
             return Safe::Now;
         }
+        let mut refusals = Vec::new();
         for line in &mut connection.waiting {
             line.commands.retain(|delayed| {
                 let command = &delayed.command;
@@ -33,8 +33,7 @@ impl Broker {
                 }
                 line.bytes -= bytes(command);
                 self.flow.waiting_bytes -= bytes(command);
-                let error = line.refusal.to_string();
-                self.discards.add(DiscardReason::Refused, 1, &error);
+                refusals.push(line.refusal.clone());
                 effects.push(Effect::Refused {
                     connection: connection.id,
                     receipt,
@@ -46,6 +45,9 @@ impl Broker {
         let ended = (connection.waiting).extract_if(.., |line| line.commands.is_empty());
         for line in ended.collect::<Vec<_>>() {
             self.end_blocking(&line);
+        }
+        for refusal in &refusals {
+            self.count_refused(refusal);
         }
         let connection = &mut self.clients.connections[key];
         if connection.waiting.is_empty() {

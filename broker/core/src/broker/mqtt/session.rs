@@ -14,7 +14,6 @@ use crate::keyspace::format;
 use crate::keyspace::mqtt::{Part, SessionRecord, User, WillRecord, session_key};
 use crate::policy::quota::Resource;
 use crate::state::connection::Connection;
-use crate::state::discard::DiscardReason;
 use crate::state::mqtt::Session;
 use crate::state::outbox::Safe;
 use crate::util::slab::Key;
@@ -391,7 +390,7 @@ impl Broker {
         match allowed.and_then(|()| self.direct(message)) {
             Ok(Some(prepared)) => _ = self.publish(prepared, effects),
             Ok(None) => self.count_unrouted(&destination),
-            Err(refusal) => (self.discards).add(DiscardReason::Refused, 1, &refusal.to_string()),
+            Err(refusal) => self.count_refused(&refusal),
         }
         self.outbox.urge();
     }

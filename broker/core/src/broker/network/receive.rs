@@ -52,6 +52,7 @@ impl Broker {
             Arrival::Next => {}
             Arrival::Duplicate => {
                 self.network.peers[peer].counters.duplicates += 1;
+                self.count_discard(DiscardReason::Duplicate, &message);
                 // The first copy may not be committed yet.
                 return Ok(self.outbox.everything());
             }
@@ -116,7 +117,7 @@ impl Broker {
         match self.execute(key, send, effects) {
             // The requester has left. An error would only stop the bridge.
             Err(Refusal::DestinationGone { address }) => {
-                self.discards.add(DiscardReason::TemporaryGone, 1, &address);
+                self.count_discards_at(DiscardReason::TemporaryGone, 1, &address);
                 Ok(Safe::Now)
             }
             outcome => outcome,

@@ -22,7 +22,7 @@ use crate::keyspace::NUMBER_MAX;
 use crate::keyspace::network::transfer_key;
 use crate::selector::wants;
 use crate::state::connection::{Connection, Source, Subscription};
-use crate::state::discard::DiscardReason;
+use crate::state::discard::{DiscardReason, RemovalReason};
 use crate::state::network::Remote;
 use crate::state::network::stream::{Custody, Stream, Transfer};
 use crate::state::queue::feed::Owner;
@@ -88,7 +88,7 @@ impl Broker {
         let stream = &self.network.streams[key];
         let mut message = Arc::clone(&taken.entry.message);
         if stream.destination.kind == DestinationKind::Topic && !self.crosses(key, link, &message) {
-            self.settle(taken);
+            self.settle_as(taken, RemovalReason::Unwanted);
             return;
         }
         if message.destination != stream.address {
@@ -116,10 +116,10 @@ impl Broker {
             encoder.refer(&record, &message);
             self.outbox.urge();
             batch = self.outbox.number();
-            self.settle(taken);
+            self.settle_as(taken, RemovalReason::Forwarded);
             Custody::Record
         } else {
-            self.settle(taken);
+            self.settle_as(taken, RemovalReason::Forwarded);
             Custody::Memory
         };
         let transfer = Transfer {
@@ -290,7 +290,7 @@ impl Broker {
             ..
         }) = self.remove_transfer(key, number)
         {
-            self.settle(*taken);
+            self.settle_as(*taken, RemovalReason::Forwarded);
         }
     }
 
@@ -367,7 +367,7 @@ impl Broker {
         let held = held.map(|it| std::mem::replace(&mut it.custody, Custody::Memory));
         for custody in held.collect::<Vec<Custody>>() {
             if let Custody::Source(taken) = custody {
-                self.settle(*taken);
+                self.settle_as(*taken, RemovalReason::Forwarded);
             }
         }
     }

@@ -17,7 +17,7 @@ use crate::state::connection::behavior::OnLateAcknowledgement;
 use crate::state::connection::ends::Candidates;
 use crate::state::connection::ranges::{Claim, End};
 use crate::state::connection::{Connection, Source, Subscription};
-use crate::state::discard::DiscardReason;
+use crate::state::discard::{DiscardReason, Removal, RemovalReason};
 use crate::state::entry::{Entry, Held};
 use crate::state::outbox::Safe;
 use crate::state::queue::feed::{Feed, Owner};
@@ -353,15 +353,24 @@ impl Broker {
 
     /// A delivery ends. The caller dispatches its source afterwards.
     pub(in crate::broker) fn settle(&mut self, acknowledged: Acknowledged) -> Safe {
+        self.settle_as(acknowledged, RemovalReason::Acknowledged)
+    }
+
+    /// The same, with the reason for which an accepted delivery is removed.
+    pub(in crate::broker) fn settle_as(
+        &mut self,
+        acknowledged: Acknowledged,
+        reason: RemovalReason,
+    ) -> Safe {
         let entry = &acknowledged.entry;
+        let removal = Removal::new(reason).by(acknowledged.subscription);
         match (acknowledged.source, acknowledged.disposition) {
             (Source::Feed(feed), Disposition::Accepted) => {
                 self.tell_message(Fate::Consumed, acknowledged.source, &entry.message);
-                self.count_consumed(acknowledged.subscription);
                 self.feeds[feed].in_flight -= 1;
                 self.feeds[feed].dequeued += 1;
                 self.traffic.dequeued += 1;
-                self.consume(feed, entry)
+                self.consume(feed, entry, removal)
             }
             (Source::Topic(topic), Disposition::Accepted | Disposition::Expired) => {
                 if acknowledged.disposition == Disposition::Expired {
@@ -369,7 +378,7 @@ impl Broker {
                     self.count_discard(DiscardReason::Expired, &entry.message);
                 } else {
                     self.count_fate(Fate::Consumed, acknowledged.source, &entry.message);
-                    self.count_consumed(acknowledged.subscription);
+                    self.count_removal(removal, acknowledged.source, &entry.message);
                 }
                 // It may be forgotten, and its copy not.
                 if let Some(topic) = self.topics.get_mut(topic) {
@@ -408,7 +417,13 @@ impl Broker {
     }
 
     /// A taken message of a feed is done with, for good.
-    pub(in crate::broker) fn consume(&mut self, key: Key<Feed>, entry: &Entry) -> Safe {
+    pub(in crate::broker) fn consume(
+        &mut self,
+        key: Key<Feed>,
+        entry: &Entry,
+        removal: Removal,
+    ) -> Safe {
+        self.count_removal(removal, Source::Feed(key), &entry.message);
         let feed = &mut self.feeds[key];
         feed.backlog.settle(entry.sequence);
         if matches!(feed.owner, Owner::Durable(_)) {

@@ -16,11 +16,11 @@ use crate::message::header::header;
 use crate::policy::Policy;
 use crate::state::connection::behavior::OnRepeatedFailure;
 use crate::state::connection::{Source, Subscription};
-use crate::state::discard::DiscardReason;
+use crate::state::discard::{DiscardReason, Removal, RemovalReason};
 use crate::state::duplicate::digest;
 use crate::state::outbox::Safe;
 use crate::state::queue::feed::Owner;
-use crate::state::transaction::Acknowledged;
+use crate::state::transaction::{Acknowledged, Target};
 use crate::util::slab::Key;
 
 /// The names that users of ActiveMQ look for.
@@ -94,12 +94,15 @@ impl Broker {
         if may_come_again || is_at_rest || self.is_batch_full() {
             return self.redeliver(source, subscription, entry, rests);
         }
-        let mut safe = self.bury(source, entry.sequence, &entry.message, &cause);
+        let (removal, mut safe) = self.bury(source, entry.sequence, &entry.message, &cause);
+        let removal = removal.by(subscription);
         if let Source::Feed(feed) = source {
             self.feeds[feed].in_flight -= 1;
             self.feeds[feed].dequeued += 1;
             self.traffic.dequeued += 1;
-            safe = safe.max(self.consume(feed, &entry));
+            safe = safe.max(self.consume(feed, &entry, removal));
+        } else {
+            self.count_removal(removal, source, &entry.message);
         }
         safe
     }
@@ -113,14 +116,14 @@ impl Broker {
     }
 
     /// Puts a copy into the queue for dead letters, if one is wanted. The message itself is the
-    /// caller's to delete, by the same batch.
+    /// caller's to delete, by the same batch and with the returned removal.
     pub(in crate::broker) fn bury(
         &mut self,
         source: Source,
         sequence: u64,
         message: &Message,
         cause: &Cause,
-    ) -> Safe {
+    ) -> (Removal, Safe) {
         let policy = self.source_policy(source, message);
         let is_temporary_topic =
             matches!(source, Source::Topic(_)) && is_temporary(&message.destination);
@@ -139,11 +142,11 @@ impl Broker {
                 Cause::Expired => DiscardReason::Expired,
                 Cause::Failed { .. } | Cause::Poisoned(_) => DiscardReason::Rejected,
             };
-            self.count_discard(reason, message);
-            return Safe::Now;
+            return (Removal::new(reason), Safe::Now);
         };
+        let removal = Removal::new(RemovalReason::DeadLettered);
         if *cause == Cause::Expired && self.was_buried(source, sequence, message) {
-            return self.outbox.everything();
+            return (removal, self.outbox.everything());
         }
         let mut letter = dead_letter(message, &letters, cause);
         if policy.dead_letter_time_to_live_ms > 0 {
@@ -163,7 +166,8 @@ impl Broker {
         }
         let encoded_bytes = letter.encoded_len();
         self.tell_message(Fate::Dead, source, message);
-        self.enqueue(letters, letter, encoded_bytes)
+        let safe = self.enqueue(letters, letter, encoded_bytes);
+        (removal.to(Target::Queue(letters)), safe)
     }
 
     /// A message of a topic expires for each durable subscription, and is one dead letter.

@@ -1,24 +1,92 @@
-//! Counts discarded messages where a whole command, subscription or destination goes at once.
+//! Accounts for every message that leaves the broker.
 
 use replicamq_proto::store::v1::Message;
 
+use crate::api::address::Address;
 use crate::api::command::Command;
+use crate::api::refusal::Refusal;
 use crate::broker::Broker;
 use crate::broker::destinations::temporary::is_temporary;
 use crate::broker::mqtt::is_retained;
 use crate::state::connection::{Source, Subscription};
-use crate::state::discard::{DiscardReason, Discarded};
+use crate::state::discard::{DiscardReason, Discarded, Removal, RemovalReason};
 use crate::state::transaction::{Prepared, Target};
 
 impl Broker {
     /// The messages that this broker has discarded, for every reason.
     #[doc(hidden)]
     pub fn discarded(&self) -> &[Discarded] {
+        self.discards.discarded()
+    }
+
+    /// The same, followed by the reasons that are not discards.
+    #[doc(hidden)]
+    pub fn removed(&self) -> &[Discarded] {
         self.discards.all()
     }
 
+    /// Records that `count` messages have left `from`, which the log calls `label`.
+    pub(in crate::broker) fn record_removal(
+        &mut self,
+        removal: Removal,
+        count: u64,
+        from: Option<Target>,
+        label: &str,
+    ) {
+        let Removal { reason, by, to } = removal;
+        if count == 0 {
+            return;
+        }
+        if let Some(usage) = from.and_then(|from| self.usage_mut(from)) {
+            usage.removed.add(reason, count);
+        }
+        if let (Some(consumer), RemovalReason::Acknowledged | RemovalReason::Forwarded) =
+            (by, reason)
+        {
+            self.count_consumed(consumer);
+        }
+        match to.filter(|_| reason.is_logged()) {
+            Some(to) => {
+                let label = format!("{label} to {}", self.address(to));
+                self.discards.add(reason, count, &label);
+            }
+            None => self.discards.add(reason, count, label),
+        }
+    }
+
+    /// Records the removal of one message from a queue or subscription.
+    pub(in crate::broker) fn count_removal(
+        &mut self,
+        removal: Removal,
+        from: Source,
+        message: &Message,
+    ) {
+        self.record_removal(removal, 1, self.target_of(from), &message.destination);
+    }
+
     pub(in crate::broker) fn count_discard(&mut self, reason: DiscardReason, message: &Message) {
-        self.discards.add(reason, 1, &message.destination);
+        self.count_discards_at(reason, 1, &message.destination);
+    }
+
+    /// Counts messages for an address, whose destination need not exist.
+    pub(in crate::broker) fn count_discards_at(
+        &mut self,
+        reason: DiscardReason,
+        count: u64,
+        address: &str,
+    ) {
+        let parsed = Address::parse(address, usize::MAX).ok();
+        let from = parsed.and_then(|it| self.named_target(it.kind, it.name));
+        self.record_removal(Removal::new(reason), count, from, address);
+    }
+
+    pub(in crate::broker) fn count_refused(&mut self, refusal: &Refusal) {
+        self.record_removal(
+            Removal::new(DiscardReason::Refused),
+            1,
+            None,
+            &refusal.to_string(),
+        );
     }
 
     /// Counts a message of the broker's own that reached no destination.
@@ -28,7 +96,7 @@ impl Broker {
         } else {
             DiscardReason::Unmatched
         };
-        self.discards.add(reason, 1, address);
+        self.count_discards_at(reason, 1, address);
     }
 
     /// Counts messages of a destination that still exists.
@@ -40,7 +108,7 @@ impl Broker {
     ) {
         if count > 0 {
             let address = self.address(target).to_string();
-            self.discards.add(reason, count, &address);
+            self.record_removal(Removal::new(reason), count, Some(target), &address);
         }
     }
 
@@ -71,7 +139,13 @@ impl Broker {
         if prepared.targets().all(|(target, _)| is_unheard(target))
             && !is_retained(&prepared.message)
         {
-            self.count_discard(DiscardReason::NoSubscriber, &prepared.message);
+            let removal = Removal::new(DiscardReason::NoSubscriber);
+            self.record_removal(
+                removal,
+                1,
+                Some(prepared.target),
+                &prepared.message.destination,
+            );
         }
     }
 

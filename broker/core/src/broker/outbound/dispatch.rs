@@ -8,7 +8,7 @@ use crate::broker::outbound::gather::Gathering;
 use crate::broker::outbound::redeliver::{keep_producer_id, mark_retry};
 use crate::broker::{Broker, LoadFor};
 use crate::state::connection::{Connection, Room, Source, Subscription};
-use crate::state::discard::DiscardReason;
+use crate::state::discard::{DiscardReason, Removal};
 use crate::state::entry::{Entry, Held};
 use crate::state::outbox::Touched;
 use crate::state::queue::feed::{Feed, Lane, Owner};
@@ -109,14 +109,13 @@ impl Broker {
                 let entry = self.feeds[key].take(lane, &mut self.memory);
                 let entry = entry.expect("an expired message was ready");
                 if self.feeds[key].is_withheld(&entry.message, &self.topics) {
-                    self.consume(key, &entry);
+                    self.consume(key, &entry, Removal::new(DiscardReason::Unwanted));
                 } else if entry.is_expired(self.now_ms)
                     || self.feeds[key].expired_unsent(&entry, self.now_ms)
                 {
                     self.expire(key, &entry);
                 } else {
-                    self.count_discard(DiscardReason::Failover, &entry.message);
-                    self.consume(key, &entry);
+                    self.consume(key, &entry, Removal::new(DiscardReason::Failover));
                 }
             }
             Next::Deliver => return self.hand_to(key, lane, turn, effects),

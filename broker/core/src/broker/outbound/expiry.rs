@@ -104,15 +104,17 @@ impl Broker {
         let source = Source::Feed(key);
         self.feeds[key].rest.end();
         self.tell_message(Fate::Expired, source, message);
-        Some(self.bury(source, self.feeds[key].next, message, &Cause::Expired))
+        let (removal, safe) = self.bury(source, self.feeds[key].next, message, &Cause::Expired);
+        self.count_removal(removal, source, message);
+        Some(safe)
     }
 
     /// The time of a message that was taken from a feed is over.
     pub(in crate::broker) fn expire(&mut self, key: Key<Feed>, entry: &Entry) -> Safe {
         let source = Source::Feed(key);
         self.tell_message(Fate::Expired, source, &entry.message);
-        let safe = self.bury(source, entry.sequence, &entry.message, &Cause::Expired);
-        safe.max(self.consume(key, entry))
+        let (removal, safe) = self.bury(source, entry.sequence, &entry.message, &Cause::Expired);
+        safe.max(self.consume(key, entry, removal))
     }
 }
 

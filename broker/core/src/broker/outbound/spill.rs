@@ -198,8 +198,7 @@ impl Broker {
         };
         let count = spill.amount(Class::Lossless).messages as u64;
         let address = self.address_if_known(spill.topic);
-        self.discards
-            .add(DiscardReason::SubscriberGone, count, &address);
+        self.count_discards_at(DiscardReason::SubscriberGone, count, &address);
         let is_first = self.spills.abandoned.is_empty();
         self.spills.abandoned.extend(spill.into_positions());
         if is_first {

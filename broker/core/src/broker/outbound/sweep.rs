@@ -201,7 +201,8 @@ impl Broker {
         for (sequence, message) in expired {
             let source = Source::Feed(key);
             self.tell_message(Fate::Expired, source, &message);
-            self.bury(source, sequence, &message, &Cause::Expired);
+            let (removal, _) = self.bury(source, sequence, &message, &Cause::Expired);
+            self.count_removal(removal, source, &message);
         }
         if let Some(feed) = self.feeds.get_mut(key) {
             feed.gone.read_ends(token, self.outbox.committed());

@@ -176,7 +176,7 @@ impl Broker {
                 .keys()
                 .next()
                 .map(|target| self.address(*target).to_string());
-            self.discards.add(
+            self.count_discards_at(
                 DiscardReason::RolledBack,
                 staged.sends,
                 &last.unwrap_or_default(),

@@ -218,6 +218,12 @@ pub(super) fn listed(status: DestinationStatus, details: &DestinationDetails) ->
         enqueue_time_max_ms: max,
         bytes_max: details.bytes_max,
         is_dead_letter_queue: details.is_dead_letter_queue,
+        removed: details
+            .removed
+            .iter()
+            .copied()
+            .map(convert::removal_count)
+            .collect(),
         ..convert::destination(status)
     };
     (status, details.oldest_ms.is_none())

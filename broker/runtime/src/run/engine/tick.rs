@@ -43,7 +43,7 @@ impl Engine {
         self.tend_disk();
         self.client_audit.summarize(clock::monotonic_ms());
         self.discards
-            .update(self.node.discarded(), clock::monotonic_ms());
+            .update(self.node.removed(), clock::monotonic_ms());
         let quorum = self.node.quorum();
         let now_ms = clock::monotonic_ms();
         let without = self.board.serving_master(quorum).is_none();

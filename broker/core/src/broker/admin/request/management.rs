@@ -12,7 +12,7 @@ use crate::api::effect::Effect;
 use crate::broker::Broker;
 use crate::broker::commit::read_log;
 use crate::keyspace::message::Log;
-use crate::state::discard::DiscardReason;
+use crate::state::discard::{DiscardReason, Removal};
 use crate::state::entry::{Entry, Held};
 use crate::state::queue::feed::{Feed, Owner};
 use crate::state::transaction::Target;
@@ -152,8 +152,7 @@ impl Broker {
             let volatile = feed.backlog.volatile_page(sequence..sequence + 1, 1).pop();
             let entry = volatile
                 .unwrap_or_else(|| Entry::new(sequence, Arc::new(message), bytes, Held::Stored));
-            self.count_discard(DiscardReason::Purged, &entry.message);
-            self.take_out(key, &entry);
+            self.take_out(key, &entry, Removal::new(DiscardReason::Purged));
             count += 1;
         }
         Response::Count(count)

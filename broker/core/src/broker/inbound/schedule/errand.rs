@@ -25,7 +25,7 @@ use crate::selector::{Value, property};
 use crate::state::agenda::{Errand, ErrandKind, Requester};
 use crate::state::body::external_bytes;
 use crate::state::connection::Connection;
-use crate::state::discard::DiscardReason;
+use crate::state::discard::{DiscardReason, Removal};
 use crate::state::outbox::Safe;
 use crate::util::slab::Key;
 
@@ -253,8 +253,8 @@ impl Broker {
     }
 
     fn discard_job(&mut self, errand: &mut Errand, place: Place, bytes: u64) {
-        self.discards
-            .add(DiscardReason::ScheduleRemoved, 1, &job_id(place.job));
+        let removal = Removal::new(DiscardReason::ScheduleRemoved);
+        self.record_removal(removal, 1, None, &job_id(place.job));
         self.take_job(place, bytes);
         errand.count += 1;
     }
