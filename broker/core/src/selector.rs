@@ -256,3 +256,9 @@ fn after_prefixes(text: &str, mut strings: StringNumbers) -> (usize, StringNumbe
     }
     (text.len() - rest.len(), strings)
 }
+
+/// Whether two subscribers ask for the same selector, whichever protocols they use.
+pub(crate) fn is_same_text(one: Option<&Arc<Selector>>, other: Option<&Arc<Selector>>) -> bool {
+    let [one, other] = [one, other].map(|it| it.map(|it| as_written(&it.text).trim()));
+    one == other
+}

@@ -14,7 +14,7 @@ use crate::broker::advisory::is_meant;
 use crate::broker::subscriptions::durable::Terms;
 use crate::keyspace::collection::{self, Record};
 use crate::keyspace::{Damage, durable, format};
-use crate::selector::Selector;
+use crate::selector::{Selector, is_same_text};
 use crate::state::connection::{Connection, NewSubscription, Subscription};
 use crate::state::outbox::Safe;
 use crate::state::queue::feed::Feed;
@@ -262,7 +262,7 @@ impl Broker {
 impl Collection {
     fn is_same(&self, topics: &str, terms: Terms<'_>) -> bool {
         self.record.topics == topics
-            && self.selector.as_ref() == terms.selector
+            && is_same_text(self.selector.as_ref(), terms.selector)
             && self.record.no_local == terms.no_local
     }
 }

@@ -11,7 +11,7 @@ use crate::broker::Broker;
 use crate::broker::boot::Beside;
 use crate::broker::subscriptions::recount::Recounts;
 use crate::keyspace::{durable, failure, format, mark};
-use crate::selector::{Selector, as_written};
+use crate::selector::{Selector, is_same_text};
 use crate::state::connection::{Connection, Source};
 use crate::state::discard::DiscardReason;
 use crate::state::outbox::Safe;
@@ -244,11 +244,8 @@ impl Broker {
         match &self.feeds[key].owner {
             Owner::Queue(_) | Owner::Shared(_) => false,
             Owner::Durable(durable) => {
-                // A STOMP session adds a prefix, which must not cost the messages collected for its client.
-                let is_as_provisioned = durable.record.is_provisioned
-                    && as_written(&durable.record.selector) == as_written(&terms.selector_text());
                 durable.topic == topic
-                    && (durable.selector.as_ref() == terms.selector || is_as_provisioned)
+                    && is_same_text(durable.selector.as_ref(), terms.selector)
                     && durable.record.no_local == terms.no_local
             }
         }

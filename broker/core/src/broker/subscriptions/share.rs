@@ -10,6 +10,7 @@ use crate::api::refusal::Refusal;
 use crate::broker::Broker;
 use crate::keyspace::message::Log;
 use crate::policy::pending_max::PendingMax;
+use crate::selector::is_same_text;
 use crate::selector::{Selector, wants};
 use crate::state::connection::{Connection, Source};
 use crate::state::discard::DiscardReason;
@@ -59,7 +60,9 @@ impl Broker {
     ) -> bool {
         match &self.feeds[key].owner {
             Owner::Queue(_) | Owner::Durable(_) => false,
-            Owner::Shared(shared) => shared.topic == topic && shared.selector.as_ref() == selector,
+            Owner::Shared(shared) => {
+                shared.topic == topic && is_same_text(shared.selector.as_ref(), selector)
+            }
         }
     }
 
