@@ -460,7 +460,20 @@ impl Policies {
         let mut policy = (*self.usual).clone();
         policy.apply(&by_name);
         for rule in matching {
+            let forget_after_ms = policy.forget_after_ms;
             policy.apply(&rule.settings);
+            // Deleting a consumer queue ends a subscription, which a rule for all queues does not ask for.
+            if forget_after_ms == 0
+                && policy.forget_after_ms != 0
+                && self.is_consumer_queue(address)
+                && rule
+                    .pattern
+                    .to_string()
+                    .chars()
+                    .all(|it| "*.>".contains(it))
+            {
+                policy.forget_after_ms = 0;
+            }
         }
         if policy.blocks() && address.name.starts_with(ADVISORIES) {
             (policy.slow_subscriber, policy.spill_bytes_max) = (SlowSubscriber::Drop, 0);
@@ -471,15 +484,18 @@ impl Policies {
         Arc::new(policy)
     }
 
+    fn is_consumer_queue(&self, Address { kind, name }: Address<'_>) -> bool {
+        kind == DestinationKind::Queue
+            && (!self.feeding_topics(name).is_empty() || self.is_wildcard_queue(name))
+    }
+
     /// What is so because of its name, if no rule says anything else.
     fn by_name(&self, address: Address<'_>) -> Settings {
         let mut settings = Settings::default();
         match address.kind {
             DestinationKind::Queue => {
-                let is_fed = !self.feeding_topics(address.name).is_empty()
-                    || self.is_wildcard_queue(address.name);
                 // Its consumers may be away, and want what comes.
-                settings.forget_after_ms = is_fed.then_some(0);
+                settings.forget_after_ms = self.is_consumer_queue(address).then_some(0);
             }
             DestinationKind::Topic => {
                 settings.virtual_topic = virtual_topic::is_virtual(address.name).then_some(true);
