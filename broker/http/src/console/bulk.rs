@@ -123,7 +123,10 @@ impl Progress {
         }];
         let skipped = [
             (self.sums.in_flight, "held by consumers"),
-            (self.sums.homeless, "without a recorded origin"),
+            (
+                self.sums.homeless,
+                "without a recorded origin or a recipient",
+            ),
             (self.missing, "that had already left the queue"),
         ];
         for (count, reason) in skipped.into_iter().filter(|(count, _)| *count > 0) {

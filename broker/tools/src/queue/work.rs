@@ -243,7 +243,7 @@ impl Work {
         if tally.homeless > 0 {
             let left = tally.homeless;
             lines.push(format!(
-                "Skipped {left}: original-destination is missing or cannot be sent to."
+                "Skipped {left}: original-destination is missing, or no queue or subscription would get the message."
             ));
         }
         if self.request.dry_run {

@@ -364,8 +364,8 @@ impl Broker {
             return Ok(None);
         }
         match self.direct(message) {
-            Ok(Some(prepared)) => Ok(Some(prepared)),
-            Ok(None) | Err(_) => Err(Homeless),
+            Ok(Some(prepared)) if self.has_recipient(&prepared) => Ok(Some(prepared)),
+            Ok(_) | Err(_) => Err(Homeless),
         }
     }
 

@@ -8,8 +8,10 @@ use crate::api::refusal::Refusal;
 use crate::broker::Broker;
 use crate::broker::destinations::temporary::is_temporary;
 use crate::broker::mqtt::is_retained;
+use crate::selector::wants;
 use crate::state::connection::{Source, Subscription};
 use crate::state::discard::{DiscardReason, Discarded, Removal, RemovalReason};
+use crate::state::queue::feed::Owner;
 use crate::state::transaction::{Prepared, Target};
 
 impl Broker {
@@ -147,6 +149,25 @@ impl Broker {
                 &prepared.message.destination,
             );
         }
+    }
+
+    /// Whether a queue or a subscription would get the message.
+    pub(in crate::broker) fn has_recipient(&self, prepared: &Prepared) -> bool {
+        let message = &prepared.message;
+        let is_shared_for = |key| {
+            let owner = &self.feeds[key].owner;
+            matches!(owner, Owner::Shared(shared) if wants(shared.selector.as_deref(), message))
+        };
+        prepared.targets().any(|(target, _)| match target {
+            Target::Queue(_) => true,
+            Target::Topic(key) => {
+                let topic = &self.topics[key];
+                let mut subscribers = topic.subscribers.candidates(message);
+                self.is_wanted(key, message)
+                    || subscribers.any(|it| self.clients.subscriptions[it].wants(message))
+                    || topic.shared.candidates(message).any(is_shared_for)
+            }
+        })
     }
 
     /// Counts the copies of topic messages that end with a subscription.
