@@ -1,5 +1,7 @@
 //! What all sessions of a port have in common.
 
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+
 use replicamq_core::Compatibility;
 
 use crate::detect::Protocol;
@@ -43,6 +45,9 @@ pub struct SessionConfig {
     /// Bounds the bodies that are decompressed for a consumer.
     #[doc(hidden)]
     pub inflate_limit: InflateLimit,
+    /// A random odd number that keeps this broker's handles apart from those of other brokers and earlier runs.
+    #[doc(hidden)]
+    pub handle_salt: u64,
     /// What only STOMP has.
     pub stomp: stomp::Settings,
     /// What only OpenWire has.
@@ -155,6 +160,14 @@ impl Default for OpenWireSettings {
     }
 }
 
+impl SessionConfig {
+    /// The number from which one session counts the handles that its client gives back. Below 2^48.
+    pub(crate) fn handle_base(&self, session_id: &str) -> u64 {
+        let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one(session_id);
+        hash.wrapping_mul(self.handle_salt) >> 16
+    }
+}
+
 impl Default for SessionConfig {
     fn default() -> Self {
         Self {
@@ -176,6 +189,7 @@ impl Default for SessionConfig {
             large_frames_bytes_max: 256 * 1024 * 1024,
             compatibility: Compatibility::default(),
             keeps_user_id: false,
+            handle_salt: 0,
             disabled_protocols: Vec::new(),
             monitors_inactivity: true,
             inflate_limit: InflateLimit::DEFAULT,

@@ -91,6 +91,7 @@ impl Session {
                 body_bytes_max: limits.body_bytes_max.min(UNCONNECTED_BYTES_MAX),
                 ..limits
             }),
+            subscriptions: Subscriptions::new(config.handle_base(&id)),
             config,
             id,
             phase: Phase::Opening,
@@ -102,7 +103,6 @@ impl Session {
             opened_ms,
             intake: Intake::default(),
             owed: Owed::default(),
-            subscriptions: Subscriptions::default(),
             prepared: None,
             transactions: BTreeMap::new(),
             last_transaction: 0,

@@ -150,6 +150,7 @@ fn settings(config: &Config, tls: Option<Arc<Acceptor>>, shares: Shares) -> Sett
         compatibility: config.compatibility,
         inflate_limit: InflateLimit(config.inflated_bytes_max()),
         keeps_user_id: !config.populate_jmsx_user_id,
+        handle_salt: rand::random::<u64>() | 1,
         stomp,
         openwire,
         connect_ms_max: u64::try_from(config.limits.connect_timeout.as_millis())

@@ -81,7 +81,7 @@ impl Session {
 
     /// The core limits the number of open transactions.
     fn declare(&mut self, sent: Sent) {
-        let id = TransactionId(self.next_id());
+        let id = TransactionId(self.config.handle_base(&self.name) + self.next_id());
         let transaction = Transaction {
             coordinator: sent.link,
             settled: Vec::new(),

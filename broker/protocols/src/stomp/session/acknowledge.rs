@@ -59,7 +59,8 @@ impl Session {
     /// 1.2: the `ack` header of the MESSAGE comes back; it names the delivery
     /// outright, and the core knows whether it is outstanding.
     fn by_ack(&self, frame: &Frame) -> Result<Found, Fault> {
-        if let Some((id, delivery)) = frame.header("id").and_then(parse_ack) {
+        let handle = frame.header("id");
+        if let Some((id, delivery)) = handle.and_then(|it| self.subscriptions.parse_ack(it)) {
             let subscription = self.subscriptions.get(id).filter(|one| {
                 one.mode != AcknowledgeMode::Auto && Some(delivery) <= one.last_delivery
             });
@@ -113,13 +114,4 @@ impl Session {
             Disposition::Poisoned
         }
     }
-}
-
-/// Reads what a MESSAGE says in its `ack` header.
-fn parse_ack(text: &str) -> Option<(SubscriptionId, DeliveryId)> {
-    let (subscription, delivery) = text.split_once('-')?;
-    Some((
-        SubscriptionId(subscription.parse().ok()?),
-        DeliveryId(delivery.parse().ok()?),
-    ))
 }

@@ -89,6 +89,8 @@ pub(super) struct Style {
 #[derive(Debug, Default)]
 pub(super) struct Subscriptions {
     last: u64,
+    /// Added to a subscription's id in the `ack` header.
+    handle_base: u64,
     /// As in ActiveMQ, several subscriptions can have one name.
     by_name: BTreeMap<Name, BTreeSet<SubscriptionId>>,
     by_id: BTreeMap<SubscriptionId, Subscription>,
@@ -100,6 +102,20 @@ pub(super) struct Subscriptions {
 }
 
 impl Subscriptions {
+    pub(super) fn new(handle_base: u64) -> Self {
+        Self {
+            handle_base,
+            ..Self::default()
+        }
+    }
+
+    /// Reads an `ack` header. One from another connection gives a subscription that does not exist.
+    pub(super) fn parse_ack(&self, text: &str) -> Option<(SubscriptionId, DeliveryId)> {
+        let (handle, delivery) = text.split_once('-')?;
+        let id = handle.parse::<u64>().ok()?.wrapping_sub(self.handle_base);
+        Some((SubscriptionId(id), DeliveryId(delivery.parse().ok()?)))
+    }
+
     pub(super) fn len(&self) -> usize {
         self.by_id.len()
     }
@@ -151,8 +167,10 @@ impl Subscriptions {
         let id = SubscriptionId(self.last);
         let named = self.by_name.entry(opening.name.clone()).or_default();
         named.insert(id);
-        self.by_id
-            .insert(id, Subscription::new(opening, id, version));
+        self.by_id.insert(
+            id,
+            Subscription::new(opening, self.handle_base + id.0, version),
+        );
         id
     }
 
@@ -222,7 +240,7 @@ impl Subscriptions {
 }
 
 impl Subscription {
-    fn new(opening: Opening, id: SubscriptionId, version: Version) -> Self {
+    fn new(opening: Opening, handle: u64, version: Version) -> Self {
         let head_wants_delivery = version == Version::V1_2 && opening.acknowledges;
         let mut head = BytesMut::new();
         head.put_slice(b"MESSAGE\n");
@@ -231,7 +249,7 @@ impl Subscription {
         }
         if head_wants_delivery {
             head.put_slice(b"ack:");
-            put_decimal(&mut head, id.0);
+            put_decimal(&mut head, handle);
             head.put_u8(b'-');
         }
         let outstanding = match (version, opening.mode) {
