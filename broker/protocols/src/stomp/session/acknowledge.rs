@@ -6,14 +6,20 @@ use replicamq_core::{
     TransactionId,
 };
 
-use super::subscriptions::Name;
+use super::subscriptions::{Name, Subscription};
 use super::{Fault, Session, boolean, present, required};
 use crate::stomp::{Frame, Verb, Version};
 
 const REQUEUE: &str = "requeue";
 
-/// The delivery that a frame names; `None` if it needs no acknowledgement (any more).
-type Found = Option<(SubscriptionId, DeliveryId)>;
+/// The deliveries that a frame names; `None` if it needs no acknowledgement (any more).
+type Found = Option<(SubscriptionId, Meant)>;
+
+enum Meant {
+    /// With `ack:client`, this includes the earlier ones.
+    UpTo(DeliveryId),
+    Only(Vec<DeliveryId>),
+}
 
 impl Session {
     pub(super) fn acknowledge(
@@ -31,17 +37,34 @@ impl Session {
             Version::V1_2 => self.by_ack(frame)?,
             Version::V1_0 | Version::V1_1 => self.by_message_id(frame, transaction)?,
         };
-        let Some((subscription, delivery)) = found else {
+        let Some((subscription, meant)) = found else {
             self.ignore(frame, commands);
             return Ok(());
         };
-        commands.push(Command::Acknowledge(Acknowledge {
-            first: self.is_single(frame).then_some(delivery),
-            absent: Absent::Settled,
-            transaction,
-            receipt: self.owed.receipt(frame.header("receipt")),
-            ..Acknowledge::plain(subscription, delivery, self.disposition(frame))
-        }));
+        let disposition = self.disposition(frame);
+        let command = |delivery, is_single: bool, receipt| {
+            Command::Acknowledge(Acknowledge {
+                first: is_single.then_some(delivery),
+                absent: Absent::Settled,
+                transaction,
+                receipt,
+                ..Acknowledge::plain(subscription, delivery, disposition)
+            })
+        };
+        match meant {
+            Meant::UpTo(last) => {
+                let receipt = self.owed.receipt(frame.header("receipt"));
+                commands.push(command(last, self.is_single(frame), receipt));
+            }
+            Meant::Only(all) => {
+                for delivery in &all {
+                    let receipt = frame
+                        .header("receipt")
+                        .filter(|_| all.last() == Some(delivery));
+                    commands.push(command(*delivery, true, self.owed.receipt(receipt)));
+                }
+            }
+        }
         Ok(())
     }
 
@@ -64,7 +87,7 @@ impl Session {
             let subscription = self.subscriptions.get(id).filter(|one| {
                 one.mode != AcknowledgeMode::Auto && Some(delivery) <= one.last_delivery
             });
-            return Ok(subscription.map(|_| (id, delivery)));
+            return Ok(subscription.map(|_| (id, Meant::UpTo(delivery))));
         }
         // Auto-acknowledged messages have no `ack` header, so a client has to make up the id.
         if self.subscriptions.has_automatic() {
@@ -89,14 +112,29 @@ impl Session {
         };
         let message_id = required(frame, "message-id", cure)?;
         let is_single = self.is_single(frame);
-        let undoable = transaction.filter(|_| self.is_activemq());
         let mut taken = Vec::new();
         let found = self.subscriptions.find_map(name.as_ref(), |subscription| {
-            let keep = |one| taken.extend(undoable.map(|_| one));
-            subscription.outstanding.take(message_id, is_single, keep)
+            let Subscription {
+                outstanding,
+                returned,
+                ..
+            } = subscription;
+            let meant =
+                if !is_single && let Some(some) = outstanding.take_returned(message_id, returned) {
+                    taken = some;
+                    Meant::Only(taken.iter().map(|(delivery, _)| *delivery).collect())
+                } else {
+                    Meant::UpTo(outstanding.take(message_id, is_single, |one| taken.push(one))?)
+                };
+            if frame.verb == Verb::Nack {
+                subscription.note_returned(&taken);
+            } else if transaction.is_none() {
+                returned.forget(&taken);
+            }
+            Some(meant)
         });
-        if let (Some(transaction), Some((subscription, _))) = (undoable, found) {
-            self.recovery.hold(transaction, subscription, taken);
+        if let (Some(transaction), Some((subscription, _))) = (transaction, &found) {
+            self.recovery.hold(transaction, *subscription, taken);
         }
         Ok(found)
     }

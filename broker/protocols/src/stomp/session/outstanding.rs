@@ -1,19 +1,54 @@
 //! Deliveries that a client of 1.0 or 1.1 still has to acknowledge.
 //!
-//! Those versions name a message by its `message-id`, which may come from the
-//! producer and so may come twice. The oldest delivery with that id is meant:
-//! acknowledging less than the client meant costs a redelivery, acknowledging
-//! more would lose a message. From 1.2 on the `ack` header names the delivery
-//! and nothing has to be remembered.
+//! Those versions name a message by its `message-id`, which several deliveries can have. Acknowledging less than
+//! the client meant costs a redelivery, and acknowledging more loses a message. So a cumulative acknowledgement gets
+//! the reading that removes least, and individually acknowledged deliveries get distinct ids.
+//! From 1.2 on, the `ack` header names the delivery.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::hash::{DefaultHasher, Hash, Hasher};
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use replicamq_core::DeliveryId;
-use replicamq_proto::store::v1::Message;
+use replicamq_core::{Delivery, DeliveryId};
+use replicamq_proto::store::v1::{Header, Message};
 
 pub(super) type Deliveries = Vec<(DeliveryId, Arc<Message>)>;
+
+/// Twice the largest prefetch.
+const RETURNED_MAX: usize = 1 << 17;
+
+const ORIGINAL_ID: &str = "original-message-id";
+
+/// The first deliveries of the messages that went back after a NACK or ABORT, by the hash of their ids.
+/// The client still has those frames, and may acknowledge one of them instead of its redelivery.
+#[derive(Debug, Default)]
+pub(super) struct Returned(BTreeMap<u64, DeliveryId>);
+
+impl Returned {
+    pub(super) fn extend(&mut self, deliveries: &Deliveries) {
+        if self.0.len() >= RETURNED_MAX {
+            let mut all: Vec<DeliveryId> = self.0.values().copied().collect();
+            let (_, &mut median, _) = all.select_nth_unstable(RETURNED_MAX / 2);
+            self.0.retain(|_, first| *first >= median);
+        }
+        for (delivery, message) in deliveries {
+            self.0.entry(hash(&message.id)).or_insert(*delivery);
+        }
+    }
+
+    pub(super) fn forget(&mut self, deliveries: &Deliveries) {
+        if !self.0.is_empty() {
+            for (_, message) in deliveries {
+                self.0.remove(&hash(&message.id));
+            }
+        }
+    }
+
+    fn first(&self, message_id: &str) -> Option<DeliveryId> {
+        self.0.get(&hash(message_id)).copied()
+    }
+}
 
 /// What is unacknowledged on one subscription. Bounded by its credit.
 #[derive(Debug)]
@@ -55,15 +90,42 @@ impl Outstanding {
                 Some(delivery)
             }
             Self::Any(deliveries) => {
-                let hash = hash(message_id);
-                let range = (hash, DeliveryId(0))..=(hash, DeliveryId(u64::MAX));
                 let (&key, _) = deliveries
-                    .range(range)
+                    .range(keys_of(message_id))
                     .find(|(_, message)| message.id == message_id)?;
                 removed((key.1, deliveries.remove(&key)?));
                 Some(key.1)
             }
         }
+    }
+
+    /// If the id names the redelivery of a returned message, removes only what its first delivery would have covered.
+    pub(super) fn take_returned(
+        &mut self,
+        message_id: &str,
+        returned: &Returned,
+    ) -> Option<Deliveries> {
+        let Self::InOrder(all) = self else {
+            return None;
+        };
+        let first = returned.first(message_id)?;
+        let at = all.iter().position(|(_, one)| one.id == message_id)?;
+        let (taken, kept): (Deliveries, Deliveries) = all
+            .drain(..=at)
+            .partition(|(delivery, one)| returned.first(&one.id).unwrap_or(*delivery) <= first);
+        for one in kept.into_iter().rev() {
+            all.push_front(one);
+        }
+        Some(taken)
+    }
+
+    /// The message with this id that awaits an individual acknowledgement.
+    pub(super) fn individual(&self, message_id: &str) -> Option<&Message> {
+        let Self::Any(all) = self else {
+            return None;
+        };
+        let mut candidates = all.range(keys_of(message_id)).map(|(_, one)| &**one);
+        candidates.find(|one| one.id == message_id)
     }
 
     /// Puts back what [`Self::take`] removed.
@@ -75,6 +137,24 @@ impl Outstanding {
             all.make_contiguous().sort_by_key(|(delivery, _)| *delivery);
         }
     }
+}
+
+/// The delivery under a message id of its own.
+pub(super) fn with_distinct_id(delivery: &Delivery) -> Delivery {
+    let mut delivery = delivery.clone();
+    let message = Arc::make_mut(&mut delivery.message);
+    let id = format!("{}#{}", message.id, delivery.delivery.0);
+    let value = std::mem::replace(&mut message.id, id);
+    if message.headers.iter().all(|it| it.name != ORIGINAL_ID) {
+        let name = ORIGINAL_ID.to_owned();
+        message.headers.push(Header { name, value });
+    }
+    delivery
+}
+
+fn keys_of(message_id: &str) -> RangeInclusive<(u64, DeliveryId)> {
+    let hash = hash(message_id);
+    (hash, DeliveryId(0))..=(hash, DeliveryId(u64::MAX))
 }
 
 fn hash(message_id: &str) -> u64 {

@@ -1,6 +1,6 @@
-//! Keeps a session consistent after an ERROR or an ABORT, with ActiveMQ compatibility.
+//! Keeps a session consistent after an ERROR or an ABORT.
 //!
-//! By default every ERROR closes the connection and an ABORT redelivers, so nothing is tracked.
+//! By default every ERROR closes the connection and an ABORT redelivers. With ActiveMQ compatibility, neither does.
 
 use std::collections::BTreeMap;
 
@@ -43,6 +43,7 @@ impl Session {
     /// The receipt for a request whose refusal must be undone if the session stays open.
     pub(super) fn owe(&mut self, request: Request, id: Option<&str>) -> Option<Receipt> {
         if !self.is_activemq() {
+            self.recovery.succeeded(request);
             return self.owed.receipt(id);
         }
         let answer = Answer::Tracked(request, id.map(str::to_owned));
@@ -117,12 +118,17 @@ impl Session {
         }
     }
 
-    /// Deliveries that a transaction acknowledged await another ACK.
+    /// Deliveries that a transaction acknowledged await another ACK, or their redelivery.
     pub(super) fn restore_acknowledged(&mut self, transaction: TransactionId) {
         let held = self.recovery.acknowledged.remove(&transaction);
+        let are_kept = self.is_activemq();
         for (id, deliveries) in held.unwrap_or_default() {
             if let Some(subscription) = self.subscriptions.get_mut(id) {
-                subscription.outstanding.restore(deliveries);
+                if are_kept {
+                    subscription.outstanding.restore(deliveries);
+                } else {
+                    subscription.note_returned(&deliveries);
+                }
             }
         }
     }

@@ -8,7 +8,7 @@ use bytes::{BufMut, BytesMut};
 use replicamq_core::{AcknowledgeMode, Command, Delivery, DeliveryId, MessageView, SubscriptionId};
 use replicamq_proto::store::v1::{BodyType, Message};
 
-use super::outstanding::Outstanding;
+use super::outstanding::{Deliveries, Outstanding, Returned, with_distinct_id};
 use crate::plain::{self, Body, InflateLimit, Unreadable};
 use crate::session::{Gap, Unconverted, for_stomp};
 use crate::stomp::Version;
@@ -50,6 +50,7 @@ pub(super) struct Subscription {
     pub(super) mode: AcknowledgeMode,
     pub(super) durable: Option<String>,
     pub(super) outstanding: Outstanding,
+    pub(super) returned: Returned,
     pub(super) wanted: Wanted,
     /// A body that cannot be converted is replaced by an error header. A browser consumes nothing, and a client
     /// that asks for descriptions leaves such a message in its queue.
@@ -91,6 +92,8 @@ pub(super) struct Subscriptions {
     last: u64,
     /// Added to a subscription's id in the `ack` header.
     handle_base: u64,
+    /// The version of a client that acknowledges single messages by their ids.
+    individual: Option<Version>,
     /// As in ActiveMQ, several subscriptions can have one name.
     by_name: BTreeMap<Name, BTreeSet<SubscriptionId>>,
     by_id: BTreeMap<SubscriptionId, Subscription>,
@@ -164,6 +167,9 @@ impl Subscriptions {
 
     pub(super) fn open(&mut self, opening: Opening, version: Version) -> SubscriptionId {
         self.last += 1;
+        if version != Version::V1_2 && opening.mode == AcknowledgeMode::Individual {
+            self.individual = Some(version);
+        }
         let id = SubscriptionId(self.last);
         let named = self.by_name.entry(opening.name.clone()).or_default();
         named.insert(id);
@@ -208,6 +214,28 @@ impl Subscriptions {
         }
     }
 
+    /// Whether an ACK with this delivery's message id could also mean another message.
+    fn is_ambiguous(&self, delivery: &Delivery) -> bool {
+        let Some(version) = self.individual else {
+            return false;
+        };
+        let Some(own @ Outstanding::Any(_)) =
+            self.get(delivery.subscription).map(|it| &it.outstanding)
+        else {
+            return false;
+        };
+        let Message {
+            id, destination, ..
+        } = &*delivery.message;
+        // In 1.0, an ACK need not name its subscription.
+        let mut others = self
+            .by_id
+            .values()
+            .filter_map(|it| it.outstanding.individual(id));
+        own.individual(id).is_some()
+            || version == Version::V1_0 && others.any(|it| it.destination != *destination)
+    }
+
     /// Writes a MESSAGE. One for a subscription that has ended meanwhile is
     /// dropped: the core gives it to somebody else.
     pub(super) fn deliver(
@@ -217,6 +245,10 @@ impl Subscriptions {
         style: Style,
         out: &mut BytesMut,
     ) {
+        let renamed = self
+            .is_ambiguous(delivery)
+            .then(|| with_distinct_id(delivery));
+        let delivery = renamed.as_ref().unwrap_or(delivery);
         let Some(subscription) = self.by_id.get_mut(&delivery.subscription) else {
             return;
         };
@@ -262,6 +294,7 @@ impl Subscription {
             mode: opening.mode,
             durable: opening.durable,
             outstanding,
+            returned: Returned::default(),
             wanted: opening.wanted,
             accepts_errors: opening.is_browser || opening.wanted == Wanted::Described,
             last_delivery: None,
@@ -269,6 +302,13 @@ impl Subscription {
             head: head.to_vec(),
             head_wants_delivery,
             unreported: None,
+        }
+    }
+
+    /// These deliveries go back to their queue, and may come again behind later ones.
+    pub(super) fn note_returned(&mut self, deliveries: &Deliveries) {
+        if self.mode == AcknowledgeMode::Cumulative {
+            self.returned.extend(deliveries);
         }
     }
 
