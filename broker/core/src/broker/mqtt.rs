@@ -7,7 +7,6 @@
 mod archive;
 mod handshake;
 mod inspect;
-mod publish;
 mod queue;
 mod restore;
 mod retained;
@@ -26,7 +25,7 @@ use crate::state::outbox::Safe;
 use crate::util::slab::Key;
 
 pub(in crate::broker) use archive::exported as exported_session;
-pub(in crate::broker) use publish::clear_packet_id;
+pub(in crate::broker) use handshake::clear_packet_id;
 pub(in crate::broker) use restore::StoredMqtt;
 pub(in crate::broker) use retained::retained_format;
 pub(in crate::broker) use route::{SessionCopy, is_retained};

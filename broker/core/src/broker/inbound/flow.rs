@@ -10,7 +10,6 @@
 //! send only those wait that go to the same destination.
 
 mod commands;
-mod effective;
 mod usage;
 
 use std::cell::LazyCell;

@@ -1,18 +1,63 @@
-//! The packet ids of QoS 2. Each is stored in the batch that stores or deletes its message.
+//! The packet ids of QoS 2. Each is stored in the batch that stores or deletes its message. A publisher's id is never
+//! recorded earlier, because a blocked send runs again and would count as its own duplicate.
 
-use crate::api::command::{Acknowledge, Disposition};
+use replicamq_proto::store::v1::Message;
+
+use crate::api::command::{Acknowledge, Disposition, Send};
 use crate::api::effect::Effect;
 use crate::api::ids::DeliveryId;
 use crate::api::mqtt::SESSION_QUEUE;
 use crate::api::refusal::Refusal;
 use crate::broker::Broker;
+use crate::broker::inbound::send::SendOutcome;
 use crate::keyspace::mqtt::Part;
 use crate::state::connection::Connection;
+use crate::state::discard::DiscardReason;
 use crate::state::mqtt::Session;
 use crate::state::outbox::Safe;
 use crate::util::slab::Key;
 
+/// The session and packet id of a QoS 2 publication.
+pub(in crate::broker) type Packet = (Key<Session>, u16);
+
 impl Broker {
+    /// Sends a QoS 2 publication unless the session already has its packet id. The id joins the message's batch.
+    pub(in crate::broker) fn publish_exactly_once(
+        &mut self,
+        connection: Key<Connection>,
+        packet: Packet,
+        send: Box<Send>,
+        effects: &mut Vec<Effect>,
+    ) -> Result<Safe, Refusal> {
+        if self.has_packet(packet) {
+            self.count_discard(DiscardReason::Duplicate, &send.message);
+            return Ok(self.outbox.everything());
+        }
+        Ok(match self.route_send(connection, send, effects)? {
+            SendOutcome::Done(safe) => safe.max(self.record_packet(packet)),
+            SendOutcome::Deferred(safe) => safe,
+        })
+    }
+
+    pub(in crate::broker) fn packet_of(
+        &self,
+        connection: Key<Connection>,
+        message: &Message,
+    ) -> Option<Packet> {
+        let fields = message.mqtt.as_ref().filter(|fields| fields.qos == 2)?;
+        let session = self.clients.connections[connection].mqtt?;
+        Some((session, fields.packet_id.try_into().ok()?))
+    }
+
+    fn has_packet(&self, (session, id): Packet) -> bool {
+        self.mqtt.sessions[session].received.contains(&id)
+    }
+
+    fn record_packet(&mut self, (session, id): Packet) -> Safe {
+        self.mqtt.sessions[session].received.insert(id);
+        self.put_part(session, Part::Received(id), Some(&[]))
+    }
+
     pub(super) fn release_packet(&mut self, key: Key<Session>, id: u16) -> Result<Safe, Refusal> {
         let session = &mut self.mqtt.sessions[key];
         // A deletion by an earlier connection is committed: this one's `Open` waited for it.
@@ -63,5 +108,12 @@ impl Broker {
             None => self.outbox.encoder.delete(&key),
         }
         self.outbox.this_batch()
+    }
+}
+
+/// Removes the publisher's packet id. Call this after flow control: a blocked send still needs the id.
+pub(in crate::broker) fn clear_packet_id(message: &mut Message) {
+    if let Some(fields) = &mut message.mqtt {
+        fields.packet_id = 0;
     }
 }

@@ -138,6 +138,18 @@ impl Broker {
         }
     }
 
+    /// Stored copies lose their target when a transaction is staged or prepared, so they name it.
+    pub(in crate::broker) fn name_queues(&self, copies: &mut [Copied]) {
+        for copy in copies {
+            if let (Target::Queue(key), Some(fields)) = (copy.target, &mut copy.message.mqtt)
+                && self.feeds[key].is_mqtt()
+            {
+                self.address(copy.target).name.clone_into(&mut fields.queue);
+                copy.encoded_bytes = copy.message.encoded_len();
+            }
+        }
+    }
+
     /// Completes a copy that is about to enter an MQTT queue.
     pub(in crate::broker) fn number_copy(&self, copy: &mut Copied) {
         let (Target::Queue(key), Some(fields)) = (copy.target, &mut copy.message.mqtt) else {
