@@ -80,7 +80,7 @@ impl Broker {
         // A publisher may have released these ids at the former primary. Its next messages would pass for duplicates.
         for key in self.mqtt.by_client_id.values() {
             let session = &mut self.mqtt.sessions[*key];
-            for id in std::mem::take(&mut session.received) {
+            for id in std::mem::take(&mut session.received).into_keys() {
                 let key = Part::Received(id).key(session.number);
                 self.outbox.encoder.delete(&key);
             }

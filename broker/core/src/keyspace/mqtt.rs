@@ -90,7 +90,8 @@ pub(crate) enum Part {
     Will,
     /// A [`SubscriptionRecord`], by its number in the session.
     Subscription(u32),
-    /// The packet id of a QoS 2 message from the client, until its PUBREL. The value is empty.
+    /// The packet id of a QoS 2 message from the client, until its PUBREL. The value is empty, or a u64 hash of the
+    /// message. Releases up to 0.3.0 ignore it.
     Received(u16),
     /// The packet id of a QoS 2 delivery, from its PUBREC to its PUBCOMP. The value is a u64 that orders them.
     Released(u16),

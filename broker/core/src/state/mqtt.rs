@@ -76,8 +76,8 @@ pub(crate) struct Session {
     pub(crate) numbers: BTreeMap<Box<Filter>, u32>,
     pub(crate) last_subscription: u32,
     pub(crate) will: Option<Box<WillRecord>>,
-    /// Packet ids of the client's QoS 2 messages that await PUBREL.
-    pub(crate) received: BTreeSet<u16>,
+    /// Packet ids of the client's QoS 2 messages that await PUBREL, each with a hash of its content if that is known.
+    pub(crate) received: BTreeMap<u16, Option<u64>>,
     /// Packet ids of QoS 2 deliveries that await PUBCOMP, each with its position among them.
     pub(crate) released: BTreeMap<u16, u64>,
     pub(crate) last_released: u64,
@@ -105,7 +105,7 @@ impl Session {
             numbers: BTreeMap::new(),
             last_subscription: 0,
             will: None,
-            received: BTreeSet::new(),
+            received: BTreeMap::new(),
             released: BTreeMap::new(),
             last_released: 0,
             shared_ids: None,

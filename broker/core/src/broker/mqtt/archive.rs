@@ -70,7 +70,7 @@ pub(in crate::broker) fn exported(session: &Session) -> wire::Target {
     };
     // A connected client is about to reuse these ids, and a stale one would suppress its next message.
     if record.left_ms != 0 && session.grace_until_ms.is_none() {
-        state.received = session.received.iter().copied().map(u32::from).collect();
+        state.received = session.received.keys().copied().map(u32::from).collect();
     }
     wire::Target {
         kind: TargetKind::MqttSession.into(),
@@ -190,7 +190,7 @@ impl Broker {
             .rights_of(session.principal().as_ref());
         self.put_session(key);
         for id in state.received.iter().copied().filter_map(packet_id) {
-            self.mqtt.sessions[key].received.insert(id);
+            self.mqtt.sessions[key].received.insert(id, None);
             self.put_part(key, Part::Received(id), Some(&[]));
         }
         for id in state.released.iter().copied().filter_map(packet_id) {

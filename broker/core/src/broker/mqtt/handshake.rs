@@ -11,6 +11,8 @@ use crate::api::refusal::Refusal;
 use crate::broker::Broker;
 use crate::broker::inbound::send::SendOutcome;
 use crate::keyspace::mqtt::Part;
+use crate::message::survey::checksum;
+use crate::state::body::fingerprint;
 use crate::state::connection::Connection;
 use crate::state::discard::DiscardReason;
 use crate::state::mqtt::Session;
@@ -21,7 +23,7 @@ use crate::util::slab::Key;
 pub(in crate::broker) type Packet = (Key<Session>, u16);
 
 impl Broker {
-    /// Sends a QoS 2 publication unless the session already has its packet id. The id joins the message's batch.
+    /// Sends a QoS 2 publication unless the session already has it under its packet id. The id joins the message's batch.
     pub(in crate::broker) fn publish_exactly_once(
         &mut self,
         connection: Key<Connection>,
@@ -29,12 +31,13 @@ impl Broker {
         send: Box<Send>,
         effects: &mut Vec<Effect>,
     ) -> Result<Safe, Refusal> {
-        if self.has_packet(packet) {
+        let content = content_of(&send.message);
+        if self.has_packet(packet, content) {
             self.count_discard(DiscardReason::Duplicate, &send.message);
             return Ok(self.outbox.everything());
         }
         Ok(match self.route_send(connection, send, effects)? {
-            SendOutcome::Done(safe) => safe.max(self.record_packet(packet)),
+            SendOutcome::Done(safe) => safe.max(self.record_packet(packet, content)),
             SendOutcome::Deferred(safe) => safe,
         })
     }
@@ -49,19 +52,23 @@ impl Broker {
         Some((session, fields.packet_id.try_into().ok()?))
     }
 
-    fn has_packet(&self, (session, id): Packet) -> bool {
-        self.mqtt.sessions[session].received.contains(&id)
+    /// A publisher that restarts without its state uses the id again for another message.
+    fn has_packet(&self, (session, id): Packet, content: u64) -> bool {
+        let known = self.mqtt.sessions[session].received.get(&id);
+        known.is_some_and(|known| known.is_none_or(|known| known == content))
     }
 
-    fn record_packet(&mut self, (session, id): Packet) -> Safe {
-        self.mqtt.sessions[session].received.insert(id);
-        self.put_part(session, Part::Received(id), Some(&[]))
+    fn record_packet(&mut self, (session, id): Packet, content: u64) -> Safe {
+        self.mqtt.sessions[session]
+            .received
+            .insert(id, Some(content));
+        self.put_part(session, Part::Received(id), Some(&content.to_be_bytes()))
     }
 
     pub(super) fn release_packet(&mut self, key: Key<Session>, id: u16) -> Result<Safe, Refusal> {
         let session = &mut self.mqtt.sessions[key];
         // A deletion by an earlier connection is committed: this one's `Open` waited for it.
-        if !session.received.remove(&id) {
+        if session.received.remove(&id).is_none() {
             return Err(Refusal::DeliveryUnknown);
         }
         Ok(self.put_part(key, Part::Received(id), None))
@@ -116,4 +123,10 @@ pub(in crate::broker) fn clear_packet_id(message: &mut Message) {
     if let Some(fields) = &mut message.mqtt {
         fields.packet_id = 0;
     }
+}
+
+/// A hash of the topic and the payload. It is stored, so it must not change.
+fn content_of(message: &Message) -> u64 {
+    let (_, body) = fingerprint(message);
+    checksum(body, message.destination.as_bytes())
 }

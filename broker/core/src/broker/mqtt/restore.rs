@@ -58,7 +58,10 @@ impl StoredMqtt {
                 let pattern = Pattern::parse(&record.pattern).map_err(|_| Damage::Value)?;
                 subscriptions.push((number, record, pattern));
             }
-            Part::Received(id) => _ = session.received.insert(id),
+            Part::Received(id) => {
+                let content = value.as_ref().try_into().map(u64::from_be_bytes);
+                session.received.insert(id, content.ok());
+            }
             Part::Released(id) => {
                 let position = value.as_ref().try_into().map(u64::from_be_bytes).ok();
                 let position = position.filter(|position| *position <= NUMBER_MAX);

@@ -413,7 +413,7 @@ impl Broker {
         }
         if session.record.is_persistent {
             self.mqtt.persistent_sessions -= 1;
-            let received = session.received.into_iter().map(Part::Received);
+            let received = session.received.into_keys().map(Part::Received);
             for part in received.chain(session.released.into_keys().map(Part::Released)) {
                 encoder.delete(&part.key(session.number));
             }
