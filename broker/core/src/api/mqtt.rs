@@ -13,7 +13,7 @@ use replicamq_proto::store::v1::Message;
 use crate::api::ids::{ConnectionId, DeliveryId, Receipt, SubscriptionId};
 
 /// The consumer of the session's own queue. Its deliveries above QoS 0 have a packet id, which is the
-/// same in every redelivery, also by another master.
+/// same in every redelivery, also by another master. That of an unstored message can exceed [`PACKET_ID_MAX`].
 ///
 /// Deliveries with any other subscription id come from the queue of a shared subscription. They have
 /// at most QoS 1, and a packet id above [`PACKET_ID_MAX`]. If none was free, the connection assigns one.

@@ -81,7 +81,7 @@ pub(crate) struct Session {
     /// Packet ids of QoS 2 deliveries that await PUBCOMP, each with its position among them.
     pub(crate) released: BTreeMap<u16, u64>,
     pub(crate) last_released: u64,
-    /// Created by the first QoS 1 delivery of a shared subscription.
+    /// Created by the first QoS 1 delivery of a shared subscription or an unstored message.
     pub(crate) shared_ids: Option<Box<SharedIds>>,
     /// How long the policies of its topics let it stay offline; 0: forever.
     pub(crate) forget_after_ms: u64,

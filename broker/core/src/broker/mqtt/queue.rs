@@ -299,16 +299,26 @@ impl Broker {
         let Some(session) = self.clients.connections[connection].mqtt else {
             return;
         };
-        if fields.expires_ms != 0 {
-            let expires_ms = fields.expires_ms;
-            Arc::make_mut(&mut delivery.message).expires_ms = expires_ms;
-            return;
-        }
+        let state = &self.mqtt.sessions[session];
         let number = u32::try_from(delivery.subscription.0).unwrap_or_default();
-        let Some(member) = self.mqtt.sessions[session].subscriptions.get(&number) else {
+        let expires_ms = fields.expires_ms;
+        let adapted = match state.subscriptions.get(&number) {
+            Some(member) => Some(member.record.fields(fields.qos, fields.retain)),
+            // A later master gives this position, and so its packet id, to a stored message.
+            None if fields.qos == 1
+                && state.record.is_persistent
+                && !delivery.message.persistent =>
+            {
+                Some((**fields).clone())
+            }
+            None => None,
+        };
+        if expires_ms != 0 {
+            Arc::make_mut(&mut delivery.message).expires_ms = expires_ms;
+        }
+        let Some(mut adapted) = adapted else {
             return;
         };
-        let mut adapted = member.record.fields(fields.qos, fields.retain);
         let consumers = &self.clients.subscriptions;
         if adapted.qos > 0 {
             let volatile_epoch = (!delivery.message.persistent).then_some(self.epoch);
@@ -330,9 +340,11 @@ impl Broker {
                 None => Use::Abandoned,
             });
             // DUP tells a client that it may have had this packet itself.
-            delivery.redelivered = known.is_some();
+            if delivery.subscription != SESSION_QUEUE {
+                delivery.redelivered = known.is_some();
+            }
         }
-        if **fields != adapted {
+        if delivery.message.mqtt.as_deref() != Some(&adapted) {
             Arc::make_mut(&mut delivery.message).mqtt = Some(Box::new(adapted));
         }
     }

@@ -1,4 +1,4 @@
-//! The packet ids with which one session gets the messages of its shared subscriptions.
+//! The packet ids with which one session gets the messages of its shared subscriptions, and unstored messages.
 //!
 //! A client may acknowledge a delivery after it has reconnected, so an id must not soon come to mean another
 //! message. The id follows from the message's position in its queue, which gives the same result on every master.
