@@ -200,6 +200,7 @@ impl Broker {
         self.end_gathering(effects);
         self.wake_starved(effects);
         self.admit(effects);
+        self.continue_shares(effects);
         self.answer_drained(effects);
         self.forward_on(effects);
         self.publish_advisories(effects);

@@ -74,6 +74,12 @@ pub enum Step {
         /// A new session expiry interval.
         expiry_s: Option<u32>,
     },
+    /// The client's maximum packet size, if it has one. Precedes [`Step::Start`].
+    #[doc(hidden)]
+    LimitPackets(u32),
+    /// Discards a delivery that exceeds that size.
+    #[doc(hidden)]
+    TooLarge(SubscriptionId, DeliveryId),
 }
 
 /// The session parameters of a CONNECT packet.

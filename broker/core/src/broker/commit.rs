@@ -112,6 +112,7 @@ impl Broker {
         }
         self.wake_starved(effects);
         self.admit(effects);
+        self.continue_shares(effects);
         self.answer_drained(effects);
         self.forward_on(effects);
         self.publish_advisories(effects);
@@ -192,6 +193,7 @@ impl Broker {
         }
         self.wake_starved(effects);
         self.admit(effects);
+        self.continue_shares(effects);
         self.answer_drained(effects);
         self.forward_on(effects);
         self.publish_advisories(effects);

@@ -13,6 +13,7 @@ mod retained;
 mod retroactive;
 mod route;
 mod session;
+mod share;
 mod subscribe;
 
 use crate::api::effect::Effect;
@@ -21,6 +22,7 @@ use crate::api::mqtt::Step;
 use crate::api::refusal::Refusal;
 use crate::broker::Broker;
 use crate::state::connection::Connection;
+use crate::state::discard::DiscardReason;
 use crate::state::outbox::Safe;
 use crate::util::slab::Key;
 
@@ -56,6 +58,16 @@ impl Broker {
                 packet_id,
             } => self.delivery_received(connection, (delivery, packet_id), effects),
             Step::Complete(packet_id) => Ok(self.complete_packet(session, packet_id)),
+            Step::LimitPackets(bytes) => {
+                self.mqtt.sessions[session].packet_bytes_max = bytes as usize;
+                Ok(Safe::Now)
+            }
+            Step::TooLarge(subscription, delivery) => Ok(self.end_delivery(
+                session,
+                (subscription, delivery),
+                DiscardReason::TooLarge,
+                effects,
+            )),
             Step::Close {
                 keeps_will,
                 expiry_s,
@@ -63,12 +75,13 @@ impl Broker {
         }
     }
 
-    /// A command of this connection may have made space for more retained messages.
+    /// A command of this connection may have made space for more retained or withheld messages.
     pub(super) fn continue_replays_of(&mut self, id: ConnectionId, effects: &mut Vec<Effect>) {
-        if !self.mqtt.replays.is_empty()
+        if !(self.mqtt.replays.is_empty() && self.mqtt.withheld.is_empty())
             && let Some(connection) = self.clients.by_id.get(&id)
             && let Some(session) = self.clients.connections[*connection].mqtt
         {
+            self.mqtt.wake(session);
             self.continue_replays(Some(session), effects);
         }
     }
@@ -79,5 +92,13 @@ impl Broker {
         self.expire_retained();
         self.continue_replays(None, effects);
         self.continue_consumer_replays(effects);
+        // Expiry and operators also make space.
+        let waiting = self
+            .mqtt
+            .withheld
+            .iter()
+            .filter(|(_, it)| !it.jobs.is_empty());
+        self.mqtt.woken.extend(waiting.map(|(key, _)| *key));
+        self.continue_shares(effects);
     }
 }

@@ -2,6 +2,7 @@
 
 pub(crate) mod retained;
 pub(crate) mod shared_ids;
+pub(crate) mod withheld;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -16,6 +17,7 @@ use crate::state::queue::feed::Feed;
 use crate::util::slab::{Key, Slab};
 use retained::{Cursor, Retained};
 use shared_ids::SharedIds;
+use withheld::Withheld;
 
 /// A subscription: its session, and its number there.
 pub(crate) type Member = (Key<Session>, u32);
@@ -48,10 +50,22 @@ pub(crate) struct Mqtt {
     pub(crate) replays: BTreeSet<Member>,
     /// The retroactive consumers of other protocols that still get retained messages.
     pub(crate) consumer_replays: Vec<(Key<connection::Subscription>, Cursor)>,
+    /// The connected sessions for which deliveries have been withheld.
+    pub(crate) withheld: BTreeMap<Key<Session>, Withheld>,
+    /// Those of them that may be able to continue.
+    pub(crate) woken: BTreeSet<Key<Session>>,
     pub(crate) retained: Retained,
 }
 
 impl Mqtt {
+    /// The session may have space again, for its own withheld deliveries and for those of other members.
+    pub(crate) fn wake(&mut self, session: Key<Session>) {
+        if let Some(withheld) = self.withheld.get_mut(&session) {
+            self.woken.extend(std::mem::take(&mut withheld.waiters));
+            self.woken.insert(session);
+        }
+    }
+
     pub(crate) fn subscription(&self, (session, number): Member) -> &Subscription {
         &self.sessions[session].subscriptions[&number]
     }
@@ -69,6 +83,10 @@ pub(crate) struct Session {
     pub(crate) connection: Option<Key<Connection>>,
     /// The credit of its consumers; 0 until the connection starts the deliveries.
     pub(crate) credit: u32,
+    /// The connection's first credit, which is its receive maximum.
+    pub(crate) window: u32,
+    /// The maximum packet size of its latest connection.
+    pub(crate) packet_bytes_max: usize,
     pub(crate) queue: Option<Key<Feed>>,
     /// Boxed, because a node of the map has space for eleven and most sessions have one.
     pub(crate) subscriptions: BTreeMap<u32, Box<Subscription>>,
@@ -100,6 +118,8 @@ impl Session {
             rights: None,
             connection: None,
             credit: 0,
+            window: 0,
+            packet_bytes_max: usize::MAX,
             queue: None,
             subscriptions: BTreeMap::new(),
             numbers: BTreeMap::new(),
@@ -154,8 +174,6 @@ impl SubscriptionRecord {
 #[derive(Debug)]
 pub(crate) struct Group {
     pub(crate) queue: Key<Feed>,
-    /// Never empty. A member moves to the end when it is chosen for a QoS 2 message.
+    /// Never empty.
     pub(crate) members: VecDeque<Member>,
-    /// The members whose sessions are persistent. With any, the queue must survive a failover.
-    pub(crate) persistent_members: usize,
 }

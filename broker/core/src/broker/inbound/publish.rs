@@ -193,7 +193,12 @@ impl Broker {
 
     /// A non-persistent message into a queue: seen at once, unless a
     /// persistent one before it is not committed.
-    fn enqueue_volatile(&mut self, key: Key<Feed>, message: Message, encoded_bytes: usize) -> Safe {
+    pub(in crate::broker) fn enqueue_volatile(
+        &mut self,
+        key: Key<Feed>,
+        message: Message,
+        encoded_bytes: usize,
+    ) -> Safe {
         let feed = &mut self.feeds[key];
         let sequence = feed.next;
         feed.next += 1;

@@ -173,6 +173,9 @@ impl Broker {
     ) -> Result<Safe, Refusal> {
         let session = &mut self.mqtt.sessions[key];
         let connection = session.connection.ok_or(Refusal::NotConnected)?;
+        if session.credit == 0 {
+            session.window = credit.max(1);
+        }
         session.credit = credit.max(1);
         let credit = Credit::Outstanding(session.credit);
         let consumers = self.clients.connections[connection].subscriptions.keys();

@@ -99,7 +99,7 @@ impl SubscriptionRecord {
 /// Makes a message the copy for an MQTT queue.
 pub(super) fn mark_copy(message: &mut Message, mut fields: MqttFields, is_stored: bool) {
     message.persistent = is_stored;
-    if fields.qos == 2 {
+    if fields.qos == 2 && fields.packet_id != 0 {
         // Once it was sent, its handshake must finish. So only the dispatcher may drop it.
         fields.expires_ms = std::mem::take(&mut message.expires_ms);
     }
@@ -208,43 +208,30 @@ impl Broker {
         }
     }
 
-    /// The members compete for the group's queue. QoS 2 binds a message to one client, so such a message
-    /// goes to the queue of the session whose turn it is.
-    fn match_group(&mut self, key: Key<Group>, published: Published) -> Option<SessionCopy> {
+    /// The members compete for the group's queue.
+    fn match_group(&self, key: Key<Group>, published: Published) -> Option<SessionCopy> {
         let (mqtt, name) = (&self.mqtt, &self.topics[published.topic].record.name);
         let group = &mqtt.groups[key];
         let first = mqtt.subscription(*group.members.front()?);
         if published.is_recovered || first.record.hides(name) {
             return None;
         }
-        let is_online = |member: &Member| mqtt.sessions[member.0].connection.is_some();
-        let members = group.members.iter().enumerate();
-        let mut allowed = members.filter(|(_, member)| may_share(mqtt, **member));
-        let online = allowed.clone().find(|(_, member)| is_online(member));
-        let qos_at = |member: &Member| mqtt.subscription(*member).record.qos.min(published.qos);
-        let offline = || allowed.find(|(_, member)| qos_at(member) > 0);
-        let (index, member) = online.or_else(offline)?;
-        let member = *member;
-        let copy = if qos_at(&member) == 2 {
-            let fields = mqtt.subscription(member).record.fields(2, published.retain);
-            session_copy(&mqtt.sessions[member.0], published.topic, fields)
-        } else {
-            Some(SessionCopy {
-                queue: group.queue,
-                topic: published.topic,
-                fields: MqttFields {
-                    qos: published.qos.min(1),
-                    retain: published.retain,
-                    ..MqttFields::default()
-                },
-                is_persistent: group.persistent_members > 0,
-                is_lossless: false,
-            })
+        let may_take = |member: &Member| {
+            let qos = mqtt.subscription(*member).record.qos.min(published.qos);
+            (qos > 0 || mqtt.sessions[member.0].connection.is_some()) && may_share(mqtt, *member)
         };
-        if published.qos == 2 {
-            self.mqtt.groups[key].members.rotate_left(index + 1);
-        }
-        copy
+        group.members.iter().any(may_take).then(|| SessionCopy {
+            queue: group.queue,
+            topic: published.topic,
+            fields: MqttFields {
+                qos: published.qos,
+                retain: published.retain,
+                ..MqttFields::default()
+            },
+            // A persistent session can join while the message waits.
+            is_persistent: true,
+            is_lossless: false,
+        })
     }
 
     /// Unless the topic is lossless, a stalled subscriber loses QoS 0 messages instead of blocking their publishers.

@@ -85,6 +85,7 @@ impl Broker {
         let session = &mut self.mqtt.sessions[key];
         session.connection = Some(connection);
         session.grace_until_ms = None;
+        session.packet_bytes_max = usize::MAX;
         session.record.left_ms = 0;
         session.record.expiry_s = open.expiry_s;
         session.record.keep_alive_s = open.keep_alive_s.into();
@@ -289,6 +290,8 @@ impl Broker {
         key: Key<Session>,
         effects: &mut Vec<Effect>,
     ) {
+        self.mqtt.wake(key);
+        self.mqtt.withheld.remove(&key);
         let session = &mut self.mqtt.sessions[key];
         session.connection = None;
         session.credit = 0;

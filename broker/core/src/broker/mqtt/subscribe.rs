@@ -209,7 +209,6 @@ impl Broker {
             let key = self.mqtt.groups.insert(Group {
                 queue,
                 members: VecDeque::new(),
-                persistent_members: 0,
             });
             self.mqtt.groups_by_filter.insert(filter, key);
             self.mqtt.group_index.insert(pattern, key);
@@ -217,7 +216,6 @@ impl Broker {
         });
         let group = &mut self.mqtt.groups[key];
         group.members.push_back(member);
-        group.persistent_members += usize::from(self.mqtt.sessions[member.0].record.is_persistent);
         let queue = Target::Queue(group.queue);
         self.address(queue).name.clone_into(&mut record.queue);
         key
@@ -231,6 +229,7 @@ impl Broker {
     ) -> Result<Safe, Refusal> {
         let number = self.mqtt.sessions[key].numbers.get(filter).copied();
         let number = number.ok_or(Refusal::SubscriptionUnknown)?;
+        self.adopt_deliveries((key, number), effects);
         let safe = self.remove_subscription((key, number), effects);
         if let Some(connection) = self.mqtt.sessions[key].connection {
             self.update_quota_usage(connection);
@@ -262,7 +261,6 @@ impl Broker {
         };
         let group = &mut mqtt.groups[key];
         group.members.retain(|other| *other != member);
-        group.persistent_members -= usize::from(session.record.is_persistent);
         if group.members.is_empty() {
             let queue = group.queue;
             mqtt.groups.remove(key);

@@ -49,7 +49,7 @@ impl Broker {
     ) {
         if self.clients.subscriptions[to].stream.is_some() {
             self.network.arrived.push_back((to, delivery.delivery));
-        } else {
+        } else if !self.withhold_delivery(to, &delivery) {
             self.adapt_delivery(to, &mut delivery);
             effects.push(Effect::Deliver(delivery));
         }

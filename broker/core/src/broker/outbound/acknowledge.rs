@@ -35,7 +35,8 @@ impl Broker {
         acknowledge: &Acknowledge,
         effects: &mut Vec<Effect>,
     ) -> Result<Safe, Refusal> {
-        let key = self.subscription(connection, acknowledge.subscription)?;
+        let key = self.subscription(connection, acknowledge.subscription);
+        let key = key.inspect_err(|_| self.acknowledge_adopted(connection, acknowledge))?;
         let safe = if let Absent::Jms(details) = &acknowledge.absent {
             self.acknowledge_jms(key, acknowledge, details, effects)?
         } else if self.is_counted_range(key, acknowledge) {
@@ -43,7 +44,10 @@ impl Broker {
         } else {
             self.check_not_taken(key, acknowledge)?;
             let covered = self.covered(key, acknowledge)?;
-            self.settle_ranges(key, acknowledge, [covered], effects)?
+            match self.without_withheld(key, &covered) {
+                None => self.settle_ranges(key, acknowledge, [covered], effects)?,
+                Some(parts) => self.settle_ranges(key, acknowledge, parts, effects)?,
+            }
         };
         self.unblock(connection, effects);
         Ok(safe)

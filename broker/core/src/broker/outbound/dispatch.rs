@@ -210,7 +210,7 @@ impl Broker {
         best.1
     }
 
-    fn deliver(
+    pub(in crate::broker) fn deliver(
         &mut self,
         key: Key<Feed>,
         to: Key<Subscription>,

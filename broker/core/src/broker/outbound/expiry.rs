@@ -74,6 +74,7 @@ impl Broker {
         self.refuse_late(effects);
         self.admit_to_memory(effects);
         self.admit(effects);
+        self.continue_shares(effects);
         self.answer_drained(effects);
         self.forward_on(effects);
         self.publish_advisories(effects);

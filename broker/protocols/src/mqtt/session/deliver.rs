@@ -85,6 +85,7 @@ pub(super) struct Deliveries {
     window: u32,
     credit: u32,
     qos_0_credit: u32,
+    packet_bytes_max: Option<u32>,
     flights: BTreeMap<u16, Flight>,
     /// The flights that the client has finished, and that no longer count towards the window.
     completing: usize,
@@ -120,6 +121,7 @@ impl Deliveries {
         let window = properties.receive_maximum.unwrap_or(WINDOW_DEFAULT);
         self.window = window.min(WINDOW_MAX).min(prefetch_max);
         self.qos_0_credit = QOS_0_CREDIT.min(prefetch_max);
+        self.packet_bytes_max = properties.packet_bytes_max;
         self.encoder.allow_aliases(properties.topic_aliases_max);
     }
 
@@ -129,6 +131,9 @@ impl Deliveries {
         for packet_id in &opened.released {
             self.flights.insert(*packet_id, Flight::Pubcomp);
             Writer::ack(kind::PUBREL, *packet_id, write);
+        }
+        if let Some(bytes) = self.packet_bytes_max {
+            self.commands.push(request(Step::LimitPackets(bytes), None));
         }
         self.raise_credit(self.window);
     }
@@ -343,7 +348,8 @@ impl Session {
         let encoder = &mut deliveries.encoder;
         if let Err(oversized) = encoder.publish(header, &delivery.message, payload, write) {
             self.refusals.add(&oversized);
-            return handle.acknowledge(Disposition::Accepted, &mut deliveries.commands);
+            let step = Step::TooLarge(handle.subscription, handle.delivery);
+            return deliveries.commands.push(request(step, None));
         }
         match header.packet_id {
             None => handle.acknowledge(Disposition::Accepted, &mut deliveries.unwritten),
