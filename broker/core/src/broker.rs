@@ -217,7 +217,11 @@ impl Broker {
             Command::Send(_) | Command::Body(BodyStep::Refuse { .. })
         );
         let begin = effects.len();
-        let ran = self.run(connection, command, effects);
+        let is_result = is_send && transaction_of(&command).is_none();
+        let mut ran = self.run(connection, command, effects);
+        if is_result {
+            self.note_result(connection, receipt, &mut ran);
+        }
         if is_send && let Err(refusal) = &ran {
             self.count_refused(refusal);
         }
@@ -348,8 +352,8 @@ impl Broker {
                 self.delete_durable(connection, None, name, effects)?
             }
             Command::Durable(request) => self.durable_request(connection, *request, effects)?,
-            Command::Acknowledge(acknowledge) => {
-                self.acknowledge(connection, &acknowledge, effects)?
+            Command::Acknowledge(mut acknowledge) => {
+                self.acknowledge_job(connection, &mut acknowledge, effects)?
             }
             Command::Written { subscription, last } => {
                 self.written(connection, subscription, last, effects)
@@ -377,6 +381,7 @@ impl Broker {
                 Safe::Now
             }
             Command::Flush { .. } => {
+                self.confirm_results(connection, u64::MAX, effects);
                 Safe::Committed(self.clients.connections[connection].last_batch)
             }
         })

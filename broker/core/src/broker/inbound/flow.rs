@@ -4,12 +4,13 @@
 //! A limit is reached by the message that fills it up, and so passed by one message or one
 //! transaction at the most: nothing is too large for an empty queue, and a transaction happens as a
 //! whole or waits as a whole. Behind a send that waits, whatever its connection asks waits too, in
-//! order, but for acknowledgements: they may be what makes room. Everybody else goes on.
+//! order; `results.rs` has the rules for acknowledgements. Everybody else goes on.
 //!
 //! A connection of a JMS client is that of many sessions, which know nothing of each other: behind a
 //! send only those wait that go to the same destination.
 
 mod commands;
+mod results;
 mod usage;
 
 use std::cell::LazyCell;
@@ -36,6 +37,7 @@ use crate::state::transaction::{Target, Transaction};
 use crate::util::slab::Key;
 pub(in crate::broker) use commands::bytes;
 use commands::{line, passes};
+pub(in crate::broker) use results::keep_jobs;
 
 /// Connections that go on at a time, when a lot of room was made at once; the others follow with
 /// whatever happens next.
@@ -74,16 +76,27 @@ impl Broker {
         command: Command,
         effects: &mut Vec<Effect>,
     ) -> Option<Command> {
-        if self.flow.is_idle() || passes(&command) {
+        if self.flow.is_idle() {
             return Some(command);
         }
         let Some(connection) = self.clients.by_id.get(&id).copied() else {
             return Some(command);
         };
+        let since_ms = self.now_ms;
+        if passes(&command) {
+            let passed = self.follow_results(connection, Delayed { since_ms, command }, effects);
+            if passed.is_none() {
+                self.admit_results(connection, false, effects);
+            }
+            return passed;
+        }
         let Some(line) = line(&self.clients.connections[connection], &command) else {
+            if let Command::Unsubscribe { .. } = command {
+                self.admit_results(connection, true, effects);
+            }
             return Some(command);
         };
-        self.append(connection, line, command, effects);
+        self.append(connection, line, Delayed { since_ms, command }, effects);
         None
     }
 
@@ -93,19 +106,16 @@ impl Broker {
         &mut self,
         key: Key<Connection>,
         line: usize,
-        command: Command,
+        delayed: Delayed,
         effects: &mut Vec<Effect>,
     ) {
         let connection = &mut self.clients.connections[key];
-        let bytes = bytes(&command);
+        let command = &delayed.command;
+        let bytes = bytes(command);
         // A large body has been stored already, and the next one must not follow it.
         let is_large =
-            matches!(&command, Command::Send(send) if send.message.external_body.is_some());
-        let is_awaited = connection.behavior.awaits_receipts && owed(&command).is_some();
-        let delayed = Delayed {
-            since_ms: self.now_ms,
-            command,
-        };
+            matches!(command, Command::Send(send) if send.message.external_body.is_some());
+        let is_awaited = connection.behavior.awaits_receipts && owed(command).is_some();
         self.flow
             .push(&mut connection.waiting[line], delayed, bytes);
         let limits = &self.limits;
@@ -259,6 +269,7 @@ impl Broker {
         self.bounds(place)
             .into_iter()
             .any(|bound| bound.is_reached())
+            && (self.flow.overdrawn.is_none() || matches!(place, Place::Release(_)))
     }
 
     fn bounds(&self, place: Place) -> [Bound; 3] {
@@ -375,7 +386,8 @@ impl Broker {
         let lines = &mut self.clients.connections[key].waiting;
         lines.push(waiting);
         let last = lines.len() - 1;
-        self.append(key, last, command, effects);
+        let since_ms = self.now_ms;
+        self.append(key, last, Delayed { since_ms, command }, effects);
         Ok(Safe::Later)
     }
 
@@ -449,6 +461,9 @@ impl Broker {
 
     /// Those who waited for room go on, as long as there is some.
     pub(in crate::broker) fn admit(&mut self, effects: &mut Vec<Effect>) {
+        if !self.flow.delayed_receipts.is_empty() {
+            self.confirm_within_limits(effects);
+        }
         for _ in 0..ADMITTED_MAX {
             if self.is_batch_full() {
                 return;
@@ -512,7 +527,7 @@ impl Broker {
 
     /// A connection does what waits in a line, until one of its sends has no room again, or there is enough for
     /// a batch. `is_late`: the first is refused.
-    fn go_on(
+    pub(super) fn go_on(
         &mut self,
         (key, turn): (Key<Connection>, Turn),
         is_late: bool,
@@ -523,7 +538,7 @@ impl Broker {
         let line = lines.iter().position(|waiting| waiting.turn == turn);
         let waiting = lines.remove(line.expect("each line is that of a connection"));
         let others = lines.len();
-        let connection = connection.id;
+        let (connection, results) = (connection.id, connection.behavior.pending_results);
         self.end_blocking(&waiting);
         let (mut commands, mut left) = (waiting.commands, waiting.bytes);
         if is_late && let Some(Delayed { command, .. }) = commands.pop_front() {
@@ -531,6 +546,7 @@ impl Broker {
             if matches!(command, Command::Send(_)) {
                 self.count_refused(&waiting.refusal);
             }
+            keep_jobs(results, &command, &mut commands);
             let refused = (owed(&command), waiting.refusal.clone());
             self.refuse(connection, refused, effects);
         }
@@ -547,7 +563,10 @@ impl Broker {
                 return;
             }
             left -= bytes(&command);
-            self.perform(connection, command, effects);
+            if let Some(command) = self.follow_results(key, Delayed { since_ms, command }, effects)
+            {
+                self.perform(connection, command, effects);
+            }
             if let Some(again) = self.clients.connections[key].waiting.get_mut(others) {
                 self.flow.follow(again, since_ms, (commands, left));
                 return;

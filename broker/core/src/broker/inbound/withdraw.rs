@@ -1,11 +1,11 @@
 //! Cancels blocked sends that their client has given up, such as after a send timeout.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 
 use crate::api::command::Command;
 use crate::api::effect::Effect;
 use crate::api::ids::Receipt;
-use crate::broker::inbound::flow::bytes;
+use crate::broker::inbound::flow::{bytes, keep_jobs};
 use crate::broker::{Broker, owed};
 use crate::state::connection::Connection;
 use crate::state::outbox::Safe;
@@ -19,28 +19,34 @@ impl Broker {
         receipts: &BTreeSet<Receipt>,
         effects: &mut Vec<Effect>,
     ) -> Safe {
+        self.confirm_results(key, u64::MAX, effects);
         let connection = &mut self.clients.connections[key];
         if connection.waiting.is_empty() {
             return Safe::Now;
         }
         let mut refusals = Vec::new();
         for line in &mut connection.waiting {
-            line.commands.retain(|delayed| {
-                let command = &delayed.command;
-                let receipt = owed(command).filter(|receipt| receipts.contains(receipt));
-                if receipt.is_none() || !matches!(command, Command::Send(_)) {
-                    return true;
-                }
+            let (withdrawn, kept): (VecDeque<_>, _) =
+                line.commands.drain(..).partition(|delayed| {
+                    matches!(delayed.command, Command::Send(_))
+                        && owed(&delayed.command).is_some_and(|it| receipts.contains(&it))
+                });
+            line.commands = kept;
+            for command in withdrawn.iter().map(|delayed| &delayed.command) {
                 line.bytes -= bytes(command);
                 self.flow.waiting_bytes -= bytes(command);
+                keep_jobs(
+                    connection.behavior.pending_results,
+                    command,
+                    &mut line.commands,
+                );
                 refusals.push(line.refusal.clone());
                 effects.push(Effect::Refused {
                     connection: connection.id,
-                    receipt,
+                    receipt: owed(command),
                     refusal: line.refusal.clone(),
                 });
-                false
-            });
+            }
         }
         let ended = (connection.waiting).extract_if(.., |line| line.commands.is_empty());
         for line in ended.collect::<Vec<_>>() {
@@ -55,6 +61,11 @@ impl Broker {
             effects.push(Effect::Resume {
                 connection: connection.id,
             });
+        }
+        let lines = connection.waiting.iter();
+        let unblocked = lines.filter(|line| matches!(line.first(), Some(Command::Acknowledge(_))));
+        for turn in unblocked.map(|line| line.turn).collect::<Vec<_>>() {
+            self.go_on((key, turn), false, effects);
         }
         Safe::Now
     }

@@ -72,6 +72,7 @@ impl Broker {
         self.tidy_network();
         self.sweep_on(effects);
         self.refuse_late(effects);
+        self.review_results(effects);
         self.admit_to_memory(effects);
         self.admit(effects);
         self.continue_shares(effects);

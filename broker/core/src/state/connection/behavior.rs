@@ -26,6 +26,18 @@ pub(crate) enum OnBlockedSend {
     Publications,
 }
 
+/// Which blocked sends may be the results of the messages that the connection acknowledges next.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum PendingResults {
+    /// The client awaits each send before it continues.
+    None,
+    /// Persistent sends without a receipt. The others block the thread that would acknowledge.
+    Unawaited,
+    Persistent,
+    /// Every send and commit, because the connection is one ordered stream.
+    All,
+}
+
 /// What happens when a transaction acknowledges a delivery that was settled elsewhere.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum OnLateAcknowledgement {
@@ -69,6 +81,7 @@ pub(crate) enum OnIncompleteBranch {
 pub(crate) struct Behavior {
     pub(crate) refusal: OnRefusal,
     pub(crate) blocked_send: OnBlockedSend,
+    pub(crate) pending_results: PendingResults,
     pub(crate) late_acknowledgement: OnLateAcknowledgement,
     pub(crate) repeated_failure: OnRepeatedFailure,
     pub(crate) incomplete_branch: OnIncompleteBranch,
@@ -88,6 +101,7 @@ impl Behavior {
     const MULTIPLEXED: Self = Self {
         refusal: OnRefusal::Continue,
         blocked_send: OnBlockedSend::SameDestination,
+        pending_results: PendingResults::None,
         late_acknowledgement: OnLateAcknowledgement::Refuse,
         repeated_failure: OnRepeatedFailure::DeadLetter,
         incomplete_branch: OnIncompleteBranch::Continue,
@@ -102,6 +116,7 @@ impl Behavior {
     const SEQUENTIAL: Self = Self {
         refusal: OnRefusal::EndConnection,
         blocked_send: OnBlockedSend::AllCommands,
+        pending_results: PendingResults::All,
         late_acknowledgement: OnLateAcknowledgement::Ignore,
         repeated_failure: OnRepeatedFailure::DeadLetter,
         incomplete_branch: OnIncompleteBranch::Continue,
@@ -129,21 +144,27 @@ impl Behavior {
             ClientKind::Stomp => Self::SEQUENTIAL,
             ClientKind::OpenWire => Self {
                 enforces_redelivery_limit: true,
+                pending_results: PendingResults::Unawaited,
                 incomplete_branch: OnIncompleteBranch::RollBack,
                 ..Self::MULTIPLEXED
             },
             ClientKind::AmqpSole if compatibility.is_activemq() => Self {
                 repeated_failure: OnRepeatedFailure::Redeliver,
                 client_id: ClientIdUse::Exclusive,
+                pending_results: PendingResults::Persistent,
                 ..Self::MULTIPLEXED
             },
-            ClientKind::AmqpSole => Self::MULTIPLEXED,
+            ClientKind::AmqpSole => Self {
+                pending_results: PendingResults::Persistent,
+                ..Self::MULTIPLEXED
+            },
             ClientKind::Amqp => Self {
                 client_id: ClientIdUse::Shared,
                 ..Self::of(ClientKind::AmqpSole, name, compatibility)
             },
             ClientKind::Mqtt => Self {
                 blocked_send: OnBlockedSend::Publications,
+                pending_results: PendingResults::Persistent,
                 ..Self::MULTIPLEXED
             },
             ClientKind::Bridge => Self::MULTIPLEXED,
@@ -171,7 +192,10 @@ mod tests {
     use super::OnBlockedSend::*;
     use super::OnLateAcknowledgement::*;
     use super::OnRefusal::*;
-    use super::{Behavior, ClientIdUse, OnIncompleteBranch, OnRepeatedFailure, connection_name};
+    use super::{
+        Behavior, ClientIdUse, OnIncompleteBranch, OnRepeatedFailure, PendingResults,
+        connection_name,
+    };
 
     #[test]
     fn each_kind_has_its_behavior_whatever_its_name() {
@@ -192,6 +216,12 @@ mod tests {
                 let expected = Behavior {
                     refusal,
                     blocked_send,
+                    pending_results: match kind {
+                        Stomp => PendingResults::All,
+                        OpenWire => PendingResults::Unawaited,
+                        Amqp | AmqpSole | Mqtt => PendingResults::Persistent,
+                        Unspecified | Bridge | InProcess | Http | Gateway => PendingResults::None,
+                    },
                     late_acknowledgement,
                     repeated_failure: match (kind, mode) {
                         (Amqp | AmqpSole, ActiveMq) => OnRepeatedFailure::Redeliver,

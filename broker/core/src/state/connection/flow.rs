@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::api::command::Command;
+use crate::api::ids::Receipt;
 use crate::api::refusal::Refusal;
 use crate::state::connection::Connection;
 use crate::state::queue::feed::Feed;
@@ -91,6 +92,14 @@ pub(crate) struct Flow {
     /// Bytes of all commands that wait.
     pub(crate) waiting_bytes: usize,
     pub(crate) disk_shortage: Option<DiskShortage>,
+    /// Set while the sends that waited for this place are admitted beyond its limit.
+    pub(crate) overdrawn: Option<Place>,
+    /// The receipts of such sends, which keep their producers waiting.
+    pub(crate) delayed_receipts: BTreeMap<Key<Connection>, VecDeque<(Place, Receipt)>>,
+    /// Connections that may have an acknowledgement behind a blocked send.
+    pub(crate) acknowledging: BTreeSet<Key<Connection>>,
+    /// Connections whose next acknowledgement follows a refused send that its client did not await.
+    pub(crate) failed_results: BTreeSet<Key<Connection>>,
     lines: BTreeMap<Turn, Key<Connection>>,
     last_turn: u64,
     /// Where room may have been made since somebody looked.

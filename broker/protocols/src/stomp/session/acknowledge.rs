@@ -41,7 +41,12 @@ impl Session {
             self.ignore(frame, commands);
             return Ok(());
         };
-        let disposition = self.disposition(frame);
+        let has_failed =
+            std::mem::take(&mut self.recovery.has_failed_result) && transaction.is_none();
+        let disposition = match self.disposition(frame) {
+            Disposition::Accepted if has_failed => Disposition::Rejected,
+            chosen => chosen,
+        };
         let command = |delivery, is_single: bool, receipt| {
             Command::Acknowledge(Acknowledge {
                 first: is_single.then_some(delivery),

@@ -20,6 +20,8 @@ pub(super) struct Recovery {
     acknowledged: BTreeMap<TransactionId, BTreeMap<SubscriptionId, Deliveries>>,
     /// Transactions that the core still holds because it refused their commit.
     refused_commits: Vec<TransactionId>,
+    /// The session has refused a SEND that its client did not await, and no ACK has followed yet.
+    pub(super) has_failed_result: bool,
 }
 
 impl Recovery {
@@ -58,6 +60,8 @@ impl Session {
         }
         self.write_error(&fault, receipt, &mut out.write);
         self.refusals.add(&fault);
+        self.recovery.has_failed_result |=
+            frame.verb == Verb::Send && receipt.is_none() && frame.header("transaction").is_none();
         // The client may have sent its COMMIT already, and a part of a transaction never commits.
         if matches!(frame.verb, Verb::Send | Verb::Ack | Verb::Nack)
             && let Ok(Some(transaction)) = self.transaction_of(frame.header("transaction"))

@@ -24,7 +24,7 @@ pub(super) fn line(connection: &Connection, command: &Command) -> Option<usize> 
             let destination = sends_to(command)?;
             let mut lines = connection.waiting.iter();
             lines.position(|line| {
-                let first = line.first().and_then(sends_to);
+                let first = line.commands.iter().find_map(|it| sends_to(&it.command));
                 first == Some(destination)
             })
         }
