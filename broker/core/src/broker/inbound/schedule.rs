@@ -15,6 +15,7 @@ use crate::broker::{Broker, LoadFor};
 use crate::compatibility::Compatibility;
 use crate::keyspace::schedule::{self, Job, Place, Record, TOTALS_KIND};
 use crate::keyspace::{format, kind_range};
+use crate::message::survey::checksum;
 use crate::state::agenda::Reading;
 use crate::state::agenda::overdue::Wait;
 use crate::state::body::external_bytes;
@@ -154,6 +155,9 @@ impl Broker {
     /// A message begins to wait. There is room for it.
     pub(in crate::broker) fn put_off(&mut self, message: Message, plan: &Plan) -> Safe {
         self.note_format(plan.schedule.format().max(format::of(&message)));
+        if self.agenda.totals.next_job < FIRST_JOB_MIN {
+            self.agenda.totals.next_job += self.broker_id().map_or(0, first_job);
+        }
         let job = self.agenda.totals.next_job;
         self.agenda.totals.next_job += 1;
         let record = plan.schedule.record(Some(message), plan.due.left);
@@ -466,6 +470,15 @@ fn name_job(message: &mut Message, job: u64) {
         name: JOB_ID.to_owned(),
         value: job_id(job),
     });
+}
+
+/// The lowest result of [`first_job`].
+const FIRST_JOB_MIN: u64 = 100_000_000_000_000;
+
+/// Each broker numbers its jobs from another point, so that a client that moves cannot remove a stranger's job.
+/// The numbers stay exact in JavaScript.
+fn first_job(broker_id: &str) -> u64 {
+    FIRST_JOB_MIN + checksum(0, broker_id.as_bytes()) % (8 * FIRST_JOB_MIN)
 }
 
 fn job_id(job: u64) -> String {
