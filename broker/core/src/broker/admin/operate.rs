@@ -318,10 +318,13 @@ impl Broker {
                 progress.in_flight += 1;
                 continue;
             }
-            let Ok(new) = self.replacement(operation, &entry.message) else {
+            let Ok(mut new) = self.replacement(operation, &entry.message) else {
                 progress.homeless += 1;
                 continue;
             };
+            if let Some(new) = &mut new {
+                self.keep_if_dead_letter(key, &entry.message, new);
+            }
             progress.done += 1;
             if operation.dry_run {
                 continue;

@@ -19,8 +19,8 @@ use crate::state::connection::{Source, Subscription};
 use crate::state::discard::{DiscardReason, Removal, RemovalReason};
 use crate::state::duplicate::digest;
 use crate::state::outbox::Safe;
-use crate::state::queue::feed::Owner;
-use crate::state::transaction::{Acknowledged, Target};
+use crate::state::queue::feed::{Feed, Owner};
+use crate::state::transaction::{Acknowledged, Prepared, Target};
 use crate::util::slab::Key;
 
 /// The names that users of ActiveMQ look for.
@@ -168,6 +168,38 @@ impl Broker {
         self.tell_message(Fate::Dead, source, message);
         let safe = self.enqueue(letters, letter, encoded_bytes);
         (removal.to(Target::Queue(letters)), safe)
+    }
+
+    /// Gives a message that an operator puts into a dead-letter queue the lifetime of a dead letter.
+    pub(in crate::broker) fn keep_if_dead_letter(
+        &self,
+        from: Key<Feed>,
+        original: &Message,
+        new: &mut Prepared,
+    ) {
+        let Target::Queue(to) = new.target else {
+            return;
+        };
+        let letters = self.feeds[from]
+            .policy
+            .dead_letter_queue
+            .of(self.address(Target::Queue(from)).name);
+        if letters.as_deref() != Some(self.address(new.target).name)
+            && !self.is_at_rest(Source::Feed(to), original)
+        {
+            return;
+        }
+        if original.expires_ms > 0 && header(original, EXPIRATION).is_none() {
+            new.message.headers.push(Header {
+                name: EXPIRATION.to_owned(),
+                value: original.expires_ms.to_string(),
+            });
+        }
+        new.message.expires_ms = match self.feeds[from].policy.dead_letter_time_to_live_ms {
+            0 => 0,
+            lifetime_ms => self.now_ms.saturating_add(lifetime_ms),
+        };
+        new.encoded_bytes = new.message.encoded_len();
     }
 
     /// A message of a topic expires for each durable subscription, and is one dead letter.
