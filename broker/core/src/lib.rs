@@ -82,6 +82,8 @@ pub use message::primitive::{
     Malformed, Primitive, PrimitiveList, PrimitiveMap, PrimitiveWriter, Text,
 };
 #[doc(hidden)]
+pub use message::provenance;
+#[doc(hidden)]
 pub use message::survey::Encoding;
 #[doc(hidden)]
 pub use message::text::{Conversion, Transcoder};

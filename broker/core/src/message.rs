@@ -3,6 +3,7 @@
 pub mod header;
 pub(crate) mod primitive;
 pub(crate) mod priority;
+pub mod provenance;
 pub(crate) mod retain;
 pub(crate) mod survey;
 pub(crate) mod text;

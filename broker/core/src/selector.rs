@@ -58,6 +58,7 @@ use std::sync::Arc;
 use replicamq_proto::store::v1::Message;
 
 use crate::compatibility::Compatibility;
+use crate::message::provenance::Provenance;
 use crate::selector::limits::SELECTOR_BYTES_MAX;
 use evaluate::Evaluation;
 use expression::Expression;
@@ -148,7 +149,7 @@ impl Selector {
 
     /// Whether the condition is true of a stored message, redelivered as is said beside it.
     pub fn matches_message(&self, message: &Message, redelivery: Redelivery) -> bool {
-        if self.excluded_origins.contains(&message.client_id)
+        if (self.excluded_origins.iter()).any(|it| it == Provenance::of(message).sender)
             || (self.crossing.as_ref()).is_some_and(|crossing| !crossing.permits(message))
         {
             return false;

@@ -9,6 +9,7 @@
 
 mod amqp;
 pub mod detect;
+mod duplicate_key;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
 #[doc(hidden)]

@@ -272,6 +272,7 @@ impl Broker {
             ids: Ids {
                 broker: records.id.take(),
                 messages: 0,
+                sends: 0,
             },
             formats: Formats {
                 stored: boot.format,

@@ -5,6 +5,7 @@ use replicamq_proto::store::v1::Header;
 use crate::broker::Broker;
 use crate::keyspace::identity;
 use crate::limits::identity::ID_PREFIX;
+use crate::message::provenance::SEND_ID_PREFIX;
 
 /// The ids that the broker assigns.
 #[derive(Debug)]
@@ -13,6 +14,8 @@ pub(super) struct Ids {
     pub(super) broker: Option<String>,
     /// Messages that got their id from this broker.
     pub(super) messages: u64,
+    /// Send ids that this master has assigned.
+    pub(super) sends: u64,
 }
 
 impl Broker {
@@ -37,11 +40,20 @@ impl Broker {
     /// An id for a message or a connection of this mastership. It has a part of the broker id, so that
     /// it differs from those of the other brokers in a network.
     pub(super) fn unique_id(&self, number: u64) -> String {
+        self.prefixed_id(ID_PREFIX, number)
+    }
+
+    pub(super) fn next_send_id(&mut self) -> String {
+        self.ids.sends += 1;
+        self.prefixed_id(SEND_ID_PREFIX, self.ids.sends)
+    }
+
+    fn prefixed_id(&self, prefix: &str, number: u64) -> String {
         let (mut epoch, mut digits) = (itoa::Buffer::new(), itoa::Buffer::new());
         let (epoch, number) = (epoch.format(self.epoch), digits.format(number));
         match self.broker_id().and_then(|id| id.split('-').nth(1)) {
-            Some(broker) => [ID_PREFIX, broker, "-", epoch, "-", number].concat(),
-            None => [ID_PREFIX, epoch, "-", number].concat(),
+            Some(broker) => [prefix, broker, "-", epoch, "-", number].concat(),
+            None => [prefix, epoch, "-", number].concat(),
         }
     }
 

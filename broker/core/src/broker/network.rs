@@ -63,7 +63,7 @@ impl Broker {
                 self.add_demand(connection, demand, effects);
             }
             BridgeCommand::Removed(id) if forwards => self.remove_demand(connection, &id),
-            BridgeCommand::Synchronized if forwards => self.remove_unannounced(connection),
+            BridgeCommand::Synchronized if forwards => self.synchronize(connection),
             BridgeCommand::Confirmed(number) if forwards => self.confirm(connection, number),
             BridgeCommand::Refused { number, reason } if forwards => {
                 self.note_refusal(connection, (number, reason), effects);
@@ -113,6 +113,7 @@ impl Broker {
             demands: BTreeMap::new(),
             denied: BTreeMap::new(),
             unannounced: remote.durables.keys().cloned().collect(),
+            is_synchronized: false,
             announced: None,
             logged_ms: None,
             bridge,

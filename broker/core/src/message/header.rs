@@ -22,6 +22,8 @@ pub const GROUP_ID: &str = "JMSXGroupID";
 pub const GROUP_SEQUENCE: &str = "JMSXGroupSeq";
 /// The address to which a moved message was first sent.
 pub const ORIGINAL_DESTINATION: &str = "original-destination";
+/// The producer's id, on a message that got another one.
+pub const ORIGINAL_ID: &str = "original-message-id";
 /// The media type of the body. JMS has no such field, so it is a property there.
 pub const CONTENT_TYPE: &str = "content-type";
 /// The location of a blob message's data.

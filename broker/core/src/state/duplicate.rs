@@ -171,6 +171,11 @@ impl Duplicates {
         self.stored.contains_key(key) || self.volatile.contains_key(key)
     }
 
+    /// Whether the newest stored digest of this key includes content.
+    pub(crate) fn has_content(&self, key: u128) -> bool {
+        self.stored.newest(key).is_some_and(|digest| digest != key)
+    }
+
     /// Remembers in memory that an id is in use, without making any send a duplicate.
     pub(crate) fn remember_id(&mut self, id: u128) {
         let unique = digest_with_content(id, self.volatile.next.into());
@@ -264,8 +269,13 @@ impl Ring {
     }
 
     fn contains_key(&self, key: u128) -> bool {
+        self.newest(key).is_some()
+    }
+
+    fn newest(&self, key: u128) -> Option<u128> {
         let is_it = |slot: &u32| key_hash(self.slots[position(*slot)]) == key_hash(key);
-        self.keys.find(key_hash(key), is_it).is_some()
+        let slot = self.keys.find(key_hash(key), is_it)?;
+        Some(self.slots[position(*slot)])
     }
 
     /// Puts a key into its place, which is after that of all others.

@@ -4,6 +4,7 @@
 pub(crate) mod accepted;
 pub(crate) mod demands;
 pub(crate) mod destination;
+pub(crate) mod served;
 pub(crate) mod stream;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -36,6 +37,8 @@ pub(crate) struct Link {
     pub(crate) denied: BTreeMap<DemandId, (Demand, String)>,
     /// The stored durable subscriptions that the remote broker has not announced on this bridge.
     pub(crate) unannounced: BTreeSet<DemandId>,
+    /// The remote broker has announced all its durable subscriptions. ActiveMQ never does.
+    pub(crate) is_synchronized: bool,
     /// The demand that the remote broker knows of; `None` until it asks for it.
     pub(crate) announced: Option<BTreeMap<DemandId, Arc<Demand>>>,
     /// When an ignored demand was last logged.
@@ -156,6 +159,13 @@ impl Network {
 
     pub(crate) fn is_watched(&self) -> bool {
         self.links.values().any(|link| link.announced.is_some())
+    }
+
+    /// Whether the remote broker has confirmed a durable subscription as part of a complete list. A
+    /// subscription beyond that broker may have changed behind a bridge that is down.
+    pub(crate) fn is_current(&self, durable: &RemoteDemand) -> bool {
+        let link = durable.link.and_then(|key| self.links.get(&key));
+        link.is_some_and(|link| link.is_synchronized) && durable.relayed.path.len() == 1
     }
 
     /// Whether a bridge carries messages to this peer.

@@ -2,9 +2,10 @@
 //! frame.
 
 use bytes::{BufMut, BytesMut};
-use replicamq_core::header::REPLY_TO;
+use replicamq_core::header::{ORIGINAL_ID, REPLY_TO};
 use replicamq_core::jms::KEEP_PRODUCER_ID;
 use replicamq_core::network::TransferNumbers;
+use replicamq_core::provenance::Provenance;
 use replicamq_core::{BodyKind, Content, Conversion, Delivery, MessageView};
 use replicamq_proto::store::v1::{self as store, Header};
 
@@ -87,7 +88,8 @@ impl Encode for DispatchAs<'_> {
 /// A stored message as a bare [`Message`] for another broker.
 ///
 /// The numbers of a transfer travel in `arrival`, `brokerInTime` and `brokerOutTime`, which a receiving
-/// broker would otherwise ignore or overwrite.
+/// broker would otherwise ignore or overwrite. The served consumer queues travel in `cluster`, and the send id
+/// as the producer and sequence of the message id.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Forward<'a> {
     pub(super) base: BaseCommand,
@@ -103,6 +105,12 @@ impl Forward<'_> {
     /// Whether the message travels in its own format: see [`native`].
     fn is_native(&self) -> bool {
         self.numbers.is_some() && native::is_needed(self.message)
+    }
+
+    /// Present for every topic message to a ReplicaMQ broker, which takes its absence for an earlier release.
+    fn served_queues(&self) -> Option<&str> {
+        let applies = self.numbers.is_some() && self.message.destination.starts_with("/topic/");
+        applies.then(|| Provenance::of(self.message).served_queues)
     }
 
     fn kind(&self) -> MessageType {
@@ -137,7 +145,9 @@ impl Encode for Forward<'_> {
     }
 
     fn write(&self, writer: &mut Writer<'_>) {
+        let id = Parts::of_send(self.message);
         let stored = Stored {
+            id: id.as_ref(),
             forward: Some(self),
             kind: self.kind(),
             redeliveries: self.message.was_delivered.into(),
@@ -232,7 +242,9 @@ impl<'a> Stored<'a> {
         let headers = self.message.headers.iter();
         let mut own = headers.rev().filter(|header| self.is_property(header));
         let first = own.next();
-        if first.is_none() && !self.is_doubtful {
+        // ActiveMQ's consumers see the send id in place of the message id.
+        let is_renamed = self.id.is_some() && self.forward.is_some_and(|it| it.numbers.is_none());
+        if first.is_none() && !self.is_doubtful && !is_renamed {
             return writer.bytes(Some(typed).filter(|typed| !typed.is_empty()));
         }
         // What comes last counts: a header of the broker before a property, and of several headers with
@@ -251,6 +263,10 @@ impl<'a> Stored<'a> {
             }
             for Header { name, value } in first.into_iter().chain(own) {
                 self.put_property(name, value, out);
+                count += 1;
+            }
+            if is_renamed {
+                self.put_property(ORIGINAL_ID, &self.message.id, out);
                 count += 1;
             }
             put_back(out, at, count.to_be_bytes());
@@ -362,7 +378,6 @@ impl Encode for Stored<'_> {
 impl Stored<'_> {
     /// What brokers tell each other, and what only one kind has.
     fn write_rest(&self, writer: &mut Writer<'_>) {
-        const NO_BROKERS: Option<&[Option<BrokerId>]> = None;
         let path = self.message.broker_path.iter().map(String::as_str);
         let path = path.chain(self.forward.map(|forward| forward.broker_id));
         let path: Vec<Option<StoredBrokerId<'_>>> =
@@ -379,7 +394,9 @@ impl Stored<'_> {
             writer.bool(false);
         }
         if writer.speaks(3, u8::MAX) {
-            writer.array(NO_BROKERS);
+            let served = self.forward.and_then(Forward::served_queues);
+            let served = served.map(|list| [Some(StoredBrokerId(list))]);
+            writer.array(served.as_ref().map(|it| &it[..]));
             writer.long(in_ms.cast_signed());
             writer.long(out_ms.cast_signed());
         }

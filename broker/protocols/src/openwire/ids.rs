@@ -7,6 +7,7 @@
 
 use std::fmt;
 
+use replicamq_core::provenance::Provenance;
 use replicamq_core::{DEAD_LETTER_COPY, InvalidXid, Xid};
 use replicamq_proto::store::v1 as store;
 
@@ -65,7 +66,21 @@ impl<'a> Parts<'a> {
     /// and sequence they have seen on the same queue, so dead letters that share an id get different
     /// producers. The text of the id stays the same.
     pub(super) fn of_message(message: &'a store::Message) -> Self {
-        let mut parts = Self::of(&message.id);
+        Self::of(&message.id).for_copy(message)
+    }
+
+    /// Like [`Self::of_message`], with the producer and sequence of the message's send id, if it has one.
+    pub(super) fn of_send(message: &'a store::Message) -> Option<Self> {
+        let send_id = Some(Provenance::of(message).send_id).filter(|id| !id.is_empty())?;
+        let parts = Self {
+            text_view: Some(&message.id),
+            ..Self::of(send_id)
+        };
+        Some(parts.for_copy(message))
+    }
+
+    fn for_copy(self, message: &'a store::Message) -> Self {
+        let mut parts = self;
         let mut headers = message.headers.iter();
         if let Some(copy) = headers.find(|header| header.name == DEAD_LETTER_COPY) {
             let mix = |hash: i64, byte| hash.wrapping_mul(131).wrapping_add(i64::from(byte));
@@ -125,6 +140,19 @@ fn number(text: &str) -> Option<i64> {
 }
 
 impl MessageId {
+    /// The producer and sequence as a text, if they do not follow from the text of the id.
+    pub(super) fn send_id(&self) -> Option<String> {
+        let is_separate =
+            !self.text_view.is_empty() && self.producer_id.is_some() && !self.is(&self.text_view);
+        is_separate.then(|| {
+            Self {
+                text_view: Name::default(),
+                ..self.clone()
+            }
+            .to_string()
+        })
+    }
+
     /// Whether this is the id of a message.
     pub fn is(&self, text: &str) -> bool {
         let Parts {

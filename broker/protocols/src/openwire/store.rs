@@ -2,7 +2,9 @@
 //! as they came.
 
 use bytes::{BufMut, Bytes, BytesMut};
+use replicamq_core::header::ORIGINAL_ID;
 use replicamq_core::header::USER_ID;
+use replicamq_core::provenance::{SEND_ID_PREFIX, set_send_id};
 use replicamq_core::{Malformed, PrimitiveMap, Schedule, Text};
 use replicamq_proto::store::v1::{self as store, BodyType, Format};
 use thiserror::Error;
@@ -122,6 +124,22 @@ impl Message {
         let parts = [&self.content, &self.marshalled_properties];
         let bytes: usize = parts.into_iter().flatten().map(Bytes::len).sum();
         (bytes + OVERHEAD_BYTES).try_into().unwrap_or(i32::MAX)
+    }
+}
+
+/// Separates the send id from the message id of a message that comes from another broker. `send_id` is
+/// the result of [`MessageId::send_id`]. A message that returns from ActiveMQ has its message id in a property.
+pub(super) fn restore_ids(message: &mut store::Message, send_id: Option<&str>) {
+    if let Some(send_id) = send_id {
+        return set_send_id(message, send_id);
+    }
+    if !message.id.starts_with(SEND_ID_PREFIX) {
+        return;
+    }
+    let originals = plain::properties(message).filter(|(name, _)| name == ORIGINAL_ID);
+    if let Some(id) = originals.last().map(|(_, id)| id.into_owned()) {
+        let send_id = std::mem::replace(&mut message.id, id);
+        set_send_id(message, &send_id);
     }
 }
 

@@ -6,6 +6,7 @@
 
 use std::collections::BTreeSet;
 
+use replicamq_core::provenance::{Provenance, identity, set_send_id};
 use replicamq_proto::admin::v1::{DurablesRequest, OperateRequest, QueueAction};
 use replicamq_proto::archive::v1::{Entry, ExportRequest, Target, TargetKind};
 use replicamq_proto::store::v1 as store;
@@ -142,6 +143,10 @@ impl Tracking {
             let note = |it: &store::Message| {
                 let sent_ms = it.timestamp_ms.cast_signed();
                 sorted.push(fingerprint(&it.id, sent_ms, &it.destination));
+                // ActiveMQ knows a message from a bridge by its send id.
+                if identity(it) != it.id {
+                    sorted.push(fingerprint(identity(it), sent_ms, &it.destination));
+                }
             };
             self.exporter.scan(&tracker, note).await?;
         }
@@ -179,13 +184,15 @@ impl Tracking {
 }
 
 fn without_content(message: store::Message) -> Entry {
+    let mut rest = store::Message::default();
+    set_send_id(&mut rest, Provenance::of(&message).send_id);
     Entry {
         message: Some(store::Message {
             id: message.id,
             destination: message.destination,
             timestamp_ms: message.timestamp_ms,
             persistent: message.persistent,
-            ..store::Message::default()
+            ..rest
         }),
         ..Entry::default()
     }

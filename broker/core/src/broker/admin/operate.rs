@@ -366,6 +366,7 @@ impl Broker {
         if operation.dry_run {
             return Ok(None);
         }
+        let message = self.reissue(message);
         match self.direct(message) {
             Ok(Some(prepared)) if self.has_recipient(&prepared) => Ok(Some(prepared)),
             Ok(_) | Err(_) => Err(Homeless),

@@ -2,6 +2,8 @@
 //!
 //! A message is discarded only if its id and its content are both known. Another message with a known
 //! id gets a new id, because JMS clients drop repeated ids and STOMP 1.1 clients acknowledge by id.
+//!
+//! That check covers one destination and a window, so every such message also gets a send id.
 
 use prost::Message as _;
 use replicamq_proto::store::v1::{Header, Message};
@@ -9,13 +11,32 @@ use replicamq_proto::store::v1::{Header, Message};
 use crate::api::command::{IdKind, Send};
 use crate::broker::Broker;
 use crate::keyspace::format;
+use crate::message::header::ORIGINAL_ID;
+use crate::message::provenance::{set_send_id, set_served_queues};
+use crate::message::view::MessageView;
 use crate::state::duplicate::{ChosenId, content_hash, digest_with_content};
 use crate::state::transaction::Prepared;
 
-/// Holds the producer's id on a message that got a new one.
-const ORIGINAL_ID: &str = "original-message-id";
-
 impl Broker {
+    /// Assigns a send id, unless a broker or a JMS client library makes the message id unique.
+    pub(in crate::broker) fn identify(&mut self, message: &mut Message, id_kind: IdKind) {
+        let is_unique = message.id.is_empty()
+            || !message.broker_path.is_empty()
+            || id_kind == IdKind::Assigned && MessageView::new(message).is_from_jms();
+        if !is_unique {
+            set_send_id(message, &self.next_send_id());
+        }
+    }
+
+    /// Turns a stored message into a new send of this broker, for an operator's move, copy or retry.
+    /// It may then return to the brokers and clients that have seen it.
+    pub(in crate::broker) fn reissue(&mut self, mut message: Message) -> Message {
+        message.broker_path.clear();
+        set_served_queues(&mut message, "");
+        set_send_id(&mut message, &self.next_send_id());
+        message
+    }
+
     /// The digests of a send, if its application chose the id.
     pub(in crate::broker) fn chosen_id(&self, send: &Send) -> Option<ChosenId> {
         if send.id_kind == IdKind::Assigned {
@@ -41,7 +62,7 @@ impl Broker {
         chosen: Option<ChosenId>,
     ) -> Option<u128> {
         let with_content = chosen.filter(|ChosenId { id, .. }| {
-            (!self.duplicates.contains(*id) || self.duplicates.contains(retirement(*id)))
+            (!self.duplicates.contains(*id) || self.duplicates.has_content(*id))
                 && (self.may_write(format::RELEASE_0_2) || self.duplicates.contains_key(*id))
         });
         with_content.and_then(|one| one.with_content).or(plain)
@@ -64,12 +85,33 @@ impl Broker {
         if chosen.with_content.is_none() {
             self.duplicates.remember_id(chosen.id);
         }
+        self.remember_both_forms(prepared, chosen);
         if is_taken {
             let id = self.next_message_id();
             prepared.encoded_bytes = rename(&mut prepared.message, &id);
             for copy in &mut prepared.copies {
                 copy.encoded_bytes = rename(&mut copy.message, &id);
             }
+        }
+    }
+
+    /// While an absent node may run release 0.1.0, a new id is stored alone for that node, and with its
+    /// content so that it does not match other messages here.
+    fn remember_both_forms(&mut self, prepared: &mut Prepared, chosen: ChosenId) {
+        let Some(with_content) = chosen
+            .with_content
+            .filter(|_| prepared.digest == Some(chosen.id))
+        else {
+            return;
+        };
+        if prepared.message.persistent {
+            for digest in [chosen.id, with_content] {
+                self.duplicates
+                    .remember_stored(digest, &mut self.outbox.encoder);
+            }
+            prepared.digest = None;
+        } else {
+            prepared.digest = Some(with_content);
         }
     }
 
@@ -92,7 +134,7 @@ impl Broker {
     }
 }
 
-/// The digest that marks a stored id as retired. No content hashes to zero.
+/// The digest that marks a stored id as retired for releases 0.2.0 and 0.3.0. No content hashes to zero.
 fn retirement(id: u128) -> u128 {
     digest_with_content(id, 0)
 }
@@ -100,6 +142,7 @@ fn retirement(id: u128) -> u128 {
 /// Returns the new encoded length.
 fn rename(message: &mut Message, id: &str) -> usize {
     let original = std::mem::replace(&mut message.id, id.to_owned());
+    set_send_id(message, "");
     message.headers.retain(|header| header.name != ORIGINAL_ID);
     message.headers.push(Header {
         name: ORIGINAL_ID.to_owned(),

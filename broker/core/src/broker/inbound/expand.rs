@@ -13,6 +13,7 @@ use crate::broker::Broker;
 use crate::broker::inbound::route::Route;
 use crate::policy::Policy;
 use crate::state::connection::Connection;
+use crate::state::network::served;
 use crate::state::queue::feed::Feed;
 use crate::state::topic::Topic;
 use crate::state::transaction::Target;
@@ -167,26 +168,55 @@ impl Broker {
         hop: Hop,
         expansion: &mut Expansion<'_>,
     ) -> Result<(), Refusal> {
-        let (policy, message) = (&self.topics[topic].policy, expansion.message);
-        if policy.virtual_topic_local && message.is_some_and(|it| !it.broker_path.is_empty()) {
+        let message = expansion.message;
+        if !self.fills_consumer_queues(topic, message) {
             return Ok(());
         }
-        let selected = message.filter(|_| policy.virtual_topic_selector_aware);
         self.expand_wildcard_queues(Target::Topic(topic))?;
-        let queues = self
-            .consumer_queues
-            .by_topic
-            .get(&*self.topics[topic].record.name);
-        let queues: Vec<Target> = (queues.into_iter().flatten())
-            .filter(|queue| selected.is_none_or(|message| self.has_consumer_for(**queue, message)))
-            .map(|queue| Target::Queue(*queue))
-            .filter(|queue| !hop.sender.is_some_and(|key| self.is_bridged(key, *queue)))
+        let publication = message.filter(|_| expansion.path.len() == 1);
+        let is_served = |queue| {
+            (hop.sender).is_some_and(|key| self.is_copied_upstream(key, queue, publication))
+        };
+        let queues: Vec<Target> = self
+            .consumer_queues_for(topic, message)
+            .filter(|queue| !is_served(*queue))
+            .map(Target::Queue)
             .collect();
         let hop = Hop {
             may_mirror: false,
             ..hop
         };
         (queues.into_iter()).try_for_each(|queue| self.visit(queue, hop, expansion))
+    }
+
+    fn fills_consumer_queues(&self, topic: Key<Topic>, message: Option<&Message>) -> bool {
+        let policy = &self.topics[topic].policy;
+        policy.virtual_topic
+            && (!policy.virtual_topic_local || message.is_none_or(|it| it.broker_path.is_empty()))
+    }
+
+    fn consumer_queues_for(
+        &self,
+        topic: Key<Topic>,
+        message: Option<&Message>,
+    ) -> impl Iterator<Item = Key<Feed>> {
+        let topic = &self.topics[topic];
+        let selected = message.filter(|_| topic.policy.virtual_topic_selector_aware);
+        let queues = self.consumer_queues.by_topic.get(&*topic.record.name);
+        (queues.into_iter().flatten().copied())
+            .filter(move |queue| selected.is_none_or(|it| self.has_consumer_for(*queue, it)))
+    }
+
+    /// Records in a virtual topic's message which consumer queues other brokers must not copy it to.
+    pub(super) fn list_served_queues(&self, target: Target, message: &mut Message) {
+        if let Target::Topic(topic) = target
+            && !self.network.is_unused()
+            && self.fills_consumer_queues(topic, Some(message))
+        {
+            let queues = self.consumer_queues_for(topic, Some(message));
+            let queues: Vec<_> = queues.map(|it| self.address(Target::Queue(it))).collect();
+            served::extend(message, queues.into_iter());
+        }
     }
 
     fn has_consumer_for(&self, queue: Key<Feed>, message: &Message) -> bool {

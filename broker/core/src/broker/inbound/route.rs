@@ -12,6 +12,7 @@ use crate::broker::destinations::temporary;
 use crate::broker::mqtt::SessionCopy;
 use crate::broker::outbound::dead_letter::ORIGIN;
 use crate::broker::transactions::staging::fan_out;
+use crate::message::provenance::set_served_queues;
 use crate::state::connection::{Connection, Source};
 use crate::state::queue::feed::Owner;
 use crate::state::transaction::{Copied, Prepared, Target};
@@ -128,6 +129,7 @@ impl Broker {
             let mut message = source.clone();
             self.readdress(&mut message, target);
             self.set_times(target, &mut message);
+            self.list_served_queues(target, &mut message);
             Copied::new(target, message)
         };
         let is_renamed = route.is_redirected || is_list(&message.destination);
@@ -146,6 +148,7 @@ impl Broker {
             message.destination = address;
         }
         self.set_times(route.target, &mut message);
+        self.list_served_queues(route.target, &mut message);
         Prepared {
             copies,
             template,
@@ -157,6 +160,7 @@ impl Broker {
     pub(in crate::broker) fn readdress(&self, message: &mut Message, target: Target) {
         let address = self.address(target).to_string();
         let written = std::mem::replace(&mut message.destination, address);
+        set_served_queues(message, "");
         message.headers.retain(|header| header.name != ORIGIN);
         message.headers.push(Header {
             name: ORIGIN.to_owned(),

@@ -14,6 +14,7 @@ use crate::broker::inbound::schedule::is_errand;
 use crate::broker::mqtt::clear_packet_id;
 use crate::compatibility::Compatibility;
 use crate::keyspace::format;
+use crate::message::provenance::{set_send_id, set_sender};
 use crate::message::view::{MessageView, StoredFormat};
 use crate::state::body::external_bytes;
 use crate::state::connection::Connection;
@@ -136,6 +137,7 @@ impl Broker {
         let mut message = send.message;
         let key = send.duplicate_key.as_ref();
         let digest = key.map(|key| self.digest(&message.destination, key));
+        self.identify(&mut message, send.id_kind);
         self.complete(&mut message);
         self.check_claimed_user(connection, &mut message)?;
         self.set_user_id(connection, &mut message);
@@ -143,7 +145,7 @@ impl Broker {
         let is_for_topics = targets.any(|target| matches!(target, Target::Topic(_)));
         let origin = self.clients.connections[connection].origin_of(&message, is_for_topics);
         if let Some(origin) = origin {
-            origin.clone_into(&mut message.client_id);
+            set_sender(&mut message, origin);
         }
         self.share_body(&mut message, route.copies());
         let plan = match send.schedule {
@@ -181,6 +183,7 @@ impl Broker {
     pub(in crate::broker) fn complete(&mut self, message: &mut Message) {
         if message.id.is_empty() {
             message.id = self.next_message_id();
+            set_send_id(message, "");
         }
         self.set_arrival(message);
     }

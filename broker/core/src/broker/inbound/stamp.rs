@@ -9,6 +9,10 @@ impl Broker {
     /// With `broker_timestamp`, the rules are those of ActiveMQ's timestamp plugin: a message that is not
     /// stamped keeps its expiration too, whatever the policy's time to live.
     pub(in crate::broker) fn set_times(&self, target: Target, message: &mut Message) {
+        // The broker that made a dead letter has set its lifetime.
+        if self.is_bridged_letter(target, message) {
+            return;
+        }
         let policy = self.policy_of(target);
         if !policy.broker_timestamp {
             message.expires_ms = self.expiry(target, message.expires_ms);

@@ -12,11 +12,15 @@ use crate::api::command::Send;
 use crate::broker::Broker;
 use crate::broker::inbound::route::Route;
 use crate::message::header::{ORIGINAL_DESTINATION, header};
+use crate::message::provenance::identity;
+use crate::message::retain::is_recovered;
 use crate::state::body::fingerprint;
 use crate::state::connection::Connection;
 use crate::state::discard::DiscardReason;
 use crate::state::duplicate::digest;
+use crate::state::network::served;
 use crate::state::outbox::Safe;
+use crate::state::queue::feed::Feed;
 use crate::state::transaction::Target;
 use crate::util::slab::Key;
 
@@ -51,13 +55,30 @@ impl BridgedCopies {
 }
 
 impl Broker {
-    /// Whether `connection` is a bridge, and any bridge from the same broker carries `target`. A consumer queue
-    /// then gets its copy where the message was published, and none from the forwarded topic message.
-    pub(in crate::broker) fn is_bridged(
+    /// Whether a consumer queue gets its copy of a message from the broker that forwards on `connection`.
+    /// `publication` is the message, if it arrives on the virtual topic itself.
+    pub(in crate::broker) fn is_copied_upstream(
         &self,
         connection: Key<Connection>,
-        target: Target,
+        queue: Key<Feed>,
+        publication: Option<&Message>,
     ) -> bool {
+        if !self.is_bridged(connection, Target::Queue(queue)) {
+            return false;
+        }
+        let Some(message) = publication.filter(|it| !is_recovered(it)) else {
+            return true;
+        };
+        if self.network.links[&connection].bridge.remote.is_replicamq {
+            served::contains(message, self.address(Target::Queue(queue)))
+        } else {
+            // ActiveMQ sends no list. It creates a queue when it learns of a consumer.
+            !self.feeds[queue].consumers.is_empty()
+        }
+    }
+
+    /// Whether `connection` is a bridge, and any bridge from the same broker carries `target`.
+    fn is_bridged(&self, connection: Key<Connection>, target: Target) -> bool {
         let network = &self.network;
         let Some(own) = network.links.get(&connection) else {
             return false;
@@ -122,7 +143,7 @@ impl Broker {
             .map_or_else(|_| written.to_owned(), |it| it.to_string());
         let (length, checksum) = fingerprint(message);
         let (id, timestamp, path) = (
-            &message.id,
+            identity(message),
             message.timestamp_ms,
             message.broker_path.join("\0"),
         );

@@ -312,18 +312,25 @@ impl Broker {
         self.delete_durable_demand(peer, id);
     }
 
-    /// Deletes the stored durable subscriptions that were deleted while the bridge was down.
-    pub(super) fn remove_unannounced(&mut self, key: Key<Connection>) {
+    /// Deletes the stored durable subscriptions that were deleted while the bridge was down, and lets
+    /// the selectors of the others apply.
+    pub(super) fn synchronize(&mut self, key: Key<Connection>) {
         let Some(link) = self.network.links.get_mut(&key) else {
             return;
         };
         let peer = link.peer;
+        link.is_synchronized = true;
         for id in std::mem::take(&mut link.unannounced) {
             let known = self.network.peers[peer].durables.get(&id);
             if known.is_some_and(|known| self.would_announce(key, *known)) {
                 self.delete_durable_demand(peer, &id);
             }
         }
+        let durables = self.network.peers[peer].durables.values();
+        let durables = durables.map(|key| &self.network.demands.all[*key]);
+        let selecting = durables.filter(|it| it.selector.is_some());
+        let wanted: Vec<_> = selecting.flat_map(|it| it.destinations.clone()).collect();
+        self.mark_stale(&wanted);
     }
 
     /// Whether this bridge would have announced a durable subscription that still exists. A distant

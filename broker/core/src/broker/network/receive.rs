@@ -12,6 +12,7 @@ use crate::broker::Broker;
 use crate::keyspace::mqtt::long_name_digest;
 use crate::limits::identity::ID_PREFIX;
 use crate::message::header::{ORIGINAL_DESTINATION, REPLY_TO, header};
+use crate::message::provenance::identity;
 use crate::message::retain::is_recovered;
 use crate::state::connection::Connection;
 use crate::state::discard::DiscardReason;
@@ -174,8 +175,8 @@ fn duplicate_key(link: &Link, message: &Message) -> Option<String> {
         if is_recovered(message) {
             return None;
         }
-        // STOMP clients of two ReplicaMQ brokers can choose the same id. ActiveMQ's ids are unique, and
-        // its broker id changes with each start.
+        // Releases before 0.4.0 assign no send ids, and clients of two brokers can choose the same id.
+        // ActiveMQ's ids are unique, and its broker id changes with each start.
         if first.starts_with(ID_PREFIX) {
             first.clone()
         } else {
@@ -187,6 +188,6 @@ fn duplicate_key(link: &Link, message: &Message) -> Option<String> {
         return None;
     };
     let origin = header(message, ORIGINAL_DESTINATION).unwrap_or_default();
-    let (id, timestamp) = (&message.id, message.timestamp_ms);
+    let (id, timestamp) = (identity(message), message.timestamp_ms);
     (!id.is_empty()).then(|| format!("\0{route}\0{origin}\0{timestamp}\0{id}"))
 }

@@ -36,6 +36,9 @@ struct Plan<'a> {
     /// The demands that a bridge can serve now, each with that bridge.
     served: Vec<(Key<Connection>, &'a RemoteDemand)>,
     is_durable: bool,
+    /// The peer may have a durable subscription that wants more than the selectors in `served`. Every
+    /// message then crosses, and the peer selects.
+    is_incomplete: bool,
 }
 
 /// The subscriptions that carry out a [`Plan`].
@@ -162,6 +165,8 @@ impl Broker {
             if is_durable || link.is_some() {
                 let plan = plans.entry(demand.peer).or_default();
                 plan.is_durable |= is_durable;
+                plan.is_incomplete |=
+                    is_durable && (link.is_none() || !self.network.is_current(demand));
                 plan.served.extend(link.map(|link| (link, demand)));
             }
         }
@@ -217,7 +222,9 @@ impl Broker {
             is_durable: plan.is_durable,
         };
         let Target::Queue(queue) = target else {
-            wanted.topic_selectors = demands.map(|demand| demand.selector.clone()).collect();
+            if !plan.is_incomplete {
+                wanted.topic_selectors = demands.map(|demand| demand.selector.clone()).collect();
+            }
             wanted.forwarders.insert(plain, None);
             return wanted;
         };

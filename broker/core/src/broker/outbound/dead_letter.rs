@@ -13,6 +13,8 @@ use crate::broker::advisory::Fate;
 use crate::broker::destinations::temporary::is_temporary;
 pub use crate::message::header::DEAD_LETTER_COPY;
 use crate::message::header::header;
+use crate::message::provenance::identity;
+use crate::message::view::MessageView;
 use crate::policy::Policy;
 use crate::state::connection::behavior::OnRepeatedFailure;
 use crate::state::connection::{Source, Subscription};
@@ -209,7 +211,7 @@ impl Broker {
         {
             return false;
         }
-        let id = &message.id;
+        let id = identity(message);
         // No client can send a NUL. A topic that was forgotten begins to count anew.
         let key = format!("\0expired {sequence} {id}");
         let digest = digest(self.origin(source, message), &key);
@@ -241,6 +243,19 @@ impl Broker {
         // Advisories and mirrors have longer names than a client may choose.
         let written = Address::parse(&message.destination, usize::MAX);
         written.expect("each copy names the topic that it was sent to")
+    }
+
+    /// Whether a message that a bridge brings to `target` is a dead letter there. The other broker may
+    /// use a dead-letter queue that this broker's policies do not name.
+    pub(in crate::broker) fn is_bridged_letter(&self, target: Target, message: &Message) -> bool {
+        let Target::Queue(queue) = target else {
+            return false;
+        };
+        let is_moved = || header(message, ORIGIN).is_some_and(|it| it != message.destination);
+        let has_cause = || MessageView::new(message).property(CAUSE).is_some();
+        !message.broker_path.is_empty()
+            && is_moved()
+            && (has_cause() || self.is_at_rest(Source::Feed(queue), message))
     }
 
     /// Whether it is in the queue that takes it as a dead letter: it stays there, whatever its

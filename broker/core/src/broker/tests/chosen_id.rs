@@ -130,7 +130,11 @@ fn a_label_is_replaced_but_never_discarded() {
 fn an_id_from_before_an_upgrade_matches_any_content_only_once() {
     let mut harness = Harness::connected(Limits::default());
     harness.broker.set_cluster_format(5);
-    send(&mut harness, "first");
+    // Release 0.1.0 stores the id alone, like any other key.
+    harness.send_with(A, message("q", "first"), |send| {
+        send.duplicate_key = Some("1".to_owned())
+    });
+    harness.run();
     fail_over(&mut harness, 6);
     send(&mut harness, "first");
     fail_over(&mut harness, 6);
@@ -139,4 +143,17 @@ fn an_id_from_before_an_upgrade_matches_any_content_only_once() {
     }
     assert_eq!(ids(&mut harness).len(), 3);
     assert_eq!(harness.bodies(), ["first", "second", "third"]);
+}
+
+#[test]
+fn an_id_may_be_reused_while_a_node_is_absent() {
+    let mut harness = Harness::connected(Limits::default());
+    for bodies in [["a", "a"], ["b", "a"], ["b", "c"]] {
+        fail_over(&mut harness, format::COLLECTIONS);
+        for body in bodies {
+            send(&mut harness, body);
+        }
+    }
+    assert_eq!(ids(&mut harness).len(), 3);
+    assert_eq!(harness.bodies(), ["a", "b", "c"]);
 }

@@ -493,3 +493,22 @@ fn a_cluster_with_an_older_node_refuses_a_bridge() {
         0
     );
 }
+
+#[test]
+fn the_selector_of_a_durable_subscription_applies_once_the_list_is_complete() {
+    let mut net = Net::new(2);
+    net.brokers[1].connect_durable("/topic/t");
+    net.brokers[1].unsubscribe(D, 1);
+    net.brokers[1].subscribe_with(D, 1, "/topic/t", |it| {
+        it.durable = Some("d".to_owned());
+        it.selector = Some("color = 'red'".to_owned());
+    });
+    net.join(0, 1);
+    for color in ["blue", "red"] {
+        let sent = with_header(message("/topic/t", color), "color", color);
+        net.brokers[0].send_with(A, sent, |_| {});
+    }
+    net.run();
+    assert_eq!(net.brokers[1].bodies(), ["red"]);
+    assert_eq!(net.peer_of(0).forwarded, 1);
+}

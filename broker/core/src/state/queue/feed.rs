@@ -10,6 +10,7 @@ use replicamq_proto::store::v1::Message;
 use crate::keyspace::message::Log;
 use crate::keyspace::{durable, failure, queue};
 use crate::limits::Limits;
+use crate::message::provenance::Provenance;
 use crate::policy::Policy;
 use crate::selector::{Selector, wants};
 use crate::state::connection::Subscription;
@@ -77,7 +78,8 @@ impl Durable {
 
     /// Whether this message is for it.
     pub(crate) fn wants(&self, message: &Message) -> bool {
-        let is_own = self.record.no_local && message.client_id == self.record.client_id;
+        let is_own =
+            self.record.no_local && Provenance::of(message).sender == self.record.client_id;
         !is_own && wants(self.selector.as_deref(), message)
     }
 

@@ -1,4 +1,5 @@
-//! The exceptions to delivering a bare message unchanged: a schedule that has run, and an outdated expiry time.
+//! The exceptions to delivering a bare message unchanged: a schedule that has run, an outdated expiry time,
+//! and a duplicate key.
 
 use bytes::{BufMut, BytesMut};
 use replicamq_core::{Compatibility, MessageView};
@@ -8,6 +9,7 @@ use super::SCHEDULING;
 use super::id::Id;
 use super::sections::{APPLICATION_PROPERTIES, PROPERTIES, Sections, entries};
 use crate::amqp::types::{Reader, Value, Writer, code};
+use crate::duplicate_key::{DUPLICATE_KEY, RECEIVED_KEY};
 
 /// The position of `absolute-expiry-time` in the properties section.
 const EXPIRY_FIELD: usize = 8;
@@ -37,8 +39,9 @@ pub(super) fn put_bare_properties(
     } else {
         out.put_slice(properties);
     }
-    if was_scheduled && entries(sections.application).any(|(name, _)| is_scheduling(name)) {
-        put_without_schedule(sections, out);
+    let is_amended = |name| name == DUPLICATE_KEY || was_scheduled && is_scheduling(name);
+    if entries(sections.application).any(|(name, _)| is_amended(name)) {
+        put_application(sections, was_scheduled, out);
     } else {
         out.put_slice(application);
     }
@@ -88,7 +91,7 @@ fn put_fields(
     });
 }
 
-fn put_without_schedule(sections: &Sections<'_>, out: &mut BytesMut) {
+fn put_application(sections: &Sections<'_>, was_scheduled: bool, out: &mut BytesMut) {
     let mut sent = sections.application;
     Writer::new(out)
         .described(APPLICATION_PROPERTIES)
@@ -97,8 +100,13 @@ fn put_without_schedule(sections: &Sections<'_>, out: &mut BytesMut) {
                 && let (Ok(key), Ok(value)) = (sent.raw_field(), sent.raw_field())
             {
                 let name = Reader::new(key).value().ok().and_then(Value::text);
-                if !name.is_some_and(is_scheduling) {
-                    map.raw(key).raw(value);
+                match name {
+                    Some(DUPLICATE_KEY) => {
+                        _ = map.raw(key).raw(value).string(RECEIVED_KEY).raw(value)
+                    }
+                    Some(RECEIVED_KEY) => {}
+                    Some(name) if was_scheduled && is_scheduling(name) => {}
+                    _ => _ = map.raw(key).raw(value),
                 }
             }
         });

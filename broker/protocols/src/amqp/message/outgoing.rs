@@ -26,6 +26,7 @@ use super::{
     SCHEDULING, SERIALIZED_OBJECT, content_type,
 };
 use crate::amqp::types::{Reader, Value, Writer, code};
+use crate::duplicate_key::{DUPLICATE_KEY, RECEIVED_KEY};
 use crate::plain::{self, Body, InflateLimit, Unreadable};
 use crate::session::{Gap, Rendition, for_amqp, for_bytes};
 use crate::transform;
@@ -227,9 +228,10 @@ fn put_converted(
             CONTENT_ENCODING,
             REPLY_TO_GROUP,
         ];
-        let is_replaced = added
-            .iter()
-            .any(|(own, value)| own == name && value.is_some());
+        let is_replaced = name == RECEIVED_KEY
+            || added
+                .iter()
+                .any(|(own, value)| own == name && value.is_some());
         !is_field.contains(&&**name) && !name.starts_with(ANNOTATION_PREFIX) && !is_replaced
     });
     if !properties.is_empty() || added.iter().any(|(_, value)| value.is_some()) {
@@ -238,6 +240,9 @@ fn put_converted(
             .map(|map| {
                 for (name, value) in properties {
                     let value = numeric_header(message, &name).unwrap_or(value);
+                    if name == DUPLICATE_KEY {
+                        put_simple(value.clone(), map.string(RECEIVED_KEY));
+                    }
                     put_simple(value, map.string(&name));
                 }
                 for (name, value) in added {

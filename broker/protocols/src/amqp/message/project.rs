@@ -16,10 +16,8 @@ use super::{
     PRIORITY_DEFAULT, PRIORITY_MAX, REPLY_TO_GROUP, REPLY_TO_TYPE, SCHEDULING,
 };
 use crate::amqp::types::{DecodeError, Items, Value};
+use crate::duplicate_key::{DUPLICATE_KEY, RECEIVED_KEY};
 use crate::openwire::take_schedule;
-
-/// Artemis's property for a key by which a repeated send is recognized.
-const DUPLICATE_KEY: &str = "_AMQ_DUPL_ID";
 
 /// Bounds the work for nested property values. A message may keep far fewer.
 const PROPERTY_VALUES_MAX: usize = 10_000;
@@ -275,12 +273,15 @@ fn typed_properties(sections: &Sections<'_>, fields: &Fields<'_>) -> Bytes {
     map.finish()
 }
 
-/// A dead letter that a consumer sends back still has its key, and must not count as a duplicate.
+/// A message that a consumer sends on still has its key, and must not count as a duplicate.
 fn duplicate_key(sections: &Sections<'_>) -> Option<String> {
-    let (_, key) = entries(sections.application).find(|(name, _)| *name == DUPLICATE_KEY)?;
+    let property = |wanted| {
+        let (_, value) = entries(sections.application).find(|(name, _)| *name == wanted)?;
+        Some(Id::of(value)?.to_correlation_id())
+    };
+    let key = property(DUPLICATE_KEY).filter(|key| !key.is_empty())?;
     let mut annotations = entries(sections.annotations);
     let is_moved = annotations
         .any(|(name, _)| name.strip_prefix(OPTIONAL) == Some(header::ORIGINAL_DESTINATION));
-    let key = Id::of(key).filter(|_| !is_moved)?.to_correlation_id();
-    (!key.is_empty()).then_some(key)
+    (!is_moved && property(RECEIVED_KEY).as_ref() != Some(&key)).then_some(key)
 }

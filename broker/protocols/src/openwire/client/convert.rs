@@ -4,8 +4,9 @@ use replicamq_core::header::USER_ID;
 use replicamq_core::{PrimitiveMap, Repeat, Schedule};
 use replicamq_proto::store::v1::{self as store, Header};
 
+use crate::openwire::store::restore_ids;
 use crate::openwire::store::{PROPERTIES_MAX, without};
-use crate::openwire::{Destination, Message, Unfit};
+use crate::openwire::{Destination, Message, MessageId, Unfit};
 use crate::plain;
 
 /// The property that names the job of a scheduled message.
@@ -34,9 +35,11 @@ pub fn stored(mut message: Message, destination: &Destination) -> Result<store::
     map.try_for_each(|property| property.map(drop))?;
     let (user, arrival_ms) = (message.user_id.take(), message.broker_in_time);
     message.destination = Some(destination.clone());
+    let send_id = message.message_id.as_ref().and_then(MessageId::send_id);
     let (mut stored, _) = message.into_stored()?;
     stored.destination = destination.exact_address();
     stored.properties = properties;
+    restore_ids(&mut stored, send_id.as_deref());
     stored.broker_in_ms = arrival_ms.try_into().unwrap_or(0);
     stored.headers.extend(user.map(|value| Header {
         name: USER_ID.to_owned(),

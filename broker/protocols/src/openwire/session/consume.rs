@@ -172,6 +172,7 @@ impl Session {
                 self.redelivery.id_for(delivery, self.unix_ms)
             }
         };
+        let id = id.or_else(|| self.redelivery.id_of_send(delivery));
         if let Err(too_large) = self.encoder.encode(&DispatchAs { dispatch, id }, write) {
             let unfit = unfit(delivery, &too_large);
             self.later.push(Command::Acknowledge(unfit));

@@ -58,11 +58,24 @@ impl Redelivery {
 
     /// Whether a redelivery of this message gets the socket's own producer id.
     pub(super) fn replaces_producer(&self, id: &str) -> bool {
-        (self.traits.has_reconnected || self.has_rejected)
-            && self.is_java
+        (self.traits.has_reconnected || self.has_rejected) && self.shows_text(id)
+    }
+
+    /// Whether the application sees this message id under any producer id.
+    fn shows_text(&self, id: &str) -> bool {
+        self.is_java
             && self.version >= TEXT_VIEW_SINCE
             // The client puts "ID:" before a text that lacks it.
             && (id.starts_with("ID:") || Parts::of(id).text_view.is_some())
+    }
+
+    /// The id that keeps the client's duplicate check from confusing two sends with one message id.
+    pub(super) fn id_of_send<'a>(&self, delivery: &'a Delivery) -> Option<Parts<'a>> {
+        let message = &delivery.message;
+        if !self.is_fault_tolerant {
+            return None;
+        }
+        Parts::of_send(message).filter(|_| self.shows_text(&message.id))
     }
 
     /// The id under which a delivery is dispatched, if it is not the message's own.

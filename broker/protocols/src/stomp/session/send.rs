@@ -5,6 +5,7 @@ use replicamq_proto::store::v1::{BodyType, Format, Header, Message};
 
 use super::destination::address;
 use super::{Fault, Session, boolean, invalid};
+use crate::duplicate_key::{DUPLICATE_KEY, RECEIVED_KEY};
 use crate::schedule::{self, Unclear, Words};
 use crate::session::marker;
 use crate::stomp::{Frame, Verb};
@@ -13,11 +14,6 @@ use crate::transform::transform_sent;
 /// JMS's default.
 const PRIORITY_DEFAULT: u32 = 4;
 const PRIORITY_MAX: u32 = 9;
-
-/// Artemis's header for a key by which a repeated send is recognised. Consumers
-/// do not get it: one who sends a message on with all its headers would send a
-/// repetition, and lose it.
-const DUPLICATE_KEY: &str = "_AMQ_DUPL_ID";
 
 /// ActiveMQ's header for what the body is to JMS clients. They get it, too, so that a message that is sent on
 /// stays what it is.
@@ -31,6 +27,7 @@ struct Known<'a> {
     transaction: Option<&'a str>,
     message_id: Option<&'a str>,
     duplicate_key: Option<&'a str>,
+    received_key: Option<&'a str>,
     persistent: Option<&'a str>,
     priority: Option<&'a str>,
     expires: Option<&'a str>,
@@ -168,6 +165,7 @@ fn sort(frame: &Frame, keeps_user_id: bool) -> Result<(Known<'_>, Vec<Header>), 
             "timestamp" => &mut known.timestamp,
             "JMSXUserID" if !keeps_user_id => continue,
             DUPLICATE_KEY => &mut known.duplicate_key,
+            RECEIVED_KEY => &mut known.received_key,
             _ => {
                 if let Some(place) = known.schedule.place(name) {
                     place.get_or_insert(value);
@@ -194,7 +192,9 @@ fn sort(frame: &Frame, keeps_user_id: bool) -> Result<(Known<'_>, Vec<Header>), 
         place.get_or_insert(value);
     }
     known.message_id = known.message_id.filter(|id| !id.is_empty());
-    known.duplicate_key = known.duplicate_key.filter(|key| !key.is_empty());
+    known.duplicate_key = known
+        .duplicate_key
+        .filter(|key| !key.is_empty() && known.received_key != Some(key));
     Ok((known, headers))
 }
 

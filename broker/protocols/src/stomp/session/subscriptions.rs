@@ -9,6 +9,7 @@ use replicamq_core::{AcknowledgeMode, Command, Delivery, DeliveryId, MessageView
 use replicamq_proto::store::v1::{BodyType, Message};
 
 use super::outstanding::{Deliveries, Outstanding, Returned, with_distinct_id};
+use crate::duplicate_key::{DUPLICATE_KEY, RECEIVED_KEY};
 use crate::plain::{self, Body, InflateLimit, Unreadable};
 use crate::session::{Gap, Unconverted, for_stomp};
 use crate::stomp::Version;
@@ -340,14 +341,22 @@ impl Subscription {
         if let Some(name) = transformation {
             put_header(out, transform::HEADER, name, escapes);
         }
-        let is_replaced = |name: &str| transformation.is_some() && name == transform::HEADER;
+        let is_replaced = |name: &str| {
+            name == RECEIVED_KEY || transformation.is_some() && name == transform::HEADER
+        };
+        let mut put_property = |name: &str, value: &str| {
+            put_header(out, name, value, escapes);
+            if name == DUPLICATE_KEY {
+                put_header(out, RECEIVED_KEY, value, escapes);
+            }
+        };
         for header in message.headers.iter().filter(|one| !is_replaced(&one.name)) {
-            put_header(out, &header.name, &header.value, escapes);
+            put_property(&header.name, &header.value);
         }
         let properties = plain::properties(message)
             .filter(|(name, _)| !OWN.contains(&&**name) && !is_replaced(name));
         for (name, value) in properties {
-            put_header(out, &name, &value, escapes);
+            put_property(&name, &value);
         }
         // Without `content-length`, a client that forwards a transformed message has it transformed back.
         let is_text =

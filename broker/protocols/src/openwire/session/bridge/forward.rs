@@ -4,13 +4,15 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use replicamq_core::network::{BridgeCommand, TransferNumbers};
+use replicamq_core::provenance::{ALL_QUEUES, set_served_queues};
 use replicamq_proto::store::v1 as store;
 
 use super::{Bridging, for_core, path_of};
 use crate::openwire::dispatch::Forward;
 use crate::openwire::session::exception::Exception;
 use crate::openwire::session::{Answer, Failure, Session, wanted};
-use crate::openwire::{Destination, ExceptionResponse, Message, Unfit, native};
+use crate::openwire::store::restore_ids;
+use crate::openwire::{Destination, ExceptionResponse, Message, MessageId, Unfit, native};
 use crate::session::Outputs;
 
 impl Session {
@@ -60,9 +62,15 @@ impl Session {
         let was_delivered = sent.redelivery_counter > 0;
         let destination = sent.destination.as_ref().map(Destination::exact_address);
         let is_native = numbers.is_some() && sent.received_by_df_bridge;
+        let send_id = sent.message_id.as_ref().and_then(MessageId::send_id);
+        let served = path_of(sent.cluster.take()).pop();
         let (mut message, _) = self.stored(sent).map_err(Exception::from)?;
         if is_native {
             native::unpack(&mut message).map_err(|error| Exception::from(Unfit::from(error)))?;
+        }
+        restore_ids(&mut message, send_id.as_deref());
+        if numbers.is_some() && message.destination.starts_with("/topic/") {
+            set_served_queues(&mut message, served.as_deref().unwrap_or(ALL_QUEUES));
         }
         out.commands.push(for_core(BridgeCommand::Receive {
             message: store::Message {
