@@ -11,6 +11,8 @@ from support.java.stores import trust_store
 
 HERE = Path(__file__).resolve().parent
 LOG_LINES_SHOWN = 30
+LONG_LEASES = {"replicated": 'lease = "5s"\nsuspicion = "6s"\n'}
+LONG_LEASES |= dict.fromkeys(("shared", "postgres", "mariadb", "mysql"), 'lease = "60s"\n')
 
 
 class Original:
@@ -71,6 +73,12 @@ class Ours:
 
     def stop(self) -> None:
         self.cluster.run("stop")
+
+    def use_long_lease(self, is_long: bool) -> None:
+        """With a long lease, a pause of a busy machine does not depose the master. It applies at the next start."""
+        keys = LONG_LEASES[self.cluster.store]
+        for path in self.cluster.folder.glob("node-*.toml"):
+            path.write_text((keys if is_long else "") + path.read_text().removeprefix(keys))
 
     def show_logs(self) -> None:
         """Prints the end of each broker's log, which is deleted with the folder."""

@@ -19,6 +19,7 @@ import javax.jms.TextMessage;
 import org.apache.activemq.ActiveMQSession;
 import org.apache.activemq.command.ActiveMQMessage;
 import org.apache.activemq.command.MessageId;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
@@ -72,6 +73,7 @@ class AcknowledgeTest extends BrokerTest {
     /** Of a topic, that is a word for sixteen thousand messages. Nobody waits for it. */
     @ParameterizedTest
     @ValueSource(ints = {Session.AUTO_ACKNOWLEDGE, Session.DUPS_OK_ACKNOWLEDGE})
+    @Tag("bulk")
     void thousands_at_a_time(int mode) throws JMSException {
         Connection connection = connect("jms.optimizeAcknowledge=true", "jms.optimizeAcknowledgeTimeOut=0");
         List<MessageConsumer> consumers = new ArrayList<>();

@@ -63,6 +63,7 @@ class PrefetchTest extends BrokerTest {
     /** The client says nothing of what it took before that is half of its prefetch. ActiveMQ has no memory for so much here. */
     @Test
     @Tag("replicamq")
+    @Tag("bulk")
     void a_transaction_may_take_many_large_messages() throws JMSException {
         String large = "x".repeat(100_000);
         List<String> sent = Collections.nCopies(300, large);

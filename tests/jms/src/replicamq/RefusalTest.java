@@ -101,6 +101,7 @@ class RefusalTest extends BrokerTest {
 
     @ParameterizedTest
     @ValueSource(strings = {"BROKER", "failover:(BROKER)"})
+    @Tag("bulk")
     void a_message_that_is_too_large(String address) throws JMSException {
         Session session = session(connectTo(address.replace("BROKER", BROKER)));
         MessageProducer producer = session.createProducer(queue);
@@ -114,6 +115,7 @@ class RefusalTest extends BrokerTest {
     @ParameterizedTest
     @ValueSource(strings = {"BROKER", "failover:(BROKER)"})
     @Tag("replicamq")
+    @Tag("bulk")
     void a_transaction_with_a_message_that_is_too_large(String address) throws JMSException {
         Connection connection = connectTo(address.replace("BROKER", BROKER));
         connection.setExceptionListener(refusal -> { });

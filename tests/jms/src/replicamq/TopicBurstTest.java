@@ -12,6 +12,7 @@ import javax.jms.Session;
 import javax.jms.Topic;
 import org.apache.activemq.ActiveMQSession;
 import org.apache.activemq.command.ActiveMQTopic;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
@@ -19,6 +20,7 @@ import org.junit.jupiter.api.Timeout;
 @Timeout(240)
 class TopicBurstTest extends BrokerTest {
     @Test
+    @Tag("bulk")
     void a_subscriber_with_default_settings_gets_45000_messages() throws JMSException {
         Topic unlimited = new ActiveMQTopic("unlimited." + name);
         Session session = session();
@@ -28,6 +30,7 @@ class TopicBurstTest extends BrokerTest {
     }
 
     @Test
+    @Tag("bulk")
     void every_acknowledgement_mode_gets_all_messages() throws JMSException {
         for (int mode : List.of(
                 Session.SESSION_TRANSACTED, Session.CLIENT_ACKNOWLEDGE, Session.DUPS_OK_ACKNOWLEDGE, ActiveMQSession.INDIVIDUAL_ACKNOWLEDGE)) {
