@@ -66,6 +66,18 @@ def test_each_run_has_a_timeout_and_its_own_report(run_pytest, reports):
     assert sorted(len(report.findall(".//skipped")) for report in reports()) == [0, 1]
 
 
+def test_a_matrix_uses_each_value_and_leaves_the_other_combinations_to_the_long_run(run_pytest, reports):
+    source = """
+@pytest.mark.matrix
+@pytest.mark.parametrize("number", [pytest.param(0, marks=pytest.mark.long), 1, 2])
+@pytest.mark.parametrize("letter", "abc")
+def test(letter, number): pass"""
+    run_pytest(source)
+    [report] = reports()
+    assert [case.get("name") for case in report.iter("testcase")] == ["test[a-1]", "test[b-2]", "test[c-1]"]
+    assert "6 passed, 3 deselected" in run_pytest(source, "--long", "-m", "long").stdout
+
+
 def test_a_launcher_that_hangs_is_reported_last(reports, monkeypatch, capsys):
     monkeypatch.setattr("support.java.results.STEP_SECONDS", 0.5)
     with Results("jms") as results:

@@ -6,6 +6,7 @@ from collections.abc import Generator
 import pytest
 
 from support.lacking import Service
+from support.matrix import further_combinations
 from support.reports import new_report_path
 
 LONG_TIMEOUT_SECONDS = 3600
@@ -19,6 +20,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 @pytest.hookimpl(tryfirst=True)
 def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line("markers", "long: runs only with --long")
+    config.addinivalue_line("markers", "matrix: runs every combination of its parameters only with --long")
     config.addinivalue_line("markers", "timing: fails if the machine does not react promptly")
     if config.option.long and config.option.timeout is None:
         config.option.timeout = LONG_TIMEOUT_SECONDS
@@ -26,7 +28,11 @@ def pytest_configure(config: pytest.Config) -> None:
         config.option.xmlpath = new_report_path("pytest")
 
 
+# Runs before -k and -m select tests.
+@pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    for item in further_combinations(items):
+        item.add_marker("long")
     if not config.getoption("long"):
         config.hook.pytest_deselected(items=[item for item in items if item.get_closest_marker("long")])
         items[:] = [item for item in items if not item.get_closest_marker("long")]
