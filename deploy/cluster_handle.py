@@ -6,6 +6,7 @@ import random
 import signal
 import socket
 import subprocess
+import sys
 import time
 import tomllib
 from collections.abc import Iterator
@@ -106,7 +107,7 @@ class LocalCluster:
     def run(self, command: str, *arguments: str, quiet: bool = False) -> None:
         output = subprocess.DEVNULL if quiet else None
         store = ["--store", self.store] if self.store != "replicated" and command in ("configure", "start") else []
-        subprocess.run([str(SCRIPT), *store, command, str(self.folder), *arguments], check=True, stdout=output)
+        subprocess.run([sys.executable, SCRIPT, *store, command, str(self.folder), *arguments], check=True, stdout=output)
 
     def running(self) -> bool:
         return any(self.folder.glob("*.pid")) or (self.folder / "database/server.pid").exists()

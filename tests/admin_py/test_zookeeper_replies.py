@@ -11,10 +11,12 @@ import pytest
 
 from authority import Authority
 from cluster_handle import binary, clean_environment, free_ports, wait_for_port
-from support.brokers.nodes import Cluster, Standalone, until
+from support.brokers.nodes import Standalone, until
+from support.brokers.zookeeper import shared_zookeeper
 from support.clients.stomp import Client
 from support.faulty_proxy import FaultyProxy, Reply, delay, garbage, length_prefixed, overwrite, stall, truncate
 from support.lacking import not_tested
+from support.matrix import long_except
 
 NUMBERS = itertools.count()
 # Offsets in a reply, which starts with its length, its request's id, a transaction id and an error code.
@@ -77,11 +79,8 @@ FAULTS = {
 
 
 @pytest.fixture(scope="module")
-def zookeeper(tmp_path_factory):
-    cluster = Cluster(tmp_path_factory.mktemp("zookeeper"))
-    cluster.run("start-zookeeper", quiet=True)
-    yield int(cluster.settings()["ZOOKEEPER"].rsplit(":", 1)[1])
-    cluster.run("stop", quiet=True)
+def zookeeper():
+    return int(shared_zookeeper().settings()["ZOOKEEPER"].rsplit(":", 1)[1])
 
 
 @pytest.fixture
@@ -124,7 +123,7 @@ def wait_until_registered(node):
     until("the node is registered", lambda: "replicamq_zookeeper_connected 1" in node.get("/metrics").text)
 
 
-@pytest.mark.parametrize("kind", FAULTS)
+@pytest.mark.parametrize("kind", long_except(FAULTS, "huge count", "huge frame", "garbage", "truncated handshake"))
 def test_a_bad_reply_ends_the_connection_and_the_node_keeps_serving(node, proxy, kind):
     assert_survives(node, proxy, kind)
 

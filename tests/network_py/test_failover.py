@@ -31,14 +31,14 @@ def inject(east, west, link, victims, is_frozen):
     return dead
 
 
-def test_nothing_is_lost_duplicated_or_reordered(network, request):
+def test_nothing_is_lost_duplicated_or_reordered(network, long):
     """Four streams cross one duplex bridge.
 
     Nobody consumes `static` and the durable subscription until the faults have ended, so any repeated message in
     them is the bridge's. `demand` has one remote consumer, and `shared` one in each group.
     """
     east = network.group("east")
-    west = network.group("west", beside=east)
+    west = network.group("west")
     link = network.link(west)
     east.dial(link, duplex=True, statically_included_destinations=["queue://static"])
     network.start()
@@ -51,7 +51,7 @@ def test_nothing_is_lost_duplicated_or_reordered(network, request):
     for sender in senders.values():
         network.callback(sender.worker.stopping.set)
 
-    faults = FAULTS * (LONG_ROUNDS if request.config.getoption("--long") else 1)
+    faults = FAULTS * LONG_ROUNDS if long else [(victims, is_frozen) for victims, is_frozen in FAULTS if is_frozen]
     random.Random(SEED).shuffle(faults)
     print(f"SEED={SEED}")
     for receiver in (demand, *shared):

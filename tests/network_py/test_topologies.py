@@ -5,6 +5,7 @@ from itertools import chain, combinations, pairwise, permutations
 import pytest
 
 import scenarios
+from support.matrix import long_except
 from support.networks.network import settle, static, table
 from support.networks.traffic import Durable, numbered, quiet, remaining, shares, take_and_leave
 
@@ -19,7 +20,7 @@ TOPOLOGIES = {
 }
 
 
-@pytest.fixture(scope="module", params=TOPOLOGIES)
+@pytest.fixture(scope="module", params=long_except(TOPOLOGIES, "chain", "ring", "mesh with TTL 3"))
 def brokers(request, new_network):
     """In the chain, the rings and the hub, the first and the third are two bridges apart."""
     connectors, options = TOPOLOGIES[request.param]
@@ -59,6 +60,7 @@ def test_consumers_on_all_brokers_share_a_queue(brokers, queue):
 
 
 @pytest.mark.parametrize("is_durable", [False, True])
+@pytest.mark.matrix
 def test_every_subscriber_gets_each_topic_message_once_and_in_order(brokers, topic, is_durable):
     subscribers = [Durable(one, topic).attach() if is_durable else one.consumer(topic) for one in brokers]
     settle_all(brokers)
@@ -116,6 +118,7 @@ def test_one_list_of_all_brokers_on_every_broker_with_replay(network, queue):
     assert [peer["name"] for peer in a.api("network")["peers"]] == ["b"]
 
 
+@pytest.mark.long
 def test_a_single_broker_and_a_group_that_fails_over(network, queue):
     single, group = network.broker("single"), network.group("group")
     single.dial(group)
@@ -128,9 +131,10 @@ def test_a_single_broker_and_a_group_that_fails_over(network, queue):
         scenarios.queue_messages_follow_a_consumer(group, single, f"{queue}.out.{number}", "true")
 
 
+@pytest.mark.long
 def test_groups_and_a_memory_broker_that_list_all_nodes_statically(network, queue):
     east = network.group("east")
-    west = network.group("west", beside=east)
+    west = network.group("west")
     memory = network.broker("memory", 'store = "memory"')
     for dialer in (east, west, memory):
         dialer.dial(static(*east.addresses, *west.addresses).replace("(", "( "))

@@ -15,9 +15,11 @@ from pathlib import Path
 from typing import Any, Self, TypeVar
 
 from cluster_handle import LocalCluster, binary, clean_environment, free_ports
+from support.brokers.zookeeper import shared_zookeeper
 
 WAIT_SECONDS = 60
 POLL_SECONDS = 0.05
+SMALL_SEGMENT = "8MiB"
 T = TypeVar("T")
 
 
@@ -30,14 +32,18 @@ def until(what: str, condition: Callable[[], T | None]) -> T:
     return result
 
 
-def serve_environment(configuration: Path) -> dict[str, str]:
-    """Keeps a test's broker from writing a spare log segment of 64 MiB, unless its file has settings for the store.
+def uses_small_segments(configuration: str) -> bool:
+    """Keeps a test's broker from writing a spare log segment of 64 MiB, unless it has settings for the store.
 
-    Benchmarks and local clusters keep the default size.
+    Benchmarks keep the default size.
     """
-    has_settings = re.search(r"log_segment|log_retention|\bstore =|persisten", configuration.read_text())
-    is_small = "PYTEST_CURRENT_TEST" in os.environ and not has_settings
-    return clean_environment() | ({"REPLICAMQ_LOG_SEGMENT_BYTES": "8MiB"} if is_small else {})
+    has_settings = re.search(r"log_segment|log_retention|\bstore =|persisten", configuration)
+    return "PYTEST_CURRENT_TEST" in os.environ and not has_settings
+
+
+def serve_environment(configuration: Path) -> dict[str, str]:
+    is_small = uses_small_segments(configuration.read_text())
+    return clean_environment() | ({"REPLICAMQ_LOG_SEGMENT_BYTES": SMALL_SEGMENT} if is_small else {})
 
 
 def replicamq(*arguments: object, stdin: str = "") -> subprocess.CompletedProcess[str]:
@@ -177,13 +183,21 @@ class Standalone(Node):
 
 
 class Cluster(LocalCluster):
-    """ZooKeeper and three nodes. `configuration` is appended to each node's file."""
+    """Three nodes, with a path of their own in the shared ZooKeeper. `configuration` is appended to each node's file.
 
-    def __init__(self, folder: Path, configuration: str = "") -> None:
+    A test that stops or erases ZooKeeper needs `owns_zookeeper`.
+    """
+
+    def __init__(self, folder: Path, configuration: str = "", owns_zookeeper: bool = False) -> None:
         super().__init__(folder)
         folder.mkdir(parents=True, exist_ok=True)
-        (folder / "appended.toml").write_text(configuration + "\n")
-        self.run("configure", str(folder / "appended.toml"))
+        segments = f'log_segment_bytes = "{SMALL_SEGMENT}"\n' if uses_small_segments(configuration) else ""
+        appended = folder / "appended.toml"
+        appended.write_text(f"{segments}{configuration}\n")
+        if owns_zookeeper:
+            self.run("configure", str(appended))
+        else:
+            self.run("configure-beside", str(appended), str(shared_zookeeper().folder))
         self.nodes = {f"broker-{number}": Node(folder / f"node-{number}.toml") for number in (1, 2, 3)}
 
     def master_node(self) -> Node:

@@ -62,7 +62,7 @@ class Resizable:
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
-        self.keeper = Cluster(folder / "keeper")
+        self.keeper = Cluster(folder / "keeper", owns_zookeeper=True)
         self.zookeeper = self.keeper.settings()["ZOOKEEPER"]
         names = (f"n{number}" for number in range(1, NODES + 1))
         self.nodes = {name: Member(folder / name, name, folder / "keeper/token") for name in names}

@@ -12,7 +12,7 @@ from typing import Any, Self, TypeVar
 from urllib.parse import quote
 from xml.sax.saxutils import quoteattr
 
-from cluster_handle import HANDED_OUT_PORTS, caught_up
+from cluster_handle import HANDED_OUT_PORTS
 from support.activemq.broker import HOME, PLAIN, ActiveMQ
 from support.brokers.nodes import Cluster, Node, Standalone, until
 from support.clients.stomp import WAIT_SECONDS, Client
@@ -196,29 +196,20 @@ class Broker(ReplicaMQ):
 
 
 class Group(ReplicaMQ):
-    """Three nodes, with their own ZooKeeper or that of `beside`, which must start first."""
+    """Three nodes that use the shared ZooKeeper."""
 
-    def __init__(self, folder: Path, name: str, configuration: str = "", beside: "Group | None" = None) -> None:
+    def __init__(self, folder: Path, name: str, configuration: str = "") -> None:
         super().__init__(name)
-        self.cluster = cluster_on_unused_ports(folder, configuration)
+        self.cluster = cluster_on_unused_ports(folder, f'broker_name = "{name}"\n{configuration}')
         self.nodes = list(self.cluster.nodes.values())
         self.addresses = [node.address("openwire") for node in self.nodes]
-        self.has_zookeeper = beside is None
-        self.zookeeper: str = beside.zookeeper if beside else self.cluster.settings()["ZOOKEEPER"]
-        for node in self.nodes:
-            keys = f'zk_address = "{self.zookeeper}"\nzk_path = "/{name}"\n'
-            node.configuration.write_text(re.sub(r"zk_address.*\nzk_path.*\n", keys, node.configuration.read_text()))
+        self.zookeeper: str = self.cluster.settings()["ZOOKEEPER"]
 
     def master(self) -> Node:
         return self.cluster.master_node()
 
     def start(self) -> Self:
-        if self.has_zookeeper:
-            self.cluster.run("start", quiet=True)
-        else:
-            for node in self.cluster.nodes:
-                self.cluster.restart(node)
-            self.cluster.until("a master serves", lambda status: caught_up(status) and not status["incomplete"])
+        self.cluster.run("start", quiet=True)
         return self
 
     def stop(self) -> None:
@@ -237,12 +228,13 @@ class Group(ReplicaMQ):
         self.cluster.complete()
 
 
-def cluster_on_unused_ports(folder: Path, configuration: str) -> Cluster:
+def cluster_on_unused_ports(folder: Path, configuration: str, owns_zookeeper: bool = False) -> Cluster:
     """Another process chooses a cluster's ports, and cannot know those of members that have not started."""
     while True:
-        cluster = Cluster(folder, configuration)
+        cluster = Cluster(folder, configuration, owns_zookeeper)
         text = "".join(node.configuration.read_text() for node in cluster.nodes.values())
-        ports = {int(port) for port in re.findall(r'(?m)^(?:bind|stomp|openwire|admin|zk_address) = ".*:(\d+)"', text)}
+        keys = "bind|stomp|openwire|admin" + ("|zk_address" if owns_zookeeper else "")
+        ports = {int(port) for port in re.findall(rf'(?m)^(?:{keys}) = ".*:(\d+)"', text)}
         if ports.isdisjoint(HANDED_OUT_PORTS):
             HANDED_OUT_PORTS.update(ports)
             return cluster
@@ -332,8 +324,8 @@ class Network(ExitStack):
     def brokers(self, names: Iterable[str], configuration: str = "") -> list[Broker]:
         return [self.broker(name, configuration) for name in names]
 
-    def group(self, name: str, configuration: str = "", beside: Group | None = None) -> Group:
-        return self.add(Group(self.folder / name, name, configuration, beside))
+    def group(self, name: str, configuration: str = "") -> Group:
+        return self.add(Group(self.folder / name, name, configuration))
 
     def activemq(self, name: str, elements: str = "", **options: str) -> Apache:
         return self.add(Apache(self.folder / name, name, elements, **options))

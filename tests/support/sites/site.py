@@ -92,7 +92,7 @@ class Site(ReplicaMQ):
         self.nodes = [SiteNode(folder / f"{self.name}-{number + 1}", configuration) for number in range(size)]
         self.addresses = [node.openwire for node in self.nodes]
         self._site_keys: dict[str, object] = {}
-        self._keeper = cluster_on_unused_ports(folder / "keeper", "") if size > 1 else None
+        self._keeper = cluster_on_unused_ports(folder / "keeper", "", owns_zookeeper=True) if size > 1 else None
         self.zookeeper: str = self._keeper.settings()["ZOOKEEPER"] if self._keeper else ""
         for node in self.nodes if self._keeper else ():
             bind = f"tcp://127.0.0.1:{free_ports(1)[0]}"
