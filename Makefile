@@ -73,10 +73,10 @@ build-demo: ## build an unoptimized binary, which compiles fastest
 	echo "Built $(DEMO_BIN)"
 
 demo demo-network demo-standby cluster-up drill: BIN := $(or $(wildcard $(DEV_BIN)),$(DEMO_BIN))
-test test-long test-compiled test-jms-py test-jms-py-long test-stomp test-jms-cluster test-jms-sql test-memory test-admin test-tokens-long test-kubernetes test-network test-network-long test-site test-site-long test-stores-py test-stores-long test-protocols test-protocols-long test-jca test-jca-long test-migration test-migration-long test-xml test-xml-long test-jms test-scripts test-manual test-soak-long test-upgrade: BIN = $(DEV_BIN)
+test test-long test-compiled test-jms-py test-jms-py-long test-stomp test-jms-cluster test-jms-sql test-memory test-admin test-admin-long test-tokens-long test-kubernetes test-network test-network-long test-site test-site-long test-stores-py test-stores-long test-protocols test-protocols-long test-jca test-jca-long test-migration test-migration-long test-xml test-xml-long test-jms test-scripts test-manual test-soak-long test-upgrade: BIN = $(DEV_BIN)
 # The default depends on the core count, so the suites choose, and together cover both forms on any machine.
 test-stomp test-stores-py test-jms-sql test-site: export REPLICAMQ_IO_THREADS ?= 0
-test-admin test-network test-protocols test-memory test-site-long: export REPLICAMQ_IO_THREADS ?= 2
+test-admin test-admin-long test-network test-protocols test-memory test-site-long: export REPLICAMQ_IO_THREADS ?= 2
 bench instructions nemesis soak: BIN = $(RELEASE_BIN)
 test-install: REPLICAMQ_BIN = $(DIST_BIN)
 demo cluster-up bench: DEPS = $(or $(filter shared postgres mariadb,$(patsubst journal,postgres,$(LOCAL_STORE))),demo)
@@ -160,10 +160,10 @@ build-tests: $(NEXTEST) ## compile the Rust tests
 test-rust: test-compiled test-doc ## unit tests, the simulator and cluster tests with real processes
 
 .PHONY: test-compiled
-test-compiled: build-dev build-tests ## the Rust tests without the documentation's examples (SUITE=unit, simulation, cluster, nemesis or nemesis-long; ONLY=name)
+test-compiled: build-dev build-tests ## the Rust tests without the documentation's examples (SUITE=unit, simulation, cluster, cluster-long, nemesis or nemesis-long; ONLY=name)
 	@reports=$(abspath $(or $(TEST_REPORTS),$(TEST_LISTS)))
 	printf 'store.dir = "%s"\n' "$$reports" >"$$reports/store.toml"
-	$(if $(filter cluster,$(or $(SUITE),cluster)),$(PYTHON) tests/harness/with-zookeeper) \
+	$(if $(filter cluster cluster-long,$(or $(SUITE),cluster)),$(PYTHON) tests/harness/with-zookeeper) \
 	    $(NEXTEST) nextest run --config-file tests/nextest.toml --tool-config-file "make:$$reports/store.toml" --profile $(or $(SUITE),default) \
 	    --cargo-metadata $(TEST_LISTS)/cargo.json --binaries-metadata $(TEST_LISTS)/binaries.json $(ONLY)
 
@@ -180,7 +180,7 @@ test-long: prepare-tests ## the slow tests, with a new seed; resumes an interrup
 	@$(PYTHON) tests/lanes/run $(CARGO_TARGET_DIR) --long $(if $(LONG_SEED),--seed $(LONG_SEED)) $(RUNNER_OPTIONS)
 
 .PHONY: test-drills
-test-drills: build-dev ## the simulator's failover drills, with five times as many seeds as in `make test`
+test-drills: build-dev ## the simulator's failover drills, with many more seeds than in `make test`
 	DRILLS=40 $(CARGO) test --locked --workspace --test simulation -- --skip every_seed
 
 .PHONY: test-upgrade
@@ -284,6 +284,10 @@ test-memory: build-dev ## the same clients against one standalone broker with th
 test-admin: build-dev ## the console in a browser, the HTTP APIs, monitoring and access control
 	$(PYTEST) tests/admin_py
 
+.PHONY: test-admin-long
+test-admin-long: build-dev ## the slow tests that test-admin omits
+	$(PYTEST) tests/admin_py --long -m long --ignore tests/admin_py/test_tokens_kubernetes.py
+
 .PHONY: test-tokens-long
 test-tokens-long: build-dev ## logins with the service account tokens of a real Kubernetes API server
 	deploy/deps kubernetes
@@ -342,7 +346,7 @@ test-protocols-long: build-dev ## the same with the slow tests and many more mas
 
 .PHONY: test-jca
 test-jca: build-dev ## ActiveMQ's resource adapter with Spring and Bitronix, and SOAP over JMS
-	$(PYTHON) tests/jca/run --against replicamq
+	$(PYTHON) tests/jca/run --against replicamq --rounds 3
 
 .PHONY: test-jca-long
 test-jca-long: build-dev ## its ledger through many master kills, and the same suite against ActiveMQ

@@ -159,6 +159,7 @@ def test_tools_use_basic_credentials(broker):
     assert broker.get("/admin/missing").status == 404
 
 
+@pytest.mark.long
 def test_every_page_fits_a_narrow_window(tab, client, name):
     name += "." + "long" * 30
     fill(client, name, 1)
@@ -473,6 +474,7 @@ def test_roles_see_only_what_they_may_use(tab, node, client, name):
     assert (answer.text, answer.headers.get_content_disposition()) == ("confidential", "attachment")
 
 
+@pytest.mark.long
 def test_old_links_lead_to_the_right_page_and_change_nothing(console, client, name):
     client.send(f"/queue/{name}", "kept", message_id="it's")
     open_first_message(console, name)
@@ -510,6 +512,7 @@ def test_an_action_needs_only_the_keyboard(console, client, name):
     expect(page.locator("#outcome")).to_contain_text("Deleted 2 messages.")
 
 
+@pytest.mark.long
 def test_live_updates_leave_the_user_alone(console, client, name):
     page = console.page
     fill(client, f"{name}.a", 2)

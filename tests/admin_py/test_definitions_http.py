@@ -208,6 +208,7 @@ def test_lists_are_searched_and_paged(api, console):
     expect(console.page.locator("tbody tr")).to_have_count(10)
 
 
+@pytest.mark.long
 def test_names_stay_text_and_pages_fit_a_phone(api, console):
     text = f"</textarea></pre>{MARKUP}"
     entries = {

@@ -321,6 +321,7 @@ def test_a_bad_table_is_refused(tmp_path, corp, mapped, settings, problem):
     assert "hunter2" not in checked.stderr
 
 
+@pytest.mark.long
 def test_a_failover_with_expired_tokens_and_without_the_provider(tmp_path, issuer):
     with Cluster(tmp_path, COMMON + "login_failures_max = 1\n" + issuer.table() + LOCAL_USERS) as cluster:
         replica, nodes = cluster.replica_node(), cluster.nodes.values()

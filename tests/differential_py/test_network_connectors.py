@@ -169,6 +169,7 @@ def test_replies(install, value, expected):
     "networkConnector consumerTTL",
     outcomes={'networkTTL="2"': 1, 'messageTTL="2" consumerTTL="2"': 1, 'messageTTL="2"': 0, 'consumerTTL="2"': 0},
 )
+@pytest.mark.long
 def test_two_bridges_away(install, value, expected):
     a, b, c = chain(install, value)
     remote = consumer(c)
@@ -189,6 +190,7 @@ def test_two_bridges_away(install, value, expected):
         'consumerPriorityBase="5" decreaseNetworkConsumerPriority="true"': 0,
     },
 )
+@pytest.mark.long
 def test_share_of_remote_consumers(install, value, expected):
     a, b = pair(install, value)
     remote = [consumer(b), consumer(b)]
@@ -197,6 +199,7 @@ def test_share_of_remote_consumers(install, value, expected):
 
 
 @scenario("networkConnector conduitNetworkQueueSubscriptions", outcomes={"true": 6, "false": 4})
+@pytest.mark.long
 def test_share_of_distant_consumers(install, value, expected):
     c = install("c").serve()
     b = install("b").serve(network(connector(c, 'networkTTL="2" conduitSubscriptions="false"')))
@@ -207,6 +210,7 @@ def test_share_of_distant_consumers(install, value, expected):
 
 
 @scenario("networkConnector suppressDuplicateQueueSubscriptions", outcomes={"true": 6, "false": 4})
+@pytest.mark.long
 def test_share_of_a_consumer_with_two_routes(install, value, expected):
     attributes = f'networkTTL="2" suppressDuplicateQueueSubscriptions="{value}"'
     b, c = install("b"), install("c").serve()
@@ -233,6 +237,7 @@ def test_messages_left_by_a_stalled_bridge(install, value, expected):
 
 
 @scenario("networkConnector dynamicOnly", outcomes={"true": 0, "false": 1})
+@pytest.mark.long
 def test_durable_subscription_that_is_not_announced_again(install, value, expected):
     a, b = pair(install, f'dynamicOnly="{value}"', static())
     b.stomp(headers={"client-id": "c"}).subscribe("/topic/t", **DURABLE)

@@ -171,6 +171,7 @@ def is_serving(broker):
 
 
 @scenario("lease-database-locker lockAcquireSleepInterval", outcomes={"2000": True, "3600000": False})
+@pytest.mark.long
 def test_a_standby_waits_for_the_lease_of_a_killed_master(database, install, value, expected):
     adapter = """<jdbcPersistenceAdapter dataSource="#source" lockKeepAlivePeriod="200">
       <locker><lease-database-locker lockAcquireSleepInterval="{}" leaseHolderId="${{holder}}"/></locker>

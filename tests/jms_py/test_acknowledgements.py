@@ -181,6 +181,7 @@ def test_range_reordered_by_priorities_spares_other_members(scenario, stays):
 @pytest.mark.parametrize(
     "options", [(), (PRIORITIES,), ("jms.prefetchPolicy.all=8",)], ids=["default", "reordering", "small-prefetch"]
 )
+@pytest.mark.matrix
 def test_consumer_of_mixed_priorities_sees_no_repeat(scenario, mode, options):
     worker = scenario.start_worker(mode, *options)
     for number in range(30):
@@ -191,6 +192,7 @@ def test_consumer_of_mixed_priorities_sees_no_repeat(scenario, mode, options):
 
 
 @pytest.mark.parametrize("mode", ["TRANSACTED", "CLIENT"])
+@pytest.mark.matrix
 def test_stale_acknowledgement_spares_another_brokers_message(jvm, kind, mode, tmp_path):
     # Two new brokers assign the same delivery numbers.
     with (
@@ -252,6 +254,7 @@ def test_lazy_acknowledgement_spares_the_message_at_which_a_listener_threw(scena
 
 
 @with_and_without_restart
+@pytest.mark.matrix
 def test_consumer_progresses_after_reconnecting_during_a_redelivery_delay(scenario, restarts_broker):
     worker = scenario.start_worker("TRANSACTED")
     scenario.send()
@@ -267,6 +270,7 @@ def test_consumer_progresses_after_reconnecting_during_a_redelivery_delay(scenar
     assert sorted(numbers(worker.finished)) == [0, 1, 2]
 
 
+@pytest.mark.matrix
 def test_broken_connections_do_not_dead_letter_an_untouched_prefetch(scenario):
     worker = scenario.start_worker("TRANSACTED")
     scenario.send(5)
@@ -278,6 +282,7 @@ def test_broken_connections_do_not_dead_letter_an_untouched_prefetch(scenario):
 
 @with_and_without_restart
 @pytest.mark.parametrize("size", ["small", "large"])
+@pytest.mark.matrix
 def test_message_in_a_listener_during_a_failover_is_not_dead_lettered(scenario, restarts_broker):
     worker = scenario.start_worker("AUTO")
     worker.call("listen")
@@ -292,6 +297,7 @@ def test_message_in_a_listener_during_a_failover_is_not_dead_lettered(scenario, 
 
 @with_and_without_restart
 @pytest.mark.parametrize("size", ["small", "large"])
+@pytest.mark.matrix
 def test_unfinished_message_passes_the_duplicate_check_with_its_id(scenario, restarts_broker):
     worker = scenario.start_worker("INDIVIDUAL")
     scenario.send(2)
@@ -326,6 +332,7 @@ def test_failing_message_is_dead_lettered_after_a_reconnection(scenario, mode):
     assert scenario.remaining() == []
 
 
+@pytest.mark.matrix
 def test_duplicate_that_cannot_get_a_fresh_id_waits_for_another_connection(scenario):
     worker = scenario.start_worker("INDIVIDUAL", "nested.wireFormat.version=9")
     scenario.send()

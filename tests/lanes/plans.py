@@ -49,7 +49,7 @@ def short_plan(also: list[str]) -> list[Suite]:
 def long_plan(seed: int) -> list[Suite]:
     """Suites that inject many faults, or that compile, have the machine to themselves."""
     seeded = f"SEED={seed}"
-    shared = ("xml-long", "tokens-long")
+    shared = ("xml-long", "admin-long", "tokens-long")
     exclusive = ("jms-py-long", "memory", "network-long", "site-long", "protocols-long", "jca-long", "migration-long")
     suites = [
         BUILD_TESTS,
@@ -57,6 +57,7 @@ def long_plan(seed: int) -> list[Suite]:
         rust("unit", Lane.SHARED, f"PROPTEST_RNG_SEED={seed}"),
         rust("simulation", Lane.IDLE, f"FROM={seed} DRILLS=40"),
         *(target(f"test-{name}", Lane.TIMING, variables=seeded) for name in exclusive),
+        rust("cluster-long", Lane.TIMING),
         rust("nemesis-long", Lane.TIMING, seeded),
         *(target(f"test-{name}", Lane.TIMING, variables=seeded) for name in ("stores-long", "soak-long", "kubernetes")),
         target("test-upgrade", Lane.TIMING),

@@ -119,6 +119,12 @@ def test_every_long_target_is_a_suite_and_every_suite_has_a_target():
     assert {name for name in targets if re.fullmatch("test-.+-long", name)} <= used <= targets
 
 
+def test_a_long_suite_runs_every_folder_that_has_long_tests():
+    pattern = re.compile(r"mark\.(long|matrix)|long_except")
+    marked = {path.parent.name for path in ROOT.glob("tests/*_py/*.py") if pattern.search(path.read_text())}
+    assert marked <= set(re.findall(r"tests/(\w+) .*--long", (ROOT / "Makefile").read_text()))
+
+
 class Checkout:
     """A repository whose make targets log their name and seed, and then run the script of that name, if any."""
 

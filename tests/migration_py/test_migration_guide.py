@@ -249,6 +249,7 @@ def test_every_message_arrives_once(network, shell, store, variant):
     ledger.disconnect(*CONSUMERS)
 
 
+@pytest.mark.long
 def test_an_offline_subscriber_gets_every_message_and_a_skipped_step_is_reported(network):
     old, new = activemq(network).start(), network.broker("new")
     guide = Guide(old, new)

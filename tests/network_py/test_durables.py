@@ -32,6 +32,7 @@ def assert_receives(durable, source, bodies, **headers):
 
 
 @pytest.mark.parametrize("restarted", [pytest.param("neither", marks=pytest.mark.long), "source", "target"])
+@pytest.mark.matrix
 def test_messages_are_collected_while_the_link_is_down(linked, topic, restarted):
     source, target, link = linked
     durable = Durable(target, topic)
@@ -58,6 +59,7 @@ def test_a_subscription_older_than_the_bridge_is_served_while_offline(linked, to
 
 
 @pytest.mark.parametrize("is_link_down", [False, True])
+@pytest.mark.matrix
 def test_unsubscribing_ends_the_collection(linked, topic, is_link_down):
     source, target, link = linked
     durable = Durable(target, topic)

@@ -5,6 +5,7 @@ import shutil
 import pytest
 
 from support.brokers.nodes import replicamq, until
+from support.matrix import long_except
 from support.networks.network import settle, table
 from support.networks.traffic import numbered, quiet, remaining
 
@@ -15,6 +16,7 @@ def blocked(source, target):
 
 @pytest.mark.parametrize("persistent", ["true", "false"])
 @pytest.mark.parametrize("demand", ["consumers", "wildcard consumer", "static wildcard"])
+@pytest.mark.matrix
 def test_a_full_remote_queue_holds_back_that_queue_alone(network, demand, persistent):
     a, b = network.broker("a"), network.broker("b", table("policy", queue="shop.full", queue_messages_max=10))
     a.dial(b, prefetch=5, statically_included_destinations=["queue://shop.>"] if demand == "static wildcard" else [])
@@ -69,7 +71,7 @@ def in_doubt(network, queue):
     return a, b, c, link
 
 
-@pytest.mark.parametrize("restarted", ["", "a", "b", "ab"])
+@pytest.mark.parametrize("restarted", long_except(["", "a", "b", "ab"], "", "ab"))
 def test_other_traffic_during_an_outage_causes_no_duplicates(in_doubt, queue, restarted):
     a, b, c, link = in_doubt
     consumer = b.consumer(queue, ack="client")

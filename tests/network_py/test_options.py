@@ -41,6 +41,7 @@ def settle_chain(brokers):
     ],
     ids=str,
 )
+@pytest.mark.matrix
 def test_the_ttls_limit_how_far_a_consumer_reaches(network, kind, options, reach):
     destination = f"/{kind}/orders"
     brokers = start_chain(network, "abcd", **options)
@@ -169,6 +170,7 @@ def test_a_static_queue_on_a_duplex_bridge_does_not_bounce(network):
     ],
     ids=lambda filters: "+".join(key.split("_")[0] for key in filters),
 )
+@pytest.mark.matrix
 def test_destination_filters_hold_for_a_consumer_of_many_destinations(network, kind, subscription, filters):
     options = {key: [f"{kind}://{name}" for name in names] for key, names in filters.items()}
     options.get("dynamically_included_destinations", []).append(PROBES)

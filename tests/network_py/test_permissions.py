@@ -60,6 +60,7 @@ def test_messages_that_the_bridge_may_not_write_wait_until_it_may(pair, is_rever
 @directions
 @pytest.mark.parametrize("kind", ["queue", "topic"])
 @pytest.mark.parametrize("subscription", ["closed", ">"])
+@pytest.mark.matrix
 def test_messages_that_the_bridge_may_not_read_do_not_leave(pair, is_reverse, kind, subscription):
     a, b = pair
     b.append(grant("bridges", **{kind: ">"}))

@@ -4,6 +4,7 @@ import pytest
 
 from support.brokers.nodes import until
 from support.faulty_proxy import FaultyProxy, Reply, delay, garbage, length_prefixed, overwrite, stall, truncate
+from support.matrix import long_except
 from support.networks.network import settle
 
 # A frame starts with its length and its type.
@@ -53,7 +54,7 @@ def bridged(request, new_network):
         yield network.broker("near").dial(uri).start(), proxy, far, request.param == "broker"
 
 
-@pytest.mark.parametrize("kind", FAULTS)
+@pytest.mark.parametrize("kind", long_except(FAULTS, "nested maps", "truncated", "garbage", "huge frame", "stalled"))
 @pytest.mark.timing
 def test_a_bad_frame_ends_the_bridge_and_no_message_is_lost(bridged, queue, kind):
     near, proxy, far, is_exactly_once = bridged

@@ -16,6 +16,7 @@ from support.brokers.nodes import until
 from support.brokers.servers import Broker, ProtocolCluster, accepts
 from support.clients.http_transport import TRUSTED, Tunnel
 from support.lacking import not_tested
+from support.matrix import long_except
 
 MANUAL = Path(__file__).resolve().parents[2] / "docs/http-transport.md"
 XAER_NOTA, XAER_RMFAIL = "-4", "-7"
@@ -79,7 +80,10 @@ def nginx(urls, tmp_path_factory):
         process.wait()
 
 
-@pytest.mark.parametrize("route", ["http", "gzip", "https", "nginx", "nginx-default-gzip"])
+ROUTES = ["http", "gzip", "https", "nginx", "nginx-default-gzip"]
+
+
+@pytest.mark.parametrize("route", long_except(ROUTES, "https", "nginx-default-gzip"))
 def test_messages_transactions_and_replies_work_on_every_route(java, urls, request, name, route):
     if route.startswith("nginx"):
         url = request.getfixturevalue("nginx") + ("/mq/" if route == "nginx" else "/default/")

@@ -15,6 +15,7 @@ from support.clients.mqtt import (
     publish_packet,
     subscribe_packet,
 )
+from support.matrix import long_except
 
 SIZES = (4, 500, 2_000, 3_500, 4_000, 5_000, 600_000)
 CONNECTIONS = 100
@@ -38,7 +39,7 @@ def create_sessions(broker, count):
             client.close()
 
 
-@pytest.mark.parametrize("sessions", [15_000, pytest.param(250_000, marks=pytest.mark.long)])
+@pytest.mark.parametrize("sessions", long_except([1_000, 15_000, 250_000], 1_000))
 def test_every_payload_size_reaches_the_sessions(start_broker, raw_mqtt, sessions):
     broker = start_broker()
     create_sessions(broker, sessions)

@@ -153,6 +153,7 @@ def test_rest(broker, name, policy):
 
 @policies
 @prefetches
+@pytest.mark.long
 def test_the_udp_transport(start_broker, policy, prefetch):
     address = f"127.0.0.1:{free_ports(1)[0]}"
     broker = start_broker(f'openwire = "tcp://{address},udp://{address}"{CONFIGURATION}')
@@ -165,6 +166,7 @@ def test_the_udp_transport(start_broker, policy, prefetch):
 
 @policies
 @prefetches
+@pytest.mark.long
 def test_the_http_transport(start_broker, http_client, policy, prefetch):
     url = f"http://127.0.0.1:{free_ports(1)[0]}"
     broker = start_broker(f'openwire = "{url}"{CONFIGURATION}')
@@ -194,6 +196,7 @@ def test_ws_notification_push(tmp_path, policy):
 
 
 @policies
+@pytest.mark.long
 def test_a_ws_notification_pull_point(tmp_path, policy):
     with soap.SoapBroker(tmp_path, CONFIGURATION) as broker:
         client = soap.Client(broker.soap)

@@ -77,6 +77,7 @@ def need_receive_buffer():
         not_tested("bursts need a larger receive buffer: sysctl -w net.core.rmem_max=4194304")
 
 
+@pytest.mark.long
 def test_thousands_of_messages_arrive_once_and_in_order(client, broker, name):
     need_receive_buffer()
     client.send(name, range(2000))
@@ -362,6 +363,7 @@ def test_five_percent_packet_loss(tmp_path, long):
     assert "closed a" not in (tmp_path / "node.log").read_text()
 
 
+@pytest.mark.long
 def test_a_burst_that_cannot_be_replayed_fails_its_whole_transaction(tmp_path):
     with lossy_network(tmp_path, 5) as (java, url):
         java("transacted")

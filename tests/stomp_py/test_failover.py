@@ -108,6 +108,7 @@ def test_what_was_consumed_does_not_come_back(cluster, client, queue, rounds):
     assert cluster.depth(queue.rsplit("/", 1)[1]) == (0, 0)
 
 
+@pytest.mark.timing
 def test_a_replica_that_dies_is_not_noticed(cluster, client, queue):
     status = cluster.complete()
     replica = next(member["node"] for member in status["members"] if member["role"] in ("replica", "standby"))

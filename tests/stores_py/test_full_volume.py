@@ -107,6 +107,7 @@ def reports_full_volume(broker):
 
 @pytest.mark.parametrize("file_system", FILE_SYSTEMS)
 @pytest.mark.parametrize("resource", ["blocks", "inodes"])
+@pytest.mark.matrix
 def test_a_broker_waits_for_space_and_loses_nothing(groups, on_volume, resource, file_system):
     volume, group = on_volume(file_system)
     load = groups.enter_context(closing(Load(group.start())))

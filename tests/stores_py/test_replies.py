@@ -63,6 +63,7 @@ def test_faulty_replies_under_load_lose_and_repeat_nothing(group, database, prox
     check_ledger(group, proxy, [*faults, stall] * 8 if is_long else faults)
 
 
+@pytest.mark.long
 def test_faulty_replies_inside_tls_lose_and_repeat_nothing(group, database, proxy, is_long):
     def corrupt_payload(data, rng):
         return Reply(data[:-16] + corrupt(data[-16:], rng).data)

@@ -129,6 +129,7 @@ def test_a_missing_database_is_named(groups, database):
 @pytest.mark.parametrize(
     "rights", ["no CREATE", "SELECT, INSERT, UPDATE", pytest.param("SELECT", marks=pytest.mark.long)]
 )
+@pytest.mark.matrix
 def test_missing_rights_are_named(groups, database, rights):
     if rights != "no CREATE":
         database.run(schema(database))
@@ -212,6 +213,7 @@ MYSQL_URLS = [
 
 @pytest.mark.mariadb
 @pytest.mark.parametrize("form", [0, 1, pytest.param(2, marks=pytest.mark.long)])
+@pytest.mark.matrix
 def test_urls_work_as_users_have_them_and_their_password_is_never_shown(groups, new_database, form):
     """The user is new, so MySQL's default login cannot use its cache, and needs TLS or RSA."""
     database = new_database(password=ODD_PASSWORD)

@@ -109,6 +109,7 @@ def test_disable_does_not_encrypt(database, check):
 
 
 @pytest.mark.parametrize("mode", ["prefer", "require"])
+@pytest.mark.matrix
 def test_modes_without_verification_encrypt_with_any_certificate(database, check, mode):
     require(database, "SSL")
     check(database, mode, system="right")
@@ -116,6 +117,7 @@ def test_modes_without_verification_encrypt_with_any_certificate(database, check
 
 
 @pytest.mark.parametrize("mode", ["require", "verify-ca", "verify-full", None])
+@pytest.mark.matrix
 def test_only_the_named_ca_is_trusted(database, check, mode):
     require(database, "SSL")
     check(database, mode, ca="wrong", system="right", error=WRONG_CA)
@@ -125,6 +127,7 @@ def test_only_the_named_ca_is_trusted(database, check, mode):
 
 
 @pytest.mark.parametrize("mode", ["verify-ca", "verify-full"])
+@pytest.mark.matrix
 def test_a_certificate_from_a_system_ca_must_name_the_host(database, check, mode):
     check(database, mode, error=WRONG_CA)
     check(database, mode, system="right", host="localhost", error=WRONG_NAME)
