@@ -5,7 +5,6 @@ use replicamq_proto::store::v1::Header;
 use crate::broker::Broker;
 use crate::keyspace::identity;
 use crate::limits::identity::ID_PREFIX;
-use crate::message::provenance::SEND_ID_PREFIX;
 
 /// The ids that the broker assigns.
 #[derive(Debug)]
@@ -43,9 +42,9 @@ impl Broker {
         self.prefixed_id(ID_PREFIX, number)
     }
 
-    pub(super) fn next_send_id(&mut self) -> String {
+    pub(super) fn next_send_id(&mut self, prefix: &str) -> String {
         self.ids.sends += 1;
-        self.prefixed_id(SEND_ID_PREFIX, self.ids.sends)
+        self.prefixed_id(prefix, self.ids.sends)
     }
 
     fn prefixed_id(&self, prefix: &str, number: u64) -> String {

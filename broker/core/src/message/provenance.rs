@@ -5,7 +5,10 @@
 
 use replicamq_proto::store::v1::Message;
 
-/// Begins the send ids that a ReplicaMQ broker assigns.
+/// Begins the send id of a message whose id is not known to have been used before.
+pub(crate) const FIRST_USE_PREFIX: &str = "ID:replicamq-first-";
+
+/// Begins the send id of a message whose id is copied or reused.
 pub const SEND_ID_PREFIX: &str = "ID:replicamq-send-";
 
 /// The value of [`Provenance::served_queues`] that stands for every consumer queue.
@@ -61,6 +64,13 @@ pub fn identity(message: &Message) -> &str {
         "" => &message.id,
         send_id => send_id,
     }
+}
+
+/// Whether the message keeps its id on ActiveMQ, which has no place for a send id beside it.
+pub fn is_first_use(message: &Message) -> bool {
+    Provenance::of(message)
+        .send_id
+        .starts_with(FIRST_USE_PREFIX)
 }
 
 pub(crate) fn set_sender(message: &mut Message, sender: &str) {

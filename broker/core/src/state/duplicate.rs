@@ -106,6 +106,11 @@ pub(crate) fn digest_of_branch(xid: &Xid) -> u128 {
     half(hash)
 }
 
+/// The digest of a message id on any destination. It equals that of no send.
+pub(crate) fn digest_of_id(id: &str) -> u128 {
+    half(Sha256::new().chain_update("id").chain_update(id))
+}
+
 fn half(hash: Sha256) -> u128 {
     let bytes: [u8; 32] = hash.finalize().into();
     let (half, _) = bytes.split_at(16);

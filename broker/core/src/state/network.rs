@@ -157,6 +157,10 @@ impl Network {
         self.peers_by_id.is_empty()
     }
 
+    pub(crate) fn knows_activemq(&self) -> bool {
+        self.peers.iter().any(|(_, peer)| !peer.record.is_replicamq)
+    }
+
     pub(crate) fn is_watched(&self) -> bool {
         self.links.values().any(|link| link.announced.is_some())
     }

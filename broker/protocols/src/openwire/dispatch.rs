@@ -5,7 +5,7 @@ use bytes::{BufMut, BytesMut};
 use replicamq_core::header::{ORIGINAL_ID, REPLY_TO};
 use replicamq_core::jms::KEEP_PRODUCER_ID;
 use replicamq_core::network::TransferNumbers;
-use replicamq_core::provenance::Provenance;
+use replicamq_core::provenance::{Provenance, is_first_use};
 use replicamq_core::{BodyKind, Content, Conversion, Delivery, MessageView};
 use replicamq_proto::store::v1::{self as store, Header};
 
@@ -145,7 +145,8 @@ impl Encode for Forward<'_> {
     }
 
     fn write(&self, writer: &mut Writer<'_>) {
-        let id = Parts::of_send(self.message);
+        let keeps_id = self.numbers.is_none() && is_first_use(self.message);
+        let id = Parts::of_send(self.message).filter(|_| !keeps_id);
         let stored = Stored {
             id: id.as_ref(),
             forward: Some(self),

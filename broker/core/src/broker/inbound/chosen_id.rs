@@ -11,21 +11,49 @@ use replicamq_proto::store::v1::{Header, Message};
 use crate::api::command::{IdKind, Send};
 use crate::broker::Broker;
 use crate::keyspace::format;
+use crate::limits::identity::ID_PREFIX;
 use crate::message::header::ORIGINAL_ID;
-use crate::message::provenance::{set_send_id, set_served_queues};
+use crate::message::provenance::{
+    FIRST_USE_PREFIX, SEND_ID_PREFIX, set_send_id, set_served_queues,
+};
 use crate::message::view::MessageView;
-use crate::state::duplicate::{ChosenId, content_hash, digest_with_content};
+use crate::state::duplicate::{ChosenId, content_hash, digest_of_id, digest_with_content};
 use crate::state::transaction::Prepared;
 
 impl Broker {
     /// Assigns a send id, unless a broker or a JMS client library makes the message id unique.
-    pub(in crate::broker) fn identify(&mut self, message: &mut Message, id_kind: IdKind) {
-        let is_unique = message.id.is_empty()
+    pub(in crate::broker) fn identify(&mut self, send: &mut Send, is_for_topics: bool) {
+        let (message, is_assigned) = (&mut send.message, send.id_kind == IdKind::Assigned);
+        if message.id.is_empty()
             || !message.broker_path.is_empty()
-            || id_kind == IdKind::Assigned && MessageView::new(message).is_from_jms();
-        if !is_unique {
-            set_send_id(message, &self.next_send_id());
+            || is_assigned && MessageView::new(message).is_from_jms()
+        {
+            return;
         }
+        let is_copied = is_assigned && send.duplicate_key.as_ref() != Some(&message.id)
+            || is_generated(&message.id);
+        // Only bridges distinguish a first use.
+        let is_tracked =
+            is_for_topics && !self.network.is_unused() || self.network.knows_activemq();
+        let prefix = if is_copied || is_tracked && !self.claim_id(message) {
+            SEND_ID_PREFIX
+        } else {
+            FIRST_USE_PREFIX
+        };
+        set_send_id(message, &self.next_send_id(prefix));
+    }
+
+    /// Records the use of an id on any destination. Returns whether it is the first within the window.
+    fn claim_id(&mut self, message: &Message) -> bool {
+        let digest = digest_of_id(&message.id);
+        let is_first = !self.duplicates.contains(digest);
+        if message.persistent {
+            self.duplicates
+                .remember_stored(digest, &mut self.outbox.encoder);
+        } else {
+            self.duplicates.remember_volatile(digest);
+        }
+        is_first
     }
 
     /// Turns a stored message into a new send of this broker, for an operator's move, copy or retry.
@@ -33,7 +61,7 @@ impl Broker {
     pub(in crate::broker) fn reissue(&mut self, mut message: Message) -> Message {
         message.broker_path.clear();
         set_served_queues(&mut message, "");
-        set_send_id(&mut message, &self.next_send_id());
+        set_send_id(&mut message, &self.next_send_id(SEND_ID_PREFIX));
         message
     }
 
@@ -132,6 +160,13 @@ impl Broker {
         self.ids.messages += 1;
         self.unique_id(self.ids.messages)
     }
+}
+
+/// Whether an id has the form that brokers and OpenWire clients generate.
+fn is_generated(id: &str) -> bool {
+    let mut numbers = id.rsplit(':').take(3);
+    id.starts_with(ID_PREFIX)
+        || id.starts_with("ID:") && numbers.all(|it| it.parse::<i64>().is_ok())
 }
 
 /// The digest that marks a stored id as retired for releases 0.2.0 and 0.3.0. No content hashes to zero.

@@ -131,18 +131,18 @@ impl Broker {
         &mut self,
         connection: Key<Connection>,
         route: Route,
-        send: Box<Send>,
+        mut send: Box<Send>,
     ) -> Result<Prepared, Refusal> {
+        let mut targets = std::iter::once(&route.target).chain(&route.others);
+        let is_for_topics = targets.any(|target| matches!(target, Target::Topic(_)));
+        self.identify(&mut send, is_for_topics);
         let chosen_id = self.chosen_id(&send);
         let mut message = send.message;
         let key = send.duplicate_key.as_ref();
         let digest = key.map(|key| self.digest(&message.destination, key));
-        self.identify(&mut message, send.id_kind);
         self.complete(&mut message);
         self.check_claimed_user(connection, &mut message)?;
         self.set_user_id(connection, &mut message);
-        let mut targets = std::iter::once(&route.target).chain(&route.others);
-        let is_for_topics = targets.any(|target| matches!(target, Target::Topic(_)));
         let origin = self.clients.connections[connection].origin_of(&message, is_for_topics);
         if let Some(origin) = origin {
             set_sender(&mut message, origin);

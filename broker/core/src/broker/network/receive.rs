@@ -12,7 +12,7 @@ use crate::broker::Broker;
 use crate::keyspace::mqtt::long_name_digest;
 use crate::limits::identity::ID_PREFIX;
 use crate::message::header::{ORIGINAL_DESTINATION, REPLY_TO, header};
-use crate::message::provenance::identity;
+use crate::message::provenance::{identity, is_first_use};
 use crate::message::retain::is_recovered;
 use crate::state::connection::Connection;
 use crate::state::discard::DiscardReason;
@@ -175,7 +175,7 @@ fn duplicate_key(link: &Link, message: &Message) -> Option<String> {
         if is_recovered(message) {
             return None;
         }
-        // Releases before 0.4.0 assign no send ids, and clients of two brokers can choose the same id.
+        // Clients of two ReplicaMQ brokers can choose the same id.
         // ActiveMQ's ids are unique, and its broker id changes with each start.
         if first.starts_with(ID_PREFIX) {
             first.clone()
@@ -188,6 +188,12 @@ fn duplicate_key(link: &Link, message: &Message) -> Option<String> {
         return None;
     };
     let origin = header(message, ORIGINAL_DESTINATION).unwrap_or_default();
-    let (id, timestamp) = (identity(message), message.timestamp_ms);
+    // A first use loses its send id on a route through ActiveMQ.
+    let id = if is_first_use(message) {
+        &message.id
+    } else {
+        identity(message)
+    };
+    let timestamp = message.timestamp_ms;
     (!id.is_empty()).then(|| format!("\0{route}\0{origin}\0{timestamp}\0{id}"))
 }
