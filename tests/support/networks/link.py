@@ -1,14 +1,17 @@
-"""A TCP proxy between two brokers, which a test can cut or freeze."""
+"""A TCP proxy between two brokers, which a test can cut, freeze or slow down."""
 
 import contextlib
 import socket
 import threading
-from collections.abc import Sequence
+import time
+from collections.abc import Callable, Sequence
 
 from cluster_handle import free_ports
 
 Address = tuple[str, int]
 CHUNK_BYTES = 65536
+SLOW_CHUNK_BYTES = 32
+SLOW_CHUNK_SECONDS = 0.005
 
 
 class Link:
@@ -20,6 +23,8 @@ class Link:
         self.lock = threading.Lock()
         self.sockets: list[socket.socket] = []
         self.is_cut = False
+        # Data to the dialing broker arrives in small pieces.
+        self.is_slow = False
         # Set while data flows from the dialing broker, and to it.
         self.outbound, self.inbound = threading.Event(), threading.Event()
         self.restore()
@@ -63,16 +68,21 @@ class Link:
                     return
                 acceptor.connect(target)
                 self.sockets += [dialer, acceptor]
-            back = threading.Thread(target=pump, args=(acceptor, dialer, self.inbound), daemon=True)
+            arguments = (acceptor, dialer, self.inbound, lambda: self.is_slow)
+            back = threading.Thread(target=pump, args=arguments, daemon=True)
             back.start()
             pump(dialer, acceptor, self.outbound)
             back.join()
 
 
-def pump(source: socket.socket, sink: socket.socket, flowing: threading.Event) -> None:
+def pump(
+    source: socket.socket, sink: socket.socket, flowing: threading.Event, is_slow: Callable[[], bool] = lambda: False
+) -> None:
     with contextlib.suppress(OSError):
         sink.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        while data := source.recv(CHUNK_BYTES):
+        while data := source.recv(SLOW_CHUNK_BYTES if is_slow() else CHUNK_BYTES):
+            if is_slow():
+                time.sleep(SLOW_CHUNK_SECONDS)
             flowing.wait()
             sink.sendall(data)
     flowing.wait()
