@@ -347,3 +347,42 @@ fn an_offline_subscription_expires_messages_after_an_operator_removes_one() {
     ticks(&mut harness, 20);
     assert_eq!(harness.stored(b't'), 0);
 }
+
+#[test]
+fn a_message_that_expires_behind_a_transaction_and_at_the_limit_of_marks_is_deleted() {
+    let mut harness = Harness::connected(Limits {
+        durable_marks_max: 2,
+        ..dropping_expired()
+    });
+    let client = crate::ConnectionId(9);
+    harness.connect(client, Some("c"));
+    for (id, name) in [(1, "away"), (2, "present")] {
+        harness.subscribe_with(client, id, "/topic/t", |it| {
+            it.durable = Some(name.to_owned())
+        });
+    }
+    harness.send(A, "/topic/t", "held");
+    harness.send(A, "/topic/t", "marked");
+    harness.run();
+    harness.begin(client, 1);
+    for delivery in harness.delivered() {
+        let is_held = delivery.subscription.0 == 1 && delivery.message.body == "held";
+        harness.settle_delivery(
+            &delivery,
+            crate::Disposition::Accepted,
+            is_held.then_some(1),
+        );
+    }
+    harness.unsubscribe(client, 1);
+    let mut expiring = message("/topic/t", "expiring");
+    expiring.expires_ms = 2_000;
+    harness.send_with(A, expiring, |_| {});
+    harness.run();
+    ticks(&mut harness, 5);
+    for delivery in harness.delivered() {
+        harness.accept(&delivery);
+    }
+    harness.commit_transaction(client, 1);
+    ticks(&mut harness, 5);
+    assert_eq!(harness.status(crate::DestinationKind::Topic, "t").depth, 0);
+}
