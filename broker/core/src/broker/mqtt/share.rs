@@ -95,8 +95,9 @@ impl Broker {
 
     fn consumer_of(&self, (session, number): Member) -> Option<Key<Subscription>> {
         let connection = self.mqtt.sessions[session].connection?;
-        self.subscription(connection, SubscriptionId(number.into()))
-            .ok()
+        // A closing connection is removed, and its jobs are dispatched, before its session hears of it.
+        let consumers = &self.clients.connections.get(connection)?.subscriptions;
+        consumers.get(&SubscriptionId(number.into())).copied()
     }
 
     /// An offline member gets only a message that is certainly too large for this one.
@@ -121,7 +122,10 @@ impl Broker {
             return Some(Detour::ToConsumer(other.0, consumer));
         }
         let offline = larger.find(|it| {
-            least >= limit && self.qos_for(*it, message) > 0 && may_share(&self.mqtt, *it)
+            least >= limit
+                && self.mqtt.sessions[it.0].record.is_persistent
+                && self.qos_for(*it, message) > 0
+                && may_share(&self.mqtt, *it)
         });
         offline.map(Detour::ToSessionOf)
     }

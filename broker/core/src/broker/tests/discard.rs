@@ -22,6 +22,7 @@ fn limits(reason: DiscardReason) -> Limits {
         DiscardReason::Expired => return dropping_expired(),
         DiscardReason::SlowSubscriber => settings.pending_messages_max = Some(0),
         DiscardReason::ProducerGone => settings.queue_messages_max = Some(1),
+        DiscardReason::Unwanted => settings.recipient_property = Some("to".into()),
         DiscardReason::Unmatched => return with_rules([forward("q", &["other?x = 1"])]),
         DiscardReason::Failover => {
             return Limits {
@@ -162,6 +163,13 @@ fn lose_accepted(harness: &mut Harness, reason: DiscardReason) {
             operate(harness, "d", Action::EndDurable { client_id }, u64::MAX);
         }
         DiscardReason::SessionEnded => super::mqtt::end_a_session_with_two_messages(harness),
+        DiscardReason::TooLarge => super::mqtt::refuse_two_packets(harness),
+        DiscardReason::Unwanted => {
+            let client = crate::ConnectionId(9);
+            harness.connect(client, Some("c"));
+            harness.subscribe_with(client, 1, TOPIC, |one| one.durable = Some("d".to_owned()));
+            send_twice(harness, &with_header(message(TOPIC, "x"), "to", "other"));
+        }
         _ => panic!("no scenario loses a message for {reason:?}"),
     }
 }
@@ -174,7 +182,7 @@ fn counts(harness: &Harness) -> Vec<(DiscardReason, u64)> {
 
 #[test]
 fn every_reason_counts_its_own_messages() {
-    for &reason in DiscardReason::ALL {
+    for &reason in DiscardReason::ALL.iter().filter(|it| it.is_discard()) {
         let mut harness = Harness::connected(limits(reason));
         lose_sends(&mut harness, reason);
         harness.run();

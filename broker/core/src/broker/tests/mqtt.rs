@@ -8,6 +8,7 @@ mod limits;
 mod network;
 mod random;
 mod retained;
+mod share_ledger;
 mod shared;
 mod site;
 
@@ -185,6 +186,17 @@ pub(super) fn end_a_session_with_two_messages(harness: &mut Harness) {
         harness.publish(A, publication("t", text, 1));
     }
     harness.leave(D);
+}
+
+pub(super) fn refuse_two_packets(harness: &mut Harness) {
+    harness.open(D, "d", CLEAN);
+    harness.listen(D, "t", at(1));
+    for text in ["1", "2"] {
+        harness.publish(A, publication("t", text, 1));
+    }
+    for delivery in harness.delivered() {
+        harness.mqtt(D, Step::TooLarge(delivery.subscription, delivery.delivery));
+    }
 }
 
 #[test]
