@@ -140,7 +140,10 @@ impl Broker {
         is_closing: bool,
         effects: &mut Vec<Effect>,
     ) {
-        while self.flow.acknowledging.contains(&key) && self.check_overdraft().is_ok() {
+        if !self.flow.acknowledging.contains(&key) || self.check_overdraft().is_err() {
+            return;
+        }
+        for _ in 0..self.clients.connections[key].waiting.len() {
             let is_due = |line: &&Waiting| {
                 let mut all = line
                     .commands
