@@ -180,7 +180,7 @@ fn a_packet_above_the_maximum_is_discarded_and_defines_no_alias() {
     let sized = |id, bytes| changed(delivery(id, 1, 1), |it| it.body = vec![0; bytes].into());
     wire.deliver(sized(1, 20));
     wire.expect(&[]);
-    assert_eq!(wire.acknowledged(), [(1, 1)]);
+    assert!(matches!(wire.steps()[..], [Step::TooLarge(_, id)] if id.0 == 1));
     assert_eq!(wire.session.take_refusals().texts.len(), 1);
     wire.deliver(sized(2, 19));
     wire.expect(&[&[&b"\x32\x1e\0\x03a/b\0\x01\x03\x23\0\x01"[..], &[0; 19]].concat()]);

@@ -77,14 +77,14 @@ fn in_1_1_subscription_and_message_id_do() {
     for text in [
         "NACK\nsubscription:s\nmessage-id:m\\c2\nreceipt:r\n\n\0",
         "ACK\nsubscription:s\nmessage-id:m\\c1\n\n\0",
-        "ACK\nsubscription:s\nmessage-id:m:1\n\n\0",
+        "ACK\nsubscription:s\nmessage-id:m:1#13\n\n\0",
     ] {
         talk.says(text);
     }
     assert_eq!(
         talk.hears(),
         ["reject 1-12 owed=1", "accept 1-11", "accept 1-13"],
-        "of equal message ids the oldest goes first"
+        "the second of equal message ids has a suffix"
     );
     talk.says("ACK\nsubscription:s\nmessage-id:m\\c1\n\n\0");
     assert_eq!(talk.hears(), [""; 0]);

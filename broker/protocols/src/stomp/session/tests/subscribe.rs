@@ -368,7 +368,7 @@ fn a_message_of_a_jms_client_is_headers_and_a_body() {
             "content-length:2\n\na^@^@",
         ),
         (BodyType::Bytes, b"hi", "content-length:2\n\nhi^@"),
-        (BodyType::Map, b"\0\0\0\0", "content-length:0\n\n^@"),
+        (BodyType::Map, b"\0\0\0\0", "content-length:2\n\n{}^@"),
         (
             BodyType::Text,
             b"\0\0",
