@@ -26,7 +26,8 @@ impl Broker {
         } else {
             return Ok(());
         };
-        if self.formats.stored >= format::RELEASE_0_2 || !text.contains(['#', '*', '>']) {
+        let is_special = |byte| matches!(byte, b'#' | b'*' | b'>');
+        if self.formats.stored >= format::RELEASE_0_2 || !text.bytes().any(is_special) {
             return Ok(());
         }
         let is_new = |address: &Address<'_>| {
