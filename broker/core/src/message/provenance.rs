@@ -107,6 +107,19 @@ mod tests {
 
     use super::*;
 
+    #[test]
+    fn the_stored_forms_do_not_change() {
+        for (stored, fields) in [("a", ["a", "", ""]), ("a\0b\0c", ["a", "b", "c"])] {
+            let message = Message {
+                client_id: stored.to_owned(),
+                ..Message::default()
+            };
+            let read = Provenance::of(&message);
+            assert_eq!([read.sender, read.send_id, read.served_queues], fields);
+            assert_eq!(read.encode(), stored);
+        }
+    }
+
     proptest! {
         #[test]
         fn no_client_id_changes_the_other_fields(sender in "[a\0]{0,5}", id in "b?", queues in "c?") {

@@ -130,3 +130,18 @@ fn content_of(message: &Message) -> u64 {
     let (_, body) = fingerprint(message);
     checksum(body, message.destination.as_bytes())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_stored_hash_does_not_change() {
+        let message = Message {
+            destination: "/topic/t".to_owned(),
+            body: "payload".into(),
+            ..Message::default()
+        };
+        assert_eq!(content_of(&message), 0x9a20_cc16_7325_dfe6);
+    }
+}
