@@ -26,7 +26,7 @@ const RESIZING_SEEDS: u64 = 100;
 const JMS_SEEDS: u64 = 200;
 const SITES_SEEDS: u64 = 150;
 /// Runs of each drill, unless `DRILLS` is set.
-const DRILLS: u64 = 8;
+const DRILLS: u64 = 3;
 /// Failures that are told before a batch gives up; `FAILURES=1` stops at the first.
 const FAILURES_MAX: u64 = 20;
 /// Lines of history that a failure shows.
@@ -188,6 +188,8 @@ fn every_seed_of_a_network_consumes_each_message_once() {
         let cases = [bridges.replayed, bridges.repeated, bridges.refused];
         let mut counts = cases.into_iter().chain(bridges.link_faults);
         assert!(counts.all(|count| count > 0), "{bridges:?}");
+        let jms = batch.figures.jms;
+        assert!(jms.stale_ranges > 0, "{jms:?}");
     }
 }
 

@@ -17,6 +17,7 @@ use std::mem::{replace, swap};
 use replicamq_core::Broker;
 
 use crate::checkers::custody::Custody;
+use crate::jms::roaming::RoamingClient;
 use crate::random::Random;
 use crate::trace::Trace;
 use crate::workload::RECOVERY_US_MAX;
@@ -64,6 +65,7 @@ enum Task {
     Group(usize),
     Endpoint { link: usize, side: usize },
     Dial(usize),
+    Roaming,
     Fault,
     Look,
 }
@@ -77,6 +79,7 @@ pub(crate) struct Network {
     /// The group that holds the shared state.
     current: usize,
     links: Vec<Link>,
+    roaming: Option<RoamingClient>,
     /// When each connector next checks whether it has to dial.
     redials_us: Vec<u64>,
     fault_us: u64,
@@ -109,7 +112,9 @@ impl Network {
         first.trace.line(0, || format!("{plan:?}"));
         let custody = Custody::new(plan.groups.len(), plan.rules.clone());
         first.checkers.join_network(custody, plan.durables.len());
+        let shared = plan.shared_queue().filter(|_| random.chance(500_000));
         Self {
+            roaming: shared.map(|(feed, homes)| RoamingClient::new(feed, homes, first)),
             random,
             now_us: 0,
             groups,
@@ -156,6 +161,9 @@ impl Network {
         if self.fault_us < self.healed_us() {
             next = next.min((self.fault_us, Task::Fault));
         }
+        if let Some(client) = &self.roaming {
+            next = next.min((client.wake_us(), Task::Roaming));
+        }
         for (group, world) in self.groups.iter().enumerate() {
             next = next.min((world.next_us().unwrap_or(u64::MAX), Task::Group(group)));
         }
@@ -187,6 +195,11 @@ impl Network {
                 }
                 Task::Endpoint { link, side } => self.run_endpoint(link, side),
                 Task::Dial(connector) => self.dial(connector),
+                Task::Roaming => {
+                    let mut client = self.roaming.take().expect("it was due");
+                    client.turn(self.enter(client.group));
+                    self.roaming = Some(client);
+                }
                 Task::Fault => self.link_fault(),
                 Task::Look => self.look(),
             }

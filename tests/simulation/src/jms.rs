@@ -6,6 +6,7 @@
 mod application;
 mod commands;
 mod consumer;
+pub(crate) mod roaming;
 mod transport;
 
 use std::collections::BTreeSet;

@@ -223,6 +223,18 @@ impl NetworkPlan {
         });
     }
 
+    /// A queue that has consumers in several groups, and those groups.
+    pub(super) fn shared_queue(&self) -> Option<(Feed, Vec<usize>)> {
+        (0..self.rules.ordered_queues.len())
+            .map(Feed::Queue)
+            .find_map(|feed| {
+                let consumers = self.consumers.iter().filter(|one| one.feed == feed);
+                let mut groups: Vec<usize> = consumers.map(|one| one.group).collect();
+                groups.dedup();
+                (groups.len() > 1).then_some((feed, groups))
+            })
+    }
+
     /// The bridges that published messages cross, as pairs of sender and receiver.
     pub(super) fn topic_hops(&self) -> Vec<(usize, usize)> {
         let groups = 0..self.groups.len();

@@ -471,20 +471,16 @@ impl Ledger {
     }
 }
 
-/// The number in a message's id.
+/// The number in a message's body. Ids prove nothing, because producers reuse them.
 pub(crate) fn number(message: &Message) -> usize {
-    number_in(&message.id)
+    number_in(&message.body)
 }
 
-pub(crate) fn number_in(id: &str) -> usize {
-    let number = id
-        .trim_start_matches("ID:")
-        .strip_prefix('m')
-        .map(str::parse);
-    match number {
-        Some(Ok(number)) => number,
-        _ => panic!("no producer sent {id:?}"),
-    }
+/// A body ends with `m` and its number. OpenWire puts a length in front.
+pub(crate) fn number_in(body: &[u8]) -> usize {
+    let digits = body.rsplit(|byte| *byte == b'm').next();
+    let number = digits.and_then(|digits| str::from_utf8(digits).ok()?.parse().ok());
+    number.unwrap_or_else(|| panic!("no producer sent {body:?}"))
 }
 
 /// What consumers select by.

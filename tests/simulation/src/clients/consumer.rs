@@ -175,7 +175,7 @@ impl World {
                         .odd
                         .is_some_and(|wanted| wanted != odd)
                     {
-                        let text = format!("client {client} gets {}", delivery.message.id);
+                        let text = format!("client {client} gets m{}", number(&delivery.message));
                         self.checkers.fail("selected", &text);
                     }
                     if !self.consumer(client).is_auto() {

@@ -4,7 +4,7 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use replicamq_core::{Command, Effect, Peer, Receipt, Send, TransactionId};
+use replicamq_core::{Command, Effect, IdKind, Peer, Receipt, Send, TransactionId};
 use replicamq_proto::store::v1::{Format, Header, Message};
 
 use super::Work;
@@ -18,6 +18,35 @@ use crate::world::{FAULTS_FROM_US, Phase, World};
 const AHEAD_MAX: u64 = 10;
 /// Messages of a transaction.
 const TRANSACTION_MAX: u64 = 4;
+
+/// The number of ids that different messages share.
+const SHARED_IDS: usize = 3;
+
+/// How a producer names a message, and so how the broker recognizes its retry.
+#[derive(Debug, Clone, Copy)]
+enum Naming {
+    /// A unique id, which is also the duplicate key.
+    Unique,
+    /// A shared id as the key, so only the content tells a retry from another message.
+    Reused,
+    /// The id and timestamp of a received message, as a worker copies them, with a key of its own.
+    Copied,
+}
+
+impl Naming {
+    /// Consecutive messages are named alike, so that equal ids meet in one batch or prefetch buffer.
+    fn of(message: usize) -> Self {
+        [Self::Unique, Self::Reused, Self::Copied][message / 8 % 3]
+    }
+
+    fn id(self, message: usize) -> String {
+        match self {
+            Self::Unique => format!("m{message}"),
+            Self::Reused => format!("reused{}", message % SHARED_IDS),
+            Self::Copied => format!("copied{}", message % SHARED_IDS),
+        }
+    }
+}
 
 /// Messages that are stored or not together: one, or a transaction.
 #[derive(Debug)]
@@ -189,6 +218,8 @@ impl World {
         let mut messages = Vec::new();
         for message in numbers {
             let padding = self.random.below(plan.message_bytes_max);
+            let padding = ".".repeat(usize::try_from(padding).expect("a small number"));
+            let naming = Naming::of(message);
             let (prefix, priority) = if plan.is_jms {
                 ("ID:", self.random.pick(&[4, 4, 4, 4, 0, 9]))
             } else {
@@ -197,7 +228,11 @@ impl World {
             messages.push((
                 message,
                 Message {
-                    id: format!("{prefix}m{message}"),
+                    id: format!("{prefix}{}", naming.id(message)),
+                    timestamp_ms: match naming {
+                        Naming::Copied => calendar::unix_ms(0, 0),
+                        Naming::Unique | Naming::Reused => 0,
+                    },
                     destination: place.address(),
                     persistent: true,
                     expires_ms,
@@ -207,10 +242,7 @@ impl World {
                         name: "odd".to_owned(),
                         value: is_odd(message).to_string(),
                     }],
-                    body: Bytes::from(vec![
-                        b'.';
-                        usize::try_from(padding).expect("a small number")
-                    ]),
+                    body: Bytes::from(format!("{padding}m{message}")),
                     ..Message::default()
                 },
             ));
@@ -293,7 +325,7 @@ impl Unit {
             transaction,
             receipt: None,
         });
-        for (_, message) in &self.messages {
+        for message in &self.messages {
             commands.push(send(message, Some(transaction), None));
         }
     }
@@ -304,7 +336,7 @@ impl Unit {
         match self.ends {
             Ends::Single => {
                 let messages = self.messages.iter();
-                commands.extend(messages.map(|(_, message)| send(message, None, receipt)));
+                commands.extend(messages.map(|message| send(message, None, receipt)));
             }
             Ends::Commit => commands.push(Command::Commit {
                 transaction,
@@ -319,13 +351,18 @@ impl Unit {
 }
 
 fn send(
-    message: &Message,
+    (number, message): &(usize, Message),
     transaction: Option<TransactionId>,
     receipt: Option<Receipt>,
 ) -> Command {
+    let (key, id_kind) = match Naming::of(*number) {
+        Naming::Unique => (message.id.clone(), IdKind::Assigned),
+        Naming::Reused => (message.id.clone(), IdKind::Key),
+        Naming::Copied => (format!("key{number}"), IdKind::Assigned),
+    };
     Command::Send(Box::new(Send {
-        duplicate_key: Some(message.id.clone()),
-        id_kind: replicamq_core::IdKind::Assigned,
+        duplicate_key: Some(key),
+        id_kind,
         message: message.clone(),
         schedule: None,
         transaction,

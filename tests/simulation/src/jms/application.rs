@@ -122,10 +122,7 @@ impl Application {
             Ok(frames) if !occurs(world, self.behavior.disconnect_ppm) => frames,
             ended => {
                 self.log(world, format_args!("is interrupted: {:?}", ended.err()));
-                transport.close(world);
-                self.consumer.interrupt();
-                self.is_rollback_only = !self.batch.is_empty();
-                return;
+                return self.interrupt(world, transport);
             }
         };
         for frame in frames {
@@ -156,6 +153,30 @@ impl Application {
             transport.send(world, &command);
         }
         self.transport = Some(transport);
+    }
+
+    fn interrupt(&mut self, world: &mut World, transport: Transport) {
+        transport.close(world);
+        self.consumer.interrupt();
+        self.is_rollback_only = !self.batch.is_empty();
+    }
+
+    /// For a network, whose checker follows no dead letters.
+    pub(super) fn without_rejections(mut self) -> Self {
+        self.behavior.reject_ppm = 0;
+        self
+    }
+
+    /// Disconnects, so that the next turn may be in another group. The client keeps its copies.
+    pub(super) fn leave(&mut self, world: &mut World) {
+        if let Some(transport) = self.transport.take() {
+            self.log(world, format_args!("leaves its group"));
+            self.interrupt(world, transport);
+        }
+        // The epochs of another group say nothing about these commits.
+        for commit in self.in_doubt.iter_mut().chain(&mut self.commit) {
+            commit.epoch = Epoch(u64::MAX);
+        }
     }
 
     fn restore(&mut self, world: &mut World) {

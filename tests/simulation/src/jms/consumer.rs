@@ -121,7 +121,7 @@ impl Consumer {
     pub(super) fn admit(&mut self, message: Message) -> Option<Dispatch> {
         let id = message.message_id.expect("a delivery has an id");
         let dispatch = Dispatch {
-            number: number_in(&id.to_string()),
+            number: number_in(&message.content.unwrap_or_default()),
             id,
             priority: message.priority,
             is_redelivered: message.redelivery_counter > 0,
