@@ -10,6 +10,7 @@ import paho.mqtt.client as paho
 import proton
 import pytest
 
+from cluster_handle import free_ports
 from support.clients.matrix_peers import PROTOCOLS, Note, Serialized, as_text, peers
 from support.clients.stomp import Bare
 
@@ -44,7 +45,7 @@ def with_types(values):
 @pytest.fixture
 def connect(broker):
     with peers() as connect:
-        yield lambda protocol, **options: connect(protocol, broker, **options)
+        yield lambda protocol, node=broker, **options: connect(protocol, node, **options)
 
 
 @pytest.fixture
@@ -87,16 +88,18 @@ def test_large_bodies(carry):
 
 @pytest.mark.long
 @pytest.mark.parametrize("source", PROTOCOLS)
-def test_a_body_above_the_limit_of_a_stored_message(broker, connect, topic, source):
+def test_a_body_above_the_limit_of_a_stored_message(start_broker, connect, topic, source):
+    # Proton sends no heartbeats while the test waits for another client.
+    broker = start_broker(f'amqp = "tcp://127.0.0.1:{free_ports(1)[0]}?wireFormat.idleTimeout=0"')
     body = random.Random(2).randbytes(34 << 20)
-    consumers = [connect(target) for target in PROTOCOLS if target != "stomp"]
+    consumers = [connect(target, broker) for target in PROTOCOLS if target != "stomp"]
     for consumer in consumers:
         consumer.subscribe(topic)
     # stomp.py needs minutes to receive a frame of this size.
     with Bare(broker.stomp) as stomp, stomp.socket.makefile("rb") as stream:
         stomp.send(f"CONNECT\n\n\0SUBSCRIBE\ndestination:{topic}\nreceipt:1\n\n\0".encode())
         assert [stomp.frame().split()[0] for _ in range(2)] == [b"CONNECTED", b"RECEIPT"]
-        connect(source).send(topic, Note(body))
+        connect(source, broker).send(topic, Note(body))
         for line in stream:
             if line == b"content-length:%d\n" % len(body):
                 break
