@@ -78,7 +78,7 @@ impl ZooKeeper {
 
     /// The server of `with-zookeeper`, or a new one if the tests run without that script.
     /// Other tests use it at the same time, so a test must keep to its own path and never stop it.
-    pub(crate) fn shared() -> io::Result<Self> {
+    pub fn shared() -> io::Result<Self> {
         let Ok(address) = std::env::var("TEST_ZOOKEEPER") else {
             return Self::start();
         };

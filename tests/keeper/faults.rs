@@ -11,7 +11,7 @@ use tokio::io::AsyncReadExt;
 use tokio::net::TcpListener;
 use zookeeper_client as zk;
 
-use crate::node::{Node, PATIENCE, client, config, json, names, rank};
+use crate::node::{Node, PATIENCE, client, config, empty_zookeeper, json, names, rank};
 
 #[tokio::test]
 async fn a_node_waits_for_a_zookeeper_that_is_not_there_yet() {
@@ -152,7 +152,7 @@ async fn place_of_a(client: &zk::Client, says: impl Fn(&Value) -> bool) -> Value
 /// A node that was cut off, and in whose place another process was meanwhile, is told before anybody can find it.
 #[tokio::test]
 async fn who_was_succeeded_hears_what_it_lacks_before_it_is_a_member() {
-    let zookeeper = ZooKeeper::start().unwrap();
+    let zookeeper = empty_zookeeper().await;
     let client = client(&zookeeper.address).await;
     let mut node = Node::start(config(&zookeeper.address, "a"));
     assert_eq!(node.joined().await.1, Standing::New);
@@ -195,7 +195,7 @@ async fn who_was_succeeded_hears_what_it_lacks_before_it_is_a_member() {
 /// Its master counts on it from then on: the original must not vote as if nothing had happened.
 #[tokio::test]
 async fn the_original_of_a_store_that_is_being_filled_counts_no_more() {
-    let zookeeper = ZooKeeper::start().unwrap();
+    let zookeeper = empty_zookeeper().await;
     let client = client(&zookeeper.address).await;
     let of = |store: &str, is_filling| MembershipConfig {
         store: store.to_owned(),
@@ -218,7 +218,7 @@ async fn the_original_of_a_store_that_is_being_filled_counts_no_more() {
 
 #[tokio::test]
 async fn a_second_process_under_one_id_is_refused_and_the_first_stays() {
-    let zookeeper = ZooKeeper::start().unwrap();
+    let zookeeper = empty_zookeeper().await;
     let mut first = Node::start(config(&zookeeper.address, "a"));
     first.keeper(|_| true).await;
     let mut copy = config(&zookeeper.address, "a");
@@ -262,7 +262,7 @@ async fn crash(config: MembershipConfig, timeout: Duration) -> (i64, zk::Session
 
 #[tokio::test]
 async fn the_znode_of_a_process_that_is_known_to_be_gone_is_not_waited_for() {
-    let zookeeper = ZooKeeper::start().unwrap();
+    let zookeeper = empty_zookeeper().await;
     let first = config(&zookeeper.address, "a");
     let mut second = config(&zookeeper.address, "a");
     second.predecessors = vec!["before".to_owned(), first.incarnation.clone()];
@@ -282,7 +282,7 @@ async fn the_znode_of_a_process_that_is_known_to_be_gone_is_not_waited_for() {
 
 #[tokio::test]
 async fn the_znode_of_a_process_that_crashed_is_waited_for() {
-    let zookeeper = ZooKeeper::start().unwrap();
+    let zookeeper = empty_zookeeper().await;
     let first = config(&zookeeper.address, "a");
     let (old, _) = crash(first, Duration::from_secs(2)).await;
     let mut second = Node::start(config(&zookeeper.address, "a"));
@@ -294,7 +294,7 @@ async fn the_znode_of_a_process_that_crashed_is_waited_for() {
 
 #[tokio::test]
 async fn a_znode_that_somebody_deleted_is_made_again() {
-    let zookeeper = ZooKeeper::start().unwrap();
+    let zookeeper = empty_zookeeper().await;
     let mut node = Node::start(config(&zookeeper.address, "a"));
     let old = rank(&node.keeper(|_| true).await, "a");
     let person = client(&zookeeper.address).await;
@@ -310,7 +310,7 @@ async fn a_znode_that_somebody_deleted_is_made_again() {
 
 #[tokio::test]
 async fn what_strangers_leave_among_the_members_harms_nobody() {
-    let zookeeper = ZooKeeper::start().unwrap();
+    let zookeeper = empty_zookeeper().await;
     let mut node = Node::start(config(&zookeeper.address, "a"));
     node.keeper(|_| true).await;
     let person = client(&zookeeper.address).await;

@@ -1,15 +1,14 @@
 //! Creating a cluster's path under access lists, and which cluster keeps a contested path.
 
 use replicamq_cluster::{MembershipConfig, Past, RefusedMembership, Standing};
-use replicamq_harness::zookeeper::ZooKeeper;
 use replicamq_quorum::{Epoch, Position};
 use zookeeper_client as zk;
 
-use crate::node::{Node, client, config};
+use crate::node::{Node, client, config, empty_zookeeper};
 
 #[tokio::test]
 async fn clusters_share_a_parent_and_need_no_access_to_it() {
-    let zookeeper = ZooKeeper::start().unwrap();
+    let zookeeper = empty_zookeeper().await;
     let start = |path: &str, password: &str| {
         Node::start(MembershipConfig {
             path: path.to_owned(),
@@ -40,7 +39,7 @@ async fn clusters_share_a_parent_and_need_no_access_to_it() {
 
 #[tokio::test]
 async fn only_a_cluster_that_never_had_a_master_yields_to_a_node_with_data() {
-    let zookeeper = ZooKeeper::start().unwrap();
+    let zookeeper = empty_zookeeper().await;
     let with_data = |path: &str, node: &str, cluster: &str| {
         Node::start(MembershipConfig {
             path: path.to_owned(),

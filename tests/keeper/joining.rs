@@ -5,15 +5,14 @@ use std::time::Duration;
 use replicamq_cluster::{
     KeeperAccess, MembershipEvent, Operator, Past, RefusedMembership, Standing,
 };
-use replicamq_harness::zookeeper::ZooKeeper;
 use replicamq_quorum::{Epoch, NodeId, Position};
 use serde_json::json;
 
-use crate::node::{Node, client, config, json, names, rank};
+use crate::node::{Node, client, config, empty_zookeeper, json, names, rank};
 
 #[tokio::test]
 async fn what_a_newer_build_laid_out_is_not_touched() {
-    let zookeeper = ZooKeeper::start().unwrap();
+    let zookeeper = empty_zookeeper().await;
     let mut node = Node::start(config(&zookeeper.address, "a"));
     node.joined().await;
     drop(node);
@@ -34,7 +33,7 @@ async fn what_a_newer_build_laid_out_is_not_touched() {
 
 #[tokio::test]
 async fn three_join_a_fourth_is_refused_and_all_can_be_read() {
-    let zookeeper = ZooKeeper::start().unwrap();
+    let zookeeper = empty_zookeeper().await;
     let mut nodes = Vec::new();
     for name in ["a", "b", "c"] {
         let mut node = Node::start(config(&zookeeper.address, name));
@@ -99,7 +98,7 @@ async fn three_join_a_fourth_is_refused_and_all_can_be_read() {
 
 #[tokio::test]
 async fn six_that_come_at_once_do_not_exceed_three() {
-    let zookeeper = ZooKeeper::start().unwrap();
+    let zookeeper = empty_zookeeper().await;
     let names = ["a", "b", "c", "d", "e", "f"];
     let mut nodes: Vec<_> = names
         .iter()
@@ -125,7 +124,7 @@ async fn six_that_come_at_once_do_not_exceed_three() {
 
 #[tokio::test]
 async fn a_claim_has_one_winner_and_everybody_learns_who() {
-    let zookeeper = ZooKeeper::start().unwrap();
+    let zookeeper = empty_zookeeper().await;
     let mut nodes: Vec<_> = ["a", "b", "c"]
         .iter()
         .map(|name| Node::start(config(&zookeeper.address, name)))
@@ -173,7 +172,7 @@ async fn a_claim_has_one_winner_and_everybody_learns_who() {
 
 #[tokio::test]
 async fn a_wiped_or_replaced_directory_is_recognised_until_it_is_filled() {
-    let zookeeper = ZooKeeper::start().unwrap();
+    let zookeeper = empty_zookeeper().await;
     let start = |name: &str, store: &str| {
         let mut config = config(&zookeeper.address, name);
         store.clone_into(&mut config.store);
@@ -229,7 +228,7 @@ async fn a_wiped_or_replaced_directory_is_recognised_until_it_is_filled() {
 
 #[tokio::test]
 async fn an_older_copy_of_a_directory_is_recognised_until_it_is_filled() {
-    let zookeeper = ZooKeeper::start().unwrap();
+    let zookeeper = empty_zookeeper().await;
     let client = client(&zookeeper.address).await;
     let past = |sequence: u64, promised: u64, joins: u64| Past {
         held: Position::new(1, sequence),
@@ -297,7 +296,7 @@ async fn an_older_copy_of_a_directory_is_recognised_until_it_is_filled() {
 
 #[tokio::test]
 async fn what_does_not_fit_is_refused_with_the_cure() {
-    let zookeeper = ZooKeeper::start().unwrap();
+    let zookeeper = empty_zookeeper().await;
     let mut first = Node::start(config(&zookeeper.address, "a"));
     let (cluster, _) = first.joined().await;
 
@@ -327,7 +326,7 @@ async fn what_does_not_fit_is_refused_with_the_cure() {
 
 #[tokio::test]
 async fn a_password_keeps_others_out() {
-    let zookeeper = ZooKeeper::start().unwrap();
+    let zookeeper = empty_zookeeper().await;
     let start = |name: &str, password: Option<&str>| {
         let mut config = config(&zookeeper.address, name);
         config.password = password.map(str::to_owned);
@@ -351,7 +350,7 @@ async fn a_password_keeps_others_out() {
 /// The others could read nothing any more, and no master could be elected.
 #[tokio::test]
 async fn a_node_that_has_its_password_before_the_others_is_one_of_them() {
-    let zookeeper = ZooKeeper::start().unwrap();
+    let zookeeper = empty_zookeeper().await;
     let mut config = config(&zookeeper.address, "b");
     let mut first = Node::start(self::config(&zookeeper.address, "a"));
     first.joined().await;
@@ -379,7 +378,7 @@ async fn named_by(node: &mut Node) -> String {
 
 #[tokio::test]
 async fn the_cluster_may_live_below_a_chroot() {
-    let zookeeper = ZooKeeper::start().unwrap();
+    let zookeeper = empty_zookeeper().await;
     let mut node = Node::start(config(&format!("{}/common", zookeeper.address), "a"));
     node.joined().await;
     let client = client(&zookeeper.address).await;
@@ -391,7 +390,7 @@ async fn the_cluster_may_live_below_a_chroot() {
 
 #[tokio::test]
 async fn what_a_node_advertises_reaches_the_others() {
-    let zookeeper = ZooKeeper::start().unwrap();
+    let zookeeper = empty_zookeeper().await;
     let (mut a, mut b) = (
         Node::start(config(&zookeeper.address, "a")),
         Node::start(config(&zookeeper.address, "b")),
@@ -439,7 +438,7 @@ async fn what_a_node_advertises_reaches_the_others() {
 
 #[tokio::test]
 async fn a_keeper_that_lost_everything_takes_the_cluster_from_the_stores() {
-    let zookeeper = ZooKeeper::start().unwrap();
+    let zookeeper = empty_zookeeper().await;
     let mut config = config(&zookeeper.address, "a");
     config.cluster = Some("the-old-one".to_owned());
     let mut node = Node::start(config);
@@ -476,7 +475,7 @@ async fn a_keeper_that_lost_everything_takes_the_cluster_from_the_stores() {
 /// It was left out until it came, and the replaced one stayed among those who count.
 #[tokio::test]
 async fn a_place_counts_for_who_has_it_from_the_moment_it_is_given() {
-    let zookeeper = ZooKeeper::start().unwrap();
+    let zookeeper = empty_zookeeper().await;
     let mut nodes: Vec<_> = ["a", "b", "c"]
         .iter()
         .map(|name| Node::start(config(&zookeeper.address, name)))
@@ -506,7 +505,7 @@ async fn a_place_counts_for_who_has_it_from_the_moment_it_is_given() {
 /// filled, and could elect together with one that lagged behind.
 #[tokio::test]
 async fn who_brings_nothing_to_a_cluster_made_anew_must_be_filled() {
-    let zookeeper = ZooKeeper::start().unwrap();
+    let zookeeper = empty_zookeeper().await;
     let start = |name: &str, brings: bool| {
         let mut config = config(&zookeeper.address, name);
         config.cluster = brings.then(|| "the-old-one".to_owned());
@@ -530,7 +529,7 @@ async fn who_brings_nothing_to_a_cluster_made_anew_must_be_filled() {
 /// As above, when the id alone was left.
 #[tokio::test]
 async fn who_brings_nothing_to_places_made_anew_must_be_filled() {
-    let zookeeper = ZooKeeper::start().unwrap();
+    let zookeeper = empty_zookeeper().await;
     let mut node = Node::start(config(&zookeeper.address, "a"));
     let (cluster, standing) = node.joined().await;
     assert_eq!(standing, Standing::New);

@@ -5,6 +5,7 @@ use std::time::Duration;
 use replicamq_cluster::{
     Membership, MembershipConfig, MembershipEvent, Past, RefusedMembership, Standing,
 };
+use replicamq_harness::zookeeper::ZooKeeper;
 use replicamq_quorum::{Keeper, NodeId};
 use tokio::sync::mpsc;
 use zookeeper_client as zk;
@@ -126,6 +127,17 @@ pub(crate) fn rank(keeper: &Keeper, node: &str) -> i64 {
         .iter()
         .find(|member| member.node.as_str() == node);
     member.expect("it is present").rank
+}
+
+/// The shared server, with a new chroot in its address. A test that stops ZooKeeper starts its own.
+pub(crate) async fn empty_zookeeper() -> ZooKeeper {
+    let mut zookeeper = ZooKeeper::shared().expect("ZooKeeper starts");
+    let root = format!("/keeper-{:x}", rand::random::<u64>());
+    let open = zk::CreateMode::Persistent.with_acls(zk::Acls::anyone_all());
+    let created = client(&zookeeper.address).await.mkdir(&root, &open).await;
+    created.expect("anyone may create a znode");
+    zookeeper.address += &root;
+    zookeeper
 }
 
 /// A person with zkCli.
