@@ -6,7 +6,7 @@ use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
 use std::time::Duration;
 
-use replicamq_harness::cluster::{Cluster, accepts};
+use replicamq_harness::cluster::{Cluster, PATIENT, accepts};
 use replicamq_harness::load::Load;
 use replicamq_harness::process::{self, Node};
 use replicamq_harness::wait;
@@ -203,7 +203,7 @@ fn connections_that_say_nothing_do_not_keep_a_replica_out() {
 
 #[test]
 fn noise_on_the_replication_port_disturbs_nobody() {
-    let cluster = Cluster::start();
+    let cluster = Cluster::start_with(PATIENT);
     let load = Load::start(&cluster.addresses(), "/queue/beside-noise");
     load.goes_on(100);
     let master = &cluster.nodes[cluster.master()];

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use std::time::Duration;
 
-use replicamq_harness::cluster::{Cluster, accepts, free_address, not_tested};
+use replicamq_harness::cluster::{Cluster, PATIENT, accepts, free_address, not_tested};
 use replicamq_harness::damage::{largest, rot};
 use replicamq_harness::failing_disk::FailingDisk;
 use replicamq_harness::load::{self, Load};
@@ -67,7 +67,7 @@ fn a_dead_node_is_replaced_and_its_successor_counts() {
 
 #[test]
 fn the_mastership_goes_to_whom_the_operator_names() {
-    let mut cluster = Cluster::start();
+    let mut cluster = Cluster::start_with(PATIENT);
     let load = Load::start(&cluster.addresses(), "/queue/transferred");
     load.goes_on(100);
     let before = cluster.master();

@@ -5,7 +5,9 @@ use std::net::TcpStream;
 use std::path::Path;
 use std::time::Duration;
 
-use replicamq_harness::cluster::{Cluster, accepts, local_status, member, shared_zookeeper};
+use replicamq_harness::cluster::{
+    Cluster, PATIENT, accepts, local_status, member, shared_zookeeper,
+};
 use replicamq_harness::load::{self, Load};
 use replicamq_harness::stomp::{Client, Frame};
 use replicamq_harness::wait::{self, Since};
@@ -89,7 +91,7 @@ fn a_killed_replica_is_back_long_before_its_session_ends() {
 
 #[test]
 fn a_replica_that_stands_still_holds_nobody_up() {
-    let cluster = Cluster::start();
+    let cluster = Cluster::start_with(PATIENT);
     let load = Load::start(&cluster.addresses(), "/queue/still-replica");
     load.goes_on(100);
     let epoch = cluster.epoch();

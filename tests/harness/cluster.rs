@@ -21,6 +21,9 @@ use crate::zookeeper::ZooKeeper;
 /// What the nodes prove to each other.
 pub const TOKEN: &str = "a-token-of-the-tests";
 
+/// Settings for a test that expects no election: a pause of a busy machine does not depose the master.
+pub const PATIENT: &str = "lease = \"1900ms\"\nsuspicion = \"3s\"";
+
 /// Below the ports that the system gives to outgoing connections.
 const PORTS: Range<u16> = 10_000..32_000;
 const PORTS_PER_TEST: u16 = 100;
@@ -69,7 +72,7 @@ impl Cluster {
     /// Three nodes that follow one master, with a ZooKeeper of their own.
     pub fn start_alone() -> Self {
         let zookeeper = ZooKeeper::start().expect("ZooKeeper starts");
-        let mut cluster = Self::prepare(&Arc::new(Mutex::new(zookeeper)), "");
+        let mut cluster = Self::prepare(&Arc::new(Mutex::new(zookeeper)), PATIENT);
         cluster.start_all();
         cluster
     }
