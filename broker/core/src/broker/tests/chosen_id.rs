@@ -132,7 +132,7 @@ fn an_id_from_before_an_upgrade_matches_any_content_only_once() {
     harness.broker.set_cluster_format(5);
     // Release 0.1.0 stores the id alone, like any other key.
     harness.send_with(A, message("q", "first"), |send| {
-        send.duplicate_key = Some("1".to_owned())
+        send.duplicate_key = Some("1".to_owned());
     });
     harness.run();
     fail_over(&mut harness, 6);

@@ -358,7 +358,7 @@ fn a_message_that_expires_behind_a_transaction_and_at_the_limit_of_marks_is_dele
     harness.connect(client, Some("c"));
     for (id, name) in [(1, "away"), (2, "present")] {
         harness.subscribe_with(client, id, "/topic/t", |it| {
-            it.durable = Some(name.to_owned())
+            it.durable = Some(name.to_owned());
         });
     }
     harness.send(A, "/topic/t", "held");

@@ -102,7 +102,7 @@ fn put_application(sections: &Sections<'_>, was_scheduled: bool, out: &mut Bytes
                 let name = Reader::new(key).value().ok().and_then(Value::text);
                 match name {
                     Some(DUPLICATE_KEY) => {
-                        _ = map.raw(key).raw(value).string(RECEIVED_KEY).raw(value)
+                        _ = map.raw(key).raw(value).string(RECEIVED_KEY).raw(value);
                     }
                     Some(RECEIVED_KEY) => {}
                     Some(name) if was_scheduled && is_scheduling(name) => {}
