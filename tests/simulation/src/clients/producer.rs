@@ -39,6 +39,14 @@ impl Naming {
         [Self::Unique, Self::Reused, Self::Copied][message / 8 % 3]
     }
 
+    /// The broker replaces 0 by the time of arrival.
+    fn timestamp_ms(self) -> u64 {
+        match self {
+            Self::Copied => calendar::unix_ms(0, 0),
+            Self::Unique | Self::Reused => 0,
+        }
+    }
+
     fn id(self, message: usize) -> String {
         match self {
             Self::Unique => format!("m{message}"),
@@ -229,10 +237,7 @@ impl World {
                 message,
                 Message {
                     id: format!("{prefix}{}", naming.id(message)),
-                    timestamp_ms: match naming {
-                        Naming::Copied => calendar::unix_ms(0, 0),
-                        Naming::Unique | Naming::Reused => 0,
-                    },
+                    timestamp_ms: naming.timestamp_ms(),
                     destination: place.address(),
                     persistent: true,
                     expires_ms,
