@@ -91,8 +91,8 @@ fn a_report_says_how_to_see_the_seed_again() {
 }
 
 /// Of drills on ordinary machines, several faults each: the longest outages.
-fn outages_ms(fault: Fault) -> Vec<u64> {
-    let mut worst: Vec<u64> = (0..drills())
+fn outages_ms(fault: Fault, seeds: u64) -> Vec<u64> {
+    let mut worst: Vec<u64> = (0..seeds)
         .map(|seed| {
             let outcome = drill(seed, Some(fault));
             assert_eq!(outcome.violation, None, "drill {seed} of {fault:?}");
@@ -112,38 +112,39 @@ fn outages_ms(fault: Fault) -> Vec<u64> {
 /// Its streams reset at once: nobody waits for a session or a lease.
 #[test]
 fn a_killed_master_costs_clients_less_than_a_second() {
-    assert!(outages_ms(Fault::KillMaster).last() < Some(&1_000));
+    assert!(outages_ms(Fault::KillMaster, drills()).last() < Some(&1_000));
 }
 
 /// The successor has everything, and nobody has to notice anything.
 #[test]
 fn a_master_that_hands_over_costs_clients_less_than_a_fifth_of_a_second() {
-    assert!(outages_ms(Fault::Transfer).last() < Some(&200));
+    assert!(outages_ms(Fault::Transfer, drills()).last() < Some(&200));
 }
 
 /// Only its silence tells.
 #[test]
 fn a_master_cut_off_costs_clients_less_than_two_seconds() {
-    assert!(outages_ms(Fault::CutMaster).last() < Some(&2_000));
+    assert!(outages_ms(Fault::CutMaster, drills()).last() < Some(&2_000));
 }
 
 /// It hears a quorum, which sees nothing wrong: only its own clock tells.
 #[test]
 fn a_master_whose_disk_hangs_costs_clients_less_than_four_seconds() {
-    assert!(outages_ms(Fault::HungMaster).last() < Some(&4_000));
+    assert!(outages_ms(Fault::HungMaster, drills()).last() < Some(&4_000));
 }
 
 /// The others would have it stand, and it cannot: a quorum without it is enough.
 #[test]
 fn a_replica_whose_disk_hangs_costs_clients_less_than_four_seconds() {
-    assert!(outages_ms(Fault::HungReplica).last() < Some(&4_000));
+    assert!(outages_ms(Fault::HungReplica, drills()).last() < Some(&4_000));
 }
 
 /// It says that it would promise, and would stand before the other, but does not. Where its
 /// log ends later, nobody else may lead before one of them comes back: so not in the worst case.
 #[test]
 fn a_replica_without_zookeeper_is_not_waited_for() {
-    let outages_ms = outages_ms(Fault::DeafReplica);
+    // A median needs more samples than the other drills.
+    let outages_ms = outages_ms(Fault::DeafReplica, drills().max(8));
     assert!(outages_ms[outages_ms.len() / 2] < 4_000);
 }
 
