@@ -27,6 +27,9 @@ use crate::util::slab::Key;
 /// The destinations of one message that are checked. Each takes two keys of the duplicate window.
 const DESTINATIONS_MAX: usize = 1_000;
 
+/// Begins the client id of a migration's tracking subscriptions.
+const TRACKING_PREFIX: &str = "replicamq-migrate-";
+
 /// The result of checking the destinations of a forwarded message.
 #[derive(Debug, Default)]
 pub(in crate::broker) struct BridgedCopies {
@@ -69,12 +72,20 @@ impl Broker {
         let Some(message) = publication.filter(|it| !is_recovered(it)) else {
             return true;
         };
-        if self.network.links[&connection].bridge.remote.is_replicamq {
+        let remote = &self.network.links[&connection].bridge.remote;
+        if remote.is_replicamq {
             served::contains(message, self.address(Target::Queue(queue)))
         } else {
             // ActiveMQ sends no list. It creates a queue when it learns of a consumer.
-            !self.feeds[queue].consumers.is_empty()
+            !self.feeds[queue].consumers.is_empty() || self.is_migrating_from(&remote.name)
         }
+    }
+
+    /// `migrate --prepare` creates ActiveMQ's idle queues here, and their messages follow later.
+    fn is_migrating_from(&self, broker_name: &str) -> bool {
+        let first = (format!("{TRACKING_PREFIX}{broker_name}"), String::new());
+        let next = self.durables.by_name.range(&first..).next();
+        next.is_some_and(|((client_id, _), _)| *client_id == first.0)
     }
 
     /// Whether `connection` is a bridge, and any bridge from the same broker carries `target`.
