@@ -8,6 +8,7 @@ from contextlib import closing
 
 import pytest
 
+from cluster_handle import caught_up
 from deployments import Installation, master_of, zookeeper_on_default_port
 from support.brokers.nodes import until
 from support.clients.jms import Jms, java_shell
@@ -128,13 +129,15 @@ def receive(connection, queue=QUEUE):
         return [client("receive") for _ in TEXTS]
 
 
-def assert_survives_the_master(connect, group):
+def assert_survives_the_master(connect, group, confirms_early=False):
     until("every broker is ready", lambda: all(broker.passes("ready") for broker in group))
     master = master_of(group)
     assert [broker for broker in group if broker.accepts(broker.port)] == [master]
     with connect(*group) as client:
         for text in TEXTS:
             client("send", QUEUE, text)
+        if confirms_early:
+            until("the replicas have the messages", lambda: caught_up(master.get("/api/v1/status").json()))
         master.kill()
         client("subscribe", QUEUE)
         assert [client("receive") for _ in TEXTS] == TEXTS
@@ -207,7 +210,7 @@ def test_replicated_leveldb_with_identical_settings_on_one_host(start, connect, 
         sync="local_disk",
         zkPath="/activemq/leveldb-stores",
     )
-    assert_survives_the_master(connect, [start(adapter) for _ in range(3)])
+    assert_survives_the_master(connect, [start(adapter) for _ in range(3)], confirms_early=True)
 
 
 @pytest.mark.long
