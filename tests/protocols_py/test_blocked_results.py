@@ -8,6 +8,7 @@ from proton import Delivery, Message
 from support.brokers.nodes import until
 from support.brokers.servers import Broker
 from support.clients.amqp import Amqp
+from support.clients.matrix_peers import Note, peers
 from support.clients.stomp import Client
 from support.clients.workers import queue_status, remaining
 
@@ -119,6 +120,22 @@ def test_a_producer_that_empties_its_own_full_queue_is_still_slowed(limited, nam
             inbox.take()[0].settle()
             assert client.outcome(delivery).remote_state == Delivery.ACCEPTED
             assert sum(bool(it.remote_state) for it in sent) == count
+
+
+def test_a_jms_job_stays_until_an_earlier_asynchronous_send_is_stored(limited, name):
+    full = f"full.{name}"
+    fill(limited, name, full, f"{name}.later")
+    with peers() as connect:
+        worker = connect("openwire", limited, options="?jms.useAsyncSend=true")
+        worker.send(f"/queue/{full}", Note("result"))
+        worker.subscribe(f"/queue/{name}")
+        worker.receive()
+        worker.send(f"/queue/{name}.later", Note("after the acknowledgement"))
+        until("the later send is stored", lambda: queue_status(limited, f"{name}.later")["depth"] == 2)
+        depth = queue_status(limited, name)["depth"]
+        assert limited.command("queue", "purge", full, "--yes").returncode == 0
+        until("the job is removed", lambda: not queue_status(limited, name)["depth"])
+    assert (depth, remaining(limited, full)) == (1, [b"result"])
 
 
 def test_an_mqtt_job_stays_until_its_result_is_stored(limited, paho, name):
