@@ -20,7 +20,10 @@ from support.clients.stomp import Client
 Address = tuple[str, int]
 # A worker leaves after this time without a job.
 IDLE_SECONDS = 0.5
+CLOSE_SECONDS = 3
 JOBS_PER_CONNECTION_MAX = 150
+# A failing job takes until this many have been prefetched.
+BACKLOG = 4
 FAILURE_RATE = 0.05
 # The wrappers of the clients report a lost connection by a failed assertion.
 DISCONNECTED = (OSError, AssertionError, stomp.exception.StompException, proton.ProtonException, LinkError)
@@ -59,7 +62,7 @@ class Ledger:
 
 
 def stomp_worker(version: str, mode: str, ledger: Ledger, address: Address, name: str) -> None:
-    """A failure aborts the acknowledgement. The worker then finishes the job, and acknowledges the same frame again."""
+    """After a failure, the worker aborts, finishes the job, acknowledges the same frame again, and leaves."""
     client = Client(address, version)
     try:
         client.subscribe(f"/queue/{name}", mode)
@@ -68,10 +71,13 @@ def stomp_worker(version: str, mode: str, ledger: Ledger, address: Address, name
                 return
             frame = frames[turn]
             if not ledger.attempt(frame.body):
+                client.inbox.wait(turn + BACKLOG, IDLE_SECONDS / 5)
                 transaction = client.connection.begin()
                 client.ack(frame, transaction=transaction)
                 client.with_receipt(client.connection.abort, transaction)
                 ledger.attempt(frame.body)
+                client.ack(frame)
+                return
             client.ack(frame)
     finally:
         close(client.connection)
@@ -79,6 +85,8 @@ def stomp_worker(version: str, mode: str, ledger: Ledger, address: Address, name
 
 def amqp_worker(ledger: Ledger, address: Address, name: str) -> None:
     with Amqp("amqp://{}:{}".format(*address)) as client:
+        # Proton's close waits for its whole timeout if the broker dies meanwhile.
+        client.blocking.timeout = client.container.timeout = CLOSE_SECONDS
         inbox = client.receiver(name)
         for _ in ledger.turns():
             inbox.link.flow(20 - inbox.link.credit - len(inbox.received))
