@@ -76,11 +76,11 @@ def test_a_hostile_name_stays_text_and_its_peer_can_be_released(network, log_in,
     plain = "n" * len(HOSTILE)
     pump = proxy.pump
 
-    def rewriting(source, sink, flowing):
+    def rewriting(source, *others):
         def recv(size):
             return source.recv(size).replace(plain.encode(), HOSTILE.encode())
 
-        pump(SimpleNamespace(recv=recv, shutdown=source.shutdown), sink, flowing)
+        pump(SimpleNamespace(recv=recv, shutdown=source.shutdown), *others)
 
     monkeypatch.setattr(proxy, "pump", rewriting)
     a, b = network.brokers(["a", plain])
