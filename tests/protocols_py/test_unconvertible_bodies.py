@@ -151,7 +151,8 @@ def test_an_object_reaches_stomp_serialized(broker, connect, name, options):
     for text in ("small", random.Random(1).randbytes(700_000).hex()):
         jms.send(f"/queue/{name}", Note(Serialized(text)))
         body = stomp.receive().body
-        assert (body[:2], body.endswith(text.encode())) == (b"\xac\xed", True)
+        # The Java client ends the stream with a reset marker.
+        assert (body[:2], body.endswith(text.encode() + b"\x79")) == (b"\xac\xed", True)
 
 
 def test_a_low_limit_does_not_apply_to_an_uncompressed_map(limited, connect, name):
