@@ -13,6 +13,7 @@ import pytest
 from cluster_handle import ask, free_ports
 from support.activemq.broker import PLAIN, ActiveMQ
 from support.brokers.nodes import WAIT_SECONDS, Standalone, until
+from support.clients import mqtt
 from support.clients.stomp import Client
 
 DOCS = Path(__file__).resolve().parents[2] / "docs"
@@ -30,6 +31,9 @@ pending_messages_max = 1
 [[policy]]
 queue = "filtered"
 forward_to = [{ to = "queue://selected", selector = "wanted = 'yes'" }]
+[[policy]]
+topic = "addressed"
+recipient_property = "to"
 """
 
 
@@ -199,6 +203,22 @@ def unmatched(site):
     return site.drain("/queue/selected")
 
 
+def unwanted(site):
+    with site.client("c") as client:
+        client.subscribe("/topic/addressed", ack="client-individual", **DURABLE)
+        client.send("/topic/addressed", "lost", to="other")
+        client.send("/topic/addressed", "kept", to="c")
+        return until_marker(client, "/topic/addressed")
+
+
+def too_large(site):
+    with mqtt.Client() as device:
+        device.connect(site.broker.address("mqtt"), MaximumPacketSize=300).subscribe("small")
+        site.send("/topic/small", "lost".ljust(300))
+        site.send("/topic/small", "kept")
+        return device.drain_texts("small")
+
+
 def producer_gone(site):
     with site.client() as client:
         client.send("/queue/full", "kept")
@@ -234,7 +254,8 @@ AS_IN_ACTIVEMQ = [
     rolled_back,
     durable_deleted,
 ]
-ON_REQUEST = [slow_subscriber, purged, queue_deleted, schedule_removed, session_ended, unmatched]
+ON_REQUEST = [slow_subscriber, purged, queue_deleted, schedule_removed, session_ended, unmatched, unwanted, too_large]
+NOT_DISCARDS = {"acknowledged", "forwarded", "moved", "dead_lettered"}
 # The rows of the differences page for defaults that discard where ActiveMQ does not.
 DIFFERENCES = {
     producer_gone: "A send that flow control blocks when its connection ends",
@@ -277,6 +298,7 @@ def test_activemq_discards_the_same_message(activemq, scenario):
 def test_every_reason_has_a_scenario_and_every_difference_is_documented(replicamq):
     section = (DOCS / "monitoring.md").read_text().split("## Discarded messages")[1].split("\n## ")[0]
     documented = set(re.findall(r"^\| `(\w+)`", section, re.MULTILINE))
-    assert documented == set(replicamq.discarded()) == {scenario.__name__ for scenario in SCENARIOS}
+    assert documented == {it["reason"] for it in replicamq.broker.get("/api/v1/status").json()["removed"]}
+    assert documented - NOT_DISCARDS == set(replicamq.discarded()) == {scenario.__name__ for scenario in SCENARIOS}
     page = (DOCS / "activemq-differences.md").read_text()
     assert [row for row in DIFFERENCES.values() if f"\n| {row}" not in page] == []
