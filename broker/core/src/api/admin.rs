@@ -12,7 +12,6 @@ use crate::api::command::Peer;
 use crate::api::ids::{ConnectionId, SubscriptionId};
 use crate::api::refusal::Refusal;
 pub use crate::keyspace::definitions::Revision;
-use crate::state::discard::RemovalReason;
 
 /// The kind and name of a queue or topic.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -268,7 +267,8 @@ pub struct DestinationDetails {
     pub enqueue_times_ms: [f64; 3],
     pub bytes_max: u64,
     pub is_dead_letter_queue: bool,
-    pub removed: Vec<(RemovalReason, u64)>,
+    /// The names of the reasons, with their counts.
+    pub removed: Vec<(&'static str, u64)>,
 }
 
 /// The numbers of a durable subscription that are not in its `DurableStatus`.

@@ -1,4 +1,4 @@
-//! What the broker records about the send that made a message. Consumers do not see it, so they cannot copy it.
+//! The broker's record of the send that made a message. Consumers do not see it, so they cannot copy it.
 //!
 //! It is stored in `Message::client_id`, which every release preserves and none delivers: either the sender
 //! alone, or the three fields of [`Provenance`] separated by NUL.

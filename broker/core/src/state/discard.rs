@@ -128,8 +128,9 @@ impl RemovalCounts {
         }
     }
 
-    pub(crate) fn to_vec(&self) -> Vec<(RemovalReason, u64)> {
-        self.0.clone()
+    pub(crate) fn by_name(&self) -> Vec<(&'static str, u64)> {
+        let all = self.0.iter();
+        all.map(|(reason, count)| (reason.name(), *count)).collect()
     }
 }
 

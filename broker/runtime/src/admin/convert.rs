@@ -125,16 +125,14 @@ pub(crate) fn waiting(node: &Node) -> Vec<wire::WaitingProducer> {
     waiting.collect()
 }
 
-pub(crate) fn removal_count(
-    (reason, count): (replicamq_core::RemovalReason, u64),
-) -> wire::DiscardCount {
-    let reason = reason.name().to_owned();
+pub(crate) fn removal_count((reason, count): (&str, u64)) -> wire::DiscardCount {
+    let reason = reason.to_owned();
     wire::DiscardCount { reason, count }
 }
 
 pub(crate) fn removal_counts(counters: &[replicamq_core::Discarded]) -> Vec<wire::DiscardCount> {
     let counts = counters
         .iter()
-        .map(|it| removal_count((it.reason, it.count)));
+        .map(|it| removal_count((it.reason.name(), it.count)));
     counts.collect()
 }

@@ -59,7 +59,7 @@ impl Broker {
             Target::Topic(key) => &self.topics[key].usage,
         };
         DestinationDetails {
-            removed: usage.removed.to_vec(),
+            removed: usage.removed.by_name(),
             producers: self.producers.of(&self.aim_at(target)).len(),
             expired: counters.expired,
             oldest_ms: self.known_oldest_ms(target),
