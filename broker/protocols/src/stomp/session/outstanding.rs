@@ -10,6 +10,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
+use replicamq_core::header::ORIGINAL_ID;
 use replicamq_core::{Delivery, DeliveryId};
 use replicamq_proto::store::v1::{Header, Message};
 
@@ -17,8 +18,6 @@ pub(super) type Deliveries = Vec<(DeliveryId, Arc<Message>)>;
 
 /// Twice the largest prefetch.
 const RETURNED_MAX: usize = 1 << 17;
-
-const ORIGINAL_ID: &str = "original-message-id";
 
 /// The first deliveries of the messages that went back after a NACK or ABORT, by the hash of their ids.
 /// The client still has those frames, and may acknowledge one of them instead of its redelivery.
