@@ -97,6 +97,8 @@ pub struct Node {
     quorum: Quorum,
     service: Service,
     site: SiteHost,
+    /// Other brokers compete for the lock of this store.
+    has_standbys: bool,
     /// Counts masterships and brokers, to tell their loads apart.
     boots: u64,
     /// Reads that the store has yet to answer.
@@ -120,6 +122,7 @@ impl Node {
             config,
             service: Service::Closed,
             site: SiteHost::default(),
+            has_standbys: false,
             boots: 0,
             loads: 0,
             cluster_format: None,
@@ -324,6 +327,7 @@ impl Node {
     /// See [`Quorum::limit_lease`].
     #[doc(hidden)]
     pub fn limit_lease(&mut self, ends_ms: u64) {
+        self.has_standbys = true;
         self.quorum.limit_lease(ends_ms);
     }
 
@@ -407,7 +411,10 @@ impl Node {
             Err(error) => Err(error),
         };
         match built {
-            Ok((epoch, broker)) => {
+            Ok((epoch, mut broker)) => {
+                if self.quorum.size() > 1 || self.has_standbys || self.site().is_some() {
+                    broker.spread_backlogs();
+                }
                 self.service = Service::Open(Box::new(Open {
                     broker,
                     sealed_ms: 0,

@@ -34,6 +34,7 @@ pub(crate) mod ends;
 pub(crate) mod flow;
 pub(crate) mod origin;
 mod outstanding;
+pub(crate) mod pacing;
 pub(crate) mod pending;
 pub(crate) mod prefetch;
 pub(crate) mod ranges;
@@ -184,6 +185,7 @@ pub(crate) struct Subscription {
     pub(crate) mode: AcknowledgeMode,
     pub(crate) credit: Credit,
     pub(crate) prefetch_policy: PrefetchPolicy,
+    pub(crate) supply: pacing::Supply,
     /// Its outstanding deliveries that take no room in its client.
     handed_over: HandedOver,
     /// Owed when it has used its credit, or nothing more comes for it.
@@ -235,6 +237,7 @@ impl Subscription {
             mode: new.mode,
             credit: Credit::Outstanding(new.credit),
             prefetch_policy: PrefetchPolicy::default(),
+            supply: pacing::Supply::Unlimited,
             handed_over: HandedOver {
                 last: DeliveryId(0),
                 count: 0,

@@ -33,6 +33,7 @@ pub(in crate::broker) struct Dispatcher {
     /// Those who wait until they are drained, and may be now.
     pub(in crate::broker) drains: BTreeSet<Key<Subscription>>,
     pub(super) gathering: Gathering,
+    pub(in crate::broker) spreading: super::gather::Spreading,
     /// How many consumers have joined queues with `strict_order_dispatch`.
     pub(in crate::broker) ordered_consumers: i64,
 }

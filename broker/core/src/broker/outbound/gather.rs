@@ -1,16 +1,50 @@
-//! A queue whose first consumer waits for others, so that they share what it has: its message groups above all.
+//! Delays dispatching for a while, so that consumers which arrive one by one share a queue's messages and groups.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::api::effect::Effect;
 use crate::broker::Broker;
 use crate::broker::outbound::expiry::is_due;
 use crate::state::connection::Subscription;
+use crate::state::connection::pacing::Supply;
 use crate::state::queue::feed::{Feed, Owner};
 use crate::util::slab::Key;
 
 /// Queues that wait: until when.
 pub(in crate::broker) type Gathering = BTreeSet<(u64, Key<Feed>)>;
+
+/// The time that the other consumers of a recovered backlog have to reconnect after the first.
+const SPREADING_MS: u64 = 1_000;
+
+/// The backlogs that this master has inherited.
+#[derive(Debug, Default)]
+pub(in crate::broker) struct Spreading {
+    /// They have had no consumer yet.
+    waiting: BTreeSet<Key<Feed>>,
+    ends_ms: BTreeMap<Key<Feed>, u64>,
+}
+
+impl Spreading {
+    /// Returns the limit for a new consumer of a feed.
+    pub(in crate::broker) fn admit(&mut self, key: Key<Feed>, now_ms: u64) -> Supply {
+        if self.waiting.remove(&key) {
+            self.ends_ms
+                .insert(key, now_ms.saturating_add(SPREADING_MS));
+        }
+        if self.ends_ms.contains_key(&key) {
+            Supply::Spreading
+        } else {
+            Supply::Unlimited
+        }
+    }
+
+    fn take_ended(&mut self, now_ms: u64) -> Vec<Key<Feed>> {
+        let ended = self
+            .ends_ms
+            .extract_if(.., |_, end_ms| is_due(*end_ms, SPREADING_MS, now_ms));
+        ended.map(|(key, _)| key).collect()
+    }
+}
 
 impl Broker {
     /// One more consumer has come.
@@ -59,5 +93,36 @@ impl Broker {
         for consumer in consumers {
             self.refill(consumer, effects);
         }
+    }
+
+    /// Keeps the first consumer that reconnects from prefetching a whole recovered backlog.
+    #[doc(hidden)]
+    pub fn spread_backlogs(&mut self) {
+        let queues = self.queues_by_name.keys().copied();
+        self.dispatcher.spreading.waiting =
+            queues.filter(|key| self.feeds[*key].depth() > 0).collect();
+    }
+
+    pub(in crate::broker) fn end_spreading(&mut self, effects: &mut Vec<Effect>) {
+        for key in self.dispatcher.spreading.take_ended(self.now_ms) {
+            self.serve_evenly(key, effects);
+        }
+    }
+
+    /// Lifts the limits of a feed's consumers. All rejoin the rotation before any gets a message.
+    fn serve_evenly(&mut self, key: Key<Feed>, effects: &mut Vec<Effect>) {
+        let Some(feed) = self
+            .feeds
+            .get_mut(key)
+            .filter(|it| !it.consumers.is_empty())
+        else {
+            return;
+        };
+        for consumer in &feed.consumers {
+            self.clients.subscriptions[*consumer].supply = Supply::Unlimited;
+        }
+        let until_ms = *feed.gathers_until_ms.get_or_insert(self.now_ms);
+        self.dispatcher.gathering.insert((until_ms, key));
+        self.serve_all(key, effects);
     }
 }

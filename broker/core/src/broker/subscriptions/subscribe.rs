@@ -216,6 +216,8 @@ impl Broker {
         self.feeds[key].consumers.push(consumer);
         self.apply_dispatch_order(key, consumer);
         self.gather(key);
+        self.clients.subscriptions[consumer].supply =
+            self.dispatcher.spreading.admit(key, self.now_ms);
         self.note_consumers(key);
         let feed = &mut self.feeds[key];
         if feed.takes_all() {

@@ -89,7 +89,7 @@ impl Subscription {
     }
 
     /// How many of its deliveries its client has not handed over yet, as far as is known.
-    fn ahead(&self) -> usize {
+    pub(super) fn ahead(&self) -> usize {
         self.outstanding.len() - self.handed_over.count
     }
 
@@ -136,7 +136,7 @@ impl Clients {
         memory: &Memory,
     ) -> Room {
         let subscription = &self.subscriptions[key];
-        if !subscription.has_credit() {
+        if !subscription.has_credit() || self.is_paced(subscription) {
             return Room::Full;
         }
         let of = subscription.connection;
