@@ -8,6 +8,7 @@ pub(crate) mod command;
 pub(crate) mod connector;
 pub(crate) mod cron;
 pub(crate) mod effect;
+pub(crate) mod handover;
 pub(crate) mod ids;
 #[doc(hidden)]
 pub mod jms;

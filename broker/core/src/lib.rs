@@ -41,6 +41,8 @@ pub use api::command::{BodyStep, ClientKind};
 pub use api::connector::ConnectorRules;
 pub use api::cron::{Cron, CronError};
 pub use api::effect::{Delivery, Effect, LoadRequest, Note};
+#[doc(hidden)]
+pub use api::handover::{DrainStep, Unfinished};
 pub use api::ids::DeliveryId;
 pub use api::ids::{ConnectionId, Receipt, SubscriptionId, TransactionId};
 #[doc(hidden)]

@@ -10,6 +10,6 @@ mod node;
 pub use event::{Effect, Event, Now};
 #[doc(hidden)]
 pub use event::{SiteEffect, SiteEvent};
-#[doc(hidden)]
-pub use node::SITE_READER;
 pub use node::{Config, Node};
+#[doc(hidden)]
+pub use node::{DRAIN_MS, Drained, SITE_READER};

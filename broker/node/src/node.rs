@@ -4,6 +4,7 @@ mod admin;
 mod definitions;
 mod disk;
 mod format;
+mod handover;
 mod reconfigure;
 mod site;
 #[cfg(test)]
@@ -16,6 +17,7 @@ use replicamq_core::admin::StoredDefinitions;
 use replicamq_core::{BootError, Broker, Command, ConnectionId, LoadRequest};
 use replicamq_quorum::{Epoch, Message, NodeId, Quorum, Recovered, Role, Sequence, TransferError};
 
+pub use self::handover::{DRAIN_MS, Drained};
 pub use self::site::SITE_READER;
 use self::site::{Drain, SiteHost};
 use crate::boot::{Boot, Step};
@@ -97,6 +99,10 @@ pub struct Node {
     quorum: Quorum,
     service: Service,
     site: SiteHost,
+    handover: Option<handover::Handover>,
+    drained: Option<Drained>,
+    /// A drain for a stop has ended, so dispatching never resumes.
+    is_stopping: bool,
     /// Other brokers compete for the lock of this store.
     has_standbys: bool,
     /// Counts masterships and brokers, to tell their loads apart.
@@ -122,6 +128,9 @@ impl Node {
             config,
             service: Service::Closed,
             site: SiteHost::default(),
+            handover: None,
+            drained: None,
+            is_stopping: false,
             has_standbys: false,
             boots: 0,
             loads: 0,
@@ -149,13 +158,14 @@ impl Node {
                     .step(event, now.monotonic_ms, &mut self.quorum_effects);
                 self.quorum_moved(now, effects);
                 if tick && let Some(successor) = self.quorum.successor_for_removal() {
-                    drop(self.transfer(Some(&successor), now, effects));
+                    drop(self.drain_and_transfer(Some(&successor), DRAIN_MS, now, effects));
                 }
                 if tick && let Some(better) = self.quorum.better_copy() {
                     // Who refuses now is asked again later.
                     drop(self.transfer(Some(&better), now, effects));
                 }
                 if tick {
+                    self.continue_handover(now, effects);
                     self.tick_site(now, effects);
                 }
                 if tick && self.may_serve(now) && !self.is_draining() {
@@ -388,7 +398,14 @@ impl Node {
 
     fn close_broker(&mut self, effects: &mut Vec<Effect>) {
         if !matches!(self.service, Service::Closed) {
+            let unfinished = self.broker().map(Broker::unfinished).unwrap_or_default();
             self.service = Service::Closed;
+            if self.handover.take().is_some() {
+                self.drained = Some(Drained {
+                    duration_ms: 0,
+                    unfinished,
+                });
+            }
             self.broker_effects.clear();
             effects.push(Effect::Retire);
         }

@@ -166,6 +166,13 @@ impl Quorum {
         matches!(&self.state, State::Master(master) if master.leaving.is_some())
     }
 
+    /// Whether this master's successor has the whole log, and has been told to stand.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_called_successor(&self) -> bool {
+        matches!(&self.state, State::Master(master) if master.leaving.as_ref().is_some_and(|it| it.told))
+    }
+
     /// Whether this node is the one to whom we hand over: to it we are no obstacle.
     pub(crate) fn is_successor(&self, node: &NodeId) -> bool {
         match &self.state {

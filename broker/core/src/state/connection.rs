@@ -354,6 +354,7 @@ pub(crate) struct Clients {
     favoured: Option<Key<Connection>>,
     standstill: Standstill,
     suspects: broken::Suspects,
+    pub(crate) drain: pacing::Drain,
 }
 
 impl Clients {
@@ -371,6 +372,7 @@ impl Clients {
             favoured: None,
             standstill: Standstill::default(),
             suspects: broken::Suspects::default(),
+            drain: pacing::Drain::default(),
         }
     }
 

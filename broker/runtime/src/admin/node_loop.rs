@@ -1,11 +1,12 @@
 //! The interface through which administrative jobs use the node loop, on the node's thread.
 
 use replicamq_core::admin::{Request, Response};
-use replicamq_node::Node;
+use replicamq_node::{Drained, Node};
+use replicamq_proto::admin::v1::TransferResponse;
 use replicamq_quorum::NodeId;
 use replicamq_site::{Outcome, Refusal};
 use replicamq_storage::Storage;
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
 
 use super::AdminError;
 use crate::network::board::DialStatus;
@@ -54,4 +55,15 @@ pub(crate) trait NodeLoop {
 
     /// Passes all committed entries to the store at the end of this turn. Fails without the master's lease.
     fn apply_committed(&mut self) -> Result<(), AdminError>;
+
+    /// Begins a transfer after a drain of up to `drain_ms`. With `None`, it only checks that one is possible.
+    fn hand_over(
+        &mut self,
+        to: Option<NodeId>,
+        drain_ms: Option<u64>,
+        force: bool,
+    ) -> Result<TransferResponse, AdminError>;
+
+    /// Changes at the end of each drain.
+    fn drained(&self) -> watch::Receiver<Drained>;
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use bytes::Bytes;
 use replicamq_core::{ConnectionId, Effect};
@@ -18,6 +19,8 @@ use crate::network::Connectors;
 use crate::network::board::DialStatus;
 use crate::run::engine::direct;
 use crate::run::moderation::Moderation;
+
+const RESPONSES_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// The client ports in their two states, and the connections behind them.
 #[derive(Debug)]
@@ -124,6 +127,19 @@ impl Clients {
             reads,
         };
         Ok(())
+    }
+
+    /// Gives the connections a moment to take their last responses, which they write at once.
+    pub(crate) async fn await_responses(&self) {
+        let is_pending =
+            |it: &Outbox| !it.sender.is_closed() && it.sender.capacity() < it.sender.max_capacity();
+        let taken = async {
+            while self.outboxes.values().any(is_pending) {
+                tokio::task::yield_now().await;
+            }
+        };
+        // A client that has stopped reading repeats its requests on the next master.
+        drop(tokio::time::timeout(RESPONSES_TIMEOUT, taken).await);
     }
 
     /// Drops every client without a word, so that it tries another node.

@@ -5,6 +5,7 @@
 
 mod client_io;
 pub(super) mod direct;
+pub(super) mod handover;
 mod tick;
 mod wakeup;
 
@@ -91,6 +92,7 @@ pub(crate) struct Engine {
     pub(crate) storage: Box<dyn Storage>,
     pub(crate) network: Network,
     pub(super) site: SiteIo,
+    pub(super) handover: handover::Handover,
     /// Set if the store has a lock for which brokers compete.
     pub(super) seat: Option<Seat>,
     pub(crate) clients: Clients,
@@ -138,10 +140,17 @@ impl Runner {
         let began_ms = clock::monotonic_ms();
         let stop = pin!(stopped(stop));
         let mut stop = gated(stop);
+        let mut is_stopping = false;
         loop {
-            let wakeup = self.wait(|engine, context| match stop.poll_unpin(context) {
-                Poll::Ready(()) => Poll::Ready(Wakeup::Stop),
-                Poll::Pending => engine.poll_all(asked, context),
+            let wakeup = self.wait(|engine, context| {
+                if !is_stopping && stop.poll_unpin(context).is_ready() {
+                    is_stopping = true;
+                    engine.node.drain_for_stop(now(), &mut engine.effects);
+                }
+                if is_stopping && !engine.node.awaits_consumers() {
+                    return Poll::Ready(Wakeup::Stop);
+                }
+                engine.poll_all(asked, context)
             });
             let wakeup = wakeup.await;
             let engine = self.engine();
@@ -213,6 +222,7 @@ impl Engine {
         };
         if let Ok(done) = timeout(FINISH_MAX, finished).await {
             done?;
+            self.clients.await_responses().await;
         } else if self.has_unshipped() {
             tracing::warn!("stopping before the standby site has confirmed the last changes");
         } else if self.seat.is_some() {
@@ -447,6 +457,7 @@ impl Engine {
                     self.operators.clear();
                     self.requests.clear();
                     self.decisions.forget();
+                    self.handover.has_closed_ports = false;
                     self.clients.close().await?;
                 }
                 Effect::Unreadable { reason } => anyhow::bail!("{reason}"),
@@ -454,7 +465,7 @@ impl Engine {
         }
         self.effects = effects;
         self.clients.flush();
-        Ok(())
+        self.follow_handover().await
     }
 
     fn for_quorum(&mut self, effect: QuorumEffect) -> anyhow::Result<()> {
@@ -489,7 +500,7 @@ impl Engine {
             QuorumEffect::Lease { held } => {
                 if self.seat.is_some() && !held {
                     tracing::warn!("the lease has lapsed; client requests are paused");
-                } else if self.is_standalone() {
+                } else if self.is_standalone() || (!held && self.node.broker().is_none()) {
                     tracing::debug!(held, "lease changed");
                 } else if held && self.site.is_configured() {
                     tracing::info!("quorum established");

@@ -2,11 +2,11 @@
 
 use replicamq_core::admin::{Request, Response};
 use replicamq_core::{Operation, Progress};
-use replicamq_node::Node;
+use replicamq_node::{DRAIN_MS, Drained, Node};
 use replicamq_proto::admin::v1::TransferResponse;
 use replicamq_quorum::{NodeId, Role, TransferError};
 use replicamq_storage::Storage;
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
 
 use crate::admin::{AdminError, Asked, NodeLoop, Reply};
 use crate::network::board::DialStatus;
@@ -32,7 +32,7 @@ impl Engine {
                 dry_run,
                 force,
                 answer,
-            } => drop(answer.send(self.hand_over(to, dry_run, force))),
+            } => drop(answer.send(self.hand_over(to, (!dry_run).then_some(DRAIN_MS), force))),
             Asked::Operate { operation, answer } => self.operate(operation, answer),
             Asked::Transactions { .. } if self.node.is_held_by_site(now()) => {
                 asked.fail(self.not_serving());
@@ -65,32 +65,6 @@ impl Engine {
         let choices = std::iter::once(None).chain(quorum.voters().map(Some));
         let mut ready = choices.filter_map(|to| quorum.successor(to).ok());
         ready.find(|node| self.board.missing_protection(node).is_none())
-    }
-
-    fn hand_over(
-        &mut self,
-        to: Option<NodeId>,
-        dry_run: bool,
-        force: bool,
-    ) -> Result<TransferResponse, AdminError> {
-        if self.seat.is_some() {
-            let refusal = "the master of a shared directory or a SQL database cannot choose its successor: if there is a standby, stop the master, and the standby takes over at once";
-            return Err(AdminError::Refused(refusal.to_owned()));
-        }
-        let refused = |error: TransferError| AdminError::Refused(error.to_string());
-        let to = to.or_else(|| self.protected_successor());
-        let to = self.node.quorum().successor(to.as_ref()).map_err(refused)?;
-        if let Some(missing) = self.board.missing_protection(&to).filter(|_| !force) {
-            return Err(AdminError::Refused(format!(
-                "{to} lacks the master's {missing}, so it could admit clients that are refused now: copy them to it, or use `replicamq cluster transfer {to} --force`"
-            )));
-        }
-        if !dry_run {
-            self.node
-                .transfer(Some(&to), now(), &mut self.effects)
-                .map_err(refused)?;
-        }
-        Ok(self.board.handover(&self.node, &to))
     }
 }
 
@@ -183,5 +157,35 @@ impl NodeLoop for Engine {
         }
         self.node.apply_committed(&mut self.effects);
         Ok(())
+    }
+
+    fn hand_over(
+        &mut self,
+        to: Option<NodeId>,
+        drain_ms: Option<u64>,
+        force: bool,
+    ) -> Result<TransferResponse, AdminError> {
+        if self.seat.is_some() {
+            let refusal = "the master of a shared directory or a SQL database cannot choose its successor: if there is a standby, stop the master, and the standby takes over at once";
+            return Err(AdminError::Refused(refusal.to_owned()));
+        }
+        let refused = |error: TransferError| AdminError::Refused(error.to_string());
+        let to = to.or_else(|| self.protected_successor());
+        let to = self.node.quorum().successor(to.as_ref()).map_err(refused)?;
+        if let Some(missing) = self.board.missing_protection(&to).filter(|_| !force) {
+            return Err(AdminError::Refused(format!(
+                "{to} lacks the master's {missing}, so it could admit clients that are refused now: copy them to it, or use `replicamq cluster transfer {to} --force`"
+            )));
+        }
+        if let Some(drain_ms) = drain_ms {
+            self.node
+                .drain_and_transfer(Some(&to), drain_ms, now(), &mut self.effects)
+                .map_err(refused)?;
+        }
+        Ok(self.board.handover(&self.node, &to))
+    }
+
+    fn drained(&self) -> watch::Receiver<Drained> {
+        self.handover.drained.subscribe()
     }
 }

@@ -46,6 +46,7 @@ use crate::base::memory::Shares;
 use crate::base::repeats::Repeats;
 use crate::listener::{InProcess, Reserved};
 use crate::network::Connectors;
+use crate::run::engine::handover::Handover;
 
 /// A standby that is told to stop waits so long for its last attempt to take the lock.
 const LAST_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
@@ -243,6 +244,7 @@ impl Process {
             storage: backend.storage,
             network: backend.network,
             site: SiteIo::default(),
+            handover: Handover::default(),
             clients: self.clients(std::mem::take(ports)),
             group_commit: GroupCommit::new().context("create a timer")?,
             board,

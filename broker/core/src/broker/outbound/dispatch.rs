@@ -135,6 +135,9 @@ impl Broker {
     ) -> bool {
         let feed = &mut self.feeds[key];
         let next = feed.ready(lane).expect("a message was ready");
+        if self.clients.withholds(key, next, turn) {
+            return false;
+        }
         // Who alone gets messages gets all groups.
         let group = groups::group(&next.message).filter(|_| feed.exclusive().is_none());
         let owner = group.and_then(|group| feed.groups.owner(group));
@@ -219,6 +222,9 @@ impl Broker {
         effects: &mut Vec<Effect>,
     ) {
         self.tell_dispatched(to, Source::Feed(key), &entry.message);
+        self.clients
+            .drain
+            .note_delivery(&entry, &self.queues_by_name);
         let feed = &mut self.feeds[key];
         let begins_group = feed.groups.begin(&entry.message, to);
         let (held, sequence) = (entry.held, entry.sequence);
@@ -278,7 +284,9 @@ impl Broker {
                 self.feeds[key].groups.note_early(owner);
                 break;
             }
-            if self.clients.room(owner, &self.limits, &self.memory) != Room::Free {
+            if self.clients.withholds(key, next, owner)
+                || self.clients.room(owner, &self.limits, &self.memory) != Room::Free
+            {
                 break;
             }
             let groups = &mut self.feeds[key].groups;

@@ -1,8 +1,11 @@
-//! Delays dispatching for a while, so that consumers which arrive one by one share a queue's messages and groups.
+//! Delays dispatching for a while, so that consumers which arrive one by one share a queue's messages and groups,
+//! or can finish their work before a handover.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::api::effect::Effect;
+use crate::api::handover::{DrainStep, Unfinished};
+use crate::api::ids::ConnectionId;
 use crate::broker::Broker;
 use crate::broker::outbound::expiry::is_due;
 use crate::state::connection::Subscription;
@@ -124,5 +127,32 @@ impl Broker {
         let until_ms = *feed.gathers_until_ms.get_or_insert(self.now_ms);
         self.dispatcher.gathering.insert((until_ms, key));
         self.serve_all(key, effects);
+    }
+
+    /// After [`DrainStep::Off`], the next tick resumes dispatching.
+    #[doc(hidden)]
+    pub fn set_drain_step(&mut self, step: DrainStep) {
+        if self.clients.drain.step == step {
+            return;
+        }
+        self.clients.set_drain_step(step, &self.queues_by_name);
+        if step == DrainStep::Off {
+            let consumed = self.feeds.iter().filter(|(_, it)| !it.consumers.is_empty());
+            self.dispatcher
+                .spreading
+                .ends_ms
+                .extend(consumed.map(|(key, _)| (key, 0)));
+        }
+    }
+
+    #[doc(hidden)]
+    #[must_use]
+    pub fn unfinished(&self) -> Unfinished {
+        self.clients.unfinished(&self.transactions)
+    }
+
+    #[doc(hidden)]
+    pub fn connection_ids(&self) -> impl Iterator<Item = ConnectionId> {
+        self.clients.by_id.keys().copied()
     }
 }

@@ -7,6 +7,7 @@ use replicamq_site::Effect as Output;
 use super::SITE_READER;
 use crate::boot::Boot;
 use crate::event::{Effect, Now, SiteEffect};
+use crate::node::handover::{DRAIN_MS, Purpose};
 use crate::node::{Node, Service};
 
 impl Node {
@@ -57,7 +58,7 @@ impl Node {
                 self.service = Service::Booting { epoch, boot };
                 self.boot_step(Ok(step), effects);
             }
-            Output::Drain => self.begin_drain(now, effects),
+            Output::Drain => self.begin_handover(Purpose::Switchover, DRAIN_MS, now, effects),
             Output::Close => self.close_broker(effects),
             Output::FormatRaised => {
                 term.has_raised_format = true;
