@@ -18,6 +18,7 @@ pub(crate) mod drift;
 mod grpc;
 mod guard;
 mod handle;
+mod handover;
 mod health;
 mod inspect;
 pub(crate) mod library;

@@ -15,7 +15,9 @@ use replicamq_transport::tls::Trust;
 use tokio::time::sleep;
 
 pub(crate) use ask::call::{call, call_within};
-pub use ask::{Access, AskError, ask, durables, health, operate, transactions, transfer};
+pub use ask::{
+    Access, AskError, ask, durables, hand_over, health, operate, transactions, transfer,
+};
 pub(crate) use ask::{membership, reload};
 pub use events::{Election, Problem};
 pub use peers::NetworkPeer;

@@ -70,6 +70,8 @@ macro_rules! master_calls {
                 Admin "delete durable subscription" |one| format!("{} of {}", one.filter, one.client_id), |done| done.count;
             delete_retained, own_delete_retained, DeleteRetainedRequest, Affected,
                 Operator "delete retained" |one| format!("{}{}", one.topic, one.name), |done| done.count;
+            hand_over, own_hand_over, HandOverRequest, HandOverResponse,
+                Admin "transfer master" |one| if one.to.is_empty() { "any replica".to_owned() } else { one.to.clone() }, |_| 1;
             release_peer, own_release_peer, ReleasePeerRequest, Affected,
                 Admin "release peer" |one| one.broker.clone(), |done| done.count;
         }

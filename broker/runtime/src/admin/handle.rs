@@ -410,7 +410,7 @@ impl AdminHandle {
         address: &str,
         request: T,
     ) -> Result<(AdminClient<Channel>, Request<T>), AdminError> {
-        if HASHING_CALLS.contains(&call) {
+        if HASHING_CALLS.contains(&call) || call == "hand_over" {
             return self.to_node(address, request, HASHING_CALL_TIMEOUT).await;
         }
         self.to_master_patiently(address, request).await

@@ -5,11 +5,14 @@ use std::time::Duration;
 use anyhow::bail;
 use clap::Args;
 use replicamq_config::MemberRole;
-use replicamq_proto::admin::v1::{StatusResponse, TransferRequest};
+use replicamq_proto::admin::v1::{
+    HandOverRequest, HandOverResponse, StatusResponse, TransferRequest,
+};
 use tokio::time::sleep;
 
 use super::print;
-use replicamq_tools::status::{NodeArgs, ask, transfer as begin};
+use replicamq_tools::status::{NodeArgs, ask, hand_over, transfer as begin};
+use replicamq_tools::terminal;
 use replicamq_transport::clock;
 
 /// The successor takes over in a small part of this, or the old master stays.
@@ -45,6 +48,9 @@ pub(super) struct TransferArgs {
     /// Hand over even to a node that lacks the master's users or permission rules
     #[arg(long)]
     force: bool,
+    /// How long consumers may take to finish their messages, up to 5m [default: 3s]
+    #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
+    drain: Option<Duration>,
 }
 
 pub(super) async fn transfer(args: &TransferArgs) -> anyhow::Result<()> {
@@ -55,7 +61,22 @@ pub(super) async fn transfer(args: &TransferArgs) -> anyhow::Result<()> {
         dry_run: args.dry_run,
         force: args.force,
     };
-    let begun = begin(&access, request).await?;
+    let drain = HandOverRequest {
+        to: request.to.clone(),
+        force: args.force,
+        drain_ms: args
+            .drain
+            .map(|it| u64::try_from(it.as_millis()).unwrap_or(u64::MAX)),
+    };
+    let drained = if args.dry_run {
+        None
+    } else {
+        hand_over(&access, drain).await?
+    };
+    let begun = match drained.inspect(report).and_then(|it| it.transfer) {
+        Some(begun) => begun,
+        None => begin(&access, request).await?,
+    };
     if args.dry_run {
         return print(&[
             format!("{} would hand over to {}.", begun.from, begun.to),
@@ -90,6 +111,20 @@ pub(super) async fn transfer(args: &TransferArgs) -> anyhow::Result<()> {
         begun.from,
         begun.to
     )
+}
+
+fn report(drained: &HandOverResponse) {
+    let HandOverResponse {
+        drain_ms,
+        unacknowledged,
+        open_transactions,
+        ..
+    } = drained;
+    if unacknowledged + open_transactions > 0 {
+        terminal::remark(&format!(
+            "warning: {unacknowledged} unacknowledged message(s) and {open_transactions} open transaction(s) remained after {drain_ms} ms; --drain gives clients more time"
+        ));
+    }
 }
 
 /// Who leads a later epoch, once it serves or is heard to.

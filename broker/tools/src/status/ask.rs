@@ -7,8 +7,9 @@ use std::time::Duration;
 
 use replicamq_proto::admin::v1::admin_client::AdminClient;
 use replicamq_proto::admin::v1::{
-    HealthRequest, HealthResponse, OperateRequest, OperateResponse, StatusRequest, StatusResponse,
-    TransactionsRequest, TransactionsResponse, TransferRequest, TransferResponse,
+    HandOverRequest, HandOverResponse, HealthRequest, HealthResponse, OperateRequest,
+    OperateResponse, StatusRequest, StatusResponse, TransactionsRequest, TransactionsResponse,
+    TransferRequest, TransferResponse,
 };
 use replicamq_transport::tls::{self, Trust};
 use thiserror::Error;
@@ -156,6 +157,23 @@ pub async fn transfer(
 ) -> Result<TransferResponse, AskError> {
     let (mut client, request) = connect(access, request).await?;
     answer(access, client.transfer(request).await)
+}
+
+/// Waits for the master's drain. `None` if the node or its master runs a release without this call.
+#[doc(hidden)]
+pub async fn hand_over(
+    access: &Access,
+    request: HandOverRequest,
+) -> Result<Option<HandOverResponse>, AskError> {
+    let timeout = TIMEOUT * 2 + Duration::from_millis(request.drain_ms());
+    let (mut client, request) = connect_within(access, request, timeout).await?;
+    match client.hand_over(request).await {
+        Err(status) if status.code() == Code::Unimplemented => Ok(None),
+        Err(status) if status.code() == Code::InvalidArgument => Err(AskError::Refused {
+            reason: status.message().to_owned(),
+        }),
+        response => answer(access, response).map(Some),
+    }
 }
 
 /// Asks for one step of what an operator does with a queue.
