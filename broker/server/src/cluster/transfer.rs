@@ -15,8 +15,8 @@ use replicamq_tools::status::{NodeArgs, ask, hand_over, transfer as begin};
 use replicamq_tools::terminal;
 use replicamq_transport::clock;
 
-/// The successor takes over in a small part of this, or the old master stays.
-const PATIENCE: Duration = Duration::from_secs(5);
+/// Longer than a handover from a master whose disk is slow.
+const PATIENCE: Duration = Duration::from_secs(15);
 
 /// Between two looks at who is master.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
@@ -106,7 +106,7 @@ pub(super) async fn transfer(args: &TransferArgs) -> anyhow::Result<()> {
         sleep(LOOK_EVERY).await;
     }
     bail!(
-        "{} did not take over: {} stays master; see the log of {}",
+        "{} has not taken over from {} yet. The role can still move if ZooKeeper or a disk is slow: check `replicamq status`, and the log of {}",
         begun.to,
         begun.from,
         begun.to
