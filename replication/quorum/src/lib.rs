@@ -5,6 +5,7 @@
 //! outputs, so that a whole cluster runs under simulated faults.
 
 mod candidate;
+mod cause;
 mod cursors;
 mod deferral;
 mod entry;
@@ -31,6 +32,8 @@ mod tests;
 mod transfer;
 mod voters;
 
+#[doc(hidden)]
+pub use cause::{Cause, CauseKind};
 pub use entry::Entry;
 pub use event::{Effect, Event, Recovered, Role};
 pub use limits::Limits;

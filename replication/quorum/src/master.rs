@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 
+use crate::cause::CauseKind;
 use crate::deferral::CommitRate;
 use crate::progress::Progress;
 use crate::quorum::State;
@@ -521,6 +522,7 @@ impl Quorum {
                 "no quorum answered for {} ms: stepping down as master of epoch {}",
                 limits.step_down_ms, master.epoch
             );
+            self.set_own_cause(CauseKind::NoQuorum);
             self.give_up(reason, effects);
             return;
         }
@@ -532,6 +534,7 @@ impl Quorum {
                 "{stalled}: stepping down as master of epoch {}",
                 master.epoch
             );
+            self.set_own_cause(CauseKind::Stalled);
             self.give_up(reason, effects);
             return;
         }

@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 
 use crate::candidate::{Candidate, Electing};
+use crate::cause::{Cause, CauseKind};
 use crate::cursors::Cursors;
 use crate::master::Master;
 use crate::outlook::UNFILLED;
@@ -74,6 +75,7 @@ pub struct Quorum {
     promising: Option<Promising>,
     pub(crate) stall: Stall,
     pub(crate) store: StoreStall,
+    pub(crate) cause: Option<Cause>,
     /// The last thing ZooKeeper said; `None` while it cannot be reached.
     pub(crate) keeper: Option<Keeper>,
     /// The voter set, or else the nodes that ZooKeeper last had registered; `None` before either is known.
@@ -121,6 +123,7 @@ impl Quorum {
             promising: None,
             stall: Stall::default(),
             store: StoreStall::default(),
+            cause: None,
             keeper: None,
             voters: None,
             resize: Resize::new(config.replicas),
@@ -566,6 +569,7 @@ impl Quorum {
             State::Replica(replica) => {
                 if replica.master == *node && !replica.waiting {
                     let reason = if replica.heard {
+                        self.set_cause(node.clone(), CauseKind::ConnectionLost);
                         format!("lost the connection to master {node}")
                     } else {
                         format!("{node} cannot be reached")

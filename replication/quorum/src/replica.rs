@@ -3,6 +3,7 @@
 #[cfg(test)]
 mod tests;
 
+use crate::cause::CauseKind;
 use crate::quorum::{Filled, State};
 use crate::{Appended, Effect, Entries, Epoch, Hello, Message, NodeId, Position, Quorum, Sequence};
 
@@ -296,6 +297,7 @@ impl Quorum {
         let silent_ms = self.now_ms.saturating_sub(replica.heard_ms);
         if silent_ms > self.config.limits.suspicion_ms {
             let reason = format!("no heartbeat from {} for {silent_ms} ms", replica.master);
+            self.set_cause(replica.master.clone(), CauseKind::Silence { ms: silent_ms });
             self.give_up(reason, effects);
         }
     }

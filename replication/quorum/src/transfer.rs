@@ -7,6 +7,7 @@
 use std::cmp::Reverse;
 
 use crate::candidate::Electing;
+use crate::cause::CauseKind;
 use crate::master::Master;
 use crate::quorum::State;
 use crate::rot::CopyState;
@@ -65,6 +66,7 @@ impl Quorum {
         effects.push(Effect::Note(format!(
             "handing over the master role to {successor}"
         )));
+        self.set_own_cause(CauseKind::Handover);
         self.send_deferred(self.now_ms, effects);
         self.tick_transfer(effects);
         Ok(successor)
@@ -141,6 +143,7 @@ impl Quorum {
                 leaving.to
             )));
             master.leaving = None;
+            self.set_own_cause(CauseKind::HandoverAbandoned);
             return;
         }
         let last = self.log.last;
@@ -197,6 +200,7 @@ impl Quorum {
             effects.push(Effect::Note(note));
             return;
         }
+        self.set_cause(from.clone(), CauseKind::Handover);
         self.leave(effects);
         effects.push(Effect::Note(format!(
             "{from} is handing over the master role"

@@ -137,4 +137,9 @@ impl Node {
         self.with_broker(|broker, out| broker.decide(decided, now.unix_ms, out));
         self.pass_on(effects);
     }
+
+    #[doc(hidden)]
+    pub fn take_election_cause(&mut self) -> Option<replicamq_quorum::Cause> {
+        self.quorum.take_cause()
+    }
 }

@@ -101,7 +101,7 @@ impl Engine {
                     probe.monitor.commits.observe(duration);
                 }
             }
-            Effect::Note(note) => probe.monitor.elections().note(self.board.node(), note),
+
             Effect::Role(_) => {
                 probe.proposed.clear();
                 probe.catch_up = CatchUp::default();
@@ -112,6 +112,12 @@ impl Engine {
     }
 
     pub(super) fn observe_state(&mut self) {
+        if let Some(cause) = self.node.take_election_cause() {
+            self.probe
+                .monitor
+                .elections()
+                .note(&cause.master, cause.kind);
+        }
         let (now, quorum) = (now(), self.node.quorum());
         let master = self.board.serving_master(quorum);
         let is_standby = self.board.group().is_some_and(|group| !group.has_lock);

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use replicamq_proto::admin::v1 as wire;
-use replicamq_quorum::NodeId;
+use replicamq_quorum::{CauseKind, NodeId};
 
 const RECENT_MAX: usize = 20;
 
@@ -55,11 +55,11 @@ impl Elections {
         self.cause = None;
     }
 
-    /// Takes a note of the quorum. Notes are queued, so the change that one explains may have been observed already.
-    pub(crate) fn note(&mut self, own: &NodeId, note: &str) {
-        if note.ends_with("this node stays master") {
+    /// The change that a cause explains may have been observed already.
+    pub(crate) fn note(&mut self, master: &NodeId, kind: CauseKind) {
+        if kind == CauseKind::HandoverAbandoned {
             self.cause = None;
-        } else if let Some(cause) = explain(own, note) {
+        } else if let Some(cause) = explain(master, kind) {
             if let Some(election) = &mut self.pending
                 && self.is_cause_assumed
                 && self.master.as_ref() == Some(&cause.master)
@@ -163,33 +163,25 @@ fn without_quorum(master: &NodeId) -> String {
     format!("the master {master} lost contact with a quorum of nodes")
 }
 
-/// Rewords a note that ends a master's term, so that it reads the same on every node.
-fn explain(own: &NodeId, note: &str) -> Option<Cause> {
-    let handover = |from: &str| format!("{from} handed over the master role");
+fn explain(master: &NodeId, kind: CauseKind) -> Option<Cause> {
     let mut unnoticed_ms = 0;
-    let mut master = own.as_str();
-    let text = if let Some(lost) = note.strip_prefix("lost the connection to master ") {
-        master = lost;
-        format!("the master {master} stopped, or the connection to it broke")
-    } else if let Some(rest) = note.strip_prefix("no heartbeat from ") {
-        let (silent, silence) = rest.rsplit_once(" for ")?;
-        master = silent;
-        unnoticed_ms = silence.strip_suffix(" ms")?.parse().ok()?;
-        format!("the master {master} stopped responding")
-    } else if let Some(leaving) = note.strip_suffix(" is handing over the master role") {
-        master = leaving;
-        handover(master)
-    } else if note.starts_with("handing over the master role") {
-        handover(master)
-    } else if note.starts_with("no quorum answered") {
-        without_quorum(own)
-    } else if note.contains(": stepping down as master") {
-        format!("the disk or the store of the master {own} stopped responding")
-    } else {
-        return None;
+    let text = match kind {
+        CauseKind::ConnectionLost => {
+            format!("the master {master} stopped, or the connection to it broke")
+        }
+        CauseKind::Silence { ms } => {
+            unnoticed_ms = ms;
+            format!("the master {master} stopped responding")
+        }
+        CauseKind::Handover => format!("{master} handed over the master role"),
+        CauseKind::NoQuorum => without_quorum(master),
+        CauseKind::Stalled => {
+            format!("the disk or the store of the master {master} stopped responding")
+        }
+        _ => return None,
     };
     Some(Cause {
-        master: NodeId::new(master),
+        master: master.clone(),
         text,
         unnoticed_ms,
     })
@@ -246,7 +238,7 @@ mod tests {
     #[test]
     fn joining_a_master_or_reconnecting_to_it_is_no_election() {
         let mut elections = replica_of_b();
-        elections.note(&NodeId::new("a"), "lost the connection to master b");
+        elections.note(&NodeId::new("b"), CauseKind::ConnectionLost);
         see(&mut elections, "", 4, 1_000);
         assert_eq!(elections.list(1_200)[0].duration_ms, 200);
         see(&mut elections, "b", 4, 1_300);
@@ -256,9 +248,9 @@ mod tests {
     #[test]
     fn an_election_keeps_its_first_cause_and_counts_the_silence_before_it() {
         let mut elections = replica_of_b();
-        elections.note(&NodeId::new("a"), "no heartbeat from b for 800 ms");
+        elections.note(&NodeId::new("b"), CauseKind::Silence { ms: 800 });
         see(&mut elections, "", 4, 1_000);
-        elections.note(&NodeId::new("a"), "lost the connection to master c");
+        elections.note(&NodeId::new("c"), CauseKind::ConnectionLost);
         see(&mut elections, "", 5, 1_100);
         elections.interrupt();
         see(&mut elections, "c", 6, 1_500);
@@ -277,19 +269,19 @@ mod tests {
         let recorded = |note| {
             let mut elections = replica_of_b();
             see(&mut elections, "", 4, 1_000);
-            elections.note(&NodeId::new("a"), "lost the connection to master c");
-            elections.note(&NodeId::new("a"), note);
-            elections.note(&NodeId::new("a"), "lost the connection to master b");
+            elections.note(&NodeId::new("c"), CauseKind::ConnectionLost);
+            elections.note(&NodeId::new("b"), note);
+            elections.note(&NodeId::new("b"), CauseKind::ConnectionLost);
             see(&mut elections, "a", 5, 1_100);
             let election = elections.list(2_000).remove(0);
             (election.cause, election.duration_ms)
         };
         assert_eq!(
-            recorded("b is handing over the master role"),
+            recorded(CauseKind::Handover),
             ("b handed over the master role".to_owned(), 100)
         );
         assert_eq!(
-            recorded("no heartbeat from b for 800 ms"),
+            recorded(CauseKind::Silence { ms: 800 }),
             ("the master b stopped responding".to_owned(), 900)
         );
     }
