@@ -165,6 +165,7 @@ impl Node {
                     drop(self.transfer(Some(&better), now, effects));
                 }
                 if tick {
+                    self.yield_if_slow(now, effects);
                     self.continue_handover(now, effects);
                     self.tick_site(now, effects);
                 }

@@ -95,7 +95,7 @@ pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 pub(crate) const ASK_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// A promise needs two syncs of the answerer's disk, which counts as hanging after this.
-pub(crate) const PROMISE_TIMEOUT: Duration = Duration::from_secs(2);
+pub(crate) const PROMISE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// So long after a process joined, every node that ZooKeeper reaches has heard of it.
 pub(crate) const PROCESS_NEWS_MAX: Duration = Duration::from_millis(500);

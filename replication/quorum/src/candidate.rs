@@ -4,7 +4,10 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::master::Master;
+use crate::outlook::UNFILLED;
 use crate::quorum::{Filled, State};
+use crate::replica::Lead;
+use crate::speed::HUNG_MS;
 use crate::{
     AskAnswer, Effect, Epoch, Hello, Message, NodeId, Position, PromiseAnswer, Quorum, majority,
 };
@@ -154,6 +157,40 @@ impl Quorum {
         }
     }
 
+    /// Nothing changes by an ask: it only tells whether a promise is to be had.
+    pub(crate) fn asked(&self, from: NodeId, effects: &mut Vec<Effect>) {
+        let master = self.heard_master().filter(|_| !self.is_successor(&from));
+        let unwilling = if let Some((node, epoch)) = &master {
+            Some(format!("{node} is master in epoch {epoch}"))
+        } else if !self.may_promise() {
+            Some(UNFILLED.to_owned())
+        } else if matches!(self.state, State::Candidate(_)) {
+            Some("this node is a candidate itself".to_owned())
+        } else if matches!(&self.state, State::Replica(replica) if replica.lead == Lead::Told) {
+            Some("this node has just voted for another candidate".to_owned())
+        } else {
+            // Further claims would queue up behind a slow vote.
+            let voting = || {
+                self.promise_under_way()
+                    .then(|| "this node is writing a vote to its disk".to_owned())
+            };
+            self.disk_stalled().or_else(voting)
+        };
+        let own = self.own_member();
+        let answer = AskAnswer {
+            unwilling,
+            promised: self.promised,
+            durable: self.log.last,
+            weight: self.config.weight,
+            rank: own.map_or(i64::MAX, |member| member.rank),
+            master,
+        };
+        effects.push(Effect::Send {
+            to: from,
+            message: Message::AskAnswer(answer),
+        });
+    }
+
     pub(crate) fn ask_answered(
         &mut self,
         from: NodeId,
@@ -250,7 +287,7 @@ impl Quorum {
         };
         let mut answers = electing.answers.values().map(|(_, answer)| answer);
         let others_can = willing.len() >= majority(self.config.replicas) || answers.any(may_lead);
-        if is_store_stalled && others_can {
+        if (is_store_stalled || self.now_ms < self.speed.abstains_until_ms) && others_can {
             return;
         }
         let enough_ms = *electing.enough_ms.get_or_insert(self.now_ms);
@@ -308,6 +345,7 @@ impl Quorum {
         }
         candidate.won = true;
         candidate.since_ms = self.now_ms;
+        self.speed.claim = Some((epoch, self.now_ms));
         self.learn(epoch, Some(self.config.node.clone()));
         self.begin_promise(epoch, None, effects);
         self.tell_voters(&Message::Promise { epoch }, effects);
@@ -332,6 +370,7 @@ impl Quorum {
         if !self.is_voter(&from) {
             return;
         }
+        self.speed.vote_arrived(answer.epoch, self.now_ms);
         let State::Candidate(candidate) = &mut self.state else {
             return;
         };
@@ -399,7 +438,13 @@ impl Quorum {
         let limits = self.config.limits;
         // A promise takes two syncs. Where disks are slow, the next attempt gives them longer.
         let patience_ms = limits.election_ms << self.elections_failed.min(8);
-        if self.now_ms >= candidate.since_ms + patience_ms.min(limits.disk_stall_ms) {
+        let allowance_ms = match (candidate.won, self.promise_under_way()) {
+            (true, true) => HUNG_MS,
+            (true, false) => self.speed.election_allowance_ms(),
+            (false, _) => 0,
+        };
+        if self.now_ms >= candidate.since_ms + patience_ms.min(limits.disk_stall_ms) + allowance_ms
+        {
             let reason = format!("the election for epoch {} timed out", candidate.epoch);
             self.elections_failed += 1;
             self.give_up(reason, effects);

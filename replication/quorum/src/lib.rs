@@ -24,6 +24,7 @@ mod quorum;
 mod replica;
 mod resize;
 mod rot;
+mod speed;
 mod stall;
 mod sync;
 mod tail;
@@ -44,6 +45,8 @@ pub use message::{Appended, AskAnswer, Entries, Hello, Message, PromiseAnswer};
 pub use outlook::{Outlook, UNFILLED};
 pub use position::{EPOCHS_MAX, Epoch, EpochHistory, EpochStart, Position, Sequence};
 pub use quorum::{Config, Quorum};
+#[doc(hidden)]
+pub use speed::NodeHealth;
 pub use sync::{Copy, SyncMode};
 pub use transfer::TransferError;
 #[doc(hidden)]

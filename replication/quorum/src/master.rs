@@ -374,6 +374,9 @@ impl Quorum {
         progress.applied = answer.applied;
         progress.state_of_copy.tell(answer.rotten);
         progress.answered(answer.appended, answer.durable);
+        progress
+            .timer
+            .stored(progress.copy(self.config.sync.local).sequence, self.now_ms);
         if !answer.aimless {
             progress.answered_at(answer.stamp_ms);
         }
@@ -528,13 +531,14 @@ impl Quorum {
         }
         // Alone it has nobody to leave its clients to.
         if self.config.replicas > 1
-            && let Some(stalled) = self.disk_stalled().or_else(|| self.store_left())
+            && let Some(stalled) = self.disk_hung(master).or_else(|| self.store_left())
         {
             let reason = format!(
                 "{stalled}: stepping down as master of epoch {}",
                 master.epoch
             );
             self.set_own_cause(CauseKind::Stalled);
+            self.abstain_if_slow();
             self.give_up(reason, effects);
             return;
         }

@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 
 use crate::rot::CopyState;
+use crate::speed::ReplicaTimer;
 use crate::{Copy, Position, Sequence};
 
 /// Messages that a replica has not answered: fewer than its store takes without waiting for the disk.
@@ -36,6 +37,7 @@ pub(crate) struct Progress {
     pub(crate) state_of_copy: CopyState,
     /// The last commit did not wait for it.
     pub(crate) is_deferred: bool,
+    pub(crate) timer: ReplicaTimer,
     /// Shipped and unanswered: the last sequence and the bytes of each message.
     in_flight: VecDeque<(Sequence, usize)>,
     in_flight_bytes: usize,
@@ -57,6 +59,7 @@ impl Progress {
             filled: false,
             state_of_copy: CopyState::Whole,
             is_deferred: false,
+            timer: ReplicaTimer::default(),
             in_flight: VecDeque::new(),
             in_flight_bytes: 0,
         }
@@ -72,6 +75,7 @@ impl Progress {
     /// if that is one of our epoch.
     pub(crate) fn sent(&mut self, committed: Option<Sequence>, now_ms: u64) {
         self.sent_ms = now_ms;
+        self.timer.shipped(Sequence(self.next.0 - 1), now_ms);
         let has = |committed: &Sequence| !self.snapshot && *committed < self.next;
         if let Some(committed) = committed.filter(has) {
             self.told.get_or_insert((committed, now_ms));

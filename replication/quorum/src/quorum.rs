@@ -13,12 +13,13 @@ use crate::cause::{Cause, CauseKind};
 use crate::cursors::Cursors;
 use crate::master::Master;
 use crate::outlook::UNFILLED;
-use crate::replica::{Lead, Replica};
+use crate::replica::Replica;
 use crate::resize::Resize;
+use crate::speed::Speed;
 use crate::stall::{Stall, StoreStall};
 use crate::{
-    AskAnswer, Effect, Epoch, Event, Keeper, Limits, Message, NodeId, Position, PromiseAnswer,
-    Recovered, Role, Sequence, SyncMode,
+    Effect, Epoch, Event, Keeper, Limits, Message, NodeId, Position, PromiseAnswer, Recovered,
+    Role, Sequence, SyncMode,
 };
 
 /// Who this node is, and what it must wait for.
@@ -75,6 +76,7 @@ pub struct Quorum {
     promising: Option<Promising>,
     pub(crate) stall: Stall,
     pub(crate) store: StoreStall,
+    pub(crate) speed: Speed,
     pub(crate) cause: Option<Cause>,
     /// The last thing ZooKeeper said; `None` while it cannot be reached.
     pub(crate) keeper: Option<Keeper>,
@@ -123,6 +125,7 @@ impl Quorum {
             promising: None,
             stall: Stall::default(),
             store: StoreStall::default(),
+            speed: Speed::default(),
             cause: None,
             keeper: None,
             voters: None,
@@ -188,8 +191,11 @@ impl Quorum {
             Event::Sound => self.rotten = false,
             Event::LogTrimmed { first } => self.log.first = self.log.first.max(first),
         }
-        let answered = stored || (logged && self.log.own_copy() != own);
-        self.watch_disk(answered, effects);
+        let synced = logged && self.log.own_copy() != own;
+        if synced {
+            self.note_sync(self.stall.ms(self.now_ms));
+        }
+        self.watch_disk(stored || synced, effects);
         self.watch_store(applied);
         self.follow_voter_log(effects);
         self.tick(effects);
@@ -397,35 +403,6 @@ impl Quorum {
         }
     }
 
-    /// Nothing changes by an ask: it only tells whether a promise is to be had.
-    fn asked(&self, from: NodeId, effects: &mut Vec<Effect>) {
-        let master = self.heard_master().filter(|_| !self.is_successor(&from));
-        let unwilling = if let Some((node, epoch)) = &master {
-            Some(format!("{node} is master in epoch {epoch}"))
-        } else if !self.may_promise() {
-            Some(UNFILLED.to_owned())
-        } else if matches!(self.state, State::Candidate(_)) {
-            Some("this node is a candidate itself".to_owned())
-        } else if matches!(&self.state, State::Replica(replica) if replica.lead == Lead::Told) {
-            Some("this node has just voted for another candidate".to_owned())
-        } else {
-            self.disk_stalled()
-        };
-        let own = self.own_member();
-        let answer = AskAnswer {
-            unwilling,
-            promised: self.promised,
-            durable: self.log.last,
-            weight: self.config.weight,
-            rank: own.map_or(i64::MAX, |member| member.rank),
-            master,
-        };
-        effects.push(Effect::Send {
-            to: from,
-            message: Message::AskAnswer(answer),
-        });
-    }
-
     fn promise_wanted(&mut self, from: NodeId, epoch: Epoch, effects: &mut Vec<Effect>) {
         let again = epoch == self.promised && self.promised_to.as_ref() == Some(&from);
         let refusal = if !self.may_vote_for(&from) {
@@ -488,6 +465,7 @@ impl Quorum {
             self.log.settled() || promising.to.is_none(),
             "a promise is stored after all that was appended before it"
         );
+        self.speed.vote_ms = self.stall.ms(self.now_ms);
         match promising.to {
             Some(candidate) => {
                 self.answer_promise(candidate.clone(), None, effects);
@@ -605,7 +583,7 @@ impl Quorum {
     }
 
     /// Says what changed: the role and the lease.
-    fn report(&mut self, effects: &mut Vec<Effect>) {
+    pub(crate) fn report(&mut self, effects: &mut Vec<Effect>) {
         let role = match &self.state {
             State::Electing(_) => Role::Electing,
             State::Candidate(candidate) => Role::Candidate {

@@ -5,6 +5,7 @@ mod tests;
 
 use crate::cause::CauseKind;
 use crate::quorum::{Filled, State};
+use crate::speed::HUNG_MS;
 use crate::{Appended, Effect, Entries, Epoch, Hello, Message, NodeId, Position, Quorum, Sequence};
 
 /// Why a master is followed that has not been heard yet.
@@ -295,7 +296,14 @@ impl Quorum {
             return;
         };
         let silent_ms = self.now_ms.saturating_sub(replica.heard_ms);
-        if silent_ms > self.config.limits.suspicion_ms {
+        // The candidate's disk may be a little slower than this one.
+        let is_candidate = !replica.heard && replica.lead == Lead::Told;
+        let allowance_ms = if is_candidate {
+            self.speed.vote_ms.min(HUNG_MS / 2) / 2
+        } else {
+            0
+        };
+        if silent_ms > self.config.limits.suspicion_ms + allowance_ms {
             let reason = format!("no heartbeat from {} for {silent_ms} ms", replica.master);
             self.set_cause(replica.master.clone(), CauseKind::Silence { ms: silent_ms });
             self.give_up(reason, effects);

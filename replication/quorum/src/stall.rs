@@ -83,7 +83,7 @@ impl Quorum {
         self.stall.told = stalled;
         effects.push(Effect::Note(if stalled {
             format!(
-                "this node's disk has not responded for {} ms: until it does, this node cannot be master or vote",
+                "this node's disk has not responded for {} ms: until it does, this node cannot vote, and leaves the master role to any faster node",
                 self.stall.ms(self.now_ms)
             )
         } else {

@@ -55,7 +55,7 @@ impl Quorum {
         effects: &mut Vec<Effect>,
     ) -> Result<NodeId, TransferError> {
         let successor = self.successor(to)?;
-        let until_ms = self.now_ms + self.config.limits.transfer_ms;
+        let until_ms = self.now_ms + self.config.limits.transfer_ms + self.transfer_allowance_ms();
         if let State::Master(master) = &mut self.state {
             master.leaving = Some(Leaving {
                 to: successor.clone(),
@@ -100,7 +100,14 @@ impl Quorum {
                     // Better a rotten copy than one from long ago.
                     let is_whole = progress.state_of_copy == CopyState::Whole
                         && self.is_level(master, progress);
-                    (is_whole, copy, member.weight, Reverse(member.rank))
+                    let is_healthy = !self.health_of(&member.node).is_impaired;
+                    (
+                        is_whole,
+                        is_healthy,
+                        copy,
+                        member.weight,
+                        Reverse(member.rank),
+                    )
                 })
                 .ok_or(TransferError::Nobody)?,
         };
@@ -201,6 +208,7 @@ impl Quorum {
             return;
         }
         self.set_cause(from.clone(), CauseKind::Handover);
+        self.speed.take_over(self.now_ms);
         self.leave(effects);
         effects.push(Effect::Note(format!(
             "{from} is handing over the master role"

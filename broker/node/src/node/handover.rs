@@ -1,7 +1,9 @@
 //! Lets consumers finish their work before a planned transfer, stop or switchover.
 
+use std::collections::BTreeMap;
+
 use replicamq_core::{DrainStep, Unfinished};
-use replicamq_quorum::{NodeId, TransferError};
+use replicamq_quorum::{NodeHealth, NodeId, TransferError};
 
 use super::{Node, Service};
 use crate::event::{Effect, Now};
@@ -136,6 +138,19 @@ impl Node {
             }
             Purpose::Switchover => self.begin_drain(now, effects),
             Purpose::Stop => self.is_stopping = true,
+        }
+    }
+
+    pub fn set_health(&mut self, health: BTreeMap<NodeId, NodeHealth>) {
+        self.quorum.set_health(health);
+    }
+
+    /// A faulty master does not drain.
+    pub(super) fn yield_if_slow(&mut self, now: Now, effects: &mut Vec<Effect>) {
+        let faster = self.quorum.yield_if_slow(&mut self.quorum_effects);
+        self.quorum_moved(now, effects);
+        if let Some(faster) = faster {
+            drop(self.transfer(Some(&faster), now, effects));
         }
     }
 }

@@ -103,14 +103,17 @@ fn a_node_whose_promise_is_not_stored_in_time_is_unwilling() {
     let mut node = quorum(&ten());
     step(&mut node, keeper(1, "gone"), 0);
     step(&mut node, received("a", promise(2)), 10);
-    assert!(asked(&mut node, 1_000).unwilling.is_none());
+    assert!(asked(&mut node, 1_000).unwilling.is_some());
     assert!(asked(&mut node, 2_100).unwilling.is_some());
     // Being asked again is no answer of the disk.
     step(&mut node, received("c", promise(3)), 2_200);
     assert!(asked(&mut node, 2_300).unwilling.is_some());
     step(&mut node, promise_stored(3), 2_400);
     step(&mut node, Event::Tick, 4_000);
-    assert!(asked(&mut node, 4_100).unwilling.is_none());
+    // It gives the candidate half the duration of its own vote beyond the suspicion time.
+    assert!(asked(&mut node, 4_100).unwilling.is_some());
+    step(&mut node, Event::Tick, 4_400);
+    assert!(asked(&mut node, 4_500).unwilling.is_none());
 }
 
 /// A node that should stand first, and for whatever reason does not, was waited for for ever.

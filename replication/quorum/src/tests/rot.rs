@@ -188,17 +188,17 @@ fn a_master_waits_for_a_replica_that_was_there_a_moment_ago() {
 #[test]
 fn a_node_with_a_slow_disk_gets_longer_with_each_attempt() {
     let mut node = candidate();
-    step(&mut node, claimed(2, true), 20);
-    step(&mut node, Event::Tick, 519);
-    assert!(matches!(node.role(), Role::Candidate { .. }));
-    step(&mut node, Event::Tick, 520);
-    assert_eq!(*node.role(), Role::Electing);
-    step(&mut node, promise_stored(2), 700);
-    let mut node = standing(node);
-    let at_ms = 1_000_000;
-    step(&mut node, claimed(3, true), at_ms);
-    step(&mut node, Event::Tick, at_ms + 999);
-    assert!(matches!(node.role(), Role::Candidate { .. }));
-    step(&mut node, Event::Tick, at_ms + 1_000);
-    assert_eq!(*node.role(), Role::Electing);
+    // Each attempt gets its timeout, and twice the 680 ms of the node's own vote.
+    for (epoch, at_ms, timeout_ms) in [(2, 20, 500), (3, 1_000_000, 1_000)] {
+        if epoch == 3 {
+            node = standing(node);
+        }
+        step(&mut node, claimed(epoch, true), at_ms);
+        step(&mut node, Event::Tick, at_ms + 679);
+        step(&mut node, promise_stored(epoch), at_ms + 680);
+        step(&mut node, Event::Tick, at_ms + timeout_ms + 1_359);
+        assert!(matches!(node.role(), Role::Candidate { .. }));
+        step(&mut node, Event::Tick, at_ms + timeout_ms + 1_360);
+        assert_eq!(*node.role(), Role::Electing);
+    }
 }

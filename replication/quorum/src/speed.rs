@@ -1,0 +1,275 @@
+//! Measures disks and links, so that elections wait for slow disks and a slow master yields to a faster node.
+//!
+//! Only progress depends on these measurements. Leases and commits never do.
+
+use std::collections::BTreeMap;
+
+use crate::cause::CauseKind;
+use crate::master::Master;
+use crate::quorum::State;
+use crate::{Effect, Epoch, NodeId, Quorum, Role, Sequence, majority};
+
+/// A shorter sync or round trip is never slow.
+const SLOW_MS: u64 = 100;
+
+/// A master yields only to nodes that are this many times faster.
+const SLOW_FACTOR: u64 = 5;
+
+/// A disk is slow once all its syncs have been slow for this long, and there were at least this many.
+const STREAK_MS: u64 = 5_000;
+const STREAK_SYNCS: u32 = 3;
+
+/// Slow syncs are disregarded after this time without another sync.
+const STREAK_KEPT_MS: u64 = 300_000;
+
+/// The pause between two handovers for slowness. It doubles with each, up to 64 times this.
+const BACKOFF_MS: u64 = 30_000;
+const BACKOFF_DOUBLINGS_MAX: u32 = 6;
+
+/// A slow master that steps down leaves the election to the others for this long.
+const ABSTENTION_MS: u64 = 5_000;
+
+/// A sync may take 5 s, and a vote takes up to three. A disk that needs longer than this is hung.
+pub(crate) const HUNG_MS: u64 = 20_000;
+
+/// A node's own report, which reaches the others outside the replication protocol.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct NodeHealth {
+    /// Its shortest round trip to a quorum during the last seconds.
+    pub round_trip_ms: Option<u64>,
+    /// It has a problem that makes it a poor master.
+    pub is_impaired: bool,
+}
+
+#[derive(Debug, Clone, Copy, Default)]
+struct Streak {
+    first_ms: u64,
+    last_ms: u64,
+    syncs: u32,
+}
+
+impl Streak {
+    fn add(&mut self, is_slow: bool, now_ms: u64) {
+        if self.syncs == 0 {
+            self.first_ms = now_ms;
+        }
+        self.last_ms = now_ms;
+        self.syncs = if is_slow {
+            self.syncs.saturating_add(1)
+        } else {
+            0
+        };
+    }
+
+    fn holds(self, now_ms: u64) -> bool {
+        self.syncs >= STREAK_SYNCS
+            && self.last_ms - self.first_ms >= STREAK_MS
+            && now_ms - self.last_ms < STREAK_KEPT_MS
+    }
+}
+
+/// Times one entry after another, from its shipping until the replica has stored it.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct ReplicaTimer {
+    sequence: Sequence,
+    started_ms: Option<u64>,
+    last_ms: Option<u64>,
+}
+
+impl ReplicaTimer {
+    pub(crate) fn shipped(&mut self, sequence: Sequence, now_ms: u64) {
+        if self.started_ms.is_none() && sequence > self.sequence {
+            (self.sequence, self.started_ms) = (sequence, Some(now_ms));
+        }
+    }
+
+    pub(crate) fn stored(&mut self, sequence: Sequence, now_ms: u64) {
+        if sequence >= self.sequence {
+            self.sequence = sequence;
+            self.last_ms = self
+                .started_ms
+                .take()
+                .map(|it| now_ms - it)
+                .or(self.last_ms);
+        }
+    }
+
+    fn latency_ms(self, now_ms: u64) -> Option<u64> {
+        Some(
+            self.last_ms?
+                .max(now_ms - self.started_ms.unwrap_or(now_ms)),
+        )
+    }
+}
+
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Speed {
+    sync_ms: u64,
+    /// The duration of this node's last vote.
+    pub(crate) vote_ms: u64,
+    /// This node's last claim and its time, until a vote for it arrives.
+    pub(crate) claim: Option<(Epoch, u64)>,
+    /// The time that the first vote for that claim took.
+    peer_vote_ms: u64,
+    slow: Streak,
+    slower_than_replicas: Streak,
+    health: BTreeMap<NodeId, NodeHealth>,
+    handovers: u32,
+    next_handover_ms: u64,
+    pub(crate) abstains_until_ms: u64,
+}
+
+impl Speed {
+    pub(crate) fn vote_arrived(&mut self, epoch: Epoch, now_ms: u64) {
+        if let Some((_, claimed_ms)) = self.claim.take_if(|claim| claim.0 == epoch) {
+            self.peer_vote_ms = now_ms - claimed_ms;
+        }
+    }
+
+    /// The time that a candidate adds to its election timeout.
+    pub(crate) fn election_allowance_ms(&self) -> u64 {
+        (2 * self.vote_ms.max(self.peer_vote_ms)).min(HUNG_MS)
+    }
+
+    /// A node that was handed the role keeps it for a while, in case the role itself makes a node slow.
+    pub(crate) fn take_over(&mut self, now_ms: u64) {
+        self.next_handover_ms = self.next_handover_ms.max(now_ms + BACKOFF_MS);
+    }
+}
+
+#[doc(hidden)]
+impl Quorum {
+    /// Replaces the reports of all nodes, including this one.
+    pub fn set_health(&mut self, health: BTreeMap<NodeId, NodeHealth>) {
+        self.speed.health = health;
+    }
+
+    /// The duration of a sync, if this node's disk has been slow for several seconds.
+    #[must_use]
+    pub fn slow_sync_ms(&self) -> Option<u64> {
+        let pending_ms = self.stall.ms(self.now_ms);
+        (self.speed.slow.holds(self.now_ms) || pending_ms > self.config.limits.disk_stall_ms)
+            .then(|| pending_ms.max(self.speed.sync_ms))
+    }
+
+    /// Returns the node to which a slow master must now transfer. If its link is too slow for that, it steps down.
+    pub fn yield_if_slow(&mut self, effects: &mut Vec<Effect>) -> Option<NodeId> {
+        let (Role::Master { .. }, State::Master(master), Some(keeper)) =
+            (self.role(), &self.state, &self.keeper)
+        else {
+            return None;
+        };
+        if master.leaving.is_some() || self.now_ms < self.speed.next_handover_ms {
+            return None;
+        }
+        let link_ms = self.health_of(&self.config.node).round_trip_ms.unwrap_or(0);
+        let has_slow_disk = self.speed.slower_than_replicas.holds(self.now_ms);
+        let is_faster = |node: &NodeId| {
+            if has_slow_disk {
+                self.latency_of(master, node)
+                    .is_some_and(|ms| is_slower(self.speed.sync_ms, ms))
+            } else {
+                self.health_of(node)
+                    .round_trip_ms
+                    .is_some_and(|ms| is_slower(link_ms, ms))
+            }
+        };
+        let candidates = keeper
+            .members
+            .iter()
+            .filter(|it| is_faster(&it.node) && !self.health_of(&it.node).is_impaired);
+        let candidates = candidates.filter(|it| {
+            master
+                .replicas
+                .get(&it.node)
+                .is_some_and(|progress| progress.filled)
+        });
+        let to = candidates.max_by_key(|it| it.weight)?.node.clone();
+        let is_ready = self.is_ready(master, &to);
+        if !is_ready && self.lease_held(self.now_ms) {
+            return None;
+        }
+        let reason = if has_slow_disk {
+            format!(
+                "a sync takes {} ms on this node, and {to} is much faster",
+                self.speed.sync_ms
+            )
+        } else {
+            format!(
+                "a round trip to a quorum takes {link_ms} ms from this node, and {to} is much faster"
+            )
+        };
+        self.speed.next_handover_ms =
+            self.now_ms + (BACKOFF_MS << self.speed.handovers.min(BACKOFF_DOUBLINGS_MAX));
+        self.speed.handovers += 1;
+        self.speed.slower_than_replicas = Streak::default();
+        if is_ready {
+            effects.push(Effect::Note(reason));
+            return Some(to);
+        }
+        self.set_own_cause(CauseKind::NoQuorum);
+        self.abstain();
+        self.give_up(format!("{reason}: stepping down"), effects);
+        self.report(effects);
+        None
+    }
+
+    fn abstain(&mut self) {
+        self.speed.abstains_until_ms = self.now_ms + ABSTENTION_MS;
+    }
+
+    /// A disk that has stalled only once may win the next election.
+    pub(crate) fn abstain_if_slow(&mut self) {
+        if self.speed.slow.syncs > 0 {
+            self.abstain();
+        }
+    }
+
+    pub(crate) fn health_of(&self, node: &NodeId) -> NodeHealth {
+        self.speed.health.get(node).copied().unwrap_or_default()
+    }
+
+    pub(crate) fn note_sync(&mut self, sync_ms: u64) {
+        let is_slow = sync_ms >= SLOW_MS;
+        // Unless the faster nodes form a quorum by themselves, commits would still wait for this disk.
+        let is_slowest = is_slow
+            && matches!(&self.state, State::Master(master)
+            if self.latencies(master).filter(|ms| is_slower(sync_ms, *ms)).count() >= majority(self.config.replicas));
+        self.speed.sync_ms = sync_ms;
+        self.speed.slow.add(is_slow, self.now_ms);
+        self.speed.slower_than_replicas.add(is_slowest, self.now_ms);
+    }
+
+    /// Why a master must step down for its disk. It stays while the replicas' disks are as slow.
+    pub(crate) fn disk_hung(&self, master: &Master) -> Option<String> {
+        self.disk_stalled().filter(|_| {
+            let stalled_ms = self.stall.ms(self.now_ms);
+            stalled_ms > HUNG_MS || self.latencies(master).any(|ms| is_slower(stalled_ms, ms))
+        })
+    }
+
+    /// The time that a slow master adds to the deadline of a transfer.
+    pub(crate) fn transfer_allowance_ms(&self) -> u64 {
+        let link_ms = self.health_of(&self.config.node).round_trip_ms.unwrap_or(0);
+        (3 * self.speed.sync_ms.max(self.stall.ms(self.now_ms)) + 4 * link_ms).min(HUNG_MS)
+    }
+
+    fn latency_of(&self, master: &Master, node: &NodeId) -> Option<u64> {
+        let progress = master
+            .replicas
+            .get(node)
+            .filter(|_| self.is_ready(master, node))?;
+        progress.timer.latency_ms(self.now_ms)
+    }
+
+    fn latencies<'a>(&'a self, master: &'a Master) -> impl Iterator<Item = u64> {
+        master
+            .replicas
+            .keys()
+            .filter_map(|node| self.latency_of(master, node))
+    }
+}
+
+fn is_slower(own_ms: u64, other_ms: u64) -> bool {
+    own_ms >= SLOW_MS && own_ms / SLOW_FACTOR >= other_ms
+}
