@@ -8,6 +8,7 @@ mod changes;
 mod console;
 mod expiring;
 mod files;
+mod hashing;
 mod ldap;
 mod properties;
 mod resume;
@@ -16,6 +17,7 @@ mod sources;
 mod tests;
 mod throttle;
 mod token;
+mod verified;
 
 #[cfg(fuzzing)]
 pub use ldap::fuzz_ldap_replies;
@@ -25,18 +27,18 @@ pub use token::fuzz_tokens;
 use std::fmt;
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::thread::available_parallelism;
+
 use std::time::Duration;
 
 use replicamq_config::{AnonymousFallback, Authentication, Dn};
 use replicamq_core::Principal;
 use replicamq_panics::{Scope, contain, inherit};
-use replicamq_transport::clock::monotonic_ms;
+
 use sha2::{Digest, Sha256};
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::watch;
 
 pub(crate) use console::Operator;
-use expiring::Expiring;
+
 use files::{Account, Files};
 pub(crate) use files::{UsersSummary, definitions_of};
 use ldap::Directory;
@@ -46,9 +48,6 @@ pub use throttle::LoginFailures;
 use throttle::{Attempt, Throttle};
 pub use token::{AuthorizationCode, TokenLogin};
 pub(crate) use token::{issuer_summary, without_token};
-
-/// The most verified passwords that are remembered.
-const VERIFIED_MAX: usize = 100_000;
 
 /// The longest user name in a log line.
 const LOGGED_NAME_BYTES_MAX: usize = 256;
@@ -63,6 +62,8 @@ pub(crate) struct Credentials {
     /// A client certificate that the TLS handshake has verified, in DER.
     pub(crate) certificate: Option<Vec<u8>>,
     pub(crate) from: Option<IpAddr>,
+    /// The login is for the admin port.
+    pub(crate) is_operator: bool,
 }
 
 /// Why a login failed.
@@ -115,12 +116,10 @@ pub(crate) struct Authenticator {
     /// With the number of reloads so far.
     sources: watch::Sender<(Arc<Sources>, u64)>,
     throttle: Throttle,
-    /// Digests of passwords that matched their hash. After a failover, all clients log in at once.
-    verified: Expiring<Fingerprint, ()>,
+    verified: verified::Verified,
     /// Makes the digests of passwords useless outside this process.
     salt: [u8; 32],
-    /// Hashing is slow by design, so it may use only half of the cores.
-    hashing: Semaphore,
+    hashing: Arc<hashing::Hashing>,
     keys: token::KeyCache,
     code_flow: token::CodeFlow,
 }
@@ -133,13 +132,12 @@ impl fmt::Debug for Authenticator {
 
 impl Authenticator {
     pub(crate) fn with_sources(sources: Sources) -> Self {
-        let cores = available_parallelism().map_or(1, usize::from);
         Self {
             throttle: Throttle::new(sources.config.failures_max),
             sources: watch::Sender::new((Arc::new(sources), 0)),
-            verified: Expiring::new(VERIFIED_MAX),
+            verified: verified::Verified::new(),
             salt: rand::random(),
-            hashing: Semaphore::new(cores.div_ceil(2)),
+            hashing: hashing::Hashing::new(),
             keys: token::KeyCache::new(),
             code_flow: token::CodeFlow::new(),
         }
@@ -152,6 +150,10 @@ impl Authenticator {
 
     pub(crate) fn throttle(&self) -> &Throttle {
         &self.throttle
+    }
+
+    pub(crate) fn waiting_logins(&self) -> u64 {
+        self.hashing.waiting()
     }
 
     /// Applies to all later logins, and wakes the callers of [`Self::reloaded_since`].
@@ -255,6 +257,7 @@ impl Authenticator {
         allowed.map_err(LoginError::Throttled)?;
         let stored = account.map(Account::fingerprint).unwrap_or_default();
         Ok(Attempt {
+            is_operator: credentials.is_operator,
             from: credentials.from,
             user,
             digest: digest(&[&self.salt, user.as_bytes(), &stored, password.as_bytes()]),
@@ -326,28 +329,41 @@ impl Authenticator {
         attempt: &Attempt<'_>,
         password: &str,
     ) -> Result<Identity, LoginError> {
-        let is_verified = || self.verified.get(&attempt.digest, monotonic_ms()).is_some();
+        let (user, given) = (attempt.user, digest(&[password.as_bytes()]));
+        let remembered = || {
+            files
+                .passwords_of(user)
+                .into_iter()
+                .find(|it| self.verified.contains(user, it, &given))
+        };
         let verify = async {
-            let _turn = self.hashing.acquire().await;
-            if is_verified() {
-                return Ok(());
+            let turn = self
+                .hashing
+                .turn(self.throttle.class_of(attempt), attempt.network())
+                .await;
+            if let Some(stored) = remembered() {
+                return Ok(stored);
             }
             self.throttle.admit(attempt)?;
-            let (files, user) = (Arc::clone(files), attempt.user.to_owned());
-            let password = password.to_owned();
-            let hashing =
-                tokio::task::spawn_blocking(inherit(move || files.verify(&user, &password)));
-            if !hashing.await.unwrap_or(false) {
-                self.throttle.rejected(attempt);
+            let (files, name, password) = (Arc::clone(files), user.to_owned(), password.to_owned());
+            let hash = move || (files.verify(&name, &password, &turn), turn);
+            // The turn lasts until the result is recorded, because the next login may be the same.
+            let hashed = tokio::task::spawn_blocking(inherit(hash)).await;
+            let Ok((Some(stored), _)) = &hashed else {
+                self.throttle.rejected_for_good(attempt);
                 return Err(LoginError::Denied);
-            }
-            self.verified.insert(attempt.digest, (), u64::MAX);
-            Ok(())
+            };
+            self.verified.insert(user, stored, &given);
+            Ok(*stored)
         };
-        if !is_verified() {
-            self.throttle.charging(attempt, verify).await?;
-        }
-        files.identity(attempt.user).ok_or(LoginError::Denied)
+        let fingerprint = match remembered().or_else(|| files.verify_generated(user, password)) {
+            Some(stored) => stored,
+            None => self.throttle.charging(attempt, verify).await?,
+        };
+        Ok(Identity {
+            principal: files.principal(user),
+            fingerprint,
+        })
     }
 
     async fn ask_directory(

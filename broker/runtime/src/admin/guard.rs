@@ -166,6 +166,7 @@ impl Guard {
             }
         }
         let credentials = Credentials {
+            is_operator: true,
             user: user.to_owned(),
             password: password.to_owned(),
             certificate: None,

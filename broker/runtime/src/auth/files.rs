@@ -1,19 +1,19 @@
 //! The users and groups that files define.
 
 mod export;
+mod verify;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 
-use password_auth::{is_hash_obsolete, verify_password};
+use password_auth::is_hash_obsolete;
 use replicamq_config::users::{self, FILE_BYTES_MAX};
 use replicamq_config::{
     Authentication, CertificateLogin, Dn, Jasypt, JettyPassword, ListedPassword, ListedUser,
     read_text, trim_text, utf8_or_latin1,
 };
 use replicamq_core::Principal;
-use subtle::ConstantTimeEq;
 
 pub(crate) use self::export::definitions_of;
 use super::certificates::Subjects;
@@ -338,26 +338,6 @@ impl Files {
 
     pub(super) fn account(&self, name: &str) -> Option<&Account> {
         self.accounts.get(name)
-    }
-
-    /// Blocks while it hashes. A failure takes equally long for unknown users.
-    pub(super) fn verify(&self, name: &str, password: &str) -> bool {
-        match self.accounts.get(name) {
-            Some(Account::Hashed(hash)) => return verify_password(password, hash).is_ok(),
-            Some(Account::Plain(own)) if own.ct_eq(&digest(&[password.as_bytes()])).into() => {
-                return true;
-            }
-            Some(Account::Md5(own)) if own.ct_eq(&JettyPassword::md5(password)).into() => {
-                return true;
-            }
-            Some(Account::Plain(_) | Account::Md5(_)) | None => {}
-        }
-        let decoy = self.accounts.values().find_map(|account| match account {
-            Account::Hashed(hash) => Some(hash),
-            Account::Plain(_) | Account::Md5(_) => None,
-        });
-        std::hint::black_box(decoy.map(|hash| verify_password(password, hash)));
-        false
     }
 
     pub(super) fn principal(&self, name: &str) -> Principal {

@@ -13,6 +13,7 @@ use std::time::Duration;
 use replicamq_transport::clock;
 
 use super::expiring::Expiring;
+use super::hashing::Class;
 use super::{Fingerprint, LoginError, digest};
 
 /// A full bucket drains in this time.
@@ -37,8 +38,15 @@ type Client = (Network, Fingerprint);
 pub(super) struct Attempt<'a> {
     pub(super) from: Option<IpAddr>,
     pub(super) user: &'a str,
+    pub(super) is_operator: bool,
     /// Salted.
     pub(super) digest: Fingerprint,
+}
+
+impl Attempt<'_> {
+    pub(super) fn network(&self) -> Network {
+        client(self.from, "").0
+    }
 }
 
 #[derive(Clone, Default)]
@@ -135,6 +143,7 @@ impl Throttle {
     /// Records a wrong password that the caller has checked itself. Its repetitions count toward the limit once.
     pub(crate) fn failed_with(&self, from: impl Into<Option<IpAddr>>, user: &str, password: &str) {
         let attempt = Attempt {
+            is_operator: true,
             from: from.into(),
             user,
             digest: digest(&[user.as_bytes(), password.as_bytes()]),
@@ -220,6 +229,31 @@ impl Throttle {
                 let empty_at_ms = empty_at_ms.unwrap_or(now_ms) + cost_ms;
                 (empty_at_ms, empty_at_ms)
             });
+        }
+    }
+
+    /// For a password that was compared with a stored one. The attempt's digest covers both, so the result lasts.
+    pub(super) fn rejected_for_good(&self, attempt: &Attempt<'_>) {
+        self.rejected(attempt);
+        self.change(attempt, |bucket, _, now_ms| {
+            for (_, rejected_ms) in bucket
+                .passwords
+                .iter_mut()
+                .filter(|it| it.0 == attempt.digest)
+            {
+                *rejected_ms = Some(now_ms + PASSWORDS_KEPT_MS / 2);
+            }
+        });
+    }
+
+    pub(super) fn class_of(&self, attempt: &Attempt<'_>) -> Class {
+        match self
+            .trusted
+            .get(&client(attempt.from, attempt.user), (self.now_ms)())
+        {
+            _ if attempt.is_operator => Class::Operator,
+            Some(()) => Class::Known,
+            None => Class::Stranger,
         }
     }
 

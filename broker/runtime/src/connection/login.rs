@@ -148,6 +148,7 @@ impl Conversation<'_> {
             && let Some(identity) = self.identity
         {
             let login = FutureExt::boxed(identity.log_in(Credentials {
+                is_operator: false,
                 user,
                 password,
                 certificate: self.stream.certificate(),

@@ -36,6 +36,7 @@ impl Identity {
             return Ok(identity);
         };
         let credentials = Credentials {
+            is_operator: false,
             user: user.to_owned(),
             password: password.to_owned(),
             certificate: remote.certificate.clone(),
