@@ -10,6 +10,7 @@ mod expiring;
 mod files;
 mod hashing;
 mod ldap;
+mod order;
 mod properties;
 mod resume;
 mod sources;
@@ -119,6 +120,7 @@ pub(crate) struct Authenticator {
     verified: verified::Verified,
     /// Makes the digests of passwords useless outside this process.
     salt: [u8; 32],
+    pub(crate) order: order::LoginOrder,
     hashing: Arc<hashing::Hashing>,
     keys: token::KeyCache,
     code_flow: token::CodeFlow,
@@ -137,6 +139,7 @@ impl Authenticator {
             sources: watch::Sender::new((Arc::new(sources), 0)),
             verified: verified::Verified::new(),
             salt: rand::random(),
+            order: order::LoginOrder::new(),
             hashing: hashing::Hashing::new(),
             keys: token::KeyCache::new(),
             code_flow: token::CodeFlow::new(),

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt;
+use futures::future::BoxFuture;
 use replicamq_core::{Command, Peer, Principal};
 use replicamq_protocols::session::{Denied, Login};
 use tokio::sync::watch;
@@ -18,6 +19,11 @@ use crate::local::LocalConnection;
 
 /// Most failures are answered from memory. The pause keeps a client that retries at once from flooding the log.
 pub(crate) const FAILURE_PAUSE: Duration = Duration::from_millis(100);
+
+/// A script may write all its frames and close its side of the socket without waiting for the login.
+const HALF_CLOSE_GRACE: Duration = Duration::from_secs(1);
+
+const HANG_UP_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The identity of one connection to a broker that authenticates clients.
 pub(super) struct Identity {
@@ -154,7 +160,16 @@ impl Conversation<'_> {
                 certificate: self.stream.certificate(),
                 from: Some(self.address.ip()),
             }));
-            match self.keeping_alive(login).await? {
+            let order = &identity.authenticator.order;
+            let ticket = order.ticket();
+            match Box::pin(self.unless_abandoned(login)).await? {
+                Ok(_)
+                    if self
+                        .client_name()
+                        .is_some_and(|it| !order.admit(it, ticket)) =>
+                {
+                    return Err(End::Closed);
+                }
                 Ok(grant) => drop(identity.grant.send_replace(Some(grant))),
                 Err(denied) => {
                     let from = self.out.write.len();
@@ -184,5 +199,35 @@ impl Conversation<'_> {
             }
         }
         Ok(false)
+    }
+
+    /// The name by which this connection would replace another.
+    fn client_name(&self) -> Option<&str> {
+        self.out.commands.iter().find_map(|command| match command {
+            Command::Connect {
+                client_id: Some(id),
+                ..
+            } if self.rules.link_stealing == Some(true) => Some(id.as_str()),
+            Command::Connect { name, .. } => name.as_deref(),
+            _ => None,
+        })
+    }
+
+    async fn unless_abandoned<T>(&mut self, mut login: BoxFuture<'_, T>) -> Result<T, End> {
+        let mut wait = HALF_CLOSE_GRACE;
+        loop {
+            let outcome = self
+                .keeping_alive(tokio::time::timeout(wait, &mut login))
+                .await?;
+            if (outcome.is_err() || wait != HALF_CLOSE_GRACE)
+                && self.stream.hung_up().now_or_never().is_some()
+            {
+                return Err(End::HungUp);
+            }
+            match outcome {
+                Ok(outcome) => return Ok(outcome),
+                Err(_) => wait = HANG_UP_INTERVAL,
+            }
+        }
     }
 }
