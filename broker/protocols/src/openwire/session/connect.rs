@@ -9,8 +9,8 @@ use super::{Answer, Failure, Fault, Phase, Session, wanted};
 use crate::openwire::sent::PLACES_MAX;
 use crate::openwire::shortened::FRAME_BYTES_MAX;
 use crate::openwire::{
-    BrokerId, BrokerInfo, ConnectionControl, ConnectionId, ConnectionInfo, Name, Structure, Terms,
-    VERSION, WireFormatInfo,
+    BrokerId, BrokerInfo, ConnectionControl, ConnectionId, ConnectionInfo, ConsumerControl, Name,
+    Structure, Terms, VERSION, WireFormatInfo,
 };
 use crate::session::{Denied, HeartBeat, Login, Outputs, Pulse, UNCONNECTED_BYTES_MAX};
 
@@ -178,10 +178,11 @@ impl Session {
             self.phase = Phase::Opening;
             self.refuse(command, &denied.into(), &mut out.write);
             // A `failover:` client discards the response to a repeated login, but passes this to its exception listener.
-            if let Denied::Token(reason) = *denied
+            // After a passing refusal, its next command closes the socket, and it tries again.
+            if !matches!(denied, Denied::Throttled(_) | Denied::Unavailable(_))
                 && self.replay.is_restoring()
             {
-                self.replay.token_denial = Some(reason);
+                self.replay.denial = Some(Box::new(denied.clone()));
                 self.refuse(None, &denied.into(), &mut out.write);
             }
         }
@@ -198,17 +199,26 @@ impl Session {
             self.answer_after_close(command, write);
             return Ok(());
         }
-        let Some(reason) = self.replay.token_denial else {
+        let Some(denied) = self.replay.denial.clone() else {
             return Err(Fault::NotConnected {
                 command: command.name(),
             }
             .into());
         };
         let request = command.base().and_then(wanted);
+        if let Structure::ConsumerInfo(info) = command {
+            // An application that only polls would never notice the refusal.
+            let control = ConsumerControl {
+                consumer_id: info.consumer_id.clone(),
+                close: true,
+                ..ConsumerControl::default()
+            };
+            self.say(&control, write);
+        }
         if matches!(command, Structure::RemoveInfo(_)) {
             self.respond(request, write);
         } else if request.is_some() || matches!(command, Structure::Message(_)) {
-            self.refuse(request, &(&Denied::Token(reason)).into(), write);
+            self.refuse(request, &(&*denied).into(), write);
         }
         Ok(())
     }

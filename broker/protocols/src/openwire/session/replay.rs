@@ -19,6 +19,7 @@ use super::acknowledge::is_final;
 use super::exception::{Class, Exception};
 use super::transact::{BEGIN, COMMIT_ONE_PHASE};
 use crate::openwire::{ExceptionResponse, Message, ObjectId, Structure, TransactionId};
+use crate::session::Denied;
 
 /// So many are told apart from new ones.
 const TRANSACTIONS_MAX: usize = 10_000;
@@ -78,8 +79,8 @@ pub(super) struct Replay {
     highest: Option<i32>,
     silence: Option<Silence>,
     deferred: BTreeMap<i32, Verdict>,
-    /// Why the token that the client repeated was refused.
-    pub(super) token_denial: Option<&'static str>,
+    /// Why the restored login was refused.
+    pub(super) denial: Option<Box<Denied>>,
 }
 
 impl Replay {
