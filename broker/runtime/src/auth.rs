@@ -155,6 +155,12 @@ impl Authenticator {
         &self.throttle
     }
 
+    /// Records that a hash was computed from the password with this digest.
+    pub(crate) fn remember(&self, user: &str, hash: &str, password: &Fingerprint) {
+        self.verified
+            .insert(user, &digest(&[hash.as_bytes()]), password);
+    }
+
     pub(crate) fn waiting_logins(&self) -> u64 {
         self.hashing.waiting()
     }
@@ -414,8 +420,16 @@ impl Authenticator {
                     .await?
             }
             Evidence::File(fingerprint) => {
-                let now = sources.files.get().await.identity(&grant.principal.name);
-                with_same_password(now, fingerprint)?
+                let (files, name) = (sources.files.get().await, &grant.principal.name);
+                let now = files.identity(name).ok_or("the user was removed")?;
+                // The fingerprint of a plain password is its digest, so a hash that replaces it is recognized.
+                let is_same = |it: &Fingerprint| {
+                    it == fingerprint || self.verified.contains(name, it, fingerprint)
+                };
+                if !files.passwords_of(name).iter().any(is_same) {
+                    return Err("the password was changed");
+                }
+                now.principal
             }
             Evidence::Directory(name, fingerprint) => match sources.identity(name).await {
                 Ok(now) => with_same_password(now, fingerprint)?,

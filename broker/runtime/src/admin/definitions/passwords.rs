@@ -1,5 +1,7 @@
 //! Validates and computes the password hashes of definitions. Errors never quote a password or a hash.
 
+use crate::auth::digest;
+
 use std::thread;
 
 use password_auth::{generate_hash, is_hash_obsolete, verify_password};
@@ -8,9 +10,16 @@ use replicamq_config::{Definitions, Entry, JettyPassword, ListedPassword, UserKi
 /// Each thread needs 19 MiB while it hashes.
 const THREADS_MAX: usize = 4;
 
+/// A plain password that was replaced by its hash.
+pub(super) struct Hashed {
+    pub(super) user: String,
+    pub(super) hash: String,
+    pub(super) password_digest: [u8; 32],
+}
+
 /// Replaces each plain password with a hash. A hash in `previous` that matches the password is kept. It blocks.
 pub(crate) fn hash(definitions: &mut Definitions, previous: &Definitions) -> Result<(), String> {
-    hash_while(definitions, previous, &|| true)
+    hash_while(definitions, previous, &|| true).map(drop)
 }
 
 /// Like [`hash`], but fails as soon as `is_wanted` returns false.
@@ -18,14 +27,18 @@ pub(super) fn hash_while(
     definitions: &mut Definitions,
     previous: &Definitions,
     is_wanted: &(dyn Fn() -> bool + Sync),
-) -> Result<(), String> {
+) -> Result<Vec<Hashed>, String> {
     let previous = previous.index();
-    let mut jobs = Vec::new();
+    let (mut jobs, mut users) = (Vec::new(), Vec::new());
     for entry in definitions.entries() {
         match entry.password() {
             Some(ListedPassword::Plain(password)) => {
                 let old = previous.get(&entry.id()).and_then(|it| it.password());
                 jobs.push((password.reveal(), old));
+                users.push((
+                    entry.name().to_owned(),
+                    digest(&[password.reveal().as_bytes()]),
+                ));
             }
             Some(ListedPassword::Hashed(hash)) => validate(entry, hash.reveal())?,
             None => {}
@@ -54,9 +67,16 @@ pub(super) fn hash_while(
     if hashes.len() < jobs.len() {
         return Err("hashing the passwords was interrupted".to_owned());
     }
+    let hashed = users.into_iter().zip(hashes.clone());
     let mut hashes = hashes.into_iter();
     definitions.hash_passwords(|_, _| hashes.next().expect("each plain password has a hash"));
-    Ok(())
+    Ok(hashed
+        .map(|((user, password_digest), hash)| Hashed {
+            user,
+            hash,
+            password_digest,
+        })
+        .collect())
 }
 
 fn hash_one(password: &str, old: Option<&ListedPassword>) -> String {

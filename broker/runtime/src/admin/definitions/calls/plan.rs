@@ -22,6 +22,7 @@ pub(super) struct Plan {
     pub(super) definitions: Definitions,
     pub(super) changes: Vec<Difference>,
     pub(super) warnings: Vec<String>,
+    pub(super) hashed: Vec<passwords::Hashed>,
 }
 
 fn invalid(error: impl std::error::Error) -> AdminError {
@@ -56,7 +57,8 @@ impl Proposal {
         }
         // A plain password of the node's files does not change by being hashed.
         let unhashed = uses_files.then(|| old.diff(&definitions));
-        passwords::hash_while(&mut definitions, old, is_wanted).map_err(AdminError::Invalid)?;
+        let hashed =
+            passwords::hash_while(&mut definitions, old, is_wanted).map_err(AdminError::Invalid)?;
         let changes = match (self, unhashed) {
             (Self::Adopt, Some(_)) => Definitions::default().diff(&definitions),
             (_, Some(changes)) => changes,
@@ -66,6 +68,7 @@ impl Proposal {
             definitions,
             changes,
             warnings,
+            hashed,
         })
     }
 

@@ -109,6 +109,10 @@ impl AdminHandle {
             blocking(move || Document::of(version, &definitions).map_err(|it| refused(&it)))
                 .await?;
         } else if changed {
+            for one in &plan.hashed {
+                self.authenticator()
+                    .remember(&one.user, &one.hash, &one.password_digest);
+            }
             let summary = proposal.summary(&plan.changes);
             version = self
                 .commit_definitions(version, plan.definitions, summary)
