@@ -22,12 +22,12 @@ fn a_new_cluster_keeps_its_format_while_a_node_is_down() {
     let mut cluster = Cluster::prepare(&shared_zookeeper(), "");
     cluster.nodes[0].start(&[]);
     cluster.nodes[1].start(&[]);
-    expect_formats(&cluster, [7, 7, 0], 5);
+    expect_formats(&cluster, [8, 8, 0], 5);
     cluster.start_all();
-    expect_formats(&cluster, [7, 7, 7], 7);
+    expect_formats(&cluster, [8, 8, 8], 8);
     let master = cluster.master();
     cluster.nodes[master].terminate();
-    let mut formats = [7; 3];
+    let mut formats = [8; 3];
     formats[master] = 0;
     expect_formats(&cluster, formats, 7);
 }
@@ -42,7 +42,7 @@ fn a_used_store_keeps_its_format_until_a_new_record_is_written() {
     client.send("/queue/used", "x").unwrap();
     cluster.nodes[master].terminate();
     cluster.start_all();
-    expect_formats(&cluster, [7, 7, 7], 7);
+    expect_formats(&cluster, [8, 8, 8], 8);
     cluster.nodes[2].terminate();
-    expect_formats(&cluster, [7, 7, 0], 5);
+    expect_formats(&cluster, [8, 8, 0], 5);
 }

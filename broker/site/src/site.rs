@@ -55,6 +55,8 @@ pub struct Site {
     /// The committed record, or the initial one while `is_stored` is false.
     record: Record,
     is_stored: bool,
+    /// The keyspace format that this store has, or is copying.
+    stored_format: u32,
     proposed: Option<Record>,
     service: Service,
     stream: Stream,
@@ -78,6 +80,7 @@ impl Site {
             boot: Some(Boot::new(out)),
             record: Record::default(),
             is_stored: false,
+            stored_format: 0,
             proposed: None,
             service: if waits {
                 Service::WaitingForPeer
@@ -181,6 +184,7 @@ impl Site {
         self.local
             .readable_format
             .max(if self.is_stored { FORMAT } else { 0 })
+            .max(self.stored_format)
     }
 
     /// Never 0. The large odd step keeps the ids from neighboring seeds apart.
@@ -227,7 +231,7 @@ impl Site {
             "one role record is written at a time"
         );
         if !self.is_stored {
-            ops.push(format_op());
+            ops.extend((self.stored_format.max(self.local.used_format) <= FORMAT).then(format_op));
             if self.service == Service::Open {
                 out.push(Effect::FormatRaised);
             }

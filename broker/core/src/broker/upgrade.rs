@@ -29,12 +29,20 @@ impl Broker {
         self.formats.stored.max(self.formats.cluster)
     }
 
-    /// Records this release's format in a store that started empty, once every member can read it.
+    /// The format that a standby site must be able to read. Formats after 7 count only once the store has them.
+    #[doc(hidden)]
+    pub fn used_format(&self) -> u32 {
+        self.formats
+            .stored
+            .max(self.formats.cluster.min(format::RELEASE_0_3))
+    }
+
+    /// Records format 7 in a store that started empty, once every member can read it.
     /// The format then stays writable while a member is absent.
     #[doc(hidden)]
     pub fn adopt_format_if_empty(&mut self) {
-        if self.formats.was_empty && self.may_write(format::FORMAT) {
-            self.note_format(format::FORMAT);
+        if self.formats.was_empty && self.may_write(format::RELEASE_0_3) {
+            self.note_format(format::RELEASE_0_3);
         }
     }
 

@@ -11,7 +11,7 @@ pub(crate) const KIND: u8 = b'V';
 
 /// The newest that this build reads. A store gets its format by what is in it, so that an older
 /// build reads it as long as it can.
-pub const FORMAT: u32 = RELEASE_0_3;
+pub const FORMAT: u32 = RELEASE_0_4;
 
 /// Not noted.
 pub(crate) const FIRST: u32 = 1;
@@ -34,6 +34,9 @@ pub const RELEASE_0_2: u32 = 6;
 
 /// The records that release 0.3.0 adds.
 pub(crate) const RELEASE_0_3: u32 = 7;
+
+/// The records that release 0.4.0 adds.
+pub(crate) const RELEASE_0_4: u32 = 8;
 
 /// What a store has at least that holds this message.
 pub(crate) fn of(message: &Message) -> u32 {

@@ -49,6 +49,7 @@ pub(super) struct Boot {
     stage: Stage,
     records: Vec<(Bytes, Bytes)>,
     has_data: bool,
+    format: u32,
 }
 
 impl Boot {
@@ -58,15 +59,18 @@ impl Boot {
             stage: Stage::Records,
             records: Vec::new(),
             has_data: false,
+            format: 0,
         }
     }
 
     fn add(&mut self, pairs: Vec<(Bytes, Bytes)>) -> Result<(), String> {
         match self.stage {
             Stage::Records => self.records.extend(pairs),
-            Stage::Format => pairs
-                .iter()
-                .try_for_each(|(_, value)| check_format(value))?,
+            Stage::Format => {
+                self.format = pairs
+                    .iter()
+                    .try_fold(0, |_, (_, value)| check_format(value))?
+            }
             Stage::Data => self.has_data = pairs.iter().any(|(key, _)| is_data(key)),
         }
         Ok(())
@@ -82,9 +86,9 @@ pub(super) fn is_data(key: &[u8]) -> bool {
             .is_some_and(|kind| DISCARDED_ON_RESTORE.contains(kind))
 }
 
-fn check_format(value: &[u8]) -> Result<(), String> {
+fn check_format(value: &[u8]) -> Result<u32, String> {
     match value.try_into().map(u32::from_be_bytes) {
-        Ok(format) if format <= KEYSPACE_FORMAT => Ok(()),
+        Ok(format) if format <= KEYSPACE_FORMAT => Ok(format),
         Ok(format) => Err(format!(
             "the store has keyspace format {format}, but this release reads formats up to {KEYSPACE_FORMAT}: run a newer release"
         )),
@@ -118,6 +122,7 @@ impl Site {
                 } else {
                     initial_role
                 };
+                self.stored_format = boot.format;
                 let records = std::mem::take(&mut boot.records);
                 if let Err(error) = self.finish_boot(&records, role, out) {
                     out.push(Effect::Unreadable {

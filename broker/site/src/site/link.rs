@@ -107,6 +107,9 @@ impl Site {
             self.stream.set_connected(false);
         } else if self.proposed.is_none() {
             self.stream.set_connected(true);
+            self.stored_format = self
+                .stored_format
+                .max(self.peer().map_or(0, |it| it.used_format));
         }
     }
 

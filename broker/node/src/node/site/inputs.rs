@@ -118,7 +118,7 @@ impl Node {
     }
 
     fn changed_local(&mut self) -> Option<Local> {
-        let used_format = self.broker().map_or(0, Broker::writable_format);
+        let used_format = self.broker().map_or(0, Broker::used_format);
         let term = self.site.term.as_mut()?;
         // An absent member counts as an old release, but no member can be older than the store's format.
         let readable_format = used_format.max(self.cluster_format.unwrap_or(KEYSPACE_FORMAT));
