@@ -61,6 +61,12 @@ pub fn parse_groups(text: &str) -> Result<BTreeSet<String>, String> {
     checked.collect()
 }
 
+/// Checks a password hash. During a rotation it is followed by a space and the previous hash.
+#[doc(hidden)]
+pub fn are_hashes(text: &str, is_hash: impl Fn(&str) -> bool) -> bool {
+    text.splitn(2, ' ').all(is_hash)
+}
+
 /// The name and the rest of a line; `None` for a comment or an empty line.
 fn split(written: &str) -> Option<(&str, Option<&str>)> {
     let line = trim_text(written);
@@ -92,7 +98,7 @@ pub fn parse(
         };
         let (hash, groups) = rest.split_once(':').unwrap_or((rest, ""));
         let hash = trim_text(hash);
-        if !is_hash(hash) {
+        if !are_hashes(hash, &is_hash) {
             let problem = format!("line {number} has no valid password hash for {name}");
             return Err((problem, REGENERATE));
         }

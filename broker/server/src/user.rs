@@ -20,6 +20,9 @@ use replicamq_tools::terminal;
 
 use crate::hash_password;
 
+const AFTER_FILE_EDIT: &str =
+    "Copy the file to the other nodes, and run `replicamq reload` to recheck open connections.";
+
 /// List, add and remove users.
 ///
 /// If the broker has stored definitions, a change goes there and applies to all nodes and open connections. Otherwise
@@ -71,6 +74,18 @@ enum Action {
         #[arg(long)]
         replace: bool,
     },
+    /// Give a user a new password, and keep the present one valid until `user retire`
+    Rotate {
+        /// The user's name
+        #[arg(value_name = "NAME")]
+        name: String,
+    },
+    /// Withdraw the previous password after `user rotate`, and close the connections that still use it
+    Retire {
+        /// The user's name
+        #[arg(value_name = "NAME")]
+        name: String,
+    },
     /// Remove a user
     Remove {
         /// User name
@@ -106,6 +121,29 @@ pub(crate) async fn user(args: UserArgs) -> anyhow::Result<()> {
                 Ok(Some(User { name, hash, groups }))
             });
             format!("Saved the user {name}. {}", outcome.await?)
+        }
+        Action::Rotate { name } => {
+            let hash = hash_password::hash()?;
+            let outcome = source.edit_hash(&name, |old| {
+                ensure!(
+                    !old.contains(' '),
+                    "the user {name} already has two passwords: run `replicamq user retire` first"
+                );
+                Ok(format!("{hash} {old}"))
+            });
+            format!("The user {name} has two passwords. {}", outcome.await?)
+        }
+        Action::Retire { name } => {
+            let outcome = source.edit_hash(&name, |old| {
+                let (new, _) = old
+                    .split_once(' ')
+                    .with_context(|| format!("the user {name} has only one password"))?;
+                Ok(new.to_owned())
+            });
+            format!(
+                "Retired the previous password of {name}. {}",
+                outcome.await?
+            )
         }
         Action::Remove { name } => {
             let outcome = source.edit(&name, |old| {
@@ -215,8 +253,38 @@ impl Source {
                     "the configuration does not set users_file: set it, or run `replicamq definitions adopt`",
                 )?;
                 edit(path, name, |old| change(old.map(|user| user.groups)))?;
-                Ok("Copy the file to the other nodes, and run `replicamq reload` to recheck open connections.".to_owned())
+                Ok(AFTER_FILE_EDIT.to_owned())
             }
+        }
+    }
+
+    async fn edit_hash(
+        &self,
+        name: &str,
+        change: impl FnOnce(&str) -> anyhow::Result<String>,
+    ) -> anyhow::Result<String> {
+        match self {
+            Self::Broker(users) => {
+                let version = users.edit_hash(name, change).await?;
+                Ok(format!("The definitions are at version {version}."))
+            }
+            Self::Files {
+                users_file: Some(path),
+                tables,
+            } if tables.iter().all(|user| user.name != name) => {
+                edit(path, name, |old| {
+                    let old =
+                        old.with_context(|| format!("{} has no user {name}", self.label()))?;
+                    Ok(Some(User {
+                        hash: change(&old.hash)?,
+                        ..old
+                    }))
+                })?;
+                Ok(AFTER_FILE_EDIT.to_owned())
+            }
+            Self::Files { .. } => anyhow::bail!(
+                "edit the [[user]] table of {name}: password_hash takes the new and the previous hash, separated by a space"
+            ),
         }
     }
 }

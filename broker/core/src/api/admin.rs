@@ -90,6 +90,8 @@ pub struct NewDefinitions {
     pub document: Bytes,
     pub user: String,
     pub summary: String,
+    /// A user has two password hashes.
+    pub has_second_password: bool,
 }
 
 /// A request to [`Broker::request`](crate::Broker::request). A change is answered after its commit.

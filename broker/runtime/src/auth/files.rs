@@ -242,7 +242,9 @@ impl Files {
         {
             let account = match password {
                 ListedPassword::Plain(text) => self.plain_account(name, text.reveal()),
-                ListedPassword::Hashed(hash) if is_hash_obsolete(hash.reveal()).is_ok() => {
+                ListedPassword::Hashed(hash)
+                    if users::are_hashes(hash.reveal(), |it| is_hash_obsolete(it).is_ok()) =>
+                {
                     Account::Hashed(hash.reveal().to_owned())
                 }
                 ListedPassword::Hashed(_) => {

@@ -4,8 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::ensure;
 use replicamq_config::users::User;
+use replicamq_config::{Definitions, ListedPassword};
 use replicamq_proto::admin::v1::{
-    DefinitionEntry, EditDefinitionRequest, ListDefinitionsRequest, ListDefinitionsResponse,
+    DefinitionEntry, EditDefinitionRequest, GetDefinitionsRequest, ListDefinitionsRequest,
+    ListDefinitionsResponse,
 };
 use serde::Deserialize;
 use serde_json::json;
@@ -78,6 +80,39 @@ impl Users {
         let update = call(&self.access, request, Client::edit_definition).await?;
         print_warnings(&update);
         Ok(update.version)
+    }
+
+    /// Replaces the password hash of an existing user by one that depends on it. Returns the new version.
+    pub async fn edit_hash(
+        &self,
+        name: &str,
+        change: impl FnOnce(&str) -> anyhow::Result<String>,
+    ) -> anyhow::Result<u64> {
+        let request = GetDefinitionsRequest {
+            with_hashes: true,
+            ..GetDefinitionsRequest::default()
+        };
+        let current = call(&self.access, request, Client::get_definitions).await?;
+        let definitions = Definitions::parse(&current.toml)?;
+        let entry = definitions
+            .entries()
+            .find(|it| it.id() == (self.kind, name));
+        let Some((entry, Some(ListedPassword::Hashed(hash)))) = entry.map(|it| (it, it.password()))
+        else {
+            anyhow::bail!("the broker has no user {name} with a password");
+        };
+        let mut json: serde_json::Value = entry.to_json().parse()?;
+        json["password_hash"] = change(hash.reveal())?.into();
+        let request = EditDefinitionRequest {
+            kind: self.kind.to_owned(),
+            name: name.to_owned(),
+            expected_version: Some(current.version),
+            json: json.to_string(),
+            ..EditDefinitionRequest::default()
+        };
+        Ok(call(&self.access, request, Client::edit_definition)
+            .await?
+            .version)
     }
 
     async fn page(

@@ -5,6 +5,7 @@ use crate::auth::digest;
 use std::thread;
 
 use password_auth::{generate_hash, is_hash_obsolete, verify_password};
+use replicamq_config::users::are_hashes;
 use replicamq_config::{Definitions, Entry, JettyPassword, ListedPassword, UserKind};
 
 /// Each thread needs 19 MiB while it hashes.
@@ -80,25 +81,33 @@ pub(super) fn hash_while(
 }
 
 fn hash_one(password: &str, old: Option<&ListedPassword>) -> String {
-    match old {
-        Some(ListedPassword::Hashed(hash)) if verify_password(password, hash.reveal()).is_ok() => {
-            hash.reveal().to_owned()
-        }
-        _ => generate_hash(password),
-    }
+    let kept = match old {
+        Some(ListedPassword::Hashed(hashes)) => hashes
+            .reveal()
+            .split(' ')
+            .find(|it| verify_password(password, it).is_ok()),
+        _ => None,
+    };
+    kept.map_or_else(|| generate_hash(password), str::to_owned)
+}
+
+pub(super) fn has_second(definitions: &Definitions) -> bool {
+    let mut passwords = definitions.entries().filter_map(Entry::password);
+    passwords.any(|it| matches!(it, ListedPassword::Hashed(hash) if hash.reveal().contains(' ')))
 }
 
 fn validate(entry: &Entry, hash: &str) -> Result<(), String> {
     let is_jetty = entry.is_user_of(UserKind::Console)
         && matches!(JettyPassword::parse(hash), Ok(JettyPassword::Md5(_)));
     // The library also accepts a string that ends before the salt or the digest, which matches no password.
-    let is_complete = hash
-        .rsplit('$')
-        .take_while(|part| !part.contains('='))
-        .count()
-        == 2
-        && hash.contains('=');
-    if is_jetty || is_complete && is_hash_obsolete(hash).is_ok() {
+    let is_complete = |hash: &str| {
+        hash.rsplit('$')
+            .take_while(|part| !part.contains('='))
+            .count()
+            == 2
+            && hash.contains('=')
+    };
+    if is_jetty || are_hashes(hash, |it| is_complete(it) && is_hash_obsolete(it).is_ok()) {
         return Ok(());
     }
     Err(format!(

@@ -34,6 +34,10 @@ impl Broker {
         if !self.admin.definitions.is_current(new.replaces, committed) {
             return Err(Failure::Outdated(new.replaces));
         }
+        if new.has_second_password {
+            self.require_format(format::RELEASE_0_4, "a second password")?;
+            self.note_format(format::RELEASE_0_4);
+        }
         self.note_format(format::RELEASE_0_3);
         let revision = Revision {
             time_ms: self.now_ms,
