@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 use std::io::{self, BufRead, IsTerminal, Read};
 
 use anyhow::{Context, anyhow, ensure};
+use argon2::password_hash::SaltString;
+use argon2::{Argon2, Params, PasswordHasher};
 use clap::Args;
 
 use replicamq_config::users::{User, parse_groups};
@@ -66,6 +68,14 @@ pub(crate) fn hash() -> anyhow::Result<String> {
         );
     }
     Ok(password_auth::generate_hash(password))
+}
+
+/// Hashes at Argon2's lowest cost. The password must have 128 random bits.
+pub(crate) fn fast_hash(password: &str) -> anyhow::Result<String> {
+    let params = Params::new(Params::MIN_M_COST, 1, 1, None).map_err(anyhow::Error::msg)?;
+    let salt = SaltString::encode_b64(&rand::random::<[u8; 16]>()).map_err(anyhow::Error::msg)?;
+    let hash = Argon2::from(params).hash_password(password.as_bytes(), &salt);
+    Ok(hash.map_err(anyhow::Error::msg)?.to_string())
 }
 
 fn password() -> anyhow::Result<String> {

@@ -73,12 +73,18 @@ enum Action {
         /// Replace the password of an existing user
         #[arg(long)]
         replace: bool,
+        /// Generate a random password and print it. Logins with it need no slow hash
+        #[arg(long)]
+        generate: bool,
     },
     /// Give a user a new password, and keep the present one valid until `user retire`
     Rotate {
         /// The user's name
         #[arg(value_name = "NAME")]
         name: String,
+        /// Generate a random password and print it. Logins with it need no slow hash
+        #[arg(long)]
+        generate: bool,
     },
     /// Withdraw the previous password after `user rotate`, and close the connections that still use it
     Retire {
@@ -105,14 +111,23 @@ enum Source {
 
 pub(crate) async fn user(args: UserArgs) -> anyhow::Result<()> {
     let source = Source::find(&args).await?;
+    let mut generated = None;
+    let mut new_hash = |generate| {
+        if generate {
+            hash_password::fast_hash(generated.insert(format!("{:032x}", rand::random::<u128>())))
+        } else {
+            hash_password::hash()
+        }
+    };
     let done = match args.action {
         Action::List { json } => return list(&source.users().await?, json),
         Action::Add {
             name,
             groups,
             replace,
+            generate,
         } => {
-            let hash = hash_password::hash()?;
+            let hash = new_hash(generate)?;
             let outcome = source.edit(&name, |old| {
                 let hint = "use --replace to change the password";
                 ensure!(replace || old.is_none(), "the user {name} exists: {hint}");
@@ -122,8 +137,8 @@ pub(crate) async fn user(args: UserArgs) -> anyhow::Result<()> {
             });
             format!("Saved the user {name}. {}", outcome.await?)
         }
-        Action::Rotate { name } => {
-            let hash = hash_password::hash()?;
+        Action::Rotate { name, generate } => {
+            let hash = new_hash(generate)?;
             let outcome = source.edit_hash(&name, |old| {
                 ensure!(
                     !old.contains(' '),
@@ -153,7 +168,10 @@ pub(crate) async fn user(args: UserArgs) -> anyhow::Result<()> {
             format!("Removed the user {name}. {}", outcome.await?)
         }
     };
-    terminal::print(&[done])
+    if generated.is_some() {
+        terminal::remark(&done);
+    }
+    terminal::print(&[generated.unwrap_or(done)])
 }
 
 impl Source {
