@@ -22,7 +22,7 @@ mod handover;
 mod health;
 mod inspect;
 pub(crate) mod library;
-mod monitor;
+pub(crate) mod monitor;
 mod node_loop;
 mod operate;
 mod password;

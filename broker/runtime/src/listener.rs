@@ -110,6 +110,13 @@ impl Reserved {
         Endpoint::at(self.port.transport, self.address)
     }
 
+    /// A bound socket does not keep out another process that also sets `SO_REUSEADDR`.
+    pub(crate) fn is_taken(&self) -> bool {
+        self.port.transport != Transport::Udp
+            && Bound::new(self.address, self.port.transport)
+                .is_err_and(|it| it.kind() == io::ErrorKind::AddrInUse)
+    }
+
     /// The trusted proxies for the log, if the port reads the PROXY protocol.
     pub(crate) fn proxies(&self) -> Option<String> {
         (!self.port.proxies.is_empty()).then(|| self.port.proxies.to_string())

@@ -123,6 +123,7 @@ pub(crate) async fn serve(
         tasks.spawn(controls.admin.clone().watch_digest());
     }
     tasks.spawn(Arc::clone(controls.admin.authenticator()).refresh_keys());
+    tasks.spawn(controls.admin.clone().watch_conditions());
     tasks.spawn(controls.admin.clone().keep_definitions_copy());
     let mut tracker = JoinSet::new();
     tracker.spawn(controls.admin.clone().track_definitions());

@@ -216,6 +216,21 @@ impl Writer<'_> {
         ];
         let logins = logins.map(|(reason, count)| ([("reason", reason)], Count(count)));
         self.family(("login_failures", Counter, "Failed logins."), logins)?;
+        let help = "Logins that wait for their password check.";
+        self.family(
+            ("logins_waiting", Gauge, help),
+            [([], Count(node.logins_waiting))],
+        )?;
+        let help = "The broker's limit on client connections.";
+        self.family(
+            ("connections_limit", Gauge, help),
+            [([], Count(node.connections_max))],
+        )?;
+        let help = "Connections that were refused at a limit.";
+        self.family(
+            ("connections_refused", Counter, help),
+            [([], Count(node.connections_refused))],
+        )?;
         let quotas = node
             .quotas
             .refusals
@@ -231,6 +246,25 @@ impl Writer<'_> {
         self.family(("denials", Counter, help), denials)
     }
 
+    fn problems_by_code(&mut self, status: &StatusResponse) -> fmt::Result {
+        // One series always exists, so that a missing metric can be told from a healthy node.
+        let mut codes = std::collections::BTreeMap::from([("no_master", 0)]);
+        for problem in &status.problems {
+            *codes.entry(&problem.code).or_default() += 1;
+        }
+        let codes = codes
+            .into_iter()
+            .map(|(code, count)| ([("code", code)], Count(count)));
+        self.family(
+            (
+                "problem",
+                Gauge,
+                "Problems in the node's own status, by code.",
+            ),
+            codes,
+        )
+    }
+
     fn node(&mut self, status: &StatusResponse) -> fmt::Result {
         let identity = [
             ("broker", &*status.broker_name),
@@ -240,6 +274,7 @@ impl Writer<'_> {
         let help = "The node's name and release.";
         self.family(("node_info", Gauge, help), [(identity, Count(1))])?;
         self.table(NODE, &[([], status)])?;
+        self.problems_by_code(status)?;
         let labels = [
             ("store", &*status.store),
             ("location", &*status.store_location),

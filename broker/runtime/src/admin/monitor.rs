@@ -3,6 +3,7 @@
 //! The node loop and the log thread write them, and the admin port reads them without waiting for either.
 
 mod charts;
+pub(crate) mod conditions;
 mod elections;
 mod histogram;
 mod history;
@@ -14,6 +15,7 @@ mod quotas;
 mod site_problems;
 mod vitals;
 
+use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, MutexGuard};
 
@@ -24,6 +26,7 @@ use tokio::sync::{OnceCell, watch};
 
 use self::charts::Charts;
 pub use self::charts::increase;
+use self::conditions::{Conditions, Findings};
 pub(crate) use self::elections::{Elections, Outlook};
 use self::histogram::Histogram;
 pub use self::histogram::HistogramSnapshot;
@@ -54,6 +57,7 @@ pub(crate) struct Monitor {
     /// Read at the first scrape.
     certificates: OnceCell<Expiries>,
     vitals: Mutex<Vitals>,
+    conditions: Mutex<Conditions>,
     elections: Mutex<Elections>,
     charts: Mutex<Charts>,
     peer_rates: Mutex<PeerRates>,
@@ -73,6 +77,7 @@ impl Monitor {
             certificates: OnceCell::new(),
             vitals: Mutex::new(Vitals::new(clock::monotonic_ms())),
             elections: Mutex::default(),
+            conditions: Mutex::default(),
             charts: Mutex::default(),
             peer_rates: Mutex::default(),
         }
@@ -80,6 +85,17 @@ impl Monitor {
 
     pub(crate) fn vitals(&self) -> MutexGuard<'_, Vitals> {
         lock(&self.vitals)
+    }
+
+    pub(crate) fn conditions(&self) -> MutexGuard<'_, Conditions> {
+        lock(&self.conditions)
+    }
+
+    /// The conditions of all nodes that report them.
+    pub(crate) fn findings(&self, own: &str) -> BTreeMap<String, Findings> {
+        let mut all = BTreeMap::new();
+        all.insert(own.to_owned(), self.conditions().own.clone());
+        all
     }
 
     pub(crate) fn elections(&self) -> MutexGuard<'_, Elections> {

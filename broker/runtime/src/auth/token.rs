@@ -139,6 +139,17 @@ impl Authenticator {
         }
     }
 
+    /// The URLs of the issuers whose keys this node has failed to load.
+    pub(crate) fn issuers_without_keys(&self) -> Vec<String> {
+        let (sources, _) = self.sources();
+        let missing = sources
+            .config
+            .issuers
+            .iter()
+            .filter(|it| self.keys.is_missing(it));
+        missing.map(|it| it.url.clone()).collect()
+    }
+
     /// Returns when a grant needs [`Self::recheck`]: after a reload, or when its token ends it.
     pub(crate) async fn outdated(&self, grant: &Grant) {
         let token = match &grant.evidence {

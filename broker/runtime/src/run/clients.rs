@@ -25,7 +25,7 @@ const RESPONSES_TIMEOUT: Duration = Duration::from_millis(100);
 /// The client ports in their two states, and the connections behind them.
 #[derive(Debug)]
 pub(crate) struct Clients {
-    connections_max: usize,
+    places: Places,
     inbox_bytes_max: usize,
     signals: Arc<Signals>,
     ports: Ports,
@@ -69,12 +69,12 @@ impl Clients {
     pub(crate) fn new(
         ports: Vec<Reserved>,
         (in_process, connectors): (InProcess, Connectors),
-        connections_max: usize,
+        places: Places,
         inbox_bytes_max: usize,
         moderation: Arc<Moderation>,
     ) -> Self {
         Self {
-            connections_max,
+            places,
             inbox_bytes_max,
             signals: Arc::default(),
             ports: Ports::Reserved(ports),
@@ -111,7 +111,7 @@ impl Clients {
             Arc::clone(&self.signals),
             direct::execute,
         );
-        let places = Places::of_broker(self.connections_max);
+        let places = self.places.clone();
         let mut ports = Vec::new();
         for port in reserved {
             let (language, address) = (port.language(), port.endpoint());
@@ -225,6 +225,17 @@ impl Clients {
     /// The state of each address that the network connectors dial; empty unless this node is master.
     pub(crate) fn dial_status(&self) -> Vec<DialStatus> {
         self.connectors.dial_status()
+    }
+
+    /// Describes a closed port on which another process has begun to listen.
+    pub(crate) fn taken_port(&self) -> Option<String> {
+        let Ports::Reserved(ports) = &self.ports else {
+            return None;
+        };
+        let (_, address) = ports.iter().find(|port| port.is_taken())?.listener();
+        Some(format!(
+            "another process listens on the client port {address}"
+        ))
     }
 
     pub(crate) fn rates(&self) -> &Rates {

@@ -9,6 +9,7 @@ use replicamq_quorum::{Effect, Event, Message, Role, Sequence};
 use replicamq_transport::clock;
 
 use super::engine::{Engine, now};
+use crate::admin::monitor::conditions::Condition;
 use crate::admin::{Monitor, NodeLoop, Outlook, Readiness};
 
 /// Uncommitted entries whose time is measured. Further ones are not counted.
@@ -17,12 +18,15 @@ const TIMED_MAX: usize = 4_096;
 /// A replica is not ready if it lacks entries that were committed this long ago.
 const BEHIND_MS_MAX: u64 = 5_000;
 
+const CONDITIONS_INTERVAL_MS: u64 = 500;
+
 #[derive(Debug)]
 pub(super) struct Probe {
     pub(super) monitor: Arc<Monitor>,
     /// On the master: its uncommitted entries, and when they were proposed.
     proposed: VecDeque<(Sequence, u64)>,
     catch_up: CatchUp,
+    conditions_due_ms: u64,
 }
 
 /// Follows whether a replica keeps up with the commits that its master announces.
@@ -52,6 +56,7 @@ impl Probe {
             monitor,
             proposed: VecDeque::new(),
             catch_up: CatchUp::default(),
+            conditions_due_ms: 0,
         }
     }
 }
@@ -170,6 +175,26 @@ impl Engine {
             is_leading: matches!(quorum.role(), Role::Master { .. }),
         };
         monitor.elections().observe(outlook, now.unix_ms);
+    }
+
+    pub(super) fn observe_conditions(&mut self) {
+        let now_ms = clock::monotonic_ms();
+        if now_ms < self.probe.conditions_due_ms {
+            return;
+        }
+        self.probe.conditions_due_ms = now_ms + CONDITIONS_INTERVAL_MS;
+        let monitor = &self.probe.monitor;
+        let slow = self.node.quorum().slow_sync_ms();
+        monitor.conditions().set(
+            Condition::SlowDisk,
+            slow.map(|ms| format!("a write to the store takes {ms} ms")),
+        );
+        // Brokers that share a store may also share a host and its ports.
+        if self.seat.is_none() {
+            monitor
+                .conditions()
+                .set(Condition::PortTaken, self.clients.taken_port());
+        }
     }
 }
 

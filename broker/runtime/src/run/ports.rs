@@ -67,6 +67,11 @@ pub(super) async fn reserve(
         };
         let serve = gateways.for_port(port).map_err(anyhow::Error::msg)?;
         let slots = Places::of_connector(port.connections_max);
+        admin
+            .monitor()
+            .conditions()
+            .slots
+            .insert(port.url(), slots.clone());
         for (address, proxies) in listen_addresses(own, port.proxy.as_ref()) {
             let mut settings = overrides::apply(&configured(port, &settings), port, config)?;
             if address != own {

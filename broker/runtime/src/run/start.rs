@@ -43,6 +43,7 @@ use crate::admin::Decisions;
 use crate::base::deadline::Deadline;
 use crate::base::identity::{identity, time_zone};
 use crate::base::memory::Shares;
+use crate::base::places::Places;
 use crate::base::repeats::Repeats;
 use crate::listener::{InProcess, Reserved};
 use crate::network::Connectors;
@@ -106,7 +107,11 @@ impl Process {
 
 impl Process {
     fn clients(&self, ports: Vec<Reserved>) -> Clients {
-        let connections_max = self.config.limits.connections_max;
+        let places = Places::of_broker(self.config.limits.connections_max);
+        self.monitor
+            .conditions()
+            .slots
+            .insert(String::new(), places.clone());
         let shares = Shares::of(self.config.limits.connection_bytes_max);
         let in_process =
             InProcess::new(&self.config, self.lease.subscribe(), self.progress.clone());
@@ -114,7 +119,7 @@ impl Process {
         Clients::new(
             ports,
             (in_process, connectors),
-            connections_max,
+            places,
             shares.inbox,
             Arc::clone(&self.moderation),
         )

@@ -12,6 +12,7 @@ use super::HistogramSnapshot;
 use super::quotas::QuotaMetrics;
 use crate::admin::{AdminError, AdminHandle};
 use crate::auth::LoginFailures;
+use crate::base::places::Places;
 
 /// A node loop that takes longer is left out, so that the scrape can still report its health.
 const NODE_TIMEOUT: Duration = Duration::from_secs(4);
@@ -38,6 +39,12 @@ pub struct NodeMetrics {
     pub elections: u64,
     /// On the client ports and the admin port.
     pub login_failures: LoginFailures,
+    /// Logins that wait for their password check.
+    pub logins_waiting: u64,
+    /// The value of `connections_max`.
+    pub connections_max: u64,
+    /// Connections that were refused at the limit of the broker or a connector.
+    pub connections_refused: u64,
     /// Requests that permission rules refused.
     pub client_denials: u64,
     /// Requests on the admin port that the caller had no right to make.
@@ -60,7 +67,7 @@ pub struct DiskSpace {
 }
 
 impl AdminHandle {
-    async fn certificate_expiries(&self) -> Option<Vec<(&'static str, u64)>> {
+    pub(super) async fn certificate_expiries(&self) -> Option<Vec<(&'static str, u64)>> {
         let admin = self.clone();
         let read = move || Expiries::new(admin.config());
         let load = || async { anyhow::Ok(tokio::task::spawn_blocking(inherit(read)).await??) };
@@ -102,6 +109,14 @@ impl AdminHandle {
             certificates: certificates.ok().flatten().unwrap_or_default(),
             last_backup_ms: monitor.last_backup_ms.load(Ordering::Relaxed),
             login_failures: self.login_failures(),
+            logins_waiting: self.authenticator().waiting_logins(),
+            connections_max: self.config().limits.connections_max as u64,
+            connections_refused: monitor
+                .conditions()
+                .slots
+                .values()
+                .map(Places::refusals)
+                .sum(),
             client_denials: monitor.client_denials.load(Ordering::Relaxed),
             admin_denials: monitor.admin_denials.load(Ordering::Relaxed),
             quotas: monitor.quotas.snapshot(),

@@ -6,6 +6,7 @@ use replicamq_proto::admin::v1 as wire;
 use replicamq_quorum::majority;
 use replicamq_transport::clock;
 
+use super::conditions::Condition;
 use super::site_problems::site_problems;
 use crate::admin::{AdminHandle, VOLUME_FULL};
 use crate::base::identity::broker_name;
@@ -74,6 +75,7 @@ impl AdminHandle {
         if status.problems.iter().any(|one| one.code == VOLUME_FULL) {
             return;
         }
+        self.add_conditions(status);
         let mut problems = Problems(std::mem::take(&mut status.problems));
         problems.of_cluster(status, masters.is_some() || status.master == status.node);
         if self.config().has_standbys() && !status.master.is_empty() && status.members.len() == 1 {
@@ -142,7 +144,9 @@ impl Problems {
 
     fn of_master(&mut self, master: &str, masters: Vec<wire::Problem>) {
         for mut problem in masters {
-            if DERIVED.contains(&problem.code.as_str()) || self.0.contains(&problem) {
+            let is_shared = Condition::parse(&problem.code).is_some()
+                && self.0.iter().any(|it| it.code == problem.code);
+            if is_shared || DERIVED.contains(&problem.code.as_str()) || self.0.contains(&problem) {
                 continue;
             }
             if problem.code == "port_unguarded" {

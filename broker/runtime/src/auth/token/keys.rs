@@ -25,6 +25,8 @@ struct Entry {
     keys: watch::Sender<Arc<[Key]>>,
     /// Locked during a fetch.
     fetches: Arc<Mutex<Fetches>>,
+    /// The last key set that was loaded; empty if every attempt has failed, and `None` before the first.
+    document: watch::Sender<Option<String>>,
 }
 
 #[derive(Default)]
@@ -89,6 +91,10 @@ impl KeyCache {
             }
         }
     }
+
+    pub(in crate::auth) fn is_missing(&self, issuer: &Issuer) -> bool {
+        self.entry(issuer).document.borrow().as_deref() == Some("")
+    }
 }
 
 fn remaining(period: Duration, since_ms: Option<u64>) -> Duration {
@@ -103,7 +109,10 @@ impl Entry {
     /// The fetch completes even if the caller is cancelled.
     async fn fetch(self, issuer: Issuer, mut fetches: OwnedMutexGuard<Fetches>) {
         let fetch = move || {
-            let fetched = provider::keys(&issuer).map(Arc::<[Key]>::from);
+            let fetched = provider::key_set(&issuer).and_then(|it| self.accept(it));
+            self.document.send_modify(|it| {
+                it.get_or_insert_default();
+            });
             let failure = fetched.as_ref().err().map(|error| format!("{error:#}"));
             let issuer = issuer.name.as_str();
             if let Ok(new) = fetched {
@@ -126,5 +135,11 @@ impl Entry {
             fetches.last_ms = Some(monotonic_ms());
         };
         drop(spawn_blocking(inherit(fetch)).await);
+    }
+
+    fn accept(&self, document: String) -> anyhow::Result<Arc<[Key]>> {
+        let keys = Key::parse_set(&document)?;
+        self.document.send_replace(Some(document));
+        Ok(keys.into())
     }
 }

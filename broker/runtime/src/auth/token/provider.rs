@@ -52,8 +52,8 @@ impl Metadata {
     }
 }
 
-pub(super) fn keys(issuer: &Issuer) -> anyhow::Result<Vec<Key>> {
-    Key::parse_set(&match &issuer.keys {
+pub(super) fn key_set(issuer: &Issuer) -> anyhow::Result<String> {
+    Ok(match &issuer.keys {
         KeyLocation::Discovery => get(
             issuer,
             Metadata::fetch(issuer)?.endpoint(issuer, "jwks_uri")?,
@@ -77,7 +77,10 @@ pub(in crate::auth) fn check(issuers: &[Issuer]) -> Result<(), Invalid> {
 fn check_files(issuer: &Issuer) -> anyhow::Result<()> {
     if let KeyLocation::File(_) = issuer.keys {
         ensure!(
-            !keys(issuer).context("keys_file")?.is_empty(),
+            !key_set(issuer)
+                .and_then(|it| Key::parse_set(&it))
+                .context("keys_file")?
+                .is_empty(),
             "keys_file: it has no public key for signatures"
         );
     }

@@ -39,6 +39,7 @@ impl Engine {
         self.advertise();
         self.tend_group();
         self.observe_state();
+        self.observe_conditions();
         self.tend_site();
         self.tend_disk();
         self.client_audit.summarize(clock::monotonic_ms());

@@ -1,0 +1,208 @@
+//! Faults that a node detects in itself. The status of every node lists them as problems.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use replicamq_proto::admin::v1 as wire;
+use replicamq_transport::clock;
+
+use super::problems::{CRITICAL, WARNING};
+use crate::admin::AdminHandle;
+use crate::base::places::Places;
+
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+const DAY_MS: u64 = 86_400_000;
+const CERTIFICATE_NOTICE_DAYS: u64 = 14;
+
+/// About two seconds of hashing on one core.
+const LOGINS_WAITING_MAX: u64 = 50;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Condition {
+    SlowDisk,
+    SlowLink,
+    ClockDifference,
+    CertificateExpiring,
+    CertificateExpired,
+    ConnectionsNearLimit,
+    LoginsWaiting,
+    IssuerKeysMissing,
+    PortTaken,
+}
+
+impl Condition {
+    pub(crate) const ALL: [Self; 9] = [
+        Self::SlowDisk,
+        Self::SlowLink,
+        Self::ClockDifference,
+        Self::CertificateExpiring,
+        Self::CertificateExpired,
+        Self::ConnectionsNearLimit,
+        Self::LoginsWaiting,
+        Self::IssuerKeysMissing,
+        Self::PortTaken,
+    ];
+
+    pub(crate) fn code(self) -> &'static str {
+        match self {
+            Self::SlowDisk => "slow_disk",
+            Self::SlowLink => "slow_link",
+            Self::ClockDifference => "clock_difference",
+            Self::CertificateExpiring => "certificate_expiring",
+            Self::CertificateExpired => "certificate_expired",
+            Self::ConnectionsNearLimit => "connections_near_limit",
+            Self::LoginsWaiting => "logins_waiting",
+            Self::IssuerKeysMissing => "issuer_keys_missing",
+            Self::PortTaken => "port_taken",
+        }
+    }
+
+    pub(crate) fn parse(code: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|it| it.code() == code)
+    }
+
+    fn remedy(self) -> &'static str {
+        match self {
+            Self::SlowDisk => "Check the disk's health, its quota and its other users.",
+            Self::SlowLink => "Check the node's network.",
+            Self::ClockDifference => {
+                "Synchronize the clocks. Expiry and schedules follow the master's clock."
+            }
+            Self::CertificateExpiring | Self::CertificateExpired => {
+                "Replace the files. The node loads them without a restart."
+            }
+            Self::ConnectionsNearLimit => {
+                "Find leaks with `replicamq connection list`, close them with `replicamq connection close`, or raise the limit."
+            }
+            Self::LoginsWaiting => {
+                "Set replication_tls = \"required\", so that nodes share verified logins, or use `replicamq user rotate --generate`."
+            }
+            Self::IssuerKeysMissing => {
+                "Restore the connection to the identity provider. The node's log has the error."
+            }
+            Self::PortTaken => {
+                "Stop the other process, or change the port. The node exits if it becomes master."
+            }
+        }
+    }
+
+    /// Whether clients would be refused, or messages mistimed, if the node became master.
+    pub(crate) fn prevents_service(self) -> bool {
+        matches!(
+            self,
+            Self::ClockDifference
+                | Self::CertificateExpired
+                | Self::IssuerKeysMissing
+                | Self::PortTaken
+        )
+    }
+
+    pub(crate) fn problem(self, node: &str, detail: &str) -> wire::Problem {
+        let severity = if self == Self::CertificateExpired {
+            CRITICAL
+        } else {
+            WARNING
+        };
+        wire::Problem {
+            code: self.code().to_owned(),
+            severity: severity.to_owned(),
+            summary: format!("On {node}, {detail}."),
+            remedy: self.remedy().to_owned(),
+        }
+    }
+}
+
+/// Each present condition, with a phrase that describes it.
+pub(crate) type Findings = BTreeMap<Condition, String>;
+
+#[derive(Debug, Default)]
+pub(crate) struct Conditions {
+    pub(crate) own: Findings,
+    /// The connection limits, by the connector's address. The broker's has an empty name.
+    pub(crate) slots: BTreeMap<String, Places>,
+}
+
+impl Conditions {
+    /// Logs a condition when it begins and when it ends.
+    pub(crate) fn set(&mut self, condition: Condition, detail: Option<String>) {
+        let problem = condition.code();
+        match (self.own.remove(&condition), &detail) {
+            (None, Some(detail)) => tracing::warn!(problem, "{detail}"),
+            (Some(_), None) => tracing::info!(problem, "the problem has ended"),
+            _ => {}
+        }
+        self.own.extend(detail.map(|detail| (condition, detail)));
+    }
+}
+
+impl AdminHandle {
+    /// Checks the conditions that the node loop does not see. Never returns.
+    pub(crate) async fn watch_conditions(self) {
+        loop {
+            tokio::time::sleep(CHECK_INTERVAL).await;
+            self.check_capacity();
+            self.check_certificates(&self.certificate_expiries().await.unwrap_or_default());
+        }
+    }
+
+    fn check_capacity(&self) {
+        let (waiting, issuers) = (
+            self.authenticator().waiting_logins(),
+            self.authenticator().issuers_without_keys(),
+        );
+        let mut conditions = self.monitor().conditions();
+        let full = conditions.slots.values().find_map(Places::near_limit);
+        conditions.set(Condition::ConnectionsNearLimit, full);
+        let logins = (waiting > LOGINS_WAITING_MAX)
+            .then(|| format!("{waiting} logins wait for their password check"));
+        conditions.set(Condition::LoginsWaiting, logins);
+        let keys = (!issuers.is_empty()).then(|| {
+            format!(
+                "tokens of {} are refused, because the keys could not be loaded",
+                issuers.join(" and ")
+            )
+        });
+        conditions.set(Condition::IssuerKeysMissing, keys);
+    }
+
+    fn check_certificates(&self, expiries: &[(&str, u64)]) {
+        let now_ms = clock::unix_ms();
+        let ending = |range: std::ops::Range<u64>| {
+            let names: Vec<_> = expiries
+                .iter()
+                .filter(|it| range.contains(&it.1))
+                .map(|it| it.0)
+                .collect();
+            (!names.is_empty()).then(|| names.join(" and "))
+        };
+        let mut conditions = self.monitor().conditions();
+        conditions.set(
+            Condition::CertificateExpired,
+            ending(0..now_ms).map(|it| format!("the {it} certificate has expired")),
+        );
+        let soon = ending(now_ms..now_ms + CERTIFICATE_NOTICE_DAYS * DAY_MS);
+        conditions.set(
+            Condition::CertificateExpiring,
+            soon.map(|it| {
+                format!("the {it} certificate expires within {CERTIFICATE_NOTICE_DAYS} days")
+            }),
+        );
+    }
+
+    pub(super) fn add_conditions(&self, status: &mut wire::StatusResponse) {
+        for (node, findings) in self.monitor().findings(&status.node) {
+            for (condition, detail) in findings {
+                let problem = condition.problem(&node, &detail);
+                if !status.no_master.is_empty()
+                    && matches!(
+                        condition,
+                        Condition::SlowDisk | Condition::CertificateExpired
+                    )
+                {
+                    status.no_master = format!("on {node}, {detail}; {}", status.no_master);
+                }
+                status.problems.push(problem);
+            }
+        }
+    }
+}
