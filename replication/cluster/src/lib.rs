@@ -12,6 +12,7 @@ mod limits;
 mod links;
 mod membership;
 mod peer;
+mod peering;
 mod pieces;
 mod processes;
 mod quiet;
@@ -34,6 +35,8 @@ pub use membership::{
     ClusterView, KeeperAccess, MemberInfo, Membership, MembershipConfig, MembershipEvent,
     OperateError, Operator, Past, Place, RefusedMembership, Standing,
 };
+#[doc(hidden)]
+pub use peering::{PeerConnection, Peering, Responder};
 pub use processes::Named;
 #[doc(hidden)]
 pub use site::{SiteLink, SiteLinkConfig, SiteLinkEvent, SitePeer};

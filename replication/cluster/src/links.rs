@@ -33,6 +33,7 @@ use crate::limits::{
     WINDOW_BYTES,
 };
 use crate::peer;
+use crate::peering::Peering;
 use crate::processes::Named;
 use crate::quiet::Quiet;
 use crate::service::service;
@@ -185,6 +186,7 @@ impl Links {
             state: Mutex::new(State::default()),
         });
         let snapshots = SnapshotSender::new(checkpoints, shared.config.snapshot_rate);
+        let routes = routes.add_service(Peering(Arc::clone(&shared)).service(secondary.clone()));
         let routes = routes.add_service(service(Arc::clone(&shared), snapshots, secondary));
         let (stop, stopped) = oneshot::channel();
         shared.spawn(serve(listener, shared.config.tls.clone(), routes, stopped));
@@ -209,6 +211,12 @@ impl Links {
     /// Fetches snapshots, one at a time; may be taken to another task.
     pub fn snapshots(&self) -> Snapshots {
         Snapshots::new(Arc::clone(&self.shared))
+    }
+
+    #[doc(hidden)]
+    #[must_use]
+    pub fn peering(&self) -> Peering {
+        Peering(Arc::clone(&self.shared))
     }
 
     /// The nodes that may speak to us and their replication addresses, as `host:port`.

@@ -76,7 +76,11 @@ pub(crate) fn connector(
 type Connecting = BoxFuture<'static, io::Result<TokioIo<Outgoing>>>;
 
 /// A separate connection, on which the node may have `window_bytes` in flight.
-async fn connect(shared: &Shared, node: &NodeId, window_bytes: u32) -> Result<Channel, Status> {
+pub(crate) async fn connect(
+    shared: &Shared,
+    node: &NodeId,
+    window_bytes: u32,
+) -> Result<Channel, Status> {
     let (address, host) = shared.address(node)?;
     let unavailable = |error| Status::unavailable(format!("{address}: {error:?}"));
     let tls = shared.config.tls.clone();
@@ -143,7 +147,7 @@ async fn answer(shared: &Shared, to: &NodeId, message: Message) -> Result<Messag
     .map_err(|malformed| Status::internal(malformed.to_string()))
 }
 
-async fn within<T>(
+pub(crate) async fn within<T>(
     timeout: Duration,
     call: impl Future<Output = Result<T, Status>>,
 ) -> Result<T, Status> {

@@ -59,47 +59,13 @@ pub(crate) fn service(
 impl Service {
     /// Who is speaking, if they may.
     fn check(&self, sender: Option<wire::Sender>) -> Result<(NodeId, String), Status> {
-        let checked = self.check_sender(sender);
+        let checked = check_sender(&self.shared, sender);
         if let Err(status) = &checked
             && self.shared.quiet.allows_refusal(status.message())
         {
             tracing::warn!("refused a node: {}", status.message());
         }
         checked
-    }
-
-    fn check_sender(&self, sender: Option<wire::Sender>) -> Result<(NodeId, String), Status> {
-        let sender = sender.ok_or_else(|| Status::invalid_argument("the sender is missing"))?;
-        let ours = &self.shared.config;
-        if sender.cluster != ours.cluster {
-            return Err(Status::permission_denied(format!(
-                "node {} belongs to cluster {}, node {} to cluster {}: check the addresses, and the zk_path and directory of both nodes",
-                sender.node, sender.cluster, ours.node, ours.cluster
-            )));
-        }
-        if sender.node == ours.node.as_str() {
-            return Err(Status::already_exists(format!(
-                "another process uses node id {}: every node needs a unique id",
-                sender.node
-            )));
-        }
-        version::check(&sender).map_err(Status::out_of_range)?;
-        let node = NodeId::new(&sender.node);
-        let state = self.shared.state();
-        if !state.peers.contains_key(&node) {
-            return Err(Status::permission_denied(format!(
-                "node {node} {NOT_A_MEMBER} according to node {}",
-                ours.node
-            )));
-        }
-        if let Some(opened) = state.opened.get(&node)
-            && opened.incarnation != sender.incarnation
-        {
-            return Err(Status::already_exists(format!(
-                "node {node} is already connected from another process: every node needs a unique id"
-            )));
-        }
-        Ok((node, sender.incarnation))
     }
 
     /// Hands a question to the loop and waits for its answer.
@@ -149,6 +115,43 @@ impl Service {
         }
         Ok(())
     }
+}
+
+pub(crate) fn check_sender(
+    shared: &Shared,
+    sender: Option<wire::Sender>,
+) -> Result<(NodeId, String), Status> {
+    let sender = sender.ok_or_else(|| Status::invalid_argument("the sender is missing"))?;
+    let ours = &shared.config;
+    if sender.cluster != ours.cluster {
+        return Err(Status::permission_denied(format!(
+            "node {} belongs to cluster {}, node {} to cluster {}: check the addresses, and the zk_path and directory of both nodes",
+            sender.node, sender.cluster, ours.node, ours.cluster
+        )));
+    }
+    if sender.node == ours.node.as_str() {
+        return Err(Status::already_exists(format!(
+            "another process uses node id {}: every node needs a unique id",
+            sender.node
+        )));
+    }
+    version::check(&sender).map_err(Status::out_of_range)?;
+    let node = NodeId::new(&sender.node);
+    let state = shared.state();
+    if !state.peers.contains_key(&node) {
+        return Err(Status::permission_denied(format!(
+            "node {node} {NOT_A_MEMBER} according to node {}",
+            ours.node
+        )));
+    }
+    if let Some(opened) = state.opened.get(&node)
+        && opened.incarnation != sender.incarnation
+    {
+        return Err(Status::already_exists(format!(
+            "node {node} is already connected from another process: every node needs a unique id"
+        )));
+    }
+    Ok((node, sender.incarnation))
 }
 
 /// Both directions of a stream that a replica opened.

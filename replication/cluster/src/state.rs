@@ -97,6 +97,8 @@ pub(crate) struct State {
     pub(crate) outgoing: Outgoing,
     /// What came of our master's checkpoint so far: it outlives the task that fetches.
     pub(crate) staged: Option<Staged>,
+    /// Answers other nodes, with the task that polls them.
+    pub(crate) peering: Option<(Arc<dyn crate::Responder>, AbortHandle)>,
 }
 
 #[derive(Debug)]
@@ -312,6 +314,9 @@ impl State {
 
     /// The node stops.
     pub(crate) fn close_all(&mut self) {
+        if let Some((_, polling)) = self.peering.take() {
+            polling.abort();
+        }
         if let Some(master) = self.master.take() {
             master.reader.abort();
         }

@@ -46,7 +46,7 @@ pub use outlook::{Outlook, UNFILLED};
 pub use position::{EPOCHS_MAX, Epoch, EpochHistory, EpochStart, Position, Sequence};
 pub use quorum::{Config, Quorum};
 #[doc(hidden)]
-pub use speed::NodeHealth;
+pub use speed::{NodeHealth, is_slower};
 pub use sync::{Copy, SyncMode};
 pub use transfer::TransferError;
 #[doc(hidden)]

@@ -270,6 +270,8 @@ impl Quorum {
     }
 }
 
-fn is_slower(own_ms: u64, other_ms: u64) -> bool {
+/// Whether a sync or round trip is slow, both absolutely and compared with another.
+#[must_use]
+pub fn is_slower(own_ms: u64, other_ms: u64) -> bool {
     own_ms >= SLOW_MS && own_ms / SLOW_FACTOR >= other_ms
 }

@@ -216,6 +216,11 @@ impl Writer<'_> {
         ];
         let logins = logins.map(|(reason, count)| ([("reason", reason)], Count(count)));
         self.family(("login_failures", Counter, "Failed logins."), logins)?;
+        let help = "The difference between this node's clock and those of most other nodes.";
+        self.family(
+            ("clock_difference_seconds", Gauge, help),
+            [([], Milliseconds(node.clock_difference_ms))],
+        )?;
         let help = "Logins that wait for their password check.";
         self.family(
             ("logins_waiting", Gauge, help),

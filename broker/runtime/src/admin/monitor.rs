@@ -10,6 +10,7 @@ mod history;
 mod metrics;
 mod network_problems;
 mod peer_rates;
+pub(crate) mod peers;
 mod problems;
 mod quotas;
 mod site_problems;
@@ -58,6 +59,7 @@ pub(crate) struct Monitor {
     certificates: OnceCell<Expiries>,
     vitals: Mutex<Vitals>,
     conditions: Mutex<Conditions>,
+    peers: Mutex<peers::Peers>,
     elections: Mutex<Elections>,
     charts: Mutex<Charts>,
     peer_rates: Mutex<PeerRates>,
@@ -78,6 +80,7 @@ impl Monitor {
             vitals: Mutex::new(Vitals::new(clock::monotonic_ms())),
             elections: Mutex::default(),
             conditions: Mutex::default(),
+            peers: Mutex::default(),
             charts: Mutex::default(),
             peer_rates: Mutex::default(),
         }
@@ -91,9 +94,19 @@ impl Monitor {
         lock(&self.conditions)
     }
 
+    /// A caller that needs both locks takes this one first.
+    pub(crate) fn peers(&self) -> MutexGuard<'_, peers::Peers> {
+        lock(&self.peers)
+    }
+
     /// The conditions of all nodes that report them.
     pub(crate) fn findings(&self, own: &str) -> BTreeMap<String, Findings> {
-        let mut all = BTreeMap::new();
+        let mut all: BTreeMap<_, _> = self
+            .peers()
+            .nodes
+            .iter()
+            .map(|(node, it)| (node.to_string(), it.findings.clone()))
+            .collect();
         all.insert(own.to_owned(), self.conditions().own.clone());
         all
     }

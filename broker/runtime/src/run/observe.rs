@@ -195,6 +195,15 @@ impl Engine {
                 .conditions()
                 .set(Condition::PortTaken, self.clients.taken_port());
         }
+        let mut health = monitor.peers().assess(
+            self.board.node(),
+            self.board.replicas(),
+            &mut monitor.conditions(),
+        );
+        for (node, health) in &mut health {
+            health.is_impaired |= self.board.missing_protection(node).is_some();
+        }
+        self.node.set_health(health);
     }
 }
 

@@ -177,6 +177,18 @@ impl NodeLoop for Engine {
                 "{to} lacks the master's {missing}, so it could admit clients that are refused now: copy them to it, or use `replicamq cluster transfer {to} --force`"
             )));
         }
+        let mut findings = self.probe.monitor.findings(self.board.node().as_str());
+        let [own, theirs] =
+            [self.board.node(), &to].map(|node| findings.remove(node.as_str()).unwrap_or_default());
+        if !force
+            && let Some((_, detail)) = theirs
+                .iter()
+                .find(|(it, _)| it.prevents_service() && !own.contains_key(it))
+        {
+            return Err(AdminError::Refused(format!(
+                "on {to}, {detail}: correct that, or use `replicamq cluster transfer {to} --force`"
+            )));
+        }
         if let Some(drain_ms) = drain_ms {
             self.node
                 .drain_and_transfer(Some(&to), drain_ms, now(), &mut self.effects)

@@ -41,6 +41,8 @@ pub struct NodeMetrics {
     pub login_failures: LoginFailures,
     /// Logins that wait for their password check.
     pub logins_waiting: u64,
+    /// The difference between this node's clock and those of most other nodes.
+    pub clock_difference_ms: u64,
     /// The value of `connections_max`.
     pub connections_max: u64,
     /// Connections that were refused at the limit of the broker or a connector.
@@ -100,7 +102,9 @@ impl AdminHandle {
         let certificates = timeout(CERTIFICATES_TIMEOUT, self.certificate_expiries()).await;
         let monitor = self.monitor();
         let elections = monitor.elections().completed();
+        let clock_difference_ms = monitor.peers().clock_difference_ms();
         Ok(NodeMetrics {
+            clock_difference_ms,
             health: self.local_health(),
             status,
             totals: totals.flatten(),

@@ -2,6 +2,7 @@
 
 mod founding;
 mod join;
+mod peering;
 mod security;
 mod site_link;
 mod unreadable;

@@ -100,6 +100,10 @@ impl Process {
             .with_context(|| format!("prepare {}", outgoing.display()))?;
         let (links, link_events) = Links::start(config, checkpoints, Routes::default())?;
         tracing::info!(cluster = id, address = %links.address(), "listening for replication");
+        let exchange = super::peering::Exchange {
+            monitor: Arc::clone(&self.monitor),
+        };
+        exchange.start(&links.peering());
         board.cluster(id);
         Ok(Joined::Network(Box::new(Network::Cluster(Box::new(
             ClusterNetwork {

@@ -1,0 +1,127 @@
+//! Polls the other nodes for their clocks and problems, and answers their polls.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
+use replicamq_cluster::{Peering, Responder};
+use replicamq_quorum::NodeId;
+use replicamq_transport::clock;
+use serde::{Deserialize, Serialize};
+use tokio::time::sleep;
+
+use crate::admin::Monitor;
+use crate::admin::monitor::conditions::Condition;
+use crate::run::engine::now;
+
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The pause until the members are known. A restarted node may be elected soon afterwards.
+const STARTING_INTERVAL: Duration = Duration::from_millis(20);
+const STARTING_ROUNDS: u32 = 50;
+
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+struct Query {}
+
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+struct Report {
+    unix_ms: u64,
+    quorum_round_trip_ms: Option<u64>,
+    /// The description of each condition, by its code.
+    conditions: BTreeMap<String, String>,
+}
+
+#[derive(Debug)]
+pub(super) struct Exchange {
+    pub(super) monitor: Arc<Monitor>,
+}
+
+impl Responder for Exchange {
+    fn respond(&self, request: &[u8]) -> Option<Bytes> {
+        let _query: Query = serde_json::from_slice(request).ok()?;
+        let findings = self.monitor.conditions().own.clone();
+        let quorum_round_trip_ms = self.monitor.peers().quorum_round_trip_ms;
+        let report = Report {
+            unix_ms: now().unix_ms,
+            quorum_round_trip_ms,
+            conditions: findings
+                .into_iter()
+                .map(|(it, detail)| (it.code().to_owned(), detail))
+                .collect(),
+        };
+        serde_json::to_vec(&report).ok().map(Bytes::from)
+    }
+}
+
+impl Exchange {
+    pub(super) fn start(self, peering: &Peering) {
+        self.monitor.peers().nodes.clear();
+        let exchange = Arc::new(self);
+        peering.start(
+            Arc::clone(&exchange) as _,
+            exchange.poll_all(peering.clone()),
+        );
+    }
+
+    async fn poll_all(self: Arc<Self>, peering: Peering) {
+        let (mut polled, mut polls) = (BTreeSet::new(), FuturesUnordered::new());
+        let mut round = 0_u32;
+        loop {
+            round = round.saturating_add(1);
+            let new = peering
+                .nodes()
+                .into_iter()
+                .filter(|node| polled.insert(node.clone()));
+            polls.extend(new.map(|node| self.follow(&peering, node)));
+            tokio::select! {
+                Some(node) = polls.next() => drop(polled.remove(&node)),
+                () = sleep(if round < STARTING_ROUNDS { STARTING_INTERVAL } else { POLL_INTERVAL }) => {}
+            }
+        }
+    }
+
+    /// Returns the node when it is time to connect to it again.
+    async fn follow(&self, peering: &Peering, node: NodeId) -> NodeId {
+        if let Err(error) = self.poll(peering, &node).await {
+            tracing::debug!(%node, "no report: {error}");
+        }
+        self.monitor.peers().nodes.remove(&node);
+        sleep(POLL_INTERVAL).await;
+        node
+    }
+
+    async fn poll(&self, peering: &Peering, node: &NodeId) -> anyhow::Result<()> {
+        let mut connection = peering.connect(node).await?;
+        while peering.nodes().contains(node) {
+            let query = Query {};
+            let sent_ms = clock::monotonic_ms();
+            let response = connection
+                .exchange(serde_json::to_vec(&query)?.into())
+                .await?;
+            let report: Report = serde_json::from_slice(&response)?;
+            self.record(node, &report, sent_ms);
+            sleep(POLL_INTERVAL).await;
+        }
+        Ok(())
+    }
+
+    fn record(&self, node: &NodeId, report: &Report, sent_ms: u64) {
+        let difference_ms = now().unix_ms.abs_diff(report.unix_ms);
+        let round_trip_ms = clock::monotonic_ms() - sent_ms;
+        let mut peers = self.monitor.peers();
+        let peer = peers.nodes.entry(node.clone()).or_default();
+        peer.add_round_trip(round_trip_ms);
+        peer.clock_difference_ms = difference_ms.saturating_sub(round_trip_ms);
+        peer.quorum_round_trip_ms = report.quorum_round_trip_ms;
+        let known = report
+            .conditions
+            .iter()
+            .filter_map(|(code, detail)| Some((Condition::parse(code)?, detail.clone())));
+        peer.findings = known.collect();
+    }
+}
