@@ -13,6 +13,8 @@ mod ldap;
 mod order;
 mod properties;
 mod resume;
+#[cfg(feature = "rocksdb")]
+pub(crate) mod sharing;
 mod sources;
 #[cfg(test)]
 mod tests;

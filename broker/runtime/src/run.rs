@@ -74,6 +74,7 @@ struct Process {
     asked: mpsc::Receiver<Asked>,
     moderation: Arc<Moderation>,
     monitor: Arc<Monitor>,
+    authenticator: Arc<crate::auth::Authenticator>,
     progress: Progress,
     reloads: Reloads,
     /// Lent to the node loop while one runs.
@@ -153,6 +154,7 @@ pub(crate) async fn serve(
         asked: controls.asked,
         moderation,
         monitor: Arc::clone(controls.admin.monitor()),
+        authenticator: Arc::clone(controls.admin.authenticator()),
         reloads: controls.admin.reloads(),
         progress: controls.progress,
         damaged: false,

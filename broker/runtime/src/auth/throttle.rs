@@ -32,7 +32,7 @@ const PASSWORDS_MAX: usize = 4;
 const ENTRIES_MAX: usize = 20_000;
 
 type Network = Option<IpAddr>;
-type Client = (Network, Fingerprint);
+pub(super) type Client = (Network, Fingerprint);
 
 /// A password that has not been verified yet.
 pub(super) struct Attempt<'a> {
@@ -74,7 +74,7 @@ pub(crate) struct Throttle {
     clients: Expiring<Client, Bucket>,
     /// The time at which each bucket is empty.
     networks: Expiring<Network, u64>,
-    trusted: Expiring<Client, ()>,
+    pub(super) trusted: Expiring<Client, ()>,
     denied: AtomicU64,
     throttled: AtomicU64,
     unavailable: AtomicU64,
@@ -157,7 +157,7 @@ impl Throttle {
     pub(crate) fn succeeded(&self, from: impl Into<Option<IpAddr>>, user: &str) {
         let expires_ms = (self.now_ms)() + TRUST_MS;
         self.trusted
-            .insert(client(from.into(), user), (), expires_ms);
+            .renew(client(from.into(), user), (), expires_ms);
     }
 
     /// The counters for metrics.

@@ -97,6 +97,29 @@ impl KeyCache {
     }
 }
 
+#[cfg(feature = "rocksdb")]
+impl KeyCache {
+    pub(in crate::auth) fn document(&self, issuer: &Issuer) -> Option<String> {
+        self.entry(issuer).document.borrow().clone()
+    }
+
+    /// Uses another node's keys until the provider answers.
+    pub(in crate::auth) fn adopt(&self, issuer: &Issuer, document: String) {
+        let entry = self.entry(issuer);
+        if let Ok(_no_fetch) = entry.fetches.try_lock()
+            && self.is_missing(issuer)
+            && let Ok(keys) = entry.accept(document)
+        {
+            tracing::info!(
+                issuer = issuer.name,
+                keys = keys.len(),
+                "copied the issuer's keys from another node"
+            );
+            entry.keys.send_replace(keys);
+        }
+    }
+}
+
 fn remaining(period: Duration, since_ms: Option<u64>) -> Duration {
     since_ms.map_or(Duration::ZERO, |since_ms| {
         period.saturating_sub(Duration::from_millis(

@@ -102,6 +102,10 @@ impl Process {
         tracing::info!(cluster = id, address = %links.address(), "listening for replication");
         let exchange = super::peering::Exchange {
             monitor: Arc::clone(&self.monitor),
+            authenticator: links
+                .peering()
+                .is_confidential()
+                .then(|| Arc::clone(&self.authenticator)),
         };
         exchange.start(&links.peering());
         board.cluster(id);

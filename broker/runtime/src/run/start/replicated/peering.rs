@@ -1,4 +1,4 @@
-//! Polls the other nodes for their clocks and problems, and answers their polls.
+//! Polls the other nodes for their clocks, problems and verified logins, and answers their polls.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,6 +15,8 @@ use tokio::time::sleep;
 
 use crate::admin::Monitor;
 use crate::admin::monitor::conditions::Condition;
+use crate::auth::Authenticator;
+use crate::auth::sharing::{Cursor, Logins};
 use crate::run::engine::now;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -25,7 +27,10 @@ const STARTING_ROUNDS: u32 = 50;
 
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
-struct Query {}
+struct Query {
+    logins: Cursor,
+    issuers_without_keys: Vec<String>,
+}
 
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -34,20 +39,27 @@ struct Report {
     quorum_round_trip_ms: Option<u64>,
     /// The description of each condition, by its code.
     conditions: BTreeMap<String, String>,
+    logins: Option<Logins>,
 }
 
 #[derive(Debug)]
 pub(super) struct Exchange {
     pub(super) monitor: Arc<Monitor>,
+    /// Set only if the exchange is confidential.
+    pub(super) authenticator: Option<Arc<Authenticator>>,
 }
 
 impl Responder for Exchange {
     fn respond(&self, request: &[u8]) -> Option<Bytes> {
-        let _query: Query = serde_json::from_slice(request).ok()?;
+        let query: Query = serde_json::from_slice(request).ok()?;
         let findings = self.monitor.conditions().own.clone();
         let quorum_round_trip_ms = self.monitor.peers().quorum_round_trip_ms;
         let report = Report {
             unix_ms: now().unix_ms,
+            logins: self
+                .authenticator
+                .as_ref()
+                .map(|it| it.export(query.logins, &query.issuers_without_keys)),
             quorum_round_trip_ms,
             conditions: findings
                 .into_iter()
@@ -97,14 +109,23 @@ impl Exchange {
 
     async fn poll(&self, peering: &Peering, node: &NodeId) -> anyhow::Result<()> {
         let mut connection = peering.connect(node).await?;
+        let mut query = Query::default();
         while peering.nodes().contains(node) {
-            let query = Query {};
             let sent_ms = clock::monotonic_ms();
             let response = connection
                 .exchange(serde_json::to_vec(&query)?.into())
                 .await?;
             let report: Report = serde_json::from_slice(&response)?;
             self.record(node, &report, sent_ms);
+            if let (Some(authenticator), Some(logins)) = (&self.authenticator, report.logins) {
+                let is_partial = logins.is_partial();
+                query.logins = logins.next;
+                authenticator.import(logins);
+                query.issuers_without_keys = authenticator.issuers_without_keys();
+                if is_partial {
+                    continue;
+                }
+            }
             sleep(POLL_INTERVAL).await;
         }
         Ok(())
