@@ -31,6 +31,9 @@ const PASSWORDS_MAX: usize = 4;
 /// The entries of each table.
 const ENTRIES_MAX: usize = 20_000;
 
+const GRACE_MS: u64 = 120_000;
+const GRACE_FAILURES: u64 = 2_000;
+
 type Network = Option<IpAddr>;
 pub(super) type Client = (Network, Fingerprint);
 
@@ -71,6 +74,9 @@ pub struct LoginFailures {
 pub(crate) struct Throttle {
     /// Failures per window for one client; 0 means no limit.
     limit: AtomicU64,
+    /// Until then, up to `grace_failures` failures do not count against their address.
+    grace_until_ms: AtomicU64,
+    grace_failures: AtomicU64,
     clients: Expiring<Client, Bucket>,
     /// The time at which each bucket is empty.
     networks: Expiring<Network, u64>,
@@ -114,6 +120,8 @@ impl Throttle {
     pub(super) fn new(limit: u32) -> Self {
         Self {
             limit: AtomicU64::new(limit.into()),
+            grace_until_ms: AtomicU64::new(0),
+            grace_failures: AtomicU64::new(0),
             clients: Expiring::new(ENTRIES_MAX),
             networks: Expiring::new(ENTRIES_MAX),
             trusted: Expiring::new(ENTRIES_MAX),
@@ -126,6 +134,22 @@ impl Throttle {
 
     pub(super) fn set_limit(&self, limit: u32) {
         self.limit.store(limit.into(), Relaxed);
+    }
+
+    /// After a failover, all misconfigured clients fail at once. They must not lock out the valid users at their
+    /// address, whom this node may not know yet.
+    pub(crate) fn begin_grace(&self) {
+        self.grace_until_ms
+            .store((self.now_ms)() + GRACE_MS, Relaxed);
+        self.grace_failures.store(GRACE_FAILURES, Relaxed);
+    }
+
+    fn use_grace(&self) -> bool {
+        (self.now_ms)() < self.grace_until_ms.load(Relaxed)
+            && self
+                .grace_failures
+                .fetch_update(Relaxed, Relaxed, |left| left.checked_sub(1))
+                .is_ok()
     }
 
     /// Whether a password may be checked now. The error holds the time to wait.
@@ -222,7 +246,7 @@ impl Throttle {
             let own = passwords.find(|(digest, _)| *digest == attempt.digest);
             is_repeated = own.is_some_and(|(_, at_ms)| at_ms.replace(now_ms).is_some());
         });
-        if !is_repeated {
+        if !is_repeated && !self.use_grace() {
             let (network, now_ms) = (client(attempt.from, "").0, (self.now_ms)());
             let cost_ms = cost_ms(self.limit.load(Relaxed) * ADDRESS_FACTOR);
             self.networks.update(network, now_ms, |empty_at_ms| {

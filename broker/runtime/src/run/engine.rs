@@ -99,6 +99,7 @@ pub(crate) struct Engine {
     pub(super) group_commit: GroupCommit,
     pub(crate) board: Board,
     pub(super) probe: Probe,
+    pub(super) authenticator: std::sync::Arc<crate::auth::Authenticator>,
     pub(super) progress: Progress,
     /// For clients, if they are told.
     pub(super) addresses: Option<watch::Sender<Addresses>>,
@@ -446,6 +447,9 @@ impl Engine {
                 Effect::Load(request) => self.storage.load(request),
                 Effect::Serve { epoch } => {
                     self.log_serving(epoch);
+                    if self.node.broker_epoch() > Some(1) {
+                        self.authenticator.throttle().begin_grace();
+                    }
                     self.tend_site();
                     self.tend_group();
                     self.clients.identify(self.node.broker_id());

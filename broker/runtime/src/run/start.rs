@@ -249,6 +249,7 @@ impl Process {
             storage: backend.storage,
             network: backend.network,
             site: SiteIo::default(),
+            authenticator: Arc::clone(&self.authenticator),
             handover: Handover::default(),
             clients: self.clients(std::mem::take(ports)),
             group_commit: GroupCommit::new().context("create a timer")?,
