@@ -313,6 +313,7 @@ impl Quorum {
             // would be epoch 0, which everybody left behind.
             return;
         };
+        self.designated_in = designated.then_some(epoch);
         self.state = State::Candidate(Candidate {
             epoch,
             won: false,

@@ -77,6 +77,8 @@ pub struct Quorum {
     pub(crate) stall: Stall,
     pub(crate) store: StoreStall,
     pub(crate) speed: Speed,
+    /// The last epoch that this node claimed at the request of its master.
+    pub(crate) designated_in: Option<Epoch>,
     pub(crate) cause: Option<Cause>,
     /// The last thing ZooKeeper said; `None` while it cannot be reached.
     pub(crate) keeper: Option<Keeper>,
@@ -126,6 +128,7 @@ impl Quorum {
             stall: Stall::default(),
             store: StoreStall::default(),
             speed: Speed::default(),
+            designated_in: None,
             cause: None,
             keeper: None,
             voters: None,

@@ -176,6 +176,13 @@ impl Quorum {
         matches!(&self.state, State::Master(master) if master.leaving.is_some())
     }
 
+    /// Whether this master was chosen by its predecessor.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn was_designated(&self) -> bool {
+        matches!(&self.state, State::Master(master) if self.designated_in == Some(master.epoch))
+    }
+
     /// Whether this master's successor has the whole log, and has been told to stand.
     #[doc(hidden)]
     #[must_use]

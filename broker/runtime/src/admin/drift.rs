@@ -96,6 +96,11 @@ fn is_more_open(node: &AccessDigest, other: &AccessDigest) -> bool {
     pairs.contains(&(Some(false), Some(true)))
 }
 
+/// Whether a new master must leave its clients to another node. Stored definitions are the same on every master.
+pub(crate) fn must_yield(own: &AccessDigest, other: &AccessDigest) -> bool {
+    own.definitions_version == 0 && is_more_open(own, other)
+}
+
 fn remedy(
     node: &NodeId,
     own: &AccessDigest,

@@ -186,6 +186,10 @@ impl Board {
         Some(self.members.get(node)?.admin_address.clone())
     }
 
+    pub(crate) fn access_of(&self, node: &NodeId) -> Option<&replicamq_cluster::AccessDigest> {
+        self.members.get(node)?.access.as_ref()
+    }
+
     /// The admin connector of the master that this node follows.
     pub(crate) fn master(&self) -> Option<String> {
         if let Some(group) = self.group.as_ref().filter(|group| !group.has_lock) {

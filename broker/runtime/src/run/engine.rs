@@ -454,7 +454,7 @@ impl Engine {
                     self.tend_group();
                     self.clients.identify(self.node.broker_id());
                     self.clients.rates().set_quotas(self.node.quotas());
-                    self.clients.open()?;
+                    self.open_unless_less_secure()?;
                 }
                 Effect::Retire => {
                     // They hear that there is no answer.
@@ -462,6 +462,7 @@ impl Engine {
                     self.requests.clear();
                     self.decisions.forget();
                     self.handover.has_closed_ports = false;
+                    self.handover.is_less_secure = false;
                     self.clients.close().await?;
                 }
                 Effect::Unreadable { reason } => anyhow::bail!("{reason}"),

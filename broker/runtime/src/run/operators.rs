@@ -33,6 +33,9 @@ impl Engine {
                 force,
                 answer,
             } => drop(answer.send(self.hand_over(to, (!dry_run).then_some(DRAIN_MS), force))),
+            Asked::Operate { .. } | Asked::Transactions { .. } if self.handover.is_less_secure => {
+                asked.fail(AdminError::no_master());
+            }
             Asked::Operate { operation, answer } => self.operate(operation, answer),
             Asked::Transactions { .. } if self.node.is_held_by_site(now()) => {
                 asked.fail(self.not_serving());
@@ -46,7 +49,7 @@ impl Engine {
     }
 
     fn is_serving(&self) -> bool {
-        self.node.writable_format() > 0
+        self.node.writable_format() > 0 && !self.handover.is_less_secure
     }
 
     fn operate(&mut self, mut operation: Operation, answer: Reply<Progress>) {

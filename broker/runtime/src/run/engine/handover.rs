@@ -1,12 +1,15 @@
-//! Closes the client ports at the end of a drain, and reports the work that remained.
+//! Closes the client ports at the end of a drain, and reports the work that remained. They also stay closed on a
+//! less secure node that was elected only because it had the latest log.
 
 use std::iter::once;
 
 use replicamq_core::{Broker, Command};
 use replicamq_node::Drained;
+use replicamq_quorum::NodeId;
 use tokio::sync::watch;
 
 use super::{Engine, now};
+use crate::admin::drift;
 
 #[derive(Debug, Default)]
 pub(in crate::run) struct Handover {
@@ -14,6 +17,8 @@ pub(in crate::run) struct Handover {
     pub(in crate::run) drained: watch::Sender<Drained>,
     /// The broker is open, but its ports are closed.
     pub(in crate::run) has_closed_ports: bool,
+    /// The ports stay closed while a more secure member is present.
+    pub(in crate::run) is_less_secure: bool,
 }
 
 impl Engine {
@@ -38,7 +43,10 @@ impl Engine {
             self.handover.has_closed_ports = true;
             self.clients.await_responses().await;
             self.clients.close().await?;
-        } else if self.handover.has_closed_ports && self.node.accepts_commands(now()) {
+        } else if self.handover.has_closed_ports
+            && !self.handover.is_less_secure
+            && self.node.accepts_commands(now())
+        {
             self.handover.has_closed_ports = false;
             let closed: Vec<_> = self
                 .node
@@ -52,5 +60,45 @@ impl Engine {
             self.clients.open()?;
         }
         Ok(())
+    }
+
+    pub(super) fn open_unless_less_secure(&mut self) -> anyhow::Result<()> {
+        let is_chosen = self.is_standalone() || self.node.quorum().was_designated();
+        let Some(node) = self.more_secure_members().next().filter(|_| !is_chosen) else {
+            return Ok(self.clients.open()?);
+        };
+        tracing::warn!(
+            "this node lacks the logins or permission rules of {node}, so it hands over without serving clients"
+        );
+        (self.handover.has_closed_ports, self.handover.is_less_secure) = (true, true);
+        Ok(())
+    }
+
+    pub(super) fn yield_if_less_secure(&mut self) {
+        if !self.handover.is_less_secure {
+            return;
+        }
+        let members: Vec<_> = self.more_secure_members().collect();
+        self.handover.is_less_secure = !members.is_empty();
+        for to in members {
+            // A member that is not ready is tried again at the next tick.
+            drop(self.node.transfer(Some(&to), now(), &mut self.effects));
+        }
+    }
+
+    fn more_secure_members(&self) -> impl Iterator<Item = NodeId> {
+        let own = self.reloads.digest.borrow().clone();
+        let others = self
+            .node
+            .quorum()
+            .voters()
+            .filter(|node| *node != self.board.node());
+        others
+            .filter(move |node| {
+                own.as_ref()
+                    .zip(self.board.access_of(node))
+                    .is_some_and(|(own, other)| drift::must_yield(own, other))
+            })
+            .cloned()
     }
 }
