@@ -1,11 +1,14 @@
 //! `replicamq connection` and `replicamq consumer`.
 
+use std::net::{IpAddr, SocketAddr};
+
 use clap::{Args, Subcommand};
 use replicamq_core::DestinationKind;
 use replicamq_proto::admin::v1::{
-    CloseConnectionRequest, ConnectionStatus, ConsumerStatus, ListConnectionsRequest,
+    Affected, CloseConnectionRequest, ConnectionStatus, ConsumerStatus, ListConnectionsRequest,
     ListConsumersRequest,
 };
+use tonic::{Code, Request, Response};
 
 use super::{ALL, Client, Common, excerpt, listing, or_dash, split_address, time};
 use crate::status::call;
@@ -46,7 +49,14 @@ Examples:
   replicamq connection close 17 --epoch 4")]
     Close {
         /// The number that `connection list` shows
-        id: u64,
+        #[arg(required_unless_present_any = ["of_user", "from"], conflicts_with_all = ["of_user", "from"])]
+        id: Option<u64>,
+        /// Close all connections of this user
+        #[arg(long, value_name = "NAME")]
+        of_user: Option<String>,
+        /// Close all connections from this IP address
+        #[arg(long, value_name = "ADDRESS")]
+        from: Option<IpAddr>,
 
         /// Fail unless the master still has this epoch; another master may give the number to another client
         #[arg(long, value_name = "N")]
@@ -101,7 +111,54 @@ pub async fn connection(args: ConnectionArgs) -> anyhow::Result<()> {
             let found = call(&common.node.access()?, request, Client::list_connections).await?;
             common.print(&found.connections, |all| connection_table(all))
         }
-        ConnectionCommand::Close { id, epoch, common } => {
+        ConnectionCommand::Close {
+            id: None,
+            of_user,
+            from,
+            epoch,
+            common,
+        } => {
+            let access = common.node.access()?;
+            let request = ListConnectionsRequest {
+                limit: ALL,
+                ..ListConnectionsRequest::default()
+            };
+            let found = call(&access, request, Client::list_connections).await?;
+            let matching = found.connections.iter().filter(|one| {
+                let address = one
+                    .address
+                    .parse::<SocketAddr>()
+                    .ok()
+                    .map(|it| it.ip().to_canonical());
+                of_user.as_ref().is_none_or(|user| *user == one.user)
+                    && (from.is_none() || from == address)
+            });
+            let close_all = async |client: &mut Client, signed: Request<()>| {
+                let mut count = 0;
+                for one in matching {
+                    let mut request = Request::new(CloseConnectionRequest {
+                        id: one.id,
+                        epoch: epoch.unwrap_or(found.epoch),
+                    });
+                    request.metadata_mut().clone_from(signed.metadata());
+                    match client.close_connection(request).await {
+                        Err(status) if status.code() == Code::NotFound => {}
+                        closed => count += closed?.into_inner().count,
+                    }
+                }
+                Ok(Response::new(Affected { count }))
+            };
+            let closed = call(&access, (), close_all).await?;
+            common.print(&closed, |it| {
+                vec![format!("Closed {} connection(s).", it.count)]
+            })
+        }
+        ConnectionCommand::Close {
+            id: Some(id),
+            epoch,
+            common,
+            ..
+        } => {
             let epoch = epoch.unwrap_or(0);
             let request = CloseConnectionRequest { id, epoch };
             let closed = call(&common.node.access()?, request, Client::close_connection).await?;
