@@ -34,6 +34,18 @@ pub struct Start {
     pub seed: u64,
     /// A primary site serves only after the other site or an operator has confirmed its role.
     pub wait_for_peer: bool,
+    pub origin: Origin,
+}
+
+/// The most that a new master has seen of its site since its process started.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Origin {
+    #[default]
+    FullStop,
+    /// It has followed a master, which may not have served clients.
+    Replica,
+    /// It, or a master that it followed, has served clients.
+    RunningSite,
 }
 
 /// The condition of this site's nodes.
@@ -186,6 +198,8 @@ pub struct Status {
     /// This site has a consistent state to promote. On a primary site: its connected standby site has one.
     pub is_promotable: bool,
     pub is_exported: bool,
+    /// This primary site has restarted, and serves without an answer from the other site.
+    pub is_unconfirmed: bool,
     /// Empty if no site is paired or connected.
     pub peer_name: String,
     /// Unspecified without a link.

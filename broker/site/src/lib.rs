@@ -15,7 +15,8 @@ pub mod stream;
 mod tests;
 
 pub use api::{
-    Config, Effect, Event, Local, Now, Outcome, Phase, Refusal, Request, Start, Status, role_name,
+    Config, Effect, Event, Local, Now, Origin, Outcome, Phase, Refusal, Request, Start, Status,
+    role_name,
 };
 pub use record::{RECORD_KEY, Stored, decode_record, inspect};
 pub use replicamq_proto::site::v1::{Message, Promotion, Record, Role};

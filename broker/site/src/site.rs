@@ -8,6 +8,7 @@ mod log;
 mod promotion;
 mod requests;
 mod roles;
+mod startup;
 mod status;
 mod switchover;
 mod unused;
@@ -59,6 +60,9 @@ pub struct Site {
     stored_format: u32,
     proposed: Option<Record>,
     service: Service,
+    check: startup::Check,
+    /// This primary site had no data when the mastership began, and no operator has accepted that.
+    began_empty: bool,
     stream: Stream,
     link: Option<Link>,
     last_contact_ms: Option<u64>,
@@ -82,6 +86,8 @@ impl Site {
             is_stored: false,
             stored_format: 0,
             proposed: None,
+            check: startup::Check::NotBegun(start.origin),
+            began_empty: false,
             service: if waits {
                 Service::WaitingForPeer
             } else {

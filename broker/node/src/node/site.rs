@@ -13,7 +13,7 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use replicamq_core::admin::StoredDefinitions;
 use replicamq_quorum::{Entry, Epoch, Position, Sequence};
-use replicamq_site::{Config, Event, Local, Phase, Role, Site, Start, Status};
+use replicamq_site::{Config, Event, Local, Origin, Phase, Role, Site, Start, Status};
 
 use self::definitions::DefinitionsReader;
 pub(super) use self::drain::Drain;
@@ -34,8 +34,7 @@ pub(super) struct SiteHost {
     config: Option<Config>,
     seed: u64,
     waits_for_peer: bool,
-    /// Whether this node has seen its site serve clients. A failover then does not wait for the peer.
-    has_served: bool,
+    origin: Origin,
     addresses: Vec<String>,
     /// Unanswered log reads of earlier masterships. The store answers in order.
     stale_log_reads: usize,
@@ -160,7 +159,8 @@ impl Node {
             committed: Position::new(epoch.0, committed.0),
             history: self.quorum.history().clone(),
             seed: self.site.seed ^ epoch.0.rotate_left(32),
-            wait_for_peer: self.site.waits_for_peer && !self.site.has_served,
+            wait_for_peer: self.site.waits_for_peer && self.site.origin != Origin::RunningSite,
+            origin: self.site.origin,
         };
         // Only voter sets can be uncommitted at this point, and their content is never copied.
         let uncommitted = (committed.0 + 1..=last.sequence.0).map(|sequence| Event::Appended {

@@ -279,6 +279,7 @@ fn describe(engine: &dyn NodeLoop) -> Option<wire::SiteStatus> {
         state_time_ms: status.state_unix_ms,
         snapshot_bytes: status.snapshot_bytes,
         is_exported: status.is_exported,
+        is_unconfirmed: status.is_unconfirmed,
         problem: status.problem.unwrap_or_default(),
         promotions: promotions.collect(),
         peer_is_serving: status.peer_is_serving,

@@ -174,6 +174,7 @@ impl Pair {
             history,
             seed,
             wait_for_peer: host.wait_for_peer,
+            origin: crate::Origin::RunningSite,
         };
         let mut effects = Vec::new();
         host.site = Some(Site::new(start, now, &mut effects));

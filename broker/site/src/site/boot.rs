@@ -69,7 +69,7 @@ impl Boot {
             Stage::Format => {
                 self.format = pairs
                     .iter()
-                    .try_fold(0, |_, (_, value)| check_format(value))?
+                    .try_fold(0, |_, (_, value)| check_format(value))?;
             }
             Stage::Data => self.has_data = pairs.iter().any(|(key, _)| is_data(key)),
         }
@@ -80,6 +80,7 @@ impl Boot {
 /// A broker that was started but never used has only a format, an id and a write stamp.
 pub(super) fn is_data(key: &[u8]) -> bool {
     key != FORMAT_KEY
+        && key.first() != Some(&RECORD_KIND)
         && key != STAMP_KEY
         && !key
             .first()
@@ -115,9 +116,12 @@ impl Site {
         match (boot.stage, initial_role) {
             _ if cursor.is_some() && !boot.has_data => {}
             (Stage::Records, Some(_)) => boot.stage = Stage::Format,
-            (Stage::Format, Some(Role::Standby)) if is_new => boot.stage = Stage::Data,
+            (Stage::Format, Some(role)) if is_new || role == Role::Primary => {
+                boot.stage = Stage::Data;
+            }
             _ => {
-                let role = if boot.has_data {
+                self.began_empty = !boot.has_data && initial_role == Some(Role::Primary);
+                let role = if boot.has_data && initial_role == Some(Role::Standby) {
                     Some(Role::Superseded)
                 } else {
                     initial_role
@@ -195,6 +199,7 @@ impl Site {
                 text: text.to_owned(),
             });
         }
+        self.begin_check();
         match self.role() {
             Role::Primary | Role::Demoted if self.is_stored => self.lead(out),
             Role::Standby if self.is_stored => self.stream.follow(),

@@ -2,6 +2,7 @@
 
 use replicamq_core::site::FORMAT;
 
+use super::startup::Check;
 use super::status::FORMAT_PENDING;
 use super::{Service, Site};
 use crate::record::{is_same_pair, is_source};
@@ -146,6 +147,8 @@ impl Site {
             return Ok(Some(Outcome::Unchanged));
         }
         self.service = Service::Closed;
+        self.began_empty = false;
+        self.end_check(Check::Done);
         Ok(Some(Outcome::Done))
     }
 

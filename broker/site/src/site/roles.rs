@@ -40,6 +40,7 @@ impl Site {
         {
             self.service = Service::Closed;
         }
+        self.advance_check(peer.as_ref(), out);
         if !self.is_stored {
             if self.readable_format() >= FORMAT {
                 self.store_initial_record(out);

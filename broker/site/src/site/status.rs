@@ -47,6 +47,7 @@ impl Site {
                 }
             },
             is_exported: self.record.is_exported,
+            is_unconfirmed: self.is_unconfirmed(),
             peer_name: known_peer.map(|peer| peer.name.clone()).unwrap_or_default(),
             peer_role: peer.map(|peer| peer.record.role()).unwrap_or_default(),
             peer_generation: peer

@@ -5,7 +5,6 @@
 
 use bytes::Bytes;
 use replicamq_core::LoadRequest;
-use replicamq_core::site::RECORD_KIND;
 
 use super::boot::{Stage, is_data};
 use super::{LOAD_TOKEN, Site};
@@ -56,7 +55,7 @@ impl Site {
         out: &mut Vec<Effect>,
     ) {
         let mut keys = pairs.iter().map(|(key, _)| key);
-        if keys.any(|key| key.first() != Some(&RECORD_KIND) && is_data(key)) {
+        if keys.any(|key| is_data(key)) {
             self.contents = Contents::HasData;
         } else if more {
             out.push(load(pairs.last().map(|(key, _)| key)));

@@ -114,7 +114,7 @@ fn consequences(site: &SiteStatus) -> Vec<String> {
 
 /// Let a restarted primary serve clients without having heard from its standby site.
 ///
-/// A primary waits only with `site_wait_for_peer`. Make sure that the other site was not promoted, or both
+/// A primary waits for this with `site_wait_for_peer`, or if it has lost its store. Make sure that the other site was not promoted, or both
 /// sites will serve clients.
 #[derive(Debug, Args)]
 #[command(after_help = "\

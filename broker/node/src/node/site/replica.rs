@@ -5,6 +5,7 @@ use prost::Message as _;
 use replicamq_core::LoadRequest;
 use replicamq_proto::store::v1::{Batch, Op, Put, op};
 use replicamq_quorum::{Entry, Epoch, Role as QuorumRole};
+use replicamq_site::Origin;
 use replicamq_site::{RECORD_KEY, Role, decode_record};
 
 use super::POLL_MS;
@@ -40,12 +41,14 @@ fn announcement(epoch: Epoch) -> Bytes {
 impl Node {
     /// A replica that joins after the announcement finds it in its store instead.
     pub(super) fn look_for_announcement(&mut self, entries: &[Entry]) {
-        if self.site.waits_for_peer
-            && !self.site.has_served
+        if self.site.config.is_some()
+            && self.site.origin != Origin::RunningSite
             && let QuorumRole::Replica { epoch, .. } = self.quorum.role()
         {
             let batch = announcement(*epoch);
-            self.site.has_served = entries.iter().any(|entry| entry.batch == batch);
+            if entries.iter().any(|entry| entry.batch == batch) {
+                self.site.origin = Origin::RunningSite;
+            }
         }
     }
 
@@ -75,16 +78,21 @@ impl Node {
         if let QuorumRole::Replica { epoch, .. } = self.quorum.role()
             && self.quorum.serving_master().is_some()
         {
-            self.site.has_served |= value(SERVED_KEY) == Some(&epoch.0.to_be_bytes());
+            let has_served = value(SERVED_KEY) == Some(&epoch.0.to_be_bytes());
+            self.site.origin = self.site.origin.max(if has_served {
+                Origin::RunningSite
+            } else {
+                Origin::Replica
+            });
         }
     }
 
     /// Tells the replicas that the wait for the peer is over, so that a failover does not repeat it.
     pub(in crate::node) fn announce_service(&mut self, now: Now, effects: &mut Vec<Effect>) {
-        if !self.site.waits_for_peer || !self.accepts_commands(now) {
+        if self.site.config.is_none() || !self.accepts_commands(now) {
             return;
         }
-        self.site.has_served = true;
+        self.site.origin = Origin::RunningSite;
         let Some(term) = &mut self.site.term else {
             return;
         };

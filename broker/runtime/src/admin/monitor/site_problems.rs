@@ -34,7 +34,7 @@ fn of_role(site: &SiteStatus) -> Option<Problem> {
             "This site has stopped serving clients for a switchover that is not finished.",
             "It finishes when the sites are connected. To cancel it, run `replicamq site switchover --undo`. If the other site is lost, run `replicamq site promote`.",
         ),
-        (_, SiteState::WaitingForPeer) => problem(
+        (_, SiteState::WaitingForPeer) if site.problem.is_empty() => problem(
             CRITICAL,
             "site_waiting",
             "This site does not serve clients until it has heard from the other site.",
@@ -45,6 +45,12 @@ fn of_role(site: &SiteStatus) -> Option<Problem> {
             "site_blocked",
             "Replication between the sites waits for an operator.",
             &sentence(&site.problem),
+        ),
+        _ if site.is_unconfirmed => problem(
+            WARNING,
+            "site_unconfirmed",
+            "This site has restarted, and serves clients without an answer from the other site.",
+            "Make sure that the other site was not promoted. If it was, run `replicamq site yield` here.",
         ),
         (ReportedSiteRole::Standby, _) if !site.is_promotable => problem(
             WARNING,
