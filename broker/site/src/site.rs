@@ -157,6 +157,11 @@ impl Site {
         self.paired().map_or(&[], |peer| &peer.addresses)
     }
 
+    #[must_use]
+    pub fn is_linked(&self) -> bool {
+        self.peer().is_some()
+    }
+
     /// Whether the broker's keys hold a complete state.
     pub fn is_consistent(&self) -> bool {
         self.boot.is_none() && (self.role() != Role::Standby || self.stream.is_consistent())

@@ -108,6 +108,7 @@ pub struct Session {
     addresses: String,
     /// The client has this node in its own server list, and keeps that list beside ours.
     keeps_own_servers: bool,
+    java_version: Option<(u32, u32)>,
     consumers: Consumers,
     producers: BTreeMap<Local, Producer>,
     transactions: Transactions,
@@ -150,6 +151,7 @@ impl Session {
             client: None,
             addresses: String::new(),
             keeps_own_servers: false,
+            java_version: None,
             consumers: Consumers::default(),
             producers: BTreeMap::new(),
             transactions: Transactions::default(),

@@ -72,6 +72,33 @@ impl Addresses {
         }
     }
 
+    /// Adds the other site, which the clients may be unable to reach. OpenWire clients get a short timeout for it.
+    /// While the link is down, it follows a semicolon, and only clients that depend on this list receive it.
+    pub(crate) fn of_sites(own: &[&str], other: &[&str], is_linked: bool) -> Self {
+        let join = |own: String, other: String| {
+            let other: Vec<_> = other
+                .split_terminator(',')
+                .map(|url| format!("{url}?connectionTimeout=1000"))
+                .collect();
+            let separator = if is_linked { ',' } else { ';' };
+            if other.is_empty() {
+                own
+            } else {
+                format!("{own}{separator}{}", other.join(","))
+            }
+        };
+        let (both, own, other) = (
+            Self::of_nodes(&[own, other].concat()),
+            Self::of_nodes(own),
+            Self::of_nodes(other),
+        );
+        Self {
+            plain: join(own.plain, other.plain),
+            tls: join(own.tls, other.tls),
+            ..both
+        }
+    }
+
     /// Wakes those who hear of it only if it is news.
     pub(crate) fn tell(self, told: &watch::Sender<Self>) {
         told.send_if_modified(|told| {

@@ -30,6 +30,7 @@ pub(super) struct SiteIo {
     /// The two parts of the list that clients get, with one element for each node.
     present_addresses: Vec<String>,
     peer_addresses: Vec<String>,
+    is_linked: bool,
     /// The role that was last reported as the reason for closed client ports.
     held_as: Option<Role>,
 }
@@ -183,7 +184,9 @@ impl Engine {
     /// Publishes changes of the site's state to the clients and to the service manager.
     pub(super) fn tend_site(&mut self) {
         let peers = self.node.site().map_or(&[][..], Site::peer_addresses);
-        if peers != self.site.peer_addresses {
+        let is_linked = self.node.site().is_some_and(Site::is_linked);
+        if peers != self.site.peer_addresses || is_linked != self.site.is_linked {
+            self.site.is_linked = is_linked;
             self.site.peer_addresses = peers.to_vec();
             self.publish_addresses();
         }
@@ -214,12 +217,9 @@ impl Engine {
 
     fn publish_addresses(&self) {
         if let Some(told) = &self.addresses {
-            let nodes = self
-                .site
-                .present_addresses
-                .iter()
-                .chain(&self.site.peer_addresses);
-            Addresses::of_nodes(&nodes.map(String::as_str).collect::<Vec<_>>()).tell(told);
+            let [own, other] = [&self.site.present_addresses, &self.site.peer_addresses]
+                .map(|all| all.iter().map(String::as_str).collect::<Vec<_>>());
+            Addresses::of_sites(&own, &other, self.site.is_linked).tell(told);
         }
     }
 }

@@ -50,6 +50,7 @@ impl Session {
         let tolerated = dialed.unwrap_or_else(|| self.terms()).agree(theirs);
         let ours = dialed.unwrap_or_else(|| self.announced_terms(&theirs));
         self.keeps_own_servers = keeps_own_servers(info);
+        self.java_version = super::failover::java_version(info);
         if dialed.is_none() {
             self.say(&ours.info(), write);
         }

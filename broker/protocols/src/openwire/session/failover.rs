@@ -49,7 +49,12 @@ impl Session {
     /// It is left out for a client that already knows it: that client shuffles the list, and moves
     /// the failed server to the end only under the name by which it connected.
     pub(super) fn server_list(&self) -> Option<String> {
-        let all = self.addresses.split(',').filter(|it| !it.is_empty());
+        // A semicolon precedes servers that may be down. An older client would forget them if they were omitted.
+        let addresses = match self.addresses.split_once(';') {
+            Some((alive, _)) if self.java_version >= Some(ADDS_SERVERS_SINCE) => alive,
+            _ => &self.addresses,
+        };
+        let all = addresses.split([',', ';']).filter(|it| !it.is_empty());
         let (own, mut servers): (Vec<&str>, Vec<&str>) =
             all.partition(|address| *address == self.config.openwire.url);
         if !self.keeps_own_servers {
