@@ -150,6 +150,8 @@ pub enum Request {
     Rejoin { discard: bool },
     /// Remove a disconnected standby site from the primary site's record.
     Detach,
+    /// Give up the primary role, and keep the data.
+    Yield,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

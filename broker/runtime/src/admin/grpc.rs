@@ -36,6 +36,7 @@ macro_rules! service {
             status StatusRequest StatusResponse
             transfer TransferRequest TransferResponse
             change_site ChangeSiteRequest ChangeSiteResponse
+            yield_site ChangeSiteRequest ChangeSiteResponse
             operate OperateRequest OperateResponse
             transactions TransactionsRequest TransactionsResponse
             health HealthRequest HealthResponse

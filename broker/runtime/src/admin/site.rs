@@ -19,6 +19,13 @@ const OPEN_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 const NO_SITE: &str = "this broker has no second site: see `replicamq site init --help`";
 
+/// The call that brought a request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Call {
+    Change,
+    Yield,
+}
+
 impl AdminHandle {
     /// Whether this node knows that its site does not serve clients.
     #[doc(hidden)]
@@ -72,16 +79,37 @@ impl AdminHandle {
         &self,
         request: wire::ChangeSiteRequest,
     ) -> Result<wire::ChangeSiteResponse, AdminError> {
+        self.audited_change(request, Call::Change).await
+    }
+
+    /// Gives up the primary role, and keeps the data.
+    #[doc(hidden)]
+    pub async fn yield_site(
+        &self,
+        request: wire::ChangeSiteRequest,
+    ) -> Result<wire::ChangeSiteResponse, AdminError> {
+        self.audited_change(request, Call::Yield).await
+    }
+
+    async fn audited_change(
+        &self,
+        request: wire::ChangeSiteRequest,
+        call: Call,
+    ) -> Result<wire::ChangeSiteResponse, AdminError> {
         let target = match &self.config().site {
             _ if !request.to.is_empty() => format!("to {}", request.to),
             Some(site) => site.name.clone(),
             None => "this site".to_owned(),
         };
-        let change = self.authorize(Role::Admin, audited(request.action()), target)?;
+        let action = match call {
+            Call::Change => audited(request.action()),
+            Call::Yield => "yield site",
+        };
+        let change = self.authorize(Role::Admin, action, target)?;
         // The change takes effect even if the caller disconnects, so it must get its audit line.
         let admin = self.clone();
         super::operate::to_completion(async move {
-            let answer = admin.change_on_leader(request).await;
+            let answer = admin.change_on_leader(request, call).await;
             change.record(answer.as_ref().map(|done| done.changed.into()));
             answer
         })
@@ -91,14 +119,18 @@ impl AdminHandle {
     async fn change_on_leader(
         &self,
         request: wire::ChangeSiteRequest,
+        call: Call,
     ) -> Result<wire::ChangeSiteResponse, AdminError> {
-        match self.own_change_site(request.clone()).await {
+        match self.own_change_site(request.clone(), call).await {
             Err(AdminError::NotMaster(_)) if self.caller.via.is_some() => {
                 Err(AdminError::no_master())
             }
             Err(AdminError::NotMaster(master)) => {
                 let (mut client, request) = self.to_node(&master, request, FORWARD_TIMEOUT).await?;
-                forwarded(client.change_site(request).await)
+                forwarded(match call {
+                    Call::Change => client.change_site(request).await,
+                    Call::Yield => client.yield_site(request).await,
+                })
             }
             answer => answer,
         }
@@ -107,6 +139,7 @@ impl AdminHandle {
     async fn own_change_site(
         &self,
         request: wire::ChangeSiteRequest,
+        call: Call,
     ) -> Result<wire::ChangeSiteResponse, AdminError> {
         if self.config().site.is_none() && !self.is_passive_site() {
             return Err(AdminError::Refused(NO_SITE.to_owned()));
@@ -120,7 +153,7 @@ impl AdminHandle {
                     "this site is starting: try again".to_owned(),
                 ));
             };
-            Ok(translate(&request, &status)?.map(|request| engine.site_request(request)))
+            Ok(translate(&request, call, &status)?.map(|request| engine.site_request(request)))
         };
         let outcome = match self.on_node(begin).await? {
             Some(pending) => pending.await.map_err(|_| interrupted())?.map_err(refused)?,
@@ -179,6 +212,7 @@ fn audited(action: SiteAction) -> &'static str {
 /// `None` if there is nothing to do.
 fn translate(
     request: &wire::ChangeSiteRequest,
+    call: Call,
     status: &Status,
 ) -> Result<Option<Request>, AdminError> {
     let generation = status.generation;
@@ -189,6 +223,7 @@ fn translate(
     }
     let invalid = |reason: &str| Err(AdminError::Invalid(reason.to_owned()));
     Ok(Some(match request.action() {
+        _ if call == Call::Yield => Request::Yield,
         SiteAction::Switchover if !needs_switchover(&request.to, status)? => return Ok(None),
         SiteAction::Switchover => Request::Switchover {
             generation: Some(generation),

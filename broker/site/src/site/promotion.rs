@@ -7,6 +7,7 @@ use replicamq_core::site::{FORCED_EPOCH_GAP, STAMP_KEY, forced_promotion_ops};
 use super::requests::{Pending, Progress, refuse};
 use super::status::REJOIN;
 use super::{LOAD_TOKEN, Service, Site};
+use crate::Outcome;
 use crate::record::{FORK_POINT_BYTES_MAX, HISTORY_MAX, with_role};
 use crate::{Effect, Promotion, Role};
 
@@ -127,5 +128,33 @@ impl Site {
             ..promotion
         });
         self.write(record, ops, out);
+    }
+
+    pub(super) fn yield_role(&mut self, pending: &mut Pending, out: &mut Vec<Effect>) -> Progress {
+        match self.role() {
+            Role::Standby | Role::Superseded => return Ok(Some(Outcome::Unchanged)),
+            Role::Primary if !self.is_draining() => {}
+            _ => {
+                return refuse(
+                    "a switchover is in progress: finish it, or run `replicamq site switchover --undo`",
+                );
+            }
+        }
+        if self.peer().is_some_and(|peer| self.is_partner(peer)) {
+            return refuse("the standby site follows this site: use `replicamq site switchover`");
+        }
+        let mut record = with_role(&self.record, Role::Superseded);
+        // A forced promotion that the other site has not followed is withdrawn, or it would still supersede that site.
+        if let [.., previous, last] = &self.record.history[..]
+            && last.is_forced
+            && record.peer_generation < last.generation
+        {
+            (record.generation, record.peer_generation) = (previous.generation, last.generation);
+            record.history.pop();
+        }
+        self.close(out);
+        self.stream.stop();
+        self.write(record, Vec::new(), out);
+        pending.start()
     }
 }

@@ -134,6 +134,7 @@ impl Site {
             Request::Exported { .. } => self.record_export(pending, out),
             Request::Rejoin { discard } => self.rejoin(discard, pending, out),
             Request::Detach => self.detach(pending, out),
+            Request::Yield => self.yield_role(pending, out),
         }
     }
 

@@ -2,13 +2,14 @@
 
 use anyhow::{bail, ensure};
 use clap::Args;
-use replicamq_proto::admin::v1::{ChangeSiteResponse, SiteAction, SiteStatus};
+use replicamq_proto::admin::v1::{ChangeSiteRequest, ChangeSiteResponse, SiteAction, SiteStatus};
 use replicamq_proto::reported::{ReportedSiteRole, SiteState};
 
 use super::report::state_time;
 use super::{change, known_status};
 use crate::confirm::Confirm;
 use crate::inspect::Common;
+use crate::status::call;
 use crate::terminal;
 
 /// Make this site the primary after the loss of the other site.
@@ -133,6 +134,45 @@ impl ResumeArgs {
         let changed = format!("{} has opened its client ports.", site.name);
         let unchanged = format!("{} is not waiting for the other site.", site.name);
         report(&self.common, done, changed, unchanged)
+    }
+}
+
+/// Give up the primary role, and keep the data
+///
+/// This takes back a forced promotion, and works without the link. The site becomes superseded, and can then export and rejoin.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  replicamq site yield --node west-1:8161")]
+pub struct YieldArgs {
+    #[command(flatten)]
+    confirm: Confirm,
+    #[command(flatten)]
+    common: Common,
+}
+
+impl YieldArgs {
+    pub(super) async fn run(self) -> anyhow::Result<()> {
+        let access = self.common.node.access()?;
+        let SiteStatus {
+            name, generation, ..
+        } = known_status(&access).await?;
+        self.confirm
+            .action(&format!("Stop serving clients at the site {name}"), &access)?;
+        let request = ChangeSiteRequest {
+            expected_generation: Some(generation),
+            ..ChangeSiteRequest::default()
+        };
+        let done = call(&access, request, super::Client::yield_site).await?;
+        let changed = format!(
+            "{name} is superseded, and keeps its data. Unless the other site is the primary, run `replicamq site promote` there."
+        );
+        report(
+            &self.common,
+            done,
+            changed,
+            format!("{name} is not the primary site."),
+        )
     }
 }
 
