@@ -120,7 +120,7 @@ pub(crate) async fn serve(
         tasks.spawn(Arc::clone(controls.admin.monitor()).pulse());
         log_admin_port(address, &listen.advertised, config.admin_tls);
     }
-    if config.cluster.is_some() || config.has_standbys() {
+    if config.cluster.is_some() || config.has_standbys() || config.site.is_some() {
         tasks.spawn(controls.admin.clone().watch_digest());
     }
     tasks.spawn(Arc::clone(controls.admin.authenticator()).refresh_keys());

@@ -58,6 +58,7 @@ pub struct Local {
     /// Addresses for clients, passed to the other site unchanged.
     pub addresses: Vec<String>,
     pub is_disk_full: bool,
+    pub profile: Option<crate::Profile>,
 }
 
 #[derive(Debug, Clone, PartialEq)]

@@ -19,6 +19,6 @@ pub use api::{
     role_name,
 };
 pub use record::{RECORD_KEY, Stored, decode_record, inspect};
-pub use replicamq_proto::site::v1::{Message, Promotion, Record, Role};
+pub use replicamq_proto::site::v1::{Message, Profile, Promotion, Record, Role};
 pub use site::Site;
 pub use stream::{DamagedRecord, Limits};

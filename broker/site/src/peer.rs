@@ -32,10 +32,14 @@ pub(crate) struct PeerState {
     pub(crate) position: Option<SourcePosition>,
     pub(crate) requested_rejoin: Option<u64>,
     pub(crate) approved_rejoin: Option<u64>,
+    pub(crate) profile: Option<crate::Profile>,
+    /// How far its clock is ahead of this site's, and behind it.
+    pub(crate) ahead_ms: u64,
+    pub(crate) behind_ms: u64,
 }
 
 impl PeerState {
-    pub(crate) fn validate(state: State) -> Option<Self> {
+    pub(crate) fn validate(state: State, unix_ms: u64) -> Option<Self> {
         Some(Self {
             record: state
                 .record
@@ -48,6 +52,9 @@ impl PeerState {
             position: state.position,
             requested_rejoin: state.requested_rejoin,
             approved_rejoin: state.approved_rejoin,
+            profile: state.profile.filter(crate::site::compare::is_valid),
+            ahead_ms: state.unix_ms.saturating_sub(unix_ms),
+            behind_ms: state.receiver_ahead_ms,
         })
     }
 

@@ -3,6 +3,7 @@
 //! At most one role record is uncommitted, and no decision is made until it commits.
 
 mod boot;
+pub(crate) mod compare;
 mod link;
 mod log;
 mod promotion;

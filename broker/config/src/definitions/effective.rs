@@ -22,7 +22,8 @@ const RULE_KINDS: &[&DefinitionKind] = &[&PERMISSION, &POLICY, &QUOTA];
 
 impl Authentication {
     /// The configured sources, by their names in `identity_sources`.
-    fn identity_sources(&self) -> impl Iterator<Item = &'static str> {
+    #[doc(hidden)]
+    pub fn identity_sources(&self) -> impl Iterator<Item = &'static str> {
         let all = [
             (CERTIFICATE, self.certificates.is_some()),
             (LDAP, self.ldap.is_some()),

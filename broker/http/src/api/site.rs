@@ -31,6 +31,8 @@ struct SwitchoverOptions {
     to: String,
     /// Cancel an unfinished switchover instead.
     undo: bool,
+    /// Switch over although the sites differ.
+    force: bool,
 }
 
 #[derive(Debug, Default, Deserialize, ToSchema)]
@@ -73,6 +75,13 @@ async fn switch_sites(
     Auth(admin): Auth,
     Payload(options): Payload<SwitchoverOptions>,
 ) -> Answer<ChangeSiteResponse> {
+    if options.force && !options.undo {
+        let request = ChangeSiteRequest {
+            to: options.to,
+            ..ChangeSiteRequest::default()
+        };
+        return Ok(Json(admin.force_switchover(request).await?));
+    }
     let action = if options.undo {
         SiteAction::UndoSwitchover
     } else {

@@ -13,7 +13,7 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use replicamq_core::admin::StoredDefinitions;
 use replicamq_quorum::{Entry, Epoch, Position, Sequence};
-use replicamq_site::{Config, Event, Local, Origin, Phase, Role, Site, Start, Status};
+use replicamq_site::{Config, Event, Local, Origin, Phase, Profile, Role, Site, Start, Status};
 
 use self::definitions::DefinitionsReader;
 pub(super) use self::drain::Drain;
@@ -36,6 +36,7 @@ pub(super) struct SiteHost {
     waits_for_peer: bool,
     origin: Origin,
     addresses: Vec<String>,
+    profile: Option<Profile>,
     /// Unanswered log reads of earlier masterships. The store answers in order.
     stale_log_reads: usize,
     stored_role: RoleReader,
@@ -101,6 +102,17 @@ impl Node {
     /// Sets the client addresses of this site's nodes, which the other site passes to its clients.
     pub fn set_client_addresses(&mut self, addresses: Vec<String>) {
         self.site.addresses = addresses;
+        if let Some(term) = &mut self.site.term {
+            term.local = None;
+        }
+    }
+
+    /// Sets the settings that the other site compares with its own.
+    pub fn set_site_profile(&mut self, profile: Profile) {
+        self.site.profile = Some(Profile {
+            store_bytes_max: self.config.limits.store_bytes_max,
+            ..profile
+        });
         if let Some(term) = &mut self.site.term {
             term.local = None;
         }

@@ -37,6 +37,7 @@ macro_rules! service {
             transfer TransferRequest TransferResponse
             change_site ChangeSiteRequest ChangeSiteResponse
             yield_site ChangeSiteRequest ChangeSiteResponse
+            force_switchover ChangeSiteRequest ChangeSiteResponse
             operate OperateRequest OperateResponse
             transactions TransactionsRequest TransactionsResponse
             health HealthRequest HealthResponse

@@ -8,6 +8,7 @@ use replicamq_site::{Outcome, Phase, Refusal, Request, Role as SiteRole, Status}
 use tokio::time::{Instant, sleep};
 
 use super::handle::forwarded;
+use super::monitor::peers::CLOCK_DIFFERENCE_MS_MAX;
 use super::{AdminError, AdminHandle, NodeLoop, Role};
 
 /// Longer than the 20 s within which a site answers a request.
@@ -23,6 +24,7 @@ const NO_SITE: &str = "this broker has no second site: see `replicamq site init 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Call {
     Change,
+    ForceSwitchover,
     Yield,
 }
 
@@ -91,6 +93,16 @@ impl AdminHandle {
         self.audited_change(request, Call::Yield).await
     }
 
+    /// Switches over although the sites differ.
+    #[doc(hidden)]
+    pub async fn force_switchover(
+        &self,
+        mut request: wire::ChangeSiteRequest,
+    ) -> Result<wire::ChangeSiteResponse, AdminError> {
+        request.set_action(SiteAction::Switchover);
+        self.audited_change(request, Call::ForceSwitchover).await
+    }
+
     async fn audited_change(
         &self,
         request: wire::ChangeSiteRequest,
@@ -103,6 +115,7 @@ impl AdminHandle {
         };
         let action = match call {
             Call::Change => audited(request.action()),
+            Call::ForceSwitchover => "force switchover",
             Call::Yield => "yield site",
         };
         let change = self.authorize(Role::Admin, action, target)?;
@@ -129,6 +142,7 @@ impl AdminHandle {
                 let (mut client, request) = self.to_node(&master, request, FORWARD_TIMEOUT).await?;
                 forwarded(match call {
                     Call::Change => client.change_site(request).await,
+                    Call::ForceSwitchover => client.force_switchover(request).await,
                     Call::Yield => client.yield_site(request).await,
                 })
             }
@@ -153,7 +167,17 @@ impl AdminHandle {
                     "this site is starting: try again".to_owned(),
                 ));
             };
-            Ok(translate(&request, call, &status)?.map(|request| engine.site_request(request)))
+            let request = translate(&request, call, &status)?;
+            let found = engine.node().site().map(differences).unwrap_or_default();
+            let begins_switchover = matches!(request, Some(Request::Switchover { .. }))
+                && status.phase == Phase::Streaming;
+            if begins_switchover && call != Call::ForceSwitchover && !found.is_empty() {
+                return Err(AdminError::Refused(format!(
+                    "the standby site cannot replace the primary: {}. Correct that, or use `replicamq site switchover --force`",
+                    found.join("; ")
+                )));
+            }
+            Ok(request.map(|request| engine.site_request(request)))
         };
         let outcome = match self.on_node(begin).await? {
             Some(pending) => pending.await.map_err(|_| interrupted())?.map_err(refused)?,
@@ -185,6 +209,14 @@ fn is_opening(site: &wire::SiteStatus) -> bool {
 fn interrupted() -> AdminError {
     let reason = "the master changed during the request: `replicamq site status` shows whether it took effect";
     AdminError::Unavailable(reason.to_owned())
+}
+
+fn differences(site: &replicamq_site::Site) -> Vec<String> {
+    let (mut found, ms) = (site.differences(), site.clock_difference_ms());
+    if ms > CLOCK_DIFFERENCE_MS_MAX {
+        found.push(format!("its clock differs by {} s", ms.div_ceil(1_000)));
+    }
+    found
 }
 
 fn refused(refusal: Refusal) -> AdminError {
@@ -286,7 +318,8 @@ pub(super) fn role_name(role: SiteRole) -> String {
 fn describe(engine: &dyn NodeLoop) -> Option<wire::SiteStatus> {
     let status = engine.site_status()?;
     let link_error = engine.site_link_error().filter(|_| !status.is_linked);
-    let addresses = engine.node().site()?.peer_addresses();
+    let site = engine.node().site()?;
+    let (addresses, profiles) = (site.peer_addresses(), site.profiles());
     let urls = addresses.iter().flat_map(|node| node.split(','));
     let promotions = status.history.into_iter().rev();
     let promotions = promotions.map(|one| wire::SitePromotion {
@@ -314,6 +347,13 @@ fn describe(engine: &dyn NodeLoop) -> Option<wire::SiteStatus> {
         state_time_ms: status.state_unix_ms,
         snapshot_bytes: status.snapshot_bytes,
         is_exported: status.is_exported,
+        differences: differences(site),
+        is_standby_too_small: profiles.is_some_and(|(primary, standby)| {
+            primary.store_bytes_max.min(primary.volume_bytes) > standby.volume_bytes
+        }),
+        unfinished: profiles
+            .map(|(_, standby)| standby.unfinished.clone())
+            .unwrap_or_default(),
         is_unconfirmed: status.is_unconfirmed,
         problem: status.problem.unwrap_or_default(),
         promotions: promotions.collect(),

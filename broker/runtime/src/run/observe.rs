@@ -204,6 +204,7 @@ impl Engine {
             health.is_impaired |= self.board.missing_protection(node).is_some();
         }
         self.node.set_health(health);
+        self.update_site_profile();
     }
 }
 

@@ -1,14 +1,15 @@
 //! Connects the node to the link between the sites, to operators' site requests and to the clients' list of servers.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::task::{Context, Poll, Waker};
 
 use prost::Message as _;
 use replicamq_cluster::{MemberInfo, SiteLink, SiteLinkEvent};
+use replicamq_config::ClientPort;
 use replicamq_config::{Config, SiteRole};
 use replicamq_node::{Event, SiteEffect, SiteEvent};
 use replicamq_quorum::{NodeId, Role as QuorumRole};
-use replicamq_site::{Limits, Message, Outcome, Phase, Refusal, Request, Role, Site};
+use replicamq_site::{Limits, Message, Outcome, Phase, Profile, Refusal, Request, Role, Site};
 use replicamq_transport::clock;
 use tokio::sync::oneshot;
 
@@ -31,6 +32,7 @@ pub(super) struct SiteIo {
     present_addresses: Vec<String>,
     peer_addresses: Vec<String>,
     is_linked: bool,
+    volume_bytes: u64,
     /// The role that was last reported as the reason for closed client ports.
     held_as: Option<Role>,
 }
@@ -83,6 +85,7 @@ impl Engine {
         self.node.configure_site(settings, rand::random());
         self.node.set_wait_for_peer(site.wait_for_peer);
         self.site.link = link;
+        self.site.volume_bytes = super::machine::disk_bytes(&config.directory).unwrap_or(u64::MAX);
         let own = MemberInfo {
             client_addresses: config.client_addresses(),
             ..MemberInfo::default()
@@ -201,6 +204,49 @@ impl Engine {
         } else if let QuorumRole::Master { epoch } = self.node.quorum().role() {
             self.progress.status(&format!("master in epoch {epoch}"));
         }
+    }
+
+    pub(super) fn update_site_profile(&mut self) {
+        let (Some(site), Some(access)) = (self.node.site(), self.reloads.digest.borrow().clone())
+        else {
+            return;
+        };
+        let effective = self.reloads.effective.borrow().clone();
+        // A standby site enables a configured source when the copied definitions do.
+        let config = if site.role() == Role::Standby {
+            &effective.own
+        } else {
+            &effective.config
+        };
+        let urls = config.clients.iter().map(ClientPort::url);
+        let schemes: BTreeSet<_> = urls
+            .filter_map(|url| Some(url.split_once(':')?.0.to_owned()))
+            .collect();
+        let mut faults = Vec::new();
+        for (node, findings) in self.probe.monitor.findings(self.board.node().as_str()) {
+            let serious = findings.iter().filter(|(it, _)| it.prevents_service());
+            faults.extend(serious.map(|(_, detail)| format!("on {node}, {detail}")));
+        }
+        let unfinished =
+            Some(self.handover.drained.borrow().unfinished).filter(|it| !it.is_empty());
+        let profile = Profile {
+            requires_login: access.requires_login == Some(true),
+            has_rules: access.has_rules == Some(true),
+            has_definitions: access.definitions_version > 0,
+            users: access.users,
+            rules: access.rules,
+            identity_sources: config
+                .authentication
+                .identity_sources()
+                .map(str::to_owned)
+                .collect(),
+            connectors: schemes.into_iter().collect(),
+            faults,
+            volume_bytes: self.site.volume_bytes,
+            unfinished: unfinished.map(|it| it.to_string()).unwrap_or_default(),
+            ..Profile::default()
+        };
+        self.node.set_site_profile(profile);
     }
 
     pub(super) fn update_addresses(&mut self, members: &BTreeMap<NodeId, MemberInfo>) {

@@ -24,7 +24,7 @@ impl Site {
         };
         self.last_contact_ms = Some(self.now.monotonic_ms);
         match message.kind {
-            Some(Kind::State(state)) => match PeerState::validate(*state) {
+            Some(Kind::State(state)) => match PeerState::validate(*state, self.now.unix_ms) {
                 Some(peer) => link.peer = Some(peer),
                 None => self.reject_message(out),
             },
@@ -71,6 +71,11 @@ impl Site {
         {
             link.sent = Some(state.clone());
             link.sent_ms = now_ms;
+            let state = State {
+                unix_ms: self.now.unix_ms,
+                receiver_ahead_ms: link.peer.as_ref().map_or(0, |peer| peer.ahead_ms),
+                ..state
+            };
             out.push(send(Kind::State(Box::new(state))));
         }
     }
@@ -99,6 +104,8 @@ impl Site {
             },
             requested_rejoin: self.requested_rejoin(),
             approved_rejoin: self.approved_rejoin(),
+            profile: self.local.profile.clone(),
+            ..State::default()
         }
     }
 

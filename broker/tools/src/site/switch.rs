@@ -14,6 +14,7 @@ use super::{
     POLL_INTERVAL, change, failure, is_temporary, known_status, send, site_status, wait_until_open,
 };
 use crate::inspect::Common;
+use crate::status::call_within;
 use crate::status::{Access, AskError};
 use crate::terminal;
 
@@ -40,6 +41,9 @@ pub struct SwitchoverArgs {
     /// Cancel an unfinished switchover, so that the former primary serves again
     #[arg(long, conflicts_with_all = ["to", "timeout"])]
     undo: bool,
+    /// Switch over although the standby site has other users or rules, or lacks a connector
+    #[arg(long, conflicts_with = "undo")]
+    force: bool,
 
     /// How long to wait for the switchover to finish
     #[arg(long, value_name = "TIME", default_value = "60s")]
@@ -66,7 +70,10 @@ impl SwitchoverArgs {
         }
         let to = self.to.as_deref().unwrap_or(successor(&before));
         let began = Instant::now();
-        let site = switch_to(&access, to, &before, self.timeout.0).await?;
+        let site = switch_to(&access, to, &before, self.timeout.0, self.force).await?;
+        if site.generation != before.generation && !site.unfinished.is_empty() {
+            terminal::remark(&format!("warning: {} remained", site.unfinished));
+        }
         let line = if site.generation == before.generation {
             format!("{to} is already the primary site.")
         } else {
@@ -84,7 +91,14 @@ pub async fn switchover(
     limit: Duration,
 ) -> anyhow::Result<SiteStatus> {
     let before = known_status(access).await?;
-    switch_to(access, to.unwrap_or(successor(&before)), &before, limit).await
+    switch_to(
+        access,
+        to.unwrap_or(successor(&before)),
+        &before,
+        limit,
+        false,
+    )
+    .await
 }
 
 /// The site that a switchover promotes, or has just promoted if the other site does not know yet.
@@ -101,8 +115,9 @@ async fn switch_to(
     to: &str,
     before: &SiteStatus,
     limit: Duration,
+    force: bool,
 ) -> anyhow::Result<SiteStatus> {
-    match timeout(limit, request(access, to, before.generation)).await {
+    match timeout(limit, request(access, to, before.generation, force)).await {
         Ok(outcome) => outcome,
         Err(_) => bail!(
             "the switchover has not finished within {}, and may still do so: wait for it with `replicamq site switchover --to {to}`, or cancel it with `replicamq site switchover --undo`",
@@ -111,13 +126,29 @@ async fn switch_to(
     }
 }
 
-async fn request(access: &Access, to: &str, generation: u64) -> anyhow::Result<SiteStatus> {
+async fn request(
+    access: &Access,
+    to: &str,
+    generation: u64,
+    force: bool,
+) -> anyhow::Result<SiteStatus> {
     let request = ChangeSiteRequest {
         action: SiteAction::Switchover.into(),
         to: to.to_owned(),
         expected_generation: to.is_empty().then_some(generation),
     };
-    let site = match send(access, request).await {
+    let answer = if force {
+        call_within(
+            access,
+            request,
+            super::CHANGE_TIMEOUT,
+            super::Client::force_switchover,
+        )
+        .await
+    } else {
+        send(access, request).await
+    };
+    let site = match answer {
         Ok(done) => done.site.unwrap_or_default(),
         Err(error @ AskError::Failed { .. }) => {
             terminal::remark(&format!("waiting for the outcome: {}", failure(error)));
@@ -125,7 +156,13 @@ async fn request(access: &Access, to: &str, generation: u64) -> anyhow::Result<S
         }
         Err(error) => return Err(error.into()),
     };
-    wait_until_open(access, site).await
+    let mut site = wait_until_open(access, site).await?;
+    // The new primary's master may fail while it opens its ports.
+    while site.role() == ReportedSiteRole::Standby && !site.is_connected {
+        sleep(POLL_INTERVAL).await;
+        site = wait_until_open(access, known_status(access).await?).await?;
+    }
+    Ok(site)
 }
 
 /// Follows an interrupted switchover. Sending the request again could override another operator's undo.

@@ -132,6 +132,7 @@ impl Node {
             readable_format,
             used_format,
             addresses: self.site.addresses.clone(),
+            profile: self.site.profile.clone(),
             is_disk_full,
         });
         term.local.clone()

@@ -13,7 +13,9 @@ pub(super) fn site_problems(site: &SiteStatus) -> Vec<Problem> {
     if !site.is_known() {
         return Vec::new();
     }
-    let problems = [of_role(site), of_link(site)];
+    let problems = [of_role(site), of_link(site),
+(!site.differences.is_empty()).then(|| problem(WARNING, "sites_differ", &format!("The standby site cannot replace the primary: {}.", site.differences.join("; ")), "Give both sites the same users, rules, identity sources and connectors, and correct any fault.")),
+site.is_standby_too_small.then(|| problem(WARNING, "site_too_small", "The primary's store limit exceeds the size of the standby site's volume.", "Enlarge that volume, or lower store_bytes_max at the primary site.")),];
     problems.into_iter().flatten().collect()
 }
 

@@ -38,6 +38,7 @@ impl Engine {
                 tracing::info!("the clients finished their work in {duration_ms} ms");
             }
             self.handover.drained.send_replace(drained);
+            self.update_site_profile();
         }
         if !self.handover.has_closed_ports && self.node.has_answered_all() {
             self.handover.has_closed_ports = true;
