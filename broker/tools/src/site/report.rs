@@ -115,7 +115,10 @@ fn lag(site: &SiteStatus) -> String {
 /// When the primary had the state of this standby site, and how long ago that was.
 pub(super) fn state_time(site: &SiteStatus) -> Option<String> {
     let then_ms = site.state_time_ms?;
-    let age = duration(clock::unix_ms().saturating_sub(then_ms));
+    let age = duration(
+        site.lag_ms
+            .unwrap_or_else(|| clock::unix_ms().saturating_sub(then_ms)),
+    );
     Some(format!("{} ({age} ago)", time(then_ms)))
 }
 
