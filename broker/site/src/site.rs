@@ -69,6 +69,7 @@ pub struct Site {
     last_contact_ms: Option<u64>,
     forced: Option<Forced>,
     contents: Contents,
+    obsolete_since_ms: Option<u64>,
     requests: Vec<Pending>,
     logged_problem: Option<String>,
 }
@@ -99,6 +100,7 @@ impl Site {
             last_contact_ms: None,
             forced: None,
             contents: Contents::Unknown,
+            obsolete_since_ms: None,
             requests: Vec::new(),
             logged_problem: None,
         }
@@ -209,6 +211,7 @@ impl Site {
         if self.proposed.is_none() && self.forced.is_none() {
             self.reconcile(out);
         }
+        self.replace_obsolete_copy(out);
         self.advance_requests(out);
         self.connect_stream();
         self.advance_forced_promotion(out);

@@ -243,6 +243,11 @@ impl Engine {
             connectors: schemes.into_iter().collect(),
             faults,
             volume_bytes: self.site.volume_bytes,
+            store_bytes: match self.node.broker() {
+                _ if !site.is_standby_full() => None,
+                Some(broker) => Some(broker.totals().store_bytes),
+                None => (site.role() == Role::Standby).then(|| self.storage.usage().store_bytes),
+            },
             unfinished: unfinished.map(|it| it.to_string()).unwrap_or_default(),
             ..Profile::default()
         };

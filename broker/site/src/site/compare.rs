@@ -2,9 +2,15 @@
 
 use super::Site;
 use crate::record::is_printable;
-use crate::{Profile, Role};
+use crate::{Effect, Profile, Request, Role};
 
 const ITEMS_MAX: usize = 64;
+
+/// A disk that is full of other files gains nothing from deleting a small copy.
+const OBSOLETE_BYTES_MIN: u64 = 4 << 20;
+
+/// The store first gets this time to free space by compaction.
+const OBSOLETE_MS: u64 = 10_000;
 
 pub(crate) fn is_valid(profile: &Profile) -> bool {
     let lists = [
@@ -71,5 +77,41 @@ impl Site {
             found.extend(missing.map(|it| format!("it lacks the {kind} {it}")));
         }
         found
+    }
+
+    #[must_use]
+    pub fn is_standby_full(&self) -> bool {
+        if self.role() == Role::Standby {
+            self.local.is_disk_full
+        } else {
+            self.peer().is_some_and(|peer| peer.is_disk_full)
+        }
+    }
+
+    /// A full standby site cannot apply the deletions that would free its space. Once the primary site has deleted
+    /// most of the copy, a new snapshot fits and is worth more.
+    pub(super) fn replace_obsolete_copy(&mut self, out: &mut Vec<Effect>) {
+        let sizes = self
+            .profiles()
+            .and_then(|(primary, standby)| primary.store_bytes.zip(standby.store_bytes));
+        let is_obsolete = self.role() == Role::Standby
+            && self.local.is_disk_full
+            && self.stream.has_copy()
+            && !self.is_diverged()
+            && sizes.is_some_and(|(current, copy)| {
+                current.saturating_add(OBSOLETE_BYTES_MIN) < copy / 2
+            });
+        if !is_obsolete || !self.requests.is_empty() {
+            self.obsolete_since_ms = None;
+        } else if self.now.monotonic_ms
+            >= *self.obsolete_since_ms.get_or_insert(self.now.monotonic_ms) + OBSOLETE_MS
+        {
+            let text = "this site is full of messages that the primary site has deleted: replacing its copy with a new snapshot";
+            out.push(Effect::Note {
+                is_warning: true,
+                text: text.to_owned(),
+            });
+            self.enqueue(0, Request::Rejoin { discard: true }, out);
+        }
     }
 }

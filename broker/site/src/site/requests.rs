@@ -191,11 +191,12 @@ impl Site {
                 "this site holds the current data and cannot rejoin: use `replicamq site switchover` to make it the standby site",
             );
         }
-        if self.role() == Role::Standby && source.is_some() && !self.is_stranded() {
+        let frees_space = discard && self.local.is_disk_full;
+        if self.role() == Role::Standby && source.is_some() && !self.is_stranded() && !frees_space {
             let is_decided = self.stream_status().phase != stream::Phase::Disconnected;
             return Ok((is_decided || !self.stream.has_copy()).then_some(Outcome::Unchanged));
         }
-        if self.role() == Role::Standby && !self.stream.has_copy() {
+        if self.role() == Role::Standby && !self.stream.has_copy() && !frees_space {
             return Ok(Some(Outcome::Unchanged));
         }
         if !discard && !self.record.is_exported {
