@@ -110,6 +110,9 @@ pub(crate) struct Totals {
     /// Of their records.
     #[prost(uint64, tag = "3")]
     pub(crate) bytes: u64,
+    /// The latest time at which a repeating job was stored. Releases before 0.4.0 ignore it.
+    #[prost(uint64, tag = "4")]
+    pub(crate) repeated_ms: u64,
 }
 
 impl Totals {
@@ -146,7 +149,7 @@ mod tests {
         #[test]
         fn records_and_totals_round_trip(numbers: [u32; 4], cron in prop::option::of(".*")) {
             let [next_job, messages, bytes, left] = numbers;
-            let totals = Totals {
+            let totals = Totals { repeated_ms: 0,
                 next_job: next_job.into(),
                 messages: messages.into(),
                 bytes: bytes.into(),

@@ -16,6 +16,9 @@ use crate::keyspace::schedule::{Place, Totals};
 use crate::policy::permission::Rights;
 use crate::state::transaction::Copied;
 
+/// Repeating jobs wait out a smaller backward step of the clock.
+const CLOCK_STEP_MS: u64 = 5_000;
+
 /// What is read of the store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Reading {
@@ -27,6 +30,8 @@ pub(crate) enum Reading {
     Next,
     /// What the first errand is about.
     Errand,
+    /// Jobs that were planned before the clock was set back.
+    Rewind,
 }
 
 /// What a client asks about waiting messages.
@@ -85,6 +90,8 @@ pub(crate) struct Agenda {
     /// The same among the reads for deliveries.
     last_delivery: Reading,
     pub(crate) overdue: Overdue,
+    /// The position of [`Reading::Rewind`].
+    pub(crate) rewind: Option<Place>,
     pub(crate) errands: VecDeque<Errand>,
     /// No batch keeps them: they are delivered when the one that took them out is committed.
     pub(crate) leaving: VecDeque<(u64, Copied)>,
@@ -102,6 +109,7 @@ impl Agenda {
             last: Reading::Due,
             last_delivery: Reading::Due,
             overdue: Overdue::default(),
+            rewind: None,
             errands: VecDeque::new(),
             leaving: VecDeque::new(),
         }
@@ -162,10 +170,21 @@ impl Agenda {
             None => Some(Reading::Next),
             Some(next_ms) => (next_ms <= now_ms).then_some(Reading::Due),
         };
+        // The clock of a broker that serves a backup stands at 0.
+        if now_ms > 0 && self.recent.is_empty() && now_ms + CLOCK_STEP_MS < self.totals.repeated_ms
+        {
+            self.rewind.get_or_insert(Place {
+                due_ms: now_ms,
+                job: 0,
+            });
+        }
+        let delivery = self.rewind.map(|_| Reading::Rewind).or(delivery);
         let overdue = self.overdue.next_page().map(|_| Reading::Overdue);
         let delivery = match self.last_delivery {
             Reading::Overdue => delivery.or(overdue),
-            Reading::Due | Reading::Next | Reading::Errand => overdue.or(delivery),
+            Reading::Due | Reading::Next | Reading::Errand | Reading::Rewind => {
+                overdue.or(delivery)
+            }
         };
         // Neither keeps the other waiting.
         let is_checking = |errand: &Errand| errand.kind == ErrandKind::RemoveChecked;
@@ -173,7 +192,9 @@ impl Agenda {
             // A delivery in between could move a repeating job.
             _ if self.errands.front().is_some_and(is_checking) => errand,
             Reading::Errand => delivery.or(errand),
-            Reading::Due | Reading::Overdue | Reading::Next => errand.or(delivery),
+            Reading::Due | Reading::Overdue | Reading::Next | Reading::Rewind => {
+                errand.or(delivery)
+            }
         };
         self.last = self.reading.unwrap_or(self.last);
         if self.last != Reading::Errand {

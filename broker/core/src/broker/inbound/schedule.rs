@@ -167,6 +167,9 @@ impl Broker {
     }
 
     fn put_job(&mut self, place: Place, record: &Record) {
+        if record.cron.is_some() || Repeat::from(record.repeat) != Repeat::Times(0) {
+            self.agenda.totals.repeated_ms = self.agenda.totals.repeated_ms.max(self.now_ms);
+        }
         let encoded_bytes = record.encoded_len();
         let job = Job {
             due_ms: place.due_ms,
@@ -244,6 +247,11 @@ impl Broker {
                 (first.key_bytes(), from, count.min(messages))
             }
             Reading::Next => (from, end, 1),
+            Reading::Rewind => (
+                self.agenda.rewind.unwrap_or(cursor).key_bytes(),
+                end,
+                messages,
+            ),
             Reading::Errand => self.errand_range(),
         };
         self.loads.last_token += 1;
@@ -269,6 +277,10 @@ impl Broker {
         self.agenda.read_ends();
         match reading {
             Reading::Due | Reading::Overdue => self.due_loaded(reading, pairs, more, effects),
+            Reading::Rewind => {
+                self.rewind_jobs(pairs, more);
+                self.attend(effects);
+            }
             Reading::Next => {
                 let first = read(pairs).next();
                 self.agenda.found(first.map(|(place, ..)| place.due_ms));
@@ -318,6 +330,39 @@ impl Broker {
         } else if end.is_some() {
             // If every job stayed in place, no commit follows that would start the next read.
             self.attend(effects);
+        }
+    }
+
+    /// Moves the next repetition of each job to one period from now, after the clock was set back.
+    fn rewind_jobs(&mut self, pairs: Vec<(Bytes, Bytes)>, more: bool) {
+        let planned_ms = self.agenda.totals.repeated_ms;
+        for (place, bytes, record) in read(pairs) {
+            self.agenda.rewind = Some(errand::after(place));
+            let Some(schedule) = schedule_of(&record).ok().filter(Schedule::is_repeated) else {
+                continue;
+            };
+            let begins_series = schedule.cron.is_some() && record.left == record.repeat;
+            let next_after = |ms: u64| {
+                if begins_series {
+                    schedule.begin(ms).map(|due| due.at_ms)
+                } else {
+                    ms.checked_add(schedule.period_ms)
+                }
+            };
+            // A later job still waits for its first delivery, at a time that its producer chose.
+            if Some(place.due_ms) <= next_after(planned_ms)
+                && let Some(due_ms) = next_after(self.now_ms).filter(|it| *it < place.due_ms)
+            {
+                self.take_job(place, bytes);
+                self.put_job(Place { due_ms, ..place }, &record);
+            }
+        }
+        if !more {
+            (
+                self.agenda.rewind,
+                self.agenda.totals.repeated_ms,
+                self.agenda.dirty,
+            ) = (None, self.now_ms, true);
         }
     }
 
