@@ -69,6 +69,8 @@ pub struct Site {
     last_contact_ms: Option<u64>,
     forced: Option<Forced>,
     contents: Contents,
+    /// The write stamp of the backup from which this store was restored, or empty.
+    restored_stamp: Bytes,
     obsolete_since_ms: Option<u64>,
     requests: Vec<Pending>,
     logged_problem: Option<String>,
@@ -100,6 +102,7 @@ impl Site {
             last_contact_ms: None,
             forced: None,
             contents: Contents::Unknown,
+            restored_stamp: Bytes::new(),
             obsolete_since_ms: None,
             requests: Vec::new(),
             logged_problem: None,

@@ -47,6 +47,7 @@ pub struct Restore {
     locked: Locked,
     options: Options,
     promised: Epoch,
+    added: Vec<(Vec<u8>, Vec<u8>)>,
 }
 
 impl Restore {
@@ -75,12 +76,19 @@ impl Restore {
             locked,
             options,
             promised: Epoch(0),
+            added: Vec::new(),
         })
     }
 
     /// Makes the first master of the store take an epoch above `epoch`, and not only above that of the checkpoint.
     pub fn continue_after(&mut self, epoch: Epoch) {
         self.promised = epoch;
+    }
+
+    /// Adds a record to the restored store.
+    #[doc(hidden)]
+    pub fn add(&mut self, key: &[u8], value: &[u8]) {
+        self.added.push((key.to_vec(), value.to_vec()));
     }
 
     /// The directory into which the caller puts the checkpoint's files.
@@ -92,7 +100,7 @@ impl Restore {
     /// is empty, and continues at the checkpoint's position.
     pub fn finish(self, cluster: &str, discarded: &[u8]) -> Result<(), RestoreError> {
         let (staging, path) = (self.staging(), &self.options.directory);
-        let floor = Table::detach(&staging, &self.options, discarded);
+        let floor = Table::detach(&staging, &self.options, discarded, &self.added);
         let floor = floor.map_err(|error| RestoreError::Store {
             directory: path.clone(),
             reason: error.into_reason(),

@@ -14,6 +14,9 @@ pub const STAGED_KIND: u8 = b'Z';
 /// Begins the key that marks a store whose tables were salvaged, and which may therefore differ from its log. A random
 /// suffix keeps the replay of that log from deleting the key.
 pub const SALVAGED_PREFIX: &[u8] = &[RECORD_KIND, b's'];
+
+/// In a restored store, the value that [`STAMP_KEY`] had in the backup. Releases before 0.4.0 ignore it.
+pub const RESTORED_KEY: &[u8] = &[RECORD_KIND, b'b'];
 /// Present from a forced promotion until the first batch of the next broker.
 pub(crate) const PROMOTED_KIND: u8 = b'G';
 
@@ -59,6 +62,13 @@ pub fn is_unreplicated(value: &[u8], fork_point: &[u8]) -> bool {
 pub fn stamped_epoch(value: &[u8]) -> Option<u64> {
     let epoch = stamp::Record::parse(value).ok()?.epoch;
     (epoch <= EPOCH_MAX).then_some(epoch)
+}
+
+/// The earlier of two values of [`STAMP_KEY`]. An empty one precedes all others.
+pub fn earlier_stamp(one: Bytes, other: Bytes) -> Bytes {
+    std::cmp::min_by_key(one, other, |value| {
+        stamp::Record::parse(value).map_or(0, |it| it.stamp)
+    })
 }
 
 fn put(key: &[u8], value: &[u8]) -> Op {

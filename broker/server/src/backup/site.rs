@@ -2,7 +2,7 @@
 
 use anyhow::ensure;
 use bytes::Bytes;
-use replicamq_core::site::{RECORD_KIND, STAGED_KIND, STAMP_KEY, stamped_epoch};
+use replicamq_core::site::{RECORD_KIND, RESTORED_KEY, STAGED_KIND, STAMP_KEY, stamped_epoch};
 use replicamq_quorum::Epoch;
 use replicamq_store::{Restore, VerifiedCheckpoint};
 
@@ -13,6 +13,7 @@ pub(super) struct SiteRecords {
     pub(super) fork_point: Bytes,
     /// The highest epoch in the stored messages, which can be far above that of the site's own log.
     epoch: Epoch,
+    stamp: Option<Bytes>,
 }
 
 impl SiteRecords {
@@ -28,12 +29,16 @@ impl SiteRecords {
         Ok(Self {
             fork_point: stored.map(|site| site.fork_point).unwrap_or_default(),
             epoch: Epoch(epoch.unwrap_or_default()),
+            stamp: stamps.first().map(|(_, value)| value.clone()),
         })
     }
 
     /// Completes a restore without the site's own keys, and without those that begin with one of `discarded`.
     pub(super) fn finish(&self, mut restore: Restore, discarded: &[u8]) -> anyhow::Result<()> {
         restore.continue_after(self.epoch);
+        if let Some(stamp) = &self.stamp {
+            restore.add(RESTORED_KEY, stamp);
+        }
         let discarded = [discarded, &[RECORD_KIND, STAGED_KIND]].concat();
         Ok(restore.finish(replicamq::host::ALONE, &discarded)?)
     }

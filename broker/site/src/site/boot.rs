@@ -1,7 +1,7 @@
 //! Reads the site's records at the start of a mastership, and chooses the role of a store that has none.
 
 use bytes::Bytes;
-use replicamq_core::site::{FORMAT_KEY, RECORD_KIND, STAMP_KEY};
+use replicamq_core::site::{FORMAT_KEY, RECORD_KIND, RESTORED_KEY, STAMP_KEY};
 use replicamq_core::{DISCARDED_ON_RESTORE, KEYSPACE_FORMAT, LoadRequest};
 
 use super::{LOAD_TOKEN, Service, Site};
@@ -146,6 +146,8 @@ impl Site {
         out: &mut Vec<Effect>,
     ) -> Result<(), DamagedRecord> {
         self.stream = Stream::new(self.limits(), records)?;
+        let restored = records.iter().find(|(key, _)| key == RESTORED_KEY);
+        self.restored_stamp = restored.map(|(_, stamp)| stamp.clone()).unwrap_or_default();
         // A standby site that has never met a primary site is empty, so a mistaken role can still be corrected.
         let is_corrected = |record: &Record| {
             initial_role == Some(Role::Primary)

@@ -1,7 +1,7 @@
 //! The decisions that follow from this site's committed record and the other site's state.
 
 use bytes::Bytes;
-use replicamq_core::site::FORMAT;
+use replicamq_core::site::{FORMAT, earlier_stamp};
 
 use super::{Service, Site};
 use crate::peer::PeerState;
@@ -117,7 +117,8 @@ impl Site {
                 .is_some_and(|copied| self.stream.contains(copied))
         });
         let record = Record {
-            fork_point: fork.map_or_else(Bytes::new, |one| one.fork_point.clone()),
+            fork_point: fork
+                .map_or_else(|| self.fork_of_restored(peer), |one| one.fork_point.clone()),
             ..peer.noted_in(with_role(&self.record, Role::Superseded))
         };
         self.stream.stop();
@@ -127,6 +128,17 @@ impl Site {
             self.record = record;
             self.role_changed(out);
         }
+    }
+
+    /// The site that kept the pair's data has seen the messages of a backup, as far as it had copied them.
+    fn fork_of_restored(&self, peer: &PeerState) -> Bytes {
+        if self.record.generation != 1 || !self.is_rival(peer) {
+            return Bytes::new();
+        }
+        let forced = peer.record.history.iter().filter(|it| it.is_forced);
+        forced
+            .map(|it| it.fork_point.clone())
+            .fold(self.restored_stamp.clone(), earlier_stamp)
     }
 
     fn updated_record(&self, peer: &PeerState) -> Record {

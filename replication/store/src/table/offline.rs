@@ -54,6 +54,7 @@ impl Table {
         path: &Path,
         options: &Options,
         prefixes: &[u8],
+        added: &[(Vec<u8>, Vec<u8>)],
     ) -> Result<Floor, TableError> {
         let table = Self::open(path, options)?;
         let floor = table.floor()?;
@@ -75,6 +76,9 @@ impl Table {
                 changes.delete_range([prefix], [prefix + 1]);
             }
             data.status().map_err(sort)?;
+        }
+        for (key, value) in added {
+            changes.put(key, value);
         }
         let written = table.write(changes, &floor);
         let flushed = written.and_then(|()| table.flush(true));
