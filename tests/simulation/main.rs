@@ -16,6 +16,7 @@ use replicamq_simulation::simulation::{
     CLUSTER, JMS, NETWORK, Outcome, RESIZING, SITES, Suite, drill,
 };
 use replicamq_simulation::sites::steps::STEPS;
+use replicamq_simulation::slow::{self, Slowness};
 use replicamq_simulation::terminal::{number, tell};
 use replicamq_simulation::world::Figures;
 
@@ -146,6 +147,64 @@ fn a_replica_without_zookeeper_is_not_waited_for() {
     // A median needs more samples than the other drills.
     let outages_ms = outages_ms(Fault::DeafReplica, drills().max(8));
     assert!(outages_ms[outages_ms.len() / 2] < 4_000);
+}
+
+fn check_slow(kinds: &[Slowness], holds: impl Fn(&slow::Progress) -> bool) {
+    for seed in 0..drills() / 2 {
+        for slowness in kinds {
+            let progress = slow::drill(seed, *slowness);
+            assert!(
+                holds(&progress),
+                "seed {seed} of {slowness:?}: {progress:?}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_slow_master_is_replaced_once_within_fifteen_seconds() {
+    use Slowness::{MasterDisk, MasterDiskBesideWrongClock, MasterLink};
+    let kinds = [
+        MasterDisk(200),
+        MasterDisk(1_000),
+        MasterDisk(4_000),
+        MasterDiskBesideWrongClock(200),
+        MasterLink(150),
+        MasterLink(400),
+        MasterLink(700),
+    ];
+    check_slow(&kinds, |it| {
+        matches!(it.elections[..], [..=15]) && it.sends > 100
+    });
+}
+
+#[test]
+fn a_master_stays_unless_another_node_is_much_faster() {
+    use Slowness::{AllDisks, MasterDisk, MasterLink};
+    check_slow(
+        &[
+            MasterDisk(50),
+            MasterLink(50),
+            AllDisks(1_100),
+            AllDisks(5_000),
+        ],
+        |it| it.elections.is_empty() && it.sends > 0,
+    );
+}
+
+#[test]
+fn slow_disks_still_elect_a_master() {
+    check_slow(
+        &[1_100, 3_000, 5_000].map(Slowness::AllDisksAndElection),
+        |it| it.elections.len() == 1 && it.sends > 0,
+    );
+}
+
+#[test]
+fn handovers_back_off_if_every_master_is_slow() {
+    check_slow(&[Slowness::EveryMaster(300)], |it| {
+        it.elections.len() > 1 && it.elections.windows(2).all(|pair| pair[1] - pair[0] >= 29)
+    });
 }
 
 #[test]

@@ -207,9 +207,16 @@ impl World {
             appended: machine.disk.written.log.last(),
             durable: machine.disk.durable.log.last(),
         };
+        // A vote syncs its file and its directory.
+        let syncs = if matches!(group[..], [LogOperation::Append(_), ..]) {
+            1
+        } else {
+            2
+        };
+        let extra_us = syncs * machine.extra_sync_us;
         let at = self.plan.sync_delay.draw(&mut self.random);
         let at = self.disk_delay(node, at);
-        self.after(at, Happening::Synced { node, life });
+        self.after(at + extra_us, Happening::Synced { node, life });
         if !cut && self.random.chance(500_000) {
             self.deliver(node, event);
         }

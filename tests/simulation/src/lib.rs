@@ -30,6 +30,7 @@ pub mod rot;
 pub mod service;
 pub mod simulation;
 pub mod sites;
+pub mod slow;
 pub mod store;
 pub mod terminal;
 pub mod trace;

@@ -111,7 +111,9 @@ impl World {
             let message = message.clone();
             self.after(at, Happening::Unary { from, to, message });
         }
-        let at = self.plan.unary.draw(&mut self.random);
+        let at = self.plan.unary.draw(&mut self.random)
+            + self.nodes[from].extra_link_us
+            + self.nodes[to].extra_link_us;
         self.after(at, Happening::Unary { from, to, message });
     }
 
@@ -205,6 +207,9 @@ impl World {
     fn send_on(&mut self, id: StreamId, to: End, message: Message) {
         let at = self.now_us + self.plan.stream.draw(&mut self.random);
         if let Some(stream) = self.network.streams.get_mut(&id) {
+            let at = at
+                + self.nodes[stream.master.node].extra_link_us
+                + self.nodes[stream.replica.node].extra_link_us;
             let lane = match to {
                 End::Replica => &mut stream.to_replica,
                 End::Master => &mut stream.to_master,

@@ -37,6 +37,10 @@ pub struct Node {
     pub powerless: bool,
     /// The disk is slow until then.
     pub slow_disk_until_us: u64,
+    /// Added to each sync.
+    pub extra_sync_us: u64,
+    /// Added to each message between this node and another.
+    pub extra_link_us: u64,
     /// Writes and syncs end no sooner: no error, no answer.
     pub hung_disk_until_us: u64,
     /// Writes fail until then: there is no space.

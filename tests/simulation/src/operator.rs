@@ -63,7 +63,12 @@ impl World {
         let life = process.life;
         let now = now.expect("a master has a process");
         let mut effects = Vec::new();
-        let begun = process.node.transfer(name.as_ref(), now, &mut effects);
+        let begun = process.node.drain_and_transfer(
+            name.as_ref(),
+            self.now_us % 3 * 150,
+            now,
+            &mut effects,
+        );
         if begun.is_ok() {
             self.orphan(master);
         }

@@ -390,6 +390,8 @@ impl World {
             process: None,
             powerless: false,
             slow_disk_until_us: 0,
+            extra_sync_us: 0,
+            extra_link_us: 0,
             hung_disk_until_us: 0,
             full_disk_until_us: 0,
             sync_fails: false,
