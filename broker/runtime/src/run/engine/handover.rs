@@ -17,6 +17,7 @@ pub(in crate::run) struct Handover {
     pub(in crate::run) drained: watch::Sender<Drained>,
     /// The broker is open, but its ports are closed.
     pub(in crate::run) has_closed_ports: bool,
+    is_draining: bool,
     /// The ports stay closed while a more secure member is present.
     pub(in crate::run) is_less_secure: bool,
 }
@@ -25,6 +26,10 @@ impl Engine {
     /// A command that a client writes after the broker's last response stays unanswered. So the sockets close
     /// directly behind that response, instead of after the election.
     pub(super) async fn follow_handover(&mut self) -> anyhow::Result<()> {
+        let is_draining = self.node.awaits_consumers();
+        if !std::mem::replace(&mut self.handover.is_draining, is_draining) && is_draining {
+            tracing::info!("waiting for clients to finish their work");
+        }
         if let Some(drained) = self.node.take_drained() {
             let Drained {
                 duration_ms,
