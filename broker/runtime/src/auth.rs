@@ -167,6 +167,10 @@ impl Authenticator {
         self.hashing.waiting()
     }
 
+    pub(crate) fn remembered_logins(&self) -> u64 {
+        self.verified.0.len() as u64
+    }
+
     /// Applies to all later logins, and wakes the callers of [`Self::reloaded_since`].
     pub(crate) fn replace(&self, sources: Sources) {
         self.throttle.set_limit(sources.config.failures_max);

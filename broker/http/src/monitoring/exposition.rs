@@ -216,6 +216,11 @@ impl Writer<'_> {
         ];
         let logins = logins.map(|(reason, count)| ([("reason", reason)], Count(count)));
         self.family(("login_failures", Counter, "Failed logins."), logins)?;
+        let help = "Passwords that this node can verify without a slow hash.";
+        self.family(
+            ("logins_remembered", Gauge, help),
+            [([], Count(node.logins_remembered))],
+        )?;
         let help = "The difference between this node's clock and those of most other nodes.";
         self.family(
             ("clock_difference_seconds", Gauge, help),

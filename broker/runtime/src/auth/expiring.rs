@@ -33,6 +33,10 @@ impl<K: Ord + Clone, V: Clone> Expiring<K, V> {
         (now_ms < *expires_ms).then(|| value.clone())
     }
 
+    pub(super) fn len(&self) -> usize {
+        self.entries().len()
+    }
+
     pub(super) fn insert(&self, key: K, value: V, expires_ms: u64) {
         self.update(key, 0, |_| (value, expires_ms));
     }

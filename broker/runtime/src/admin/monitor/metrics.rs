@@ -41,6 +41,8 @@ pub struct NodeMetrics {
     pub login_failures: LoginFailures,
     /// Logins that wait for their password check.
     pub logins_waiting: u64,
+    /// Passwords that this node can verify without a slow hash.
+    pub logins_remembered: u64,
     /// The difference between this node's clock and those of most other nodes.
     pub clock_difference_ms: u64,
     /// The value of `connections_max`.
@@ -114,6 +116,7 @@ impl AdminHandle {
             last_backup_ms: monitor.last_backup_ms.load(Ordering::Relaxed),
             login_failures: self.login_failures(),
             logins_waiting: self.authenticator().waiting_logins(),
+            logins_remembered: self.authenticator().remembered_logins(),
             connections_max: self.config().limits.connections_max as u64,
             connections_refused: monitor
                 .conditions()
