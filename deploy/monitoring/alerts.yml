@@ -270,6 +270,14 @@ groups:
           summary: "The last backup of {{ $labels.job }} is over 26 hours old."
           description: "Check the job that runs `replicamq backup`."
 
+      - alert: ReplicaMQImpaired
+        expr: max by (job, code) (replicamq_problem{code=~"slow_disk|slow_link|clock_difference|connections_near_limit|logins_waiting|issuer_keys_missing|port_taken|sites_differ|site_unconfirmed|site_too_small"}) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} reports {{ $labels.code }}."
+          description: "`replicamq status` and the console name the node and the remedy."
+
       - alert: ReplicaMQCriticalProblem
         expr: max by (job) (replicamq_problems{level="critical"}) > 0
         for: 5m

@@ -334,6 +334,20 @@ tests:
               summary: "replicamq cannot forward messages to another broker."
               description: "That broker is disconnected or refuses them. `replicamq network list` shows which."
 
+  - interval: 1m
+    input_series:
+      - {series: 'replicamq_problem{job="replicamq", instance="a", code="slow_disk"}', values: 1x3 stale}
+      - {series: 'replicamq_problem{job="replicamq", instance="a", code="dead_letters"}', values: 1x9}
+    alert_rule_test:
+      - {alertname: ReplicaMQImpaired, eval_time: 5m}
+      - alertname: ReplicaMQImpaired
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {job: replicamq, code: slow_disk, severity: warning}
+            exp_annotations:
+              summary: "replicamq reports slow_disk."
+              description: "`replicamq status` and the console name the node and the remedy."
+
   # The certificate has 30 days left, then 10, then none, and is then renewed.
   - interval: 1m
     input_series:
