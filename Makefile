@@ -73,7 +73,7 @@ build-demo: ## build an unoptimized binary, which compiles fastest
 	echo "Built $(DEMO_BIN)"
 
 demo demo-network demo-standby cluster-up drill: BIN := $(or $(wildcard $(DEV_BIN)),$(DEMO_BIN))
-test test-long test-compiled test-jms-py test-jms-py-long test-stomp test-jms-cluster test-jms-sql test-memory test-admin test-admin-long test-tokens-long test-kubernetes test-network test-network-long test-site test-site-long test-stores-py test-stores-long test-protocols test-protocols-long test-jca test-jca-long test-migration test-migration-long test-xml test-xml-long test-jms test-scripts test-manual test-soak-long test-upgrade: BIN = $(DEV_BIN)
+test test-long test-compiled test-jms-py test-jms-py-long test-stomp test-jms-cluster test-jms-sql test-memory test-admin test-admin-long test-tokens-long test-kubernetes test-network test-network-long test-failover test-failover-long test-site test-site-long test-stores-py test-stores-long test-protocols test-protocols-long test-jca test-jca-long test-migration test-migration-long test-xml test-xml-long test-jms test-scripts test-manual test-soak-long test-upgrade: BIN = $(DEV_BIN)
 # The default depends on the core count, so the suites choose, and together cover both forms on any machine.
 test-stomp test-stores-py test-jms-sql test-site: export REPLICAMQ_IO_THREADS ?= 0
 test-admin test-admin-long test-network test-protocols test-memory test-site-long: export REPLICAMQ_IO_THREADS ?= 2
@@ -305,6 +305,14 @@ test-network: build-dev ## networks of brokers, also with ActiveMQ at the other 
 .PHONY: test-network-long
 test-network-long: build-dev ## the same with every variant, and two replicated groups under many failovers and broken links
 	$(PYTEST) tests/network_py --long
+
+.PHONY: test-failover
+test-failover: build-dev ## handovers, logins, slow disks, wrong clocks, silent machines and stale sites, with real clients
+	$(PYTEST) tests/failover_py
+
+.PHONY: test-failover-long
+test-failover-long: build-dev ## its slow tests, with Spring Boot and Camel
+	$(PYTEST) tests/failover_py --long -m long
 
 .PHONY: test-site
 test-site: build-dev ## a standby site: attaching, switchover, forced promotion, and a ledger over a delayed and lossy link

@@ -6,7 +6,7 @@ from schedule import Lane, Suite
 
 MAKE = "make --assume-old=build-dev --assume-old=build-tests"
 # The pytest suites that have tests with the marker `timing`, longest first.
-SPLIT = ("test-network", "test-stores-py", "test-protocols", "test-admin", "test-stomp")
+SPLIT = ("test-network", "test-stores-py", "test-protocols", "test-admin", "test-stomp", "test-failover")
 BUILD_TESTS = Suite("build-tests", "make build-tests", Lane.IDLE)
 LONG_TIMEOUT_SECONDS = 4 * 3600
 
@@ -57,6 +57,7 @@ def long_plan(seed: int) -> list[Suite]:
         rust("unit", Lane.SHARED, f"PROPTEST_RNG_SEED={seed}"),
         rust("simulation", Lane.IDLE, f"FROM={seed} DRILLS=40"),
         *(target(f"test-{name}", Lane.TIMING, variables=seeded) for name in exclusive),
+        target("test-failover-long", Lane.TIMING),
         rust("cluster-long", Lane.TIMING),
         rust("nemesis-long", Lane.TIMING, seeded),
         *(target(f"test-{name}", Lane.TIMING, variables=seeded) for name in ("stores-long", "soak-long", "kubernetes")),

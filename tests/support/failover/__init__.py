@@ -1,0 +1,1 @@
+"""Faults of a master, and applications that work through them."""
