@@ -92,7 +92,8 @@ def test_an_import_after_a_restore_adds_only_the_missing_messages(pair, kept):
 
     file = export(source, "all")
     imported = summary(target, "import", file)
-    assert (imported["messages"], imported.get("already_present")) == (6, 6)
+    # The restored site leaves out the messages of its backup.
+    assert (imported["messages"], imported.get("already_present")) == (6, 6 if kept == "east" else None)
     texts = ["both", target.name, source.name]
     assert target.drain(QUEUE) == [body for text in texts for body in (text.encode(), LARGE)]
     for client_id, topic in [("display", "rooms"), ("worker", "jobs")]:
