@@ -1,6 +1,7 @@
 //! Carries the requests that nodes make of each other outside replication. Their content is opaque here.
 
 use std::fmt::Debug;
+use std::net::TcpStream;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,6 +10,7 @@ use replicamq_proto::replication::v1::PeerMessage;
 use replicamq_proto::replication::v1::peering_client::PeeringClient;
 use replicamq_proto::replication::v1::peering_server::{self, PeeringServer};
 use replicamq_quorum::NodeId;
+use tokio::time::Instant;
 use tonic::service::interceptor::InterceptedService;
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
@@ -94,6 +96,20 @@ impl PeerConnection {
         self.shared
             .check_answerer(&self.node, response.sender.as_ref())?;
         Ok(response.json)
+    }
+
+    /// Times a TCP handshake on a thread of its own. Unlike an exchange, it does not wait for a busy node's thread.
+    pub async fn network_round_trip(&self) -> Option<Duration> {
+        let addresses = self.shared.address(&self.node).ok()?.1.known().ok()?;
+        let time = |address| {
+            let began = Instant::now();
+            TcpStream::connect_timeout(&address, EXCHANGE_TIMEOUT)
+                .ok()
+                .map(|_| began.elapsed())
+        };
+        tokio::task::spawn_blocking(move || addresses.into_iter().find_map(time))
+            .await
+            .ok()?
     }
 }
 

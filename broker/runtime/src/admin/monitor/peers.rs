@@ -23,7 +23,7 @@ pub(crate) struct Peer {
 }
 
 impl Peer {
-    #[cfg(any(test, feature = "rocksdb"))]
+    #[cfg(feature = "rocksdb")]
     pub(crate) fn add_round_trip(&mut self, ms: u64) {
         self.round_trips_ms.push_front(ms);
         self.round_trips_ms.truncate(ROUND_TRIPS);

@@ -7,8 +7,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use replicamq_cluster::{Peering, Responder};
-use replicamq_quorum::NodeId;
+use replicamq_cluster::{PeerConnection, Peering, Responder};
+use replicamq_quorum::{NodeId, is_slower};
+use replicamq_storage::milliseconds;
 use replicamq_transport::clock;
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
@@ -116,7 +117,7 @@ impl Exchange {
                 .exchange(serde_json::to_vec(&query)?.into())
                 .await?;
             let report: Report = serde_json::from_slice(&response)?;
-            self.record(node, &report, sent_ms);
+            self.record(node, &report, sent_ms, &connection).await;
             if let (Some(authenticator), Some(logins)) = (&self.authenticator, report.logins) {
                 let is_partial = logins.is_partial();
                 query.logins = logins.next;
@@ -131,12 +132,27 @@ impl Exchange {
         Ok(())
     }
 
-    fn record(&self, node: &NodeId, report: &Report, sent_ms: u64) {
+    async fn record(
+        &self,
+        node: &NodeId,
+        report: &Report,
+        sent_ms: u64,
+        connection: &PeerConnection,
+    ) {
         let difference_ms = now().unix_ms.abs_diff(report.unix_ms);
         let round_trip_ms = clock::monotonic_ms() - sent_ms;
+        // An overloaded master must not take its own delays for those of the network.
+        let network_ms = if is_slower(round_trip_ms, 0) {
+            connection
+                .network_round_trip()
+                .await
+                .map_or(round_trip_ms, milliseconds)
+        } else {
+            round_trip_ms
+        };
         let mut peers = self.monitor.peers();
         let peer = peers.nodes.entry(node.clone()).or_default();
-        peer.add_round_trip(round_trip_ms);
+        peer.add_round_trip(network_ms);
         peer.clock_difference_ms = difference_ms.saturating_sub(round_trip_ms);
         peer.quorum_round_trip_ms = report.quorum_round_trip_ms;
         let known = report
