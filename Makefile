@@ -77,11 +77,11 @@ test test-long test-compiled test-jms-py test-jms-py-long test-stomp test-jms-cl
 # The default depends on the core count, so the suites choose, and together cover both forms on any machine.
 test-stomp test-stores-py test-jms-sql test-site: export REPLICAMQ_IO_THREADS ?= 0
 test-admin test-admin-long test-network test-protocols test-memory test-site-long: export REPLICAMQ_IO_THREADS ?= 2
-bench instructions nemesis soak: BIN = $(RELEASE_BIN)
+bench instructions nemesis soak figures-failover: BIN = $(RELEASE_BIN)
 test-install: REPLICAMQ_BIN = $(DIST_BIN)
 demo cluster-up bench: DEPS = $(or $(filter shared postgres mariadb,$(patsubst journal,postgres,$(LOCAL_STORE))),demo)
 demo-network demo-standby: DEPS = demo
-test-kubernetes soak test-jms figures-stores figures-kubernetes figures-budget: DEPS = tests
+test-kubernetes soak test-jms figures-stores figures-kubernetes figures-failover figures-budget: DEPS = tests
 benchmarks figures-jms figures-protocols: DEPS = figures
 check: DEPS = lint
 instructions: DEPS = instructions
@@ -517,6 +517,11 @@ figures-stores: deps dist ## the figures of docs/benchmarks.md for the shared-di
 figures-kubernetes: deps dist ## the failover times of docs/benchmarks.md for the Helm chart (needs root)
 	@deploy/deps kubernetes
 	REPLICAMQ_BIN=$(DIST_BIN) $(PYTHON) tests/benchmarks/kubernetes
+
+.PHONY: figures-failover
+figures-failover: deps build ## the recovery times of 2,000 clients, and a Spring application's handovers beside ActiveMQ's (needs root)
+	@$(PYTHON) tests/benchmarks/recovery
+	$(PYTHON) tests/benchmarks/handovers
 
 .PHONY: figures-protocols
 figures-protocols: deps dist ## the AMQP and MQTT figures of docs/benchmarks.md, against RabbitMQ, Mosquitto and ActiveMQ (five minutes)
