@@ -72,8 +72,10 @@ def test_stomp_request_and_reply(two_way, queue, kind):
 
 
 @kinds
-def test_jms_request_and_reply(two_way, queue, kind, jms):
-    scenarios.jms_request_and_reply(*two_way, queue, kind, jms)
+def test_jms_request_and_reply(two_way, pairs, queue, kind, jms):
+    # Over two connections, a request can overtake the demand of a new topic subscriber.
+    needs_demand = kind == "topic" and two_way == tuple(pairs["two bridges"])
+    scenarios.jms_request_and_reply(*two_way, queue, kind, jms, wait=needs_demand)
 
 
 def test_a_one_way_bridge_forwards_nothing_to_the_dialer(pairs, queue):
