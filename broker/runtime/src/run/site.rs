@@ -32,6 +32,7 @@ pub(super) struct SiteIo {
     present_addresses: Vec<String>,
     peer_addresses: Vec<String>,
     is_linked: bool,
+    waits_for_peer: bool,
     volume_bytes: u64,
     /// The role that was last reported as the reason for closed client ports.
     held_as: Option<Role>,
@@ -84,6 +85,7 @@ impl Engine {
         };
         self.node.configure_site(settings, rand::random());
         self.node.set_wait_for_peer(site.wait_for_peer);
+        self.site.waits_for_peer = site.wait_for_peer;
         self.site.link = link;
         self.site.volume_bytes = super::machine::disk_bytes(&config.directory).unwrap_or(u64::MAX);
         let own = MemberInfo {
@@ -193,7 +195,10 @@ impl Engine {
             self.site.peer_addresses = peers.to_vec();
             self.publish_addresses();
         }
-        let held_as = self.held_as();
+        // A primary site's short wait for an answer is part of its start, which is not complete until it serves.
+        let may_last =
+            |role: &Role| *role != Role::Primary || self.site.waits_for_peer || is_linked;
+        let held_as = self.held_as().filter(may_last);
         if std::mem::replace(&mut self.site.held_as, held_as) == held_as {
             return;
         }
