@@ -4,6 +4,7 @@ pub(crate) mod crowd;
 pub(crate) mod names;
 pub(crate) mod rest;
 pub(crate) mod ring;
+pub(crate) mod sequences;
 pub(crate) mod slab;
 pub(crate) mod surrogates;
 pub(crate) mod time_zone;

@@ -451,7 +451,7 @@ impl Broker {
         self.recall_held(key);
         self.end_all_waits(key);
         let feed = &mut self.feeds[key];
-        let open: Vec<u64> = feed.backlog.open().collect();
+        let open: Vec<u64> = feed.backlog.open().iter().collect();
         let mut from = first;
         for kept in open.iter().copied().chain([next]) {
             if from < kept {

@@ -22,6 +22,7 @@ use crate::limits::Limits;
 use crate::policy::pending_max::PendingMax;
 use crate::state::entry::{Entry, Held, Memory};
 use crate::state::queue::redelivery::{Counts, Failed};
+use crate::util::sequences::SequenceSet;
 
 mod page;
 mod progress;
@@ -84,7 +85,7 @@ pub(crate) struct Backlog {
     kept_bytes: usize,
     /// Messages that were delivered and are not settled. Volatile ones count,
     /// too: `lowest` must never move back.
-    open: BTreeSet<u64>,
+    open: SequenceSet,
     /// Those of them that prepared transactions have: they are not even shown.
     withheld: BTreeSet<u64>,
     /// Copies of the open non-persistent messages, which browsers cannot find in the store.
@@ -116,7 +117,7 @@ impl Backlog {
             behind: VecDeque::new(),
             kept_messages: 0,
             kept_bytes: 0,
-            open: BTreeSet::new(),
+            open: SequenceSet::default(),
             withheld: BTreeSet::new(),
             open_volatile: BTreeMap::new(),
             loading: None,
@@ -326,7 +327,7 @@ impl Backlog {
     /// Whether the oldest message that is not done with is with a consumer, or waits.
     pub(crate) fn is_oldest_open(&self) -> bool {
         let first = self.open.first();
-        let is_first = first.is_some_and(|first| *first < self.front(u64::MAX));
+        let is_first = first.is_some_and(|first| first < self.front(u64::MAX));
         self.returned.is_empty() && self.shadows.is_empty() && is_first
     }
 
@@ -382,7 +383,7 @@ impl Backlog {
         // Nobody else may read there for long, and whoever comes would begin at the first.
         while self.loading.is_none()
             && let Some(from) = self.gap.as_ref().map(|gap| gap.from)
-            && self.open.contains(&from)
+            && self.open.contains(from)
         {
             self.pass_gap(from + 1);
         }
@@ -410,7 +411,7 @@ impl Backlog {
 
     /// Whether a consumer has it.
     pub(crate) fn is_open(&self, sequence: u64) -> bool {
-        self.open.contains(&sequence)
+        self.open.contains(sequence)
     }
 
     fn unkeep(&mut self, entry: &Entry) {
@@ -434,13 +435,13 @@ impl Backlog {
     pub(crate) fn settle(&mut self, sequence: u64) {
         self.withheld.remove(&sequence);
         self.open_volatile.remove(&sequence);
-        let was_open = self.open.remove(&sequence);
+        let was_open = self.open.remove(sequence);
         assert!(was_open, "only what was taken is settled");
     }
 
     /// The lowest sequence that is not done with; `next` if all are.
     pub(crate) fn lowest(&self, next: u64) -> u64 {
-        let open = self.open.first().copied().unwrap_or(u64::MAX);
+        let open = self.open.first().unwrap_or(u64::MAX);
         open.min(self.lowest_waiting(next))
     }
 
@@ -484,7 +485,7 @@ impl Backlog {
 
     /// Whether a message in the gap is with a consumer, or has come back from one.
     fn is_elsewhere(&self, sequence: u64) -> bool {
-        self.open.contains(&sequence)
+        self.open.contains(sequence)
             || self.returned.contains_key(&sequence)
             || self.shadows.contains_key(&sequence)
     }

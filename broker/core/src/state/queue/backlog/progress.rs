@@ -61,18 +61,27 @@ impl Backlog {
         if sequence >= front {
             return sequence..sequence + 1;
         }
+        let (open_before, open_after) = (
+            self.open.last_below(sequence),
+            self.open.first_from(sequence),
+        );
         let before = [
-            self.open.range(..sequence).next_back(),
+            open_before.as_ref(),
             self.returned.range(..sequence).next_back().map(|one| one.0),
             self.shadows.range(..sequence).next_back().map(|one| one.0),
         ];
         let after = [
-            self.open.range(sequence..).next(),
+            open_after.as_ref(),
             self.returned.range(sequence..).next().map(|one| one.0),
             self.shadows.range(sequence..).next().map(|one| one.0),
         ];
         let start = before.into_iter().flatten().max();
         let end = after.into_iter().flatten().copied().fold(front, u64::min);
         start.map_or(sequence, |pending| pending + 1)..end
+    }
+
+    /// Like [`hold`](Self::hold), for one word of a `SequenceSet`.
+    pub(crate) fn hold_word(&mut self, start: u64, bits: u64) {
+        self.open.insert_word(start, bits);
     }
 }

@@ -2,6 +2,7 @@
 
 use super::Backlog;
 use crate::state::entry::{Entry, Held, Memory};
+use crate::util::sequences::SequenceSet;
 
 /// What was only in memory.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -12,8 +13,8 @@ pub(crate) struct Purged {
 
 impl Backlog {
     /// Those that consumers have, in order.
-    pub(crate) fn open(&self) -> impl ExactSizeIterator<Item = u64> {
-        self.open.iter().copied()
+    pub(crate) fn open(&self) -> &SequenceSet {
+        &self.open
     }
 
     /// Nothing but what is open is alive any more, in the store neither.
