@@ -163,6 +163,7 @@ enum LoadFor {
     Sweep(Key<Feed>),
     Schedule(Reading),
     Failed(Key<Feed>),
+    Parked(Key<Feed>),
     Recount,
     Operation,
     Request,

@@ -14,6 +14,8 @@
 //! | `a` | durable u32, sequence u64 | acknowledged ahead of the watermark: nothing, or since format 6 the u64 end of a range | `mark.rs` |
 //! | `f` | queue u32, sequence u64 | how often the message was delivered and given back | `failure.rs` |
 //! | `F` | durable u32, sequence u64 | the same for a durable subscription | `failure.rs` |
+//! | `e` | `f` or `F`, its u32, time u64, sequence u64 | the counts of a parked redelivery | `parked.rs` |
+//! | `g` | `f` or `F`, its u32, sequence u64 | u64: which of 64 messages are parked | `parked.rs` |
 //! | `w` | slot u32 | one remembered key of a send | `duplicate.rs` |
 //! | `W` | number u64 of the first | a page of remembered keys | `duplicate.rs` |
 //! | `s` | time u64, job u64 | scheduled message, until it is due | `schedule.rs` |
@@ -44,7 +46,7 @@
 //! | `V` | nothing | u32: the format of all this, if it is not the first | `format.rs` |
 //!
 //! Records, marks, failures, slots, pages and branches are read completely when a mastership begins;
-//! so are `B`, `r`, `U`, `M`, `P`, `R`, `p`, `E`, `C` and the records of remote brokers. Messages (`m`, `t`, `s`, `u`) and other chunks never are.
+//! so are `g`, `B`, `r`, `U`, `M`, `P`, `R`, `p`, `E`, `C` and the records of remote brokers. Messages (`m`, `t`, `s`, `u`) and other chunks never are.
 
 use bytes::Bytes;
 use thiserror::Error;
@@ -63,6 +65,7 @@ pub(crate) mod mark;
 pub(crate) mod message;
 pub(crate) mod mqtt;
 pub(crate) mod network;
+pub(crate) mod parked;
 pub(crate) mod queue;
 pub(crate) mod restore;
 pub(crate) mod schedule;
@@ -193,6 +196,7 @@ pub(crate) fn boot_ranges() -> Vec<(Bytes, Bytes)> {
         branch::PART_KIND,
         failure::QUEUE_KIND,
         failure::DURABLE_KIND,
+        parked::BITMAP_KIND,
         duplicate::SLOT_KIND,
         duplicate::PAGE_KIND,
         network::PEER_KIND,

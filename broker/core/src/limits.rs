@@ -50,8 +50,8 @@ pub struct Limits {
     /// unacknowledged message; it gets nothing new until that one is settled.
     pub durable_marks_max: usize,
     /// Messages of one queue or durable subscription that wait because consumers gave them back on purpose,
-    /// or whose deliveries a new master knows; at most half of them were not given back. What fails
-    /// beyond comes back at once.
+    /// or whose deliveries a new master knows; at most half of them were not given back. Further messages
+    /// wait in the store. Where that is impossible, no new message is delivered.
     pub failed_max: usize,
     /// Bytes in the name of a destination, client or durable subscription.
     pub name_bytes_max: usize,

@@ -39,6 +39,7 @@ use crate::broker::upgrade::Formats;
 use crate::broker::{Broker, Loads, Numbers};
 use crate::compatibility::Compatibility;
 use crate::keyspace::message::Log;
+use crate::keyspace::parked;
 use crate::keyspace::{
     Damage, body, branch, collection, definitions, duplicate, durable, failure, format, identity,
     import, mark, mqtt, network, queue, schedule, site, staged, stamp, topic,
@@ -178,6 +179,7 @@ struct Records {
     collections: BTreeMap<u32, collection::Record>,
     marks: BTreeMap<u32, Marks>,
     failures: Failures,
+    parked: Parked,
     slots: Vec<duplicate::Slot>,
     scheduled: schedule::Totals,
     branches: Stored,
@@ -192,6 +194,9 @@ struct Records {
 
 /// By their feeds and sequences.
 pub(super) type Failures = BTreeMap<failure::Of, BTreeMap<u64, failure::Record>>;
+
+/// The bitmaps of parked redeliveries.
+pub(super) type Parked = BTreeMap<failure::Of, Vec<(u64, u64)>>;
 
 impl Records {
     fn add(&mut self, key: &[u8], value: Bytes) -> Result<(), Damage> {
@@ -228,6 +233,10 @@ impl Records {
                 let (of, sequence, record) = failure::parse(key, value)?;
                 let failures = self.failures.entry(of).or_default();
                 failures.insert(sequence, record);
+            }
+            Some(parked::BITMAP_KIND) => {
+                let (of, start, bits) = parked::parse_bitmap(key, &value)?;
+                self.parked.entry(of).or_default().push((start, bits));
             }
             Some(duplicate::SLOT_KIND) => self.slots.push(duplicate::Slot::parse(key, &value)?),
             Some(
@@ -340,7 +349,7 @@ impl Broker {
             .map_err(|key| damaged(&key, &Damage::Value))?;
         self.restore_site(records.site);
         self.restore_branches(records.branches, records.staged)?;
-        self.restore_failures(records.failures);
+        self.restore_failures(records.failures, records.parked);
         self.restore_network(records.network);
         self.note_listened();
         self.assign_id();

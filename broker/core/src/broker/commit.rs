@@ -174,6 +174,7 @@ impl Broker {
             }
             Some(LoadFor::Browse(key)) => self.browse_loaded(key, pairs, more, effects),
             Some(LoadFor::Failed(key)) => self.failed_loaded(key, (pairs, more), effects),
+            Some(LoadFor::Parked(key)) => self.parked_loaded(key, (pairs, more), effects),
             Some(LoadFor::Sweep(key)) => self.sweep_loaded(token, key, (pairs, more)),
             Some(LoadFor::Schedule(reading)) => {
                 self.schedule_loaded(reading, (pairs, more), effects);

@@ -35,6 +35,15 @@ impl Of {
             Self::Durable(durable) => sequence_key(DURABLE_KIND, durable, sequence),
         }
     }
+
+    pub(crate) fn parse(key: &[u8]) -> Result<(Self, u64), Damage> {
+        if key.first() == Some(&QUEUE_KIND) {
+            let (queue, sequence) = parse_sequence(QUEUE_KIND, key)?;
+            return Ok((Self::Queue(queue), sequence));
+        }
+        let (durable, sequence) = parse_sequence(DURABLE_KIND, key)?;
+        Ok((Self::Durable(durable), sequence))
+    }
 }
 
 pub(crate) fn parse(key: &[u8], value: Bytes) -> Result<(Of, u64, Record), Damage> {
@@ -42,13 +51,7 @@ pub(crate) fn parse(key: &[u8], value: Bytes) -> Result<(Of, u64, Record), Damag
     if record.due_ms > NUMBER_MAX {
         return Err(Damage::Value);
     }
-    let (of, sequence) = if key.first() == Some(&QUEUE_KIND) {
-        let (queue, sequence) = parse_sequence(QUEUE_KIND, key)?;
-        (Of::Queue(queue), sequence)
-    } else {
-        let (durable, sequence) = parse_sequence(DURABLE_KIND, key)?;
-        (Of::Durable(durable), sequence)
-    };
+    let (of, sequence) = Of::parse(key)?;
     Ok((of, sequence, record))
 }
 

@@ -15,6 +15,7 @@ use crate::api::operation::{Action, Operation, Progress};
 use crate::api::refusal::Refusal;
 use crate::broker::commit::read;
 use crate::broker::outbound::dead_letter::revived;
+use crate::broker::outbound::parking;
 use crate::broker::{Broker, LoadFor};
 use crate::keyspace::format;
 use crate::keyspace::message::Log;
@@ -380,7 +381,7 @@ impl Broker {
             self.redeliveries
                 .waits
                 .remove(&(due_ms, key, entry.sequence));
-        } else {
+        } else if !parking::unpark(feed, entry.sequence, &mut self.outbox.encoder) {
             feed.backlog.taken(entry.sequence, &mut self.memory);
             feed.views
                 .taken(entry.sequence, &entry.message, &mut self.memory);
@@ -403,7 +404,11 @@ impl Broker {
         for (sequence, due_ms) in &waiting {
             self.redeliveries.waits.remove(&(*due_ms, key, *sequence));
         }
-        for sequence in waiting.into_keys().chain(due) {
+        let parked = std::mem::take(&mut feed.failed.parked);
+        if !parked.is_empty() {
+            parking::delete_records(feed.failures(), &mut self.outbox.encoder);
+        }
+        for sequence in waiting.into_keys().chain(due).chain(parked.iter()) {
             match volatile.remove(&sequence) {
                 Some(entry) => feed.give_back(entry, &mut self.memory),
                 None => feed.backlog.settle(sequence),

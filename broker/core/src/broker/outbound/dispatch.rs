@@ -327,6 +327,8 @@ impl Broker {
     }
 
     fn next_message(&mut self, key: Key<Feed>, lane: Lane) -> Next {
+        let is_delay_full =
+            self.feeds[key].failed.is_full(self.limits.failed_max) && !self.can_park(key);
         let feed = &mut self.feeds[key];
         feed.weigh_marks(self.limits.durable_marks_max);
         if feed.waits_for_marks(self.limits.durable_marks_max) {
@@ -351,6 +353,9 @@ impl Broker {
                 return Next::Wait;
             }
             return Next::Expired;
+        }
+        if is_delay_full && entry.failures == 0 {
+            return Next::Wait;
         }
         if is_stored && sequence >= feed.dispatched.committed {
             feed.reached = feed.reached.max(sequence);

@@ -7,12 +7,15 @@ use bytes::Bytes;
 use prost::Message as _;
 use replicamq_proto::store::v1::Header;
 
+use super::parking::{self, Parking};
 use crate::api::effect::{Delivery, Effect, LoadRequest};
 use crate::api::jms::KEEP_PRODUCER_ID;
 use crate::broker::boot::Failures;
+use crate::broker::boot::Parked;
 use crate::broker::commit::read;
 use crate::broker::outbound::expiry::is_due;
 use crate::broker::{Broker, LoadFor};
+use crate::keyspace::format;
 use crate::keyspace::{NUMBER_MAX, failure};
 use crate::policy::Policy;
 use crate::state::connection::ranges::DOUBT_MS;
@@ -25,6 +28,9 @@ use crate::util::slab::Key;
 
 /// Waits that end in one tick.
 const ENDED_MAX: usize = 10_000;
+
+/// So many due messages of a feed are read even if memory is short.
+const READY_MIN: usize = 16;
 
 /// A message that a client will reject as a duplicate again is offered after this time, perhaps to another client.
 const DUPLICATE_DELAY_MS: u64 = 5_000;
@@ -68,6 +74,9 @@ pub(in crate::broker) struct Redeliveries {
     doubts: BTreeSet<Key<Subscription>>,
     /// Feeds with messages that a client keeps rejecting as duplicates, and until when that is reported.
     pub(in crate::broker) rejected: BTreeMap<Key<Feed>, u64>,
+    parking: Parking,
+    /// Feeds whose due messages stay in the store until memory is free.
+    unread: BTreeSet<Key<Feed>>,
 }
 
 impl Broker {
@@ -81,18 +90,12 @@ impl Broker {
     ) {
         entry.uncount();
         match source {
-            Source::Feed(key)
-                if will_be_rejected
-                    && self.feeds[key]
-                        .failed
-                        .has_room(entry.sequence, self.limits.failed_max) =>
-            {
+            Source::Feed(key) if will_be_rejected => {
                 let due_ms = self.now_ms + DUPLICATE_DELAY_MS;
                 self.redeliveries
                     .rejected
                     .insert(key, due_ms + DUPLICATE_DELAY_MS);
                 self.feeds[key].failed.rest(0);
-                self.note_failure(key, &entry, due_ms);
                 self.delay_redelivery(key, entry, due_ms);
             }
             Source::Feed(_) | Source::Topic(_) | Source::Browse(_) | Source::Several => {
@@ -155,12 +158,8 @@ impl Broker {
         entry: Entry,
         rests: bool,
     ) -> Safe {
-        let room = |key: &Key<Feed>| {
-            let failed = &self.feeds[*key].failed;
-            failed.has_room(entry.sequence, self.limits.failed_max)
-        };
         let key = match source {
-            Source::Feed(key) if entry.held != Held::Copy => Some(key).filter(room),
+            Source::Feed(key) if entry.held != Held::Copy => Some(key),
             // A copy dies with its master, and few others could have it meanwhile.
             Source::Feed(_) | Source::Topic(_) | Source::Browse(_) | Source::Several => None,
         };
@@ -179,22 +178,56 @@ impl Broker {
             // It is a dead letter then, and need not wait for that.
             (_, expires_ms) => self.now_ms.saturating_add(delay_ms).min(expires_ms),
         };
-        let safe = self.note_failure(key, &entry, due_ms);
-        if due_ms == 0 {
-            self.give_back(source, subscription, entry);
-            return safe;
+        if due_ms > 0 {
+            return self.delay_redelivery(key, entry, due_ms);
         }
-        self.delay_redelivery(key, entry, due_ms);
+        let safe = self.note_failure(key, &entry, 0);
+        self.give_back(source, subscription, entry);
         safe
     }
 
-    fn delay_redelivery(&mut self, key: Key<Feed>, entry: Entry, due_ms: u64) {
+    fn delay_redelivery(&mut self, key: Key<Feed>, entry: Entry, due_ms: u64) -> Safe {
+        self.feeds[key].in_flight -= 1;
+        if entry.held == Held::Stored
+            && self.feeds[key].failed.is_full(self.limits.failed_max)
+            && self.can_park(key)
+        {
+            self.note_format(format::RELEASE_0_4);
+            self.forget_failure(key, entry.sequence);
+            let feed = (key, &mut self.feeds[key]);
+            self.redeliveries
+                .parking
+                .park(feed, &entry, due_ms, &mut self.outbox);
+            return self.outbox.this_batch();
+        }
+        let safe = self.note_failure(key, &entry, due_ms);
         self.redeliveries
             .waits
             .insert((due_ms, key, entry.sequence));
-        let feed = &mut self.feeds[key];
-        feed.in_flight -= 1;
-        feed.failed.hold(entry, due_ms);
+        self.feeds[key].failed.hold(entry, due_ms);
+        safe
+    }
+
+    pub(super) fn can_park(&self, key: Key<Feed>) -> bool {
+        self.may_write(format::RELEASE_0_4)
+            && self.feeds[key].failed.can_park(self.limits.failed_max)
+    }
+
+    pub(in crate::broker) fn parked_loaded(
+        &mut self,
+        key: Key<Feed>,
+        page: (Vec<(Bytes, Bytes)>, bool),
+        effects: &mut Vec<Effect>,
+    ) {
+        let Some(feed) = self.feeds.get_mut(key) else {
+            return;
+        };
+        let parking = &mut self.redeliveries.parking;
+        for (sequence, record) in parking.loaded((key, feed), page, self.now_ms, &mut self.outbox) {
+            self.put_counts(key, sequence, (record.deliveries, record.failures), 0);
+            self.feeds[key].failed.fall_due(sequence);
+        }
+        self.read_failed(key, effects);
     }
 
     fn note_failure(&mut self, key: Key<Feed>, entry: &Entry, due_ms: u64) -> Safe {
@@ -243,11 +276,18 @@ impl Broker {
     }
 
     /// What an earlier master knew of failed messages.
-    pub(in crate::broker) fn restore_failures(&mut self, mut failures: Failures) {
+    pub(in crate::broker) fn restore_failures(
+        &mut self,
+        mut failures: Failures,
+        mut parked: Parked,
+    ) {
         let feeds = self.feeds.iter();
         let known: Vec<_> = feeds.map(|(key, feed)| (key, feed.failures())).collect();
         for (key, of) in known {
             let feed = &mut self.feeds[key];
+            for word in parked.remove(&of).unwrap_or_default() {
+                self.redeliveries.parking.restore(key, feed, word);
+            }
             for (sequence, record) in failures.remove(&of).unwrap_or_default() {
                 if !feed.is_alive(sequence) {
                     continue;
@@ -269,7 +309,8 @@ impl Broker {
 
     /// Messages whose time has come are there again. Costs nothing while none waits.
     pub(in crate::broker) fn end_waits(&mut self, effects: &mut Vec<Effect>) {
-        let mut feeds = BTreeSet::new();
+        let mut feeds = std::mem::take(&mut self.redeliveries.unread);
+        feeds.retain(|key| self.feeds.get(*key).is_some());
         for _ in 0..ENDED_MAX {
             let Some((due_ms, key, sequence)) = self.redeliveries.waits.first().copied() else {
                 break;
@@ -292,11 +333,23 @@ impl Broker {
             self.read_failed(key, effects);
             self.dispatch(key, effects);
         }
+        let state = (self.now_ms, self.outbox.committed(), self.limits.failed_max);
+        self.redeliveries
+            .parking
+            .read(&self.feeds, state, &mut self.loads, effects);
     }
 
     fn read_failed(&mut self, key: Key<Feed>, effects: &mut Vec<Effect>) {
         let token = self.loads.last_token + 1;
         let feed = &mut self.feeds[key];
+        if self.memory.windows >= self.limits.windows_bytes_max
+            && feed.failed.due_count() > 0
+            && feed.views.is_empty()
+            && feed.backlog.returned_count() >= READY_MIN
+        {
+            self.redeliveries.unread.insert(key);
+            return;
+        }
         let Some(page) = feed.failed.page(token, &self.limits, &mut self.memory) else {
             return;
         };
@@ -354,6 +407,9 @@ impl Broker {
         if !failed.is_empty() {
             let encoder = &mut self.outbox.encoder;
             encoder.delete_range(&of.key(0), &of.key(u64::MAX));
+        }
+        if !failed.parked.is_empty() {
+            parking::delete_records(of, &mut self.outbox.encoder);
         }
     }
 }

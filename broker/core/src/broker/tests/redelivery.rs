@@ -1,7 +1,8 @@
 //! Messages that consumers gave back on purpose: their counts, and their waits.
 
 use super::harness::*;
-use crate::{Delivery, Limits, Policies, Settings};
+use super::operate::operation;
+use crate::{Action, Delivery, Limits, Policies, Settings};
 
 /// A queue, and a topic with a durable subscription.
 const PLACES: [&str; 2] = ["/queue/q", "/topic/t"];
@@ -181,22 +182,106 @@ fn what_no_application_saw_is_not_counted() {
     }
 }
 
-#[test]
-fn what_fails_beside_too_many_others_comes_back_at_once() {
-    let limits = Limits {
-        failed_max: 2,
-        ..waiting()
-    };
-    let mut harness = with_messages("q", limits, 3, 3);
-    for delivery in harness.delivered() {
+fn reject_all(harness: &mut Harness) -> usize {
+    let mut count = 0;
+    while let Some(delivery) = harness.deliveries.pop_front() {
         harness.reject(&delivery);
+        harness.run();
+        count += 1;
     }
-    harness.run();
-    let back = only(&mut harness);
-    assert_eq!((body(&back).as_str(), back.redeliveries), ("2", 1));
-    harness.accept(&back);
-    let seen = after(&mut harness, 100);
-    assert_eq!(seen, [("0".to_owned(), 1), ("1".to_owned(), 1)]);
+    count
+}
+
+fn beyond_the_limit(place: &str) -> Harness {
+    with_messages(
+        place,
+        Limits {
+            failed_max: 4,
+            ..waiting()
+        },
+        150,
+        3,
+    )
+}
+
+#[test]
+fn any_number_of_messages_keep_their_delays_and_counts() {
+    for (place, fails_over) in PLACES.into_iter().flat_map(|it| [(it, false), (it, true)]) {
+        let mut harness = beyond_the_limit(place);
+        assert_eq!(reject_all(&mut harness), 150);
+        for delay_ms in [100, 300] {
+            assert_eq!(
+                (
+                    failures(&harness),
+                    harness.stored(b'e'),
+                    harness.stored(b'g')
+                ),
+                (4, 146, 3)
+            );
+            if fails_over {
+                harness.fail_over(0);
+                connect(&mut harness);
+                subscribe(&mut harness, place, 3);
+            }
+            assert_eq!(after(&mut harness, delay_ms - 1), []);
+            harness.now_ms += 1;
+            let rounds = (0..150).map(|_| {
+                after(&mut harness, 0);
+                reject_all(&mut harness)
+            });
+            assert_eq!(rounds.sum::<usize>(), 150);
+        }
+        assert_eq!(harness.depth("ActiveMQ.DLQ"), 150);
+        assert_eq!(
+            failures(&harness) + harness.stored(b'e') + harness.stored(b'g'),
+            0
+        );
+    }
+}
+
+#[test]
+fn operators_remove_parked_and_due_messages() {
+    for action in [
+        Action::Delete,
+        Action::Move { to: "r".to_owned() },
+        Action::Forget,
+    ] {
+        for waited_ms in [0, 100] {
+            let mut harness = beyond_the_limit("q");
+            reject_all(&mut harness);
+            harness.unsubscribe(B, 1);
+            harness.tick(harness.now_ms + waited_ms);
+            let token = harness.operate(&operation(action.clone()));
+            harness.run();
+            assert_eq!(harness.operated[&token].as_ref().unwrap().done, 150);
+            subscribe(&mut harness, "q", 3);
+            assert_eq!(after(&mut harness, 1_000), []);
+            assert_eq!(
+                failures(&harness) + harness.stored(b'e') + harness.stored(b'g'),
+                0
+            );
+        }
+    }
+}
+
+#[test]
+fn beside_an_earlier_release_new_messages_wait_at_the_limit() {
+    let mut harness = beyond_the_limit("q");
+    harness.broker.set_cluster_format(7);
+    assert_eq!(reject_all(&mut harness), 6);
+    assert_eq!(after(&mut harness, 99), []);
+    assert!(
+        harness.broker.totals().reached_limits[0]
+            .limit
+            .contains("redeliveries")
+    );
+    after(&mut harness, 1);
+    while let Some(delivery) = harness.deliveries.pop_front() {
+        harness.accept(&delivery);
+        harness.run();
+    }
+    assert_eq!((harness.depth("q"), harness.stored(b'm')), (0, 0));
+    assert!(harness.broker.formats.stored < 8);
 }
 
 #[test]

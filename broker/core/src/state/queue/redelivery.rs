@@ -11,12 +11,16 @@ use crate::limits::Limits;
 use crate::policy::Policy;
 use crate::state::entry::{Entry, Held, Memory};
 use crate::state::queue::backlog::{Page, page_room};
+use crate::util::sequences::SequenceSet;
 
 /// Read with others, because they lie close to them: between two that come back.
 const HOLE_MAX: u64 = 8;
 
 /// A dead letter that its reader refuses for good comes again after this time.
 const REST_MS: u64 = 60_000;
+
+/// The bitmaps of parked messages that a feed may have, for each message of `failed_max`.
+const PARKED_WORDS_FACTOR: usize = 25;
 
 /// How often a message was delivered, and how often given back on purpose.
 pub(crate) type Counts = (u32, u32);
@@ -88,6 +92,8 @@ pub(crate) struct Failed {
     reading: Option<Reading>,
     /// Some may wait for longer than the policy says.
     has_resting: bool,
+    /// Further waiting messages, whose counts and times only the store has.
+    pub(crate) parked: SequenceSet,
 }
 
 /// A read under way. The memory for its answer is reserved.
@@ -117,7 +123,11 @@ impl Failed {
 
     /// What is known of a stored message.
     pub(crate) fn counts(&self, sequence: u64) -> Counts {
-        self.counts.get(&sequence).copied().unwrap_or_default()
+        let at_least = u32::from(self.parked.contains(sequence));
+        self.counts
+            .get(&sequence)
+            .copied()
+            .unwrap_or((at_least, at_least))
     }
 
     /// A message is done with. Whether the store has counts of it.
@@ -169,17 +179,33 @@ impl Failed {
     }
 
     pub(crate) fn waiting_count(&self) -> usize {
-        self.waiting.len()
+        self.waiting.len() + self.parked.len()
+    }
+
+    pub(crate) fn due_count(&self) -> usize {
+        self.due.len()
+    }
+
+    /// Whether further stored messages should not wait in memory.
+    pub(crate) fn is_full(&self, failed_max: usize) -> bool {
+        self.waiting.len() - self.volatile.len() >= failed_max
+    }
+
+    pub(crate) fn can_park(&self, failed_max: usize) -> bool {
+        self.parked.word_count() < failed_max.saturating_mul(PARKED_WORDS_FACTOR)
     }
 
     pub(crate) fn is_waiting(&self, sequence: u64) -> bool {
         self.waiting.contains_key(&sequence)
+            || self.due.contains(&sequence)
+            || self.parked.contains(sequence)
     }
 
     /// It waits no more, and does not come back. Gives until when it would have.
     pub(crate) fn end_wait(&mut self, sequence: u64) -> Option<u64> {
         self.volatile.remove(&sequence);
-        self.waiting.remove(&sequence)
+        let was_due = self.due.remove(&sequence);
+        self.waiting.remove(&sequence).or(was_due.then_some(0))
     }
 
     /// None of them comes back. Gives those that wait, and until when, those that are only in memory, and

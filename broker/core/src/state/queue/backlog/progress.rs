@@ -84,4 +84,9 @@ impl Backlog {
     pub(crate) fn hold_word(&mut self, start: u64, bits: u64) {
         self.open.insert_word(start, bits);
     }
+
+    /// The messages that consumers gave back and that are ready again.
+    pub(crate) fn returned_count(&self) -> usize {
+        self.returned.len() + self.shadows.len()
+    }
 }

@@ -36,7 +36,7 @@ impl World {
             let mut subscribed = self.subscribed.values_mut();
             let Some(delivery) = subscribed.find_map(|one| one.outstanding.pop()) else {
                 let is_waiting = !self.harness.broker.redeliveries.waits.is_empty();
-                if !is_waiting && self.harness.stored(b's') == 0 {
+                if !is_waiting && self.harness.stored(b's') + self.harness.stored(b'g') == 0 {
                     break;
                 }
                 self.harness.tick(self.harness.now_ms + 100);
@@ -86,8 +86,8 @@ impl World {
         assert_eq!(self.harness.stored(b'j'), 0);
         let mut feeds = self.harness.broker.feeds.iter();
         assert!(feeds.all(|(_, feed)| feed.volatile_bytes == 0));
-        let kinds = [b'm', b'a', b'f', b'F'];
-        assert_eq!(kinds.map(|kind| self.harness.stored(kind)), [0; 4]);
+        let kinds = [b'm', b'a', b'f', b'F', b'e'];
+        assert_eq!(kinds.map(|kind| self.harness.stored(kind)), [0; 5]);
         for status in self.harness.broker.destinations() {
             assert_eq!((status.depth, status.in_flight), (0, 0), "{status:?}");
             assert!(
