@@ -19,6 +19,9 @@ use crate::state::transaction::Copied;
 /// Repeating jobs wait out a smaller backward step of the clock.
 const CLOCK_STEP_MS: u64 = 5_000;
 
+/// Scanning past a job is much cheaper than delivering it, so the scan gets this many pages for each catch-up page.
+const SCANS_PER_TURN: u32 = 64;
+
 /// What is read of the store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Reading {
@@ -89,6 +92,8 @@ pub(crate) struct Agenda {
     last: Reading,
     /// The same among the reads for deliveries.
     last_delivery: Reading,
+    /// Pages that the scan has read since the last catch-up read.
+    scans: u32,
     pub(crate) overdue: Overdue,
     /// The position of [`Reading::Rewind`].
     pub(crate) rewind: Option<Place>,
@@ -108,6 +113,7 @@ impl Agenda {
             reading: None,
             last: Reading::Due,
             last_delivery: Reading::Due,
+            scans: 0,
             overdue: Overdue::default(),
             rewind: None,
             errands: VecDeque::new(),
@@ -182,6 +188,9 @@ impl Agenda {
         let overdue = self.overdue.next_page().map(|_| Reading::Overdue);
         let delivery = match self.last_delivery {
             Reading::Overdue => delivery.or(overdue),
+            Reading::Due if delivery == Some(Reading::Due) && self.scans < SCANS_PER_TURN => {
+                delivery
+            }
             Reading::Due | Reading::Next | Reading::Errand | Reading::Rewind => {
                 overdue.or(delivery)
             }
@@ -196,6 +205,11 @@ impl Agenda {
                 errand.or(delivery)
             }
         };
+        if self.reading == Some(Reading::Overdue) {
+            self.scans = 0;
+        } else if self.reading == Some(Reading::Due) {
+            self.scans = self.scans.saturating_add(1);
+        }
         self.last = self.reading.unwrap_or(self.last);
         if self.last != Reading::Errand {
             self.last_delivery = self.last;

@@ -3,6 +3,8 @@
 //! One batch takes a message out and puts it where it belongs. What no batch stores there is
 //! delivered once it is committed that it is taken out: a new master does not do it again.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use prost::Message as _;
 use replicamq_proto::store::v1::{Header, Message};
@@ -33,6 +35,9 @@ pub(in crate::broker) const JOB_ID: &str = "scheduledJobId";
 
 /// So often is the wait for room doubled.
 const RETRY_DOUBLED_MAX: u32 = 4;
+
+/// A destination with more jobs in one full page lets the others go first.
+const BURST_JOBS: usize = 32;
 
 impl Broker {
     /// Drops or refuses the schedule of a send, as the policy of its destination says.
@@ -302,6 +307,7 @@ impl Broker {
     ) {
         let is_scan = reading == Reading::Due;
         let mut jobs = read(pairs);
+        let mut delivered = BTreeMap::new();
         let mut end = None;
         while !self.is_batch_full()
             && let Some((place, bytes, record)) = jobs.next()
@@ -309,12 +315,22 @@ impl Broker {
             end = Some(errand::after(place));
             let overdue = &mut self.agenda.overdue;
             let is_next = if is_scan {
-                !overdue.holds_back(destination_of(&record), place)
+                let destination = destination_of(&record);
+                let mut is_burst = || {
+                    let count: &mut usize = delivered.entry(destination.to_owned()).or_default();
+                    *count += 1;
+                    *count > BURST_JOBS
+                };
+                !(overdue.holds_back(destination, place)
+                    || more && is_burst() && overdue.block(destination, place, None))
             } else {
                 overdue.is_catching_up(destination_of(&record))
             };
-            if is_next {
-                self.come_due(place, bytes, record, effects);
+            if is_next && !self.come_due(place, bytes, record, effects) {
+                self.agenda.overdue.scanned(place);
+                return self
+                    .agenda
+                    .found(Some(self.now_ms + self.limits.schedule_retry_ms));
             }
         }
         let is_complete = !more && jobs.next().is_none();
@@ -368,13 +384,14 @@ impl Broker {
 
     /// A message goes to its destination, and waits for its next time if it has one. If the destination cannot take it,
     /// it stays in place. If the obstacle is the message itself, it is rescheduled, so that it holds up no others.
+    /// Returns false if the scan must wait at this job.
     fn come_due(
         &mut self,
         place: Place,
         bytes: u64,
         mut record: Record,
         effects: &mut Vec<Effect>,
-    ) {
+    ) -> bool {
         let due = Due {
             at_ms: place.due_ms,
             left: record.left.into(),
@@ -382,13 +399,11 @@ impl Broker {
         let schedule = schedule_of(&record).expect("only a line that was understood is stored");
         let message = self.delivery(&record, place.job, schedule.is_repeated());
         let routed = self.route_job(message);
-        if let Err(Some(wait)) = routed
-            && self
+        if let Err(Some(wait)) = routed {
+            return self
                 .agenda
                 .overdue
-                .block(destination_of(&record), place, wait)
-        {
-            return;
+                .block(destination_of(&record), place, Some(wait));
         }
         self.take_job(place, bytes);
         self.outbox.urge();
@@ -413,6 +428,7 @@ impl Broker {
             let due_ms = next.at_ms;
             self.put_job(Place { due_ms, ..place }, &record);
         }
+        true
     }
 
     /// What is delivered now. Its time to live begins.

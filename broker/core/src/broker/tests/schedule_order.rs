@@ -5,6 +5,7 @@ use proptest::test_runner::RngSeed;
 use replicamq_proto::store::v1::Message;
 
 use super::harness::*;
+use crate::state::agenda::overdue::DESTINATIONS_MAX;
 use crate::{Limits, Schedule, Settings, TransactionId};
 
 const DELAY_MS: u64 = 200;
@@ -145,4 +146,61 @@ proptest! {
     ) {
         check_order(2, &steps);
     }
+}
+
+#[test]
+fn a_burst_lets_other_destinations_go_first_and_reads_no_deleted_job() {
+    let mut harness = Harness::connected(Limits::default());
+    subscribe_to_all(&mut harness);
+    let mut sent: Vec<String> = (0..3_000).map(|it| it.to_string()).collect();
+    for text in &sent {
+        schedule(&mut harness, message("a", text), None);
+    }
+    schedule(&mut harness, message("b", "other"), None);
+    harness.run();
+    harness.tick(harness.now_ms + DELAY_MS);
+    let mut starts = std::collections::BTreeSet::new();
+    while harness.seal() || harness.commit_one() || harness.load_one() {
+        starts.extend(
+            harness
+                .loads
+                .iter()
+                .map(|(it, _)| it.from.clone())
+                .filter(|it| it[0] == b's'),
+        );
+    }
+    assert!(starts.len() > 5, "{starts:?}");
+    pass(&mut harness, 200);
+    let bodies = harness.bodies();
+    let other = bodies.iter().position(|it| it == "other").unwrap();
+    assert!(other < 100, "{other}");
+    sent.insert(other, "other".to_owned());
+    assert_eq!(bodies, sent);
+}
+
+#[test]
+fn the_order_holds_beyond_the_limit_on_full_destinations() {
+    let mut harness = with_queue_limit(1);
+    for number in 0..2 * DESTINATIONS_MAX {
+        schedule(
+            &mut harness,
+            message(&format!("full{}", number / 2), ""),
+            None,
+        );
+    }
+    for number in 0..6 {
+        schedule(&mut harness, message("a", &number.to_string()), None);
+        pass(&mut harness, 700);
+    }
+    assert!(
+        harness.broker.totals().reached_limits[0]
+            .limit
+            .contains("scheduled")
+    );
+    harness.subscribe(B, 1, "a");
+    let bodies = (0..40).flat_map(|_| {
+        pass(&mut harness, 500);
+        consume(&mut harness)
+    });
+    assert_eq!(bodies.collect::<String>(), "012345");
 }

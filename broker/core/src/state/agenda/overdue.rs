@@ -1,7 +1,8 @@
 //! Scheduled messages that are due while their destination cannot take them.
 //!
 //! They keep their keys, so a new master finds them in the same order. The scan of due jobs passes over them and over
-//! every later job for that destination, and separate reads catch up when the destination has capacity.
+//! every later job for that destination, and separate reads catch up when the destination has capacity. A destination
+//! with a burst of due jobs is treated alike, so that the scan reaches the jobs of the others.
 //!
 //! Invariant: a committed job before `cursor` has an entry in `blocked`, and is not before that entry's `first`.
 
@@ -10,8 +11,8 @@ use std::collections::BTreeMap;
 use crate::keyspace::schedule::Place;
 use crate::state::connection::flow;
 
-/// The jobs of any further destination are rescheduled instead.
-const DESTINATIONS_MAX: usize = 100_000;
+/// The scan waits at the first job of any further destination.
+pub(crate) const DESTINATIONS_MAX: usize = if cfg!(test) { 50 } else { 250_000 };
 
 /// Bounds the time spent on checking for capacity.
 const CHECKS_PER_MS: u64 = 100;
@@ -39,7 +40,7 @@ struct Blocked {
 #[derive(Debug, Default)]
 pub(crate) struct Overdue {
     blocked: BTreeMap<String, Blocked>,
-    /// `None` while no destination is blocked.
+    /// `None` before the first scan. Reads start here, so they do not cross the keys of deleted jobs.
     cursor: Option<Place>,
     /// The lowest `first` of the destinations that catch up.
     resume: Option<Place>,
@@ -59,11 +60,11 @@ impl Overdue {
     }
 
     /// Leaves a job in place. Returns false if too many destinations are blocked.
-    pub(crate) fn block(&mut self, destination: &str, first: Place, wait: Wait) -> bool {
+    pub(crate) fn block(&mut self, destination: &str, first: Place, wait: Option<Wait>) -> bool {
         if self.blocked.len() >= DESTINATIONS_MAX && !self.blocked.contains_key(destination) {
             return false;
         }
-        let wait = Some(wait);
+
         self.blocked
             .insert(destination.to_owned(), Blocked { first, wait });
         self.page_messages = PAGE_MESSAGES_MIN;
@@ -131,8 +132,5 @@ impl Overdue {
         self.blocked.retain(|_, blocked| blocked.first < cursor);
         let catching_up = self.blocked.values().filter(|one| one.wait.is_none());
         self.resume = catching_up.map(|blocked| blocked.first).min();
-        if self.blocked.is_empty() {
-            self.cursor = None;
-        }
     }
 }
