@@ -104,7 +104,7 @@ impl Broker {
         self.attend(effects);
         self.read_chunks(effects);
         self.release_on(effects);
-        self.sweep_committed(effects);
+        self.sweep_on(effects);
         self.requests_committed(effects);
         self.network_committed(effects);
         if !self.admin.operations.is_empty() {
@@ -175,7 +175,10 @@ impl Broker {
             Some(LoadFor::Browse(key)) => self.browse_loaded(key, pairs, more, effects),
             Some(LoadFor::Failed(key)) => self.failed_loaded(key, (pairs, more), effects),
             Some(LoadFor::Parked(key)) => self.parked_loaded(key, (pairs, more), effects),
-            Some(LoadFor::Sweep(key)) => self.sweep_loaded(token, key, (pairs, more)),
+            Some(LoadFor::Sweep(key)) => {
+                self.sweep_loaded(token, key, (pairs, more));
+                self.sweep_on(effects);
+            }
             Some(LoadFor::Schedule(reading)) => {
                 self.schedule_loaded(reading, (pairs, more), effects);
             }

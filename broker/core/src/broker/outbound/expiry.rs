@@ -71,7 +71,7 @@ impl Broker {
         self.forget_unused(effects);
         self.end_awaiting();
         self.tidy_network();
-        self.sweep_on(effects);
+        self.check_sweeps(effects);
         self.refuse_late(effects);
         self.review_results(effects);
         self.admit_to_memory(effects);

@@ -1,8 +1,8 @@
 //! Expired messages that are only in the store: in queues of which nobody takes everything, or anything now, and
 //! for durable subscriptions that nobody reads.
 //!
-//! One read at a time, of one queue or subscription, in the pace of ticks, or of commits where something was found:
-//! what it costs does not grow with what lies there. They take turns.
+//! Feeds take turns, one read at a time. A budget limits the reads between two expiry checks, except that full pages
+//! with many expired messages go at the pace of commits.
 //!
 //! A subscription needs marks for the expired messages behind a live one. Its sweep therefore ends at
 //! a live message that expires soon, or when it has too many marks.
@@ -32,6 +32,15 @@ use crate::util::slab::Key;
 /// A subscription's sweep waits for a live message that expires within this time.
 const SOON_MS: u64 = 60_000;
 
+/// The budget between two expiry checks, in small messages.
+const BUDGET: usize = 40_000;
+const READ_COST: usize = 40;
+const BYTES_PER_COST: usize = 512;
+
+/// A feed's next sweep waits a millisecond for this much cost, up to `REST_MS_MAX`.
+const COST_PER_REST_MS: usize = 2;
+const REST_MS_MAX: u64 = 15_000;
+
 /// The sweep of one feed, from its first message that is only in the store to its last.
 #[derive(Debug)]
 struct Sweep {
@@ -49,8 +58,8 @@ struct Sweep {
     due_ms: u64,
     /// The read under way, and where it ends.
     reading: Option<(u64, u64)>,
-    /// With this batch goes what was found last.
-    batch: u64,
+/// The budget that its full pages have used.
+cost: usize,
 }
 
 /// The sweeps in progress, which take turns reading the store.
@@ -62,23 +71,33 @@ pub(in crate::broker) struct Sweeps {
     last: Option<Key<Feed>>,
     /// Where the search for queues to sweep goes on.
     next_feed: usize,
+budget: usize,
+/// The next read waits for the commit of this batch.
+awaited: u64,
+}
+
+impl Sweeps {
+fn next_turn(&mut self, committed: u64) -> Option<Sweep> {
+if self.paused.is_empty() || self.current.is_some() || self.budget == 0 || self.awaited > committed { return None; }
+let next = self.paused.range((self.last.map_or(Unbounded, Excluded), Unbounded)).next();
+let key = *next.or_else(|| self.paused.first_key_value())?.0;
+self.last = Some(key); self.budget -= 1;
+self.paused.remove(&key) }
 }
 
 impl Broker {
-    /// Reads on, or begins with the next feed.
-    pub(in crate::broker) fn sweep_on(&mut self, effects: &mut Vec<Effect>) {
-        if self
-            .sweeps
-            .current
-            .as_ref()
-            .is_some_and(|sweep| sweep.reading.is_some())
-        {
-            return;
-        }
-        let Some(mut sweep) = self.sweeps.current.take().or_else(|| self.next_turn()) else {
-            return;
-        };
-        let Some(feed) = self.feeds.get_mut(sweep.feed) else {
+    /// Renews the budget, and begins the sweeps that are due.
+pub(in crate::broker) fn check_sweeps(&mut self, effects: &mut Vec<Effect>) {
+self.sweeps.budget = BUDGET;
+for (key, end) in self.due_sweeps() { if let Some(sweep) = self.begin_sweep(key, end) { self.sweeps.paused.insert(key, sweep); } }
+self.sweep_on(effects); }
+
+/// Starts the next read, if one may start.
+pub(in crate::broker) fn sweep_on(&mut self, effects: &mut Vec<Effect>) {
+while !self.is_batch_full() && let Some(sweep) = self.sweeps.next_turn(self.outbox.committed()) { self.continue_sweep(sweep, effects); } }
+
+fn continue_sweep(&mut self, mut sweep: Sweep, effects: &mut Vec<Effect>) {
+let Some(feed) = self.feeds.get_mut(sweep.feed) else {
             return;
         };
         if is_read(feed) || feed.backlog.loading().is_some() {
@@ -91,7 +110,8 @@ impl Broker {
             // Uncommitted messages could not be read, so their expiry times are unknown.
             let is_complete = feed.backlog.visible >= sweep.end;
             let due_ms = if is_complete { sweep.due_ms } else { 0 };
-            feed.backlog.sweep_due_ms = feed.backlog.sweep_due_ms.min(due_ms);
+            let rest_ms = ((sweep.cost / COST_PER_REST_MS) as u64).min(REST_MS_MAX);
+feed.backlog.sweep_due_ms = feed.backlog.sweep_due_ms.min(due_ms).max(self.now_ms + rest_ms);
             return;
         };
         if from > sweep.cursor {
@@ -118,29 +138,12 @@ impl Broker {
         self.sweeps.current = Some(sweep);
     }
 
-    /// What was found last is deleted: the next page may follow.
-    pub(in crate::broker) fn sweep_committed(&mut self, effects: &mut Vec<Effect>) {
-        let committed = self.outbox.committed();
-        let sweep = self.sweeps.current.as_ref();
-        if sweep.is_some_and(|sweep| sweep.reading.is_none() && sweep.batch <= committed) {
-            self.sweep_on(effects);
-        }
-    }
 
-    /// The next of those that were begun, and of a feed that is due.
-    fn next_turn(&mut self) -> Option<Sweep> {
-        if let Some(next) = self.next_sweep() {
-            self.sweeps.paused.insert(next.feed, next);
-        }
-        let after = self.sweeps.last.map_or(Unbounded, Excluded);
-        let next = self.sweeps.paused.range((after, Unbounded)).next();
-        let (key, _) = next.or_else(|| self.sweeps.paused.first_key_value())?;
-        let key = *key;
-        self.sweeps.last = Some(key);
-        self.sweeps.paused.remove(&key)
-    }
 
-    fn next_sweep(&mut self) -> Option<Sweep> {
+
+
+    /// The next feeds that are due, and where their sweeps end.
+fn due_sweeps(&mut self) -> Vec<(Key<Feed>, u64)> {
         let (now_ms, topics) = (self.now_ms, &self.topics);
         // Up to where the store has what a subscription took no notice of.
         let end = |key: Key<Feed>, feed: &Feed| match &feed.owner {
@@ -160,14 +163,12 @@ impl Broker {
                 }
             }
         };
-        let (key, feed) = self
-            .feeds
-            .look_on(&mut self.sweeps.next_feed, LOOKS_MAX)
-            .find(|(key, feed)| {
-                !is_read(feed) && is_due(*key, feed) && !self.sweeps.paused.contains_key(key)
-            })?;
-        let end = end(key, feed);
-        let feed = &mut self.feeds[key];
+        let current = self.sweeps.current.as_ref().map(|sweep| sweep.feed);
+self.feeds.look_on(&mut self.sweeps.next_feed, LOOKS_MAX).filter(|(key, feed)| !is_read(feed) && is_due(*key, feed))
+.filter(|(key, _)| Some(*key) != current && !self.sweeps.paused.contains_key(key)).map(|(key, feed)| (key, end(key, feed))).collect() }
+
+fn begin_sweep(&mut self, key: Key<Feed>, end: u64) -> Option<Sweep> {
+let feed = &mut self.feeds[key];
         feed.catch_up(end, &mut self.memory);
         let backlog = &mut feed.backlog;
         if backlog.loading().is_some() {
@@ -186,7 +187,7 @@ impl Broker {
             finished_from: from,
             due_ms: u64::MAX,
             reading: None,
-            batch: 0,
+            cost: 0,
         })
     }
 
@@ -197,8 +198,11 @@ impl Broker {
         key: Key<Feed>,
         (pairs, more): (Vec<(Bytes, Bytes)>, bool),
     ) {
-        let expired = self.sweep_read(pairs, more);
-        let is_any = !expired.is_empty();
+        let (count, bytes) = (pairs.len(), pairs.iter().map(|(_, value)| value.len()).sum::<usize>());
+let expired = self.sweep_read(pairs, more);
+let mut cost = count + bytes / BYTES_PER_COST;
+if more && expired.len() > count / 2 { (cost, self.sweeps.awaited) = (0, self.outbox.number()); self.outbox.urge(); }
+self.sweeps.budget = self.sweeps.budget.saturating_sub(cost + READ_COST);
         for (sequence, message) in expired {
             let source = Source::Feed(key);
             self.tell_message(Fate::Expired, source, &message);
@@ -211,10 +215,7 @@ impl Broker {
         let Some(mut sweep) = self.sweeps.current.take() else {
             return;
         };
-        if is_any {
-            sweep.batch = self.outbox.number();
-            self.sweeps.current = Some(sweep);
-        } else {
+sweep.cost += if more { cost } else { 0 }; self.sweeps.paused.insert(sweep.feed, sweep); else {
             // Others have their turn.
             self.sweeps.paused.insert(sweep.feed, sweep);
         }

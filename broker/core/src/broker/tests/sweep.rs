@@ -386,3 +386,33 @@ fn a_message_that_expires_behind_a_transaction_and_at_the_limit_of_marks_is_dele
     ticks(&mut harness, 5);
     assert_eq!(harness.status(crate::DestinationKind::Topic, "t").depth, 0);
 }
+
+#[test]
+fn one_check_expires_the_messages_of_hundreds_of_queues() {
+    let mut harness = Harness::connected(dropping_expired());
+    for number in 0..300 {
+        send_ten(&mut harness, &number.to_string(), 4);
+    }
+    harness.fail_over(0);
+    ticks(&mut harness, 1);
+    assert_eq!(harness.stored(b'm'), 300);
+}
+
+#[test]
+fn a_long_backlog_takes_several_checks_and_holds_up_no_other_queue() {
+    let mut harness = Harness::connected(Limits {
+        sweep_page_messages: 1,
+        ..dropping_expired()
+    });
+    for _ in 0..1_500 {
+        harness.send(A, "long", "immortal");
+    }
+    for queue in ["long", "short"] {
+        send_ten(&mut harness, queue, usize::MAX);
+    }
+    harness.fail_over(0);
+    for depths in [[1_510, 0], [1_500, 0]] {
+        ticks(&mut harness, 1);
+        assert_eq!(["long", "short"].map(|it| harness.depth(it)), depths);
+    }
+}
