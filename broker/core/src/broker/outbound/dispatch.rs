@@ -172,7 +172,10 @@ impl Broker {
         let entry = entry.expect("a message was ready");
         if let Some(group) = group.filter(|_| !is_unwanted) {
             feed.groups
-                .assign(group, to, &self.limits, &mut self.memory);
+                .assign((group, entry.sequence), to, &mut self.memory);
+            let is_unfinished = |it| feed.backlog.is_open(it) && !feed.failed.is_waiting(it);
+            feed.groups
+                .trim(is_unfinished, &self.limits, &mut self.memory);
         }
         if waits {
             feed.groups.hold(to, entry, &mut self.memory);

@@ -346,6 +346,8 @@ fn the_groups_of_all_queues_together_are_bounded() {
     harness.subscribe(C, 2, "/queue/other");
     for number in 0..10 {
         harness.send_grouped(&"long".repeat(number), "x");
+        let delivery = harness.delivered().remove(0);
+        harness.accept(&delivery);
         assert!(harness.broker.memory.groups <= 3);
     }
     let mut other = grouped("g", "x");
@@ -418,9 +420,42 @@ fn owners_who_wait_are_passed_over_however_many_groups_they_have() {
     harness.consumer(C, 1_000);
     for number in 0..300 {
         harness.send_grouped(&format!("c{number}"), "");
+        let delivery = harness.deliveries.pop_back().unwrap();
+        harness.accept(&delivery);
     }
     assert_eq!(harness.broker.memory.groups, 300);
     let first = harness.delivered().remove(0);
     harness.accept(&first);
     assert_eq!(harness.bodies_of(B), ["held"]);
+}
+
+#[test]
+fn a_group_with_an_unacknowledged_message_outlasts_the_limits() {
+    for (groups_max, groups_in_all_max, transaction) in
+        [(3, 99, None), (99, 3, None), (3, 99, Some(1))]
+    {
+        let mut harness = Harness::connected(Limits {
+            groups_max,
+            groups_in_all_max,
+            ..Limits::default()
+        });
+        harness.consumer(B, 2);
+        harness.send_grouped("held", "1");
+        harness.send_grouped("held", "2");
+        let held = harness.delivered();
+        harness.accept(&held[1]);
+        if let Some(number) = transaction {
+            harness.begin(B, number);
+            harness.settle_delivery(&held[0], crate::Disposition::Accepted, transaction);
+        }
+        harness.subscribe_with(C, 1, QUEUE, |subscribe| subscribe.priority = 1);
+        for number in 0..50 {
+            harness.send_grouped(&number.to_string(), "");
+            let delivery = harness.delivered().remove(0);
+            harness.accept(&delivery);
+        }
+        harness.send_grouped("held", "3");
+        assert_eq!(harness.bodies_of(B), ["3"]);
+        assert_eq!(harness.broker.memory.groups, 3);
+    }
 }

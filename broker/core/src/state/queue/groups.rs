@@ -6,7 +6,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
-use std::ops::Bound::{Excluded, Unbounded};
 
 use replicamq_proto::store::v1::Message;
 
@@ -72,6 +71,9 @@ pub(crate) struct Groups {
     /// The number of groups of each consumer that owns any.
     owned: BTreeMap<Key<Subscription>, usize>,
     uses: u64,
+    /// The messages that went to owners, by group. Finished ones are pruned whenever it has doubled.
+    assigned: BTreeSet<(Group, u64)>,
+    assigned_after_pruning: usize,
     /// Taken for owners that cannot have it yet.
     held: BTreeMap<Key<Subscription>, BTreeMap<Place, Entry>>,
     /// Owners for whom something is held that others met before them.
@@ -113,11 +115,11 @@ impl Groups {
     /// groups the one that has been quiet for the longest is forgotten.
     pub(crate) fn assign(
         &mut self,
-        group: Group,
+        (group, sequence): (Group, u64),
         consumer: Key<Subscription>,
-        limits: &Limits,
         memory: &mut Memory,
     ) {
+        self.assigned.insert((group, sequence));
         self.uses += 1;
         let used = self.uses;
         if let Some(owner) = self.owners.get_mut(&group) {
@@ -134,11 +136,6 @@ impl Groups {
             }
             return;
         }
-        let is_full =
-            self.owners.len() >= limits.groups_max || memory.groups >= limits.groups_in_all_max;
-        if is_full && let Some(quiet) = self.quiet() {
-            self.close(quiet, memory);
-        }
         memory.groups += 1;
         *self.owned.entry(consumer).or_default() += 1;
         self.by_use.insert(used, group);
@@ -151,24 +148,33 @@ impl Groups {
         self.owners.insert(group, owner);
     }
 
-    /// The group that has been quiet for the longest, but for those whose owners something waits for: that must not
-    /// be overtaken. Where many such come first it is the one of any other owner.
-    fn quiet(&self) -> Option<Group> {
-        let is_free = |consumer: &Key<Subscription>| !self.is_waiting(*consumer);
-        let mut first = self.by_use.values().take(LOOKS_MAX);
-        let quiet = first.find(|group| is_free(&self.owners[group].consumer));
-        if quiet.is_some() {
-            return quiet.copied();
+    /// Forgets the least recently used groups beyond the limits, but none with an unfinished message. Returns whether it forgot any.
+    pub(crate) fn trim(
+        &mut self,
+        is_unfinished: impl Fn(u64) -> bool,
+        limits: &Limits,
+        memory: &mut Memory,
+    ) -> bool {
+        if self.assigned.len() > 2 * self.assigned_after_pruning {
+            self.assigned
+                .retain(|(_, sequence)| is_unfinished(*sequence));
+            self.assigned_after_pruning = self.assigned.len();
         }
-        let mut next = self.by_owner.first();
-        while let Some((consumer, used)) = next {
-            if is_free(consumer) {
-                return self.by_use.get(used).copied();
+        let before = self.owners.len();
+        for _ in 0..LOOKS_MAX.min(before) {
+            let is_over =
+                self.owners.len() > limits.groups_max || memory.groups > limits.groups_in_all_max;
+            let Some((_, &group)) = self.by_use.first_key_value().filter(|_| is_over) else {
+                break;
+            };
+            let mut messages = self.assigned.range((group, 0)..=(group, u64::MAX)).rev();
+            match messages.find(|(_, sequence)| is_unfinished(*sequence)) {
+                // This moves the group to the end of the order.
+                Some(&message) => self.assign(message, self.owners[&group].consumer, memory),
+                None => self.close(group, memory),
             }
-            let behind = (Excluded((*consumer, u64::MAX)), Unbounded);
-            next = self.by_owner.range(behind).next();
         }
-        None
+        self.owners.len() < before
     }
 
     /// A message is delivered. Whether it is the first one of its group that its owner gets.
@@ -262,6 +268,8 @@ impl Groups {
 
     /// A taken message waits for its owner.
     pub(crate) fn hold(&mut self, owner: Key<Subscription>, entry: Entry, memory: &mut Memory) {
+        self.assigned
+            .extend(group(&entry.message).map(|it| (it, entry.sequence)));
         self.held_messages += 1;
         self.held_bytes += entry.bytes;
         if entry.held == Held::Stored {
