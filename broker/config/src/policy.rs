@@ -234,6 +234,8 @@ settings! {
     dead_letter_rejected: bool => dead_letter_rejected, "true", "sendToDlqIfMaxRetriesExceeded fallbackToDeadLetter";
     /// Dead-letter messages that a `failover:` client rejects as duplicates, instead of redelivering them
     dead_letter_duplicates: bool => dead_letter_duplicates, "false", "";
+    /// Dead-letter messages that a non-durable subscriber misses because of a pending limit, or because they expire while waiting
+    dead_letter_dropped: bool => dead_letter_dropped, "false", "";
     /// Replace the producer's timestamp with the broker's time, and move the expiration by the same amount
     broker_timestamp: bool => broker_timestamp, "false", "timeStampingBrokerPlugin";
     /// Leave a message unchanged if `broker_timestamp` would not make it expire later
@@ -274,6 +276,7 @@ const OF_ONE_KIND: &[(&str, DestinationKind)] = &[
     ("topic_bytes_max", DestinationKind::Topic),
     ("durable_prefetch", DestinationKind::Topic),
     ("virtual_topic", DestinationKind::Topic),
+    ("dead_letter_dropped", DestinationKind::Topic),
     ("slow_subscriber", DestinationKind::Topic),
     ("slow_subscriber_timeout", DestinationKind::Topic),
     ("spill_bytes_max", DestinationKind::Topic),

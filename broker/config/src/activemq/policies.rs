@@ -35,6 +35,7 @@ pub(super) fn translate(document: &Document, broker: &Element, out: &mut Output)
     topics.set("pending_messages_max", u32::MAX, broker);
     // ActiveMQ discards nothing for a slow subscriber unless an entry sets a pending limit.
     topics.set("slow_subscriber", "block", broker);
+    topics.set("dead_letter_dropped", true, broker);
     default_policies(broker, &mut queues, &mut topics, out);
     let purge = out.number(broker, "schedulePeriodForDestinationPurge");
     if let Some((1.., attribute)) = purge {

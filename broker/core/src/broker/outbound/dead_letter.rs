@@ -22,6 +22,7 @@ use crate::state::discard::{DiscardReason, Removal, RemovalReason};
 use crate::state::duplicate::digest;
 use crate::state::outbox::Safe;
 use crate::state::queue::feed::{Feed, Owner};
+use crate::state::topic::Topic;
 use crate::state::transaction::{Acknowledged, Prepared, Target};
 use crate::util::slab::Key;
 
@@ -44,6 +45,8 @@ pub(in crate::broker) enum Cause {
     /// With what its consumer says of it.
     Poisoned(Option<Arc<str>>),
     Expired,
+    /// It exceeded the pending limit of a topic subscriber.
+    Dropped,
 }
 
 impl fmt::Display for Cause {
@@ -56,6 +59,7 @@ impl fmt::Display for Cause {
             Self::Poisoned(None) => f.write_str("rejected by the consumer"),
             Self::Poisoned(Some(cause)) => f.write_str(cause),
             Self::Expired => f.write_str("expired"),
+            Self::Dropped => f.write_str("exceeded the pending limit of a topic subscriber"),
         }
     }
 }
@@ -133,6 +137,7 @@ impl Broker {
         let is_wanted = (is_lasting || policy.dead_letter_non_persistent)
             && match cause {
                 Cause::Expired => policy.dead_letter_expired,
+                Cause::Dropped => policy.dead_letter_dropped,
                 Cause::Failed { .. } | Cause::Poisoned(_) => policy.dead_letter_rejected,
             };
         let letters = policy
@@ -142,12 +147,15 @@ impl Broker {
         else {
             let reason = match cause {
                 Cause::Expired => DiscardReason::Expired,
+                Cause::Dropped => DiscardReason::SlowSubscriber,
                 Cause::Failed { .. } | Cause::Poisoned(_) => DiscardReason::Rejected,
             };
             return (Removal::new(reason), Safe::Now);
         };
         let removal = Removal::new(RemovalReason::DeadLettered);
-        if *cause == Cause::Expired && self.was_buried(source, sequence, message) {
+        if matches!(cause, Cause::Expired | Cause::Dropped)
+            && self.was_buried(source, sequence, message)
+        {
             return (removal, self.outbox.everything());
         }
         let mut letter = dead_letter(message, &letters, cause);
@@ -170,6 +178,22 @@ impl Broker {
         self.tell_message(Fate::Dead, source, message);
         let safe = self.enqueue(letters, letter, encoded_bytes);
         (removal.to(Target::Queue(letters)), safe)
+    }
+
+    /// Whether a message that a non-durable subscriber misses can become a dead letter.
+    pub(super) fn keeps_missed(&self, topic: Key<Topic>, is_persistent: bool) -> bool {
+        self.topics.get(topic).is_some_and(|topic| {
+            topic.policy.dead_letter_dropped
+                && (is_persistent || topic.policy.dead_letter_non_persistent)
+                && !topic.record.name.starts_with("ActiveMQ.Advisory.")
+        })
+    }
+
+    /// Ends a copy that a non-durable subscriber never got. Several subscribers share one dead letter.
+    pub(super) fn miss(&mut self, topic: Key<Topic>, message: &Message, cause: &Cause) {
+        let source = Source::Topic(topic);
+        let (removal, _) = self.bury(source, u64::MAX, message, cause);
+        self.count_removal(removal, source, message);
     }
 
     /// Gives a message that an operator puts into a dead-letter queue the lifetime of a dead letter.

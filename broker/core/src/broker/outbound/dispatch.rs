@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use super::dead_letter::Cause;
 use crate::api::effect::{Delivery, Effect, LoadRequest};
 use crate::broker::commit::BATCH_BYTES_ENOUGH;
 use crate::broker::outbound::gather::Gathering;
@@ -447,13 +448,24 @@ impl Broker {
                 break;
             };
             let is_expired = next.is_expired(self.now_ms);
+            let buried_from = if is_expired && let Some(Source::Topic(topic)) = next.source {
+                Some(topic).filter(|it| self.keeps_missed(*it, next.message.persistent))
+            } else {
+                None
+            };
+            if buried_from.is_some() && self.is_batch_full() {
+                self.spills.deferred.insert(key);
+                break;
+            }
             if !is_expired && self.clients.room(key, &self.limits, &self.memory) != Room::Free {
                 break;
             }
             let subscription = &mut self.clients.subscriptions[key];
             let entry = subscription.pending.take();
             let entry = entry.expect("one was in front");
-            if is_expired {
+            if let Some(topic) = buried_from {
+                self.miss(topic, &entry.message, &Cause::Expired);
+            } else if is_expired {
                 self.count_discard(DiscardReason::Expired, &entry.message);
             } else {
                 if let Some(source @ Source::Topic(_)) = entry.source {

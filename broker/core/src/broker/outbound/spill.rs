@@ -8,7 +8,7 @@ mod limits;
 mod stall;
 mod store;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::api::effect::Effect;
 use crate::broker::Broker;
@@ -38,6 +38,8 @@ pub(in crate::broker) struct Spills {
     added: usize,
     reads: store::Reads,
     watch: stall::Watch,
+    /// Subscribers whose expired messages wait for a batch with space for their dead letters.
+    pub(super) deferred: BTreeSet<Key<Subscription>>,
 }
 
 impl Spills {
@@ -54,6 +56,14 @@ impl Spills {
     #[cfg(test)]
     pub(in crate::broker) fn log(&self) -> &SpillLog {
         &self.log
+    }
+
+    fn load(&mut self, subscriber: Subscriber, position: u64) {
+        if let Some(spill) = self.by_subscriber.get_mut(&subscriber)
+            && !std::mem::replace(&mut spill.is_loading, true)
+        {
+            self.reads.request(position, subscriber);
+        }
     }
 }
 
@@ -144,9 +154,7 @@ impl Broker {
         let spill = self.spills.by_subscriber.get_mut(&subscriber)?;
         let (track, position) = spill.first()?;
         let Some(message) = self.spills.log.message(position) else {
-            if !std::mem::replace(&mut spill.is_loading, true) {
-                self.spills.reads.request(position, subscriber);
-            }
+            self.spills.load(subscriber, position);
             return None;
         };
         let record = self.pop_spilled(subscriber, track);
@@ -253,6 +261,9 @@ impl Broker {
                     self.dispatch(key, effects);
                 }
             }
+        }
+        if self.spills.contains(subscriber) {
+            self.displace(subscriber, effects);
         }
     }
 }

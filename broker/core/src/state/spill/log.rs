@@ -38,6 +38,7 @@ pub(crate) struct Record {
     pub(crate) stored_bytes: u32,
     /// Whether it counts towards the limits that block producers.
     pub(crate) is_blocking: bool,
+    pub(crate) is_persistent: bool,
     holders: u32,
 }
 
@@ -126,6 +127,7 @@ impl SpillLog {
             memory_bytes: narrow(cost(encoded_bytes) + external_weight(message)),
             stored_bytes: narrow(stored_cost(message, encoded_bytes)),
             is_blocking,
+            is_persistent: message.persistent,
             holders: 1,
         };
         let position = self.next;

@@ -8,6 +8,7 @@ use crate::api::command::AcknowledgeMode;
 use crate::api::effect::{Effect, Note};
 use crate::broker::Broker;
 use crate::broker::advisory::Fate;
+use crate::broker::outbound::dead_letter::Cause;
 use crate::keyspace::format;
 use crate::limits::Limits;
 use crate::policy::Policy;
@@ -106,6 +107,10 @@ impl Broker {
             && runs < STRATEGY_RUNS_MAX
             && let Some(class) = self.excess(subscriber)
         {
+            if class == Class::Limited && self.is_batch_full() {
+                // The messages may become dead letters. The periodic check continues.
+                break;
+            }
             let evicted = (class == Class::Limited)
                 .then(|| self.evict_by_strategy(subscriber, effects))
                 .flatten();
@@ -210,6 +215,11 @@ impl Broker {
             return false;
         };
         let message = self.spills.log.message(position);
+        let record = self.spills.log.record(position).expect("it is held");
+        if message.is_none() && self.buries_drop(subscriber, record.topic, record.is_persistent) {
+            self.spills.load(subscriber, position);
+            return false;
+        }
         let topic = self.pop_spilled(subscriber, track).topic;
         let message = message.unwrap_or_else(|| {
             Arc::new(Message {
@@ -236,6 +246,12 @@ impl Broker {
         Some(entry.message)
     }
 
+    /// Droppable messages give way when space runs out, so they cannot become dead letters.
+    fn buries_drop(&self, subscriber: Subscriber, topic: Key<Topic>, is_persistent: bool) -> bool {
+        self.keeps_missed(topic, is_persistent)
+            && self.class_of(subscriber, topic) == Class::Limited
+    }
+
     /// Counts a dropped message, and logs the first one since the subscriber last caught up.
     pub(super) fn report_drop(
         &mut self,
@@ -244,7 +260,11 @@ impl Broker {
         message: &Message,
         effects: &mut Vec<Effect>,
     ) {
-        self.count_discard(DiscardReason::SlowSubscriber, message);
+        if self.buries_drop(subscriber, topic, message.persistent) {
+            self.miss(topic, message, &Cause::Dropped);
+        } else {
+            self.count_discard(DiscardReason::SlowSubscriber, message);
+        }
         if let Subscriber::Plain(key) = subscriber {
             self.clients.subscriptions[key].dropped += 1;
         }

@@ -53,6 +53,9 @@ impl Broker {
 
     /// Continues the work on spills that is done a part at a time.
     pub(in crate::broker) fn spills_tick(&mut self, effects: &mut Vec<Effect>) {
+        for key in std::mem::take(&mut self.spills.deferred) {
+            self.refill(key, effects);
+        }
         self.release_abandoned();
         self.flush_spills(effects);
     }
