@@ -8,6 +8,7 @@ pub(crate) mod positions;
 
 use std::collections::BTreeMap;
 
+use crate::policy::pending_max::PendingMax;
 use crate::state::connection::Subscription;
 use crate::state::queue::feed::Feed;
 use crate::state::topic::Topic;
@@ -90,6 +91,8 @@ pub(crate) struct Spill {
     pub(crate) bytes_max: u64,
     /// The remaining time for which a large commit suspends the pending limit.
     pub(crate) grace_ms: u64,
+    /// The largest transaction since it began. A subscriber that reads may exceed its pending limit by this.
+    pub(crate) burst: PendingMax,
     pub(crate) activity: Activity,
     /// Whether the subscriber waits for a read from the store.
     pub(crate) is_loading: bool,
@@ -104,6 +107,7 @@ impl Spill {
             timeout_ms: 0,
             bytes_max: 0,
             grace_ms: 0,
+            burst: PendingMax::default(),
             activity: Activity::default(),
             is_loading: false,
         }

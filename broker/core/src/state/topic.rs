@@ -98,6 +98,8 @@ pub(crate) struct Topic {
     pub(crate) spilled_bytes: u64,
     /// When a staged transaction last published to it.
     pub(crate) large_commit_ms: Option<u64>,
+    /// The time of the last transaction, and the size of the largest recent one.
+    pub(crate) burst: (u64, PendingMax),
     /// Stored messages of it may expire.
     pub(crate) is_mortal: bool,
     /// The earliest expiry among messages committed since its subscriptions were last told to sweep.
@@ -134,6 +136,7 @@ impl Topic {
             dropped: 0,
             spilled_bytes: 0,
             large_commit_ms: None,
+            burst: Default::default(),
             is_mortal,
             expires_first_ms: u64::MAX,
         }

@@ -92,6 +92,7 @@ impl Broker {
         spill.topic = publication.topic;
         spill.timeout_ms = spill.timeout_ms.max(topic.policy.stall_timeout_ms());
         spill.grace_ms = spill.grace_ms.max(stall::grace_ms(topic, self.now_ms));
+        spill.burst = spill.burst.or(stall::recent_burst(topic, self.now_ms));
         if class == Class::Droppable {
             let bytes_max = limits::droppable_bytes_max(&topic.policy, &self.limits);
             spill.bytes_max = spill.bytes_max.max(bytes_max);

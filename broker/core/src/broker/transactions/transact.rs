@@ -229,6 +229,7 @@ impl Broker {
         effects: &mut Vec<Effect>,
     ) -> Safe {
         let mut safe = Safe::Now;
+        self.note_commit(&transaction.sends);
         for prepared in transaction.sends {
             safe = safe.max(self.place(prepared, effects));
         }

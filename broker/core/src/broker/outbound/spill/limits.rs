@@ -140,7 +140,10 @@ impl Broker {
             && spill.is_none_or(|spill| spill.grace_ms == 0)
             && exceeds(
                 Class::Limited,
-                limits.explicit.plus(self.allowance(subscriber)),
+                limits
+                    .explicit
+                    .plus(self.allowance(subscriber))
+                    .plus(self.burst_allowance(subscriber)),
             )
         {
             return Some(Class::Limited);

@@ -6,11 +6,14 @@ use super::limits::droppable_bytes_max;
 use crate::api::command::AcknowledgeMode;
 use crate::api::effect::Effect;
 use crate::broker::Broker;
+use crate::policy::pending_max::PendingMax;
 use crate::state::connection::flow::Place;
 use crate::state::connection::{Source, Subscription};
+use crate::state::entry::{cost, stored_cost};
 use crate::state::queue::feed::Feed;
 use crate::state::spill::{Activity, Class, Subscriber};
 use crate::state::topic::Topic;
+use crate::state::transaction::Prepared;
 use crate::state::transaction::{Staged, Target};
 use crate::util::slab::Key;
 
@@ -19,6 +22,9 @@ const DELIVERY_MS: u64 = 5;
 
 /// A large commit is published faster than a client reads, so a pending limit applies only this long after it.
 const COMMIT_GRACE_MS: u64 = 2_000;
+
+/// A transaction reaches the subscribers within this time.
+const BURST_MS: u64 = 5_000;
 
 /// The messages that one periodic check drops, over all subscribers.
 const DROPS_MAX: usize = 50_000;
@@ -39,6 +45,15 @@ pub(super) fn grace_ms(topic: &Topic, now_ms: u64) -> u64 {
     })
 }
 
+pub(super) fn recent_burst(topic: &Topic, now_ms: u64) -> PendingMax {
+    let (commit_ms, size) = topic.burst;
+    if now_ms.abs_diff(commit_ms) < BURST_MS {
+        size
+    } else {
+        PendingMax::default()
+    }
+}
+
 impl Broker {
     /// Called before each page of a staged transaction is published.
     pub(in crate::broker) fn note_large_commit(&mut self, staged: &Staged) {
@@ -47,8 +62,39 @@ impl Broker {
                 && let Some(topic) = self.topics.get_mut(*key)
             {
                 topic.large_commit_ms = Some(self.now_ms);
+                let [messages, bytes] = [staged.sends, staged.bytes]
+                    .map(|it| usize::try_from(it).unwrap_or(usize::MAX));
+                let bytes = bytes.saturating_add(messages.saturating_mul(cost(0)));
+                topic.burst = (self.now_ms, PendingMax { messages, bytes });
             }
         }
+    }
+
+    /// Notes how much a transaction gives each topic at once. A single message is no burst.
+    pub(in crate::broker) fn note_commit(&mut self, sends: &[Prepared]) {
+        let mut sizes: BTreeMap<Key<Topic>, PendingMax> = BTreeMap::new();
+        for prepared in sends {
+            for (target, _) in prepared.targets() {
+                if let Target::Topic(key) = target {
+                    let size = sizes.entry(key).or_default();
+                    size.messages += 1;
+                    size.bytes += stored_cost(&prepared.message, prepared.encoded_bytes);
+                }
+            }
+        }
+        for (key, size) in sizes.into_iter().filter(|(_, size)| size.messages > 1) {
+            if let Some(topic) = self.topics.get_mut(key) {
+                topic.burst = (self.now_ms, recent_burst(topic, self.now_ms).or(size));
+            }
+        }
+    }
+
+    pub(super) fn burst_allowance(&self, subscriber: Subscriber) -> PendingMax {
+        let spill = self.spills.by_subscriber.get(&subscriber);
+        spill
+            .filter(|_| !self.is_idle_for(subscriber, COMMIT_GRACE_MS))
+            .map(|it| it.burst)
+            .unwrap_or_default()
     }
 
     /// Continues the work on spills that is done a part at a time.
@@ -139,9 +185,11 @@ impl Broker {
     }
 
     pub(super) fn has_stalled(&self, subscriber: Subscriber) -> bool {
-        let Some(spill) = self.spills.by_subscriber.get(&subscriber) else {
-            return false;
-        };
+        let spill = self.spills.by_subscriber.get(&subscriber);
+        spill.is_some_and(|it| self.is_idle_for(subscriber, it.timeout_ms))
+    }
+
+    fn is_idle_for(&self, subscriber: Subscriber, timeout_ms: u64) -> bool {
         let unacknowledged = match subscriber {
             Subscriber::Plain(key) => match &self.clients.subscriptions[key] {
                 subscription if subscription.mode == AcknowledgeMode::Auto => 0,
@@ -149,8 +197,9 @@ impl Broker {
             },
             Subscriber::Shared(key) => self.feeds[key].in_flight,
         };
-        let idle_ms = spill.activity.idle_ms(self.progress(subscriber));
-        idle_ms.saturating_sub(unacknowledged * DELIVERY_MS) >= spill.timeout_ms
+        self.idle_ms(subscriber)
+            .saturating_sub(unacknowledged * DELIVERY_MS)
+            >= timeout_ms
     }
 
     /// Starts the clock of `abort_slow_after_ms` for a subscriber that is far behind, even if it loses nothing.
