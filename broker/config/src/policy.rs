@@ -236,6 +236,8 @@ settings! {
     dead_letter_duplicates: bool => dead_letter_duplicates, "false", "";
     /// Dead-letter messages that a non-durable subscriber misses because of a pending limit, or because they expire while waiting
     dead_letter_dropped: bool => dead_letter_dropped, "false", "";
+    /// Dead-letter a message that has crashed its consumer this many times, and at least 4; 0 means never
+    consumer_crashes_max: u32 => consumer_crashes_max, "0", "";
     /// Replace the producer's timestamp with the broker's time, and move the expiration by the same amount
     broker_timestamp: bool => broker_timestamp, "false", "timeStampingBrokerPlugin";
     /// Leave a message unchanged if `broker_timestamp` would not make it expire later

@@ -272,7 +272,7 @@ impl Broker {
         // A session's own rejection must count wherever a later `Written` does, which would consume the message.
         let is_last = matches!(
             command,
-            Command::Disconnect | Command::Written { .. } | Command::SetPrincipal(_)
+            Command::Disconnect | Command::Written { .. } | Command::SetPrincipal(_) | Command::Lost
         ) || matches!(&command, Command::Acknowledge(it) if it.cause.is_some() && it.receipt.is_none());
         let connection = match self.clients.by_id.get(&id).copied() {
             Some(connection) if self.clients.connections[connection].is_over && !is_last => {
@@ -328,7 +328,8 @@ impl Broker {
         Ok(match command {
             Command::Connect { .. } => return Err(Refusal::AlreadyConnected),
             Command::Disconnect => self.disconnect(connection, effects),
-            Command::Send(send) => self.send(connection, send, effects)?,
+            Command::Lost => self.lose(connection, effects),
+Command::Send(send) => self.send(connection, send, effects)?,
             Command::Subscribe(subscribe) => {
                 self.subscribe_within_quota(connection, &subscribe, effects)?
             }
@@ -548,7 +549,7 @@ fn is_patient(command: &Command) -> bool {
         | Command::Xa(_)
         | Command::Recover { .. }
         | Command::Body(_)
-        | Command::SetPrincipal(_)
+        | Command::SetPrincipal(_) | Command::Lost
         | Command::Flush { .. } => false,
     }
 }
@@ -581,7 +582,7 @@ fn transaction_of(command: &Command) -> Option<TransactionId> {
         | Command::Body(_)
         | Command::Bridge(_)
         | Command::Mqtt(_)
-        | Command::SetPrincipal(_)
+        | Command::SetPrincipal(_) | Command::Lost
         | Command::Flush { .. } => None,
     }
 }
@@ -614,7 +615,7 @@ pub(crate) fn owed(command: &Command) -> Option<Receipt> {
         Command::Disconnect
         | Command::Written { .. }
         | Command::Withdraw { .. }
-        | Command::SetPrincipal(_)
+        | Command::SetPrincipal(_) | Command::Lost
         | Command::Body(_) => None,
     }
 }

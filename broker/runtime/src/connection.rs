@@ -35,6 +35,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
+use replicamq_core::Command;
 use replicamq_core::{ConnectionId, ConnectorRules};
 use replicamq_protocols::session::{Flow, InflateLimit, Outputs, Session, SessionConfig, earliest};
 use replicamq_protocols::websocket::{Farewell, Violation, WebSocket};
@@ -256,6 +257,10 @@ async fn converse(client: &Client, wire: Box<Wire>, settings: &Settings, inbox: 
     let mut conversation = Conversation::new(*{ wire }, (&local, outbox), settings, identity);
     let end = conversation.run_while_authenticated(settings).await;
     conversation.log_end(&end, &client.peer);
+    if matches!(end, Err(End::HungUp | End::Socket(_))) && !conversation.session.is_closing() {
+        // A node that is no longer master has dropped the connection already.
+        drop(Box::pin(local.submit(vec![Command::Lost], 0)).await);
+    }
     local.close().await;
     let farewell = match end {
         Err(End::Closed) if conversation.session.fault().is_none() => Farewell::Done,

@@ -413,4 +413,9 @@ pub enum Stall {
         name: String,
         messages: u64,
     },
+    /// Connections are lost repeatedly while this is the oldest message of their consumer.
+    CrashingMessage {
+        id: String,
+        crashes: u32,
+    },
 }

@@ -169,6 +169,9 @@ pub enum Command {
     /// the new one may not have. It has no answer, and is ignored before `Connect`.
     #[doc(hidden)]
     SetPrincipal(Option<Arc<Principal>>),
+    /// Like `Disconnect`, for a client that left without closing its session, as in a crash.
+    #[doc(hidden)]
+    Lost,
     /// A step of a network bridge.
     #[doc(hidden)]
     Bridge(Box<BridgeCommand>),

@@ -68,7 +68,7 @@ impl Broker {
             | Command::Recover { .. }
             | Command::Withdraw { .. }
             | Command::Finish { .. }
-            | Command::SetPrincipal(_)
+            | Command::SetPrincipal(_) | Command::Lost
             // A forwarded message is checked as a send, and a remote consumer when it is routed.
             | Command::Bridge(_)
             // Sessions and their subscriptions are checked where they are found.

@@ -30,6 +30,7 @@ use crate::util::slab::{Key, Slab};
 pub(crate) mod behavior;
 mod broken;
 pub(crate) mod bundle;
+mod crashes;
 pub(crate) mod ends;
 pub(crate) mod flow;
 pub(crate) mod origin;
@@ -186,6 +187,8 @@ pub(crate) struct Subscription {
     pub(crate) credit: Credit,
     pub(crate) prefetch_policy: PrefetchPolicy,
     pub(crate) supply: pacing::Supply,
+    /// Nothing follows this delivery while it is outstanding.
+    isolated: Option<DeliveryId>,
     /// Its outstanding deliveries that take no room in its client.
     handed_over: HandedOver,
     /// Owed when it has used its credit, or nothing more comes for it.
@@ -238,6 +241,7 @@ impl Subscription {
             credit: Credit::Outstanding(new.credit),
             prefetch_policy: PrefetchPolicy::default(),
             supply: pacing::Supply::Unlimited,
+            isolated: None,
             handed_over: HandedOver {
                 last: DeliveryId(0),
                 count: 0,
@@ -354,6 +358,7 @@ pub(crate) struct Clients {
     favoured: Option<Key<Connection>>,
     standstill: Standstill,
     suspects: broken::Suspects,
+    pub(crate) crashes: crashes::Crashes,
     pub(crate) drain: pacing::Drain,
 }
 
@@ -372,6 +377,7 @@ impl Clients {
             favoured: None,
             standstill: Standstill::default(),
             suspects: broken::Suspects::default(),
+            crashes: crashes::Crashes::default(),
             drain: pacing::Drain::default(),
         }
     }

@@ -24,6 +24,7 @@ pub(crate) fn show(command: &Command) -> String {
             );
             format!("connect{name}{client}{}", owed(Some(*receipt)))
         }
+        Command::Lost => "lost".to_owned(),
         Command::Disconnect => "disconnect".to_owned(),
         Command::Send(send) => show_send(send),
         Command::Subscribe(subscribe) => show_subscribe(subscribe),

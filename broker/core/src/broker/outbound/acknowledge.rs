@@ -428,6 +428,7 @@ impl Broker {
         removal: Removal,
     ) -> Safe {
         self.count_removal(removal, Source::Feed(key), &entry.message);
+        self.clients.crashes.forget(key, entry.sequence);
         let feed = &mut self.feeds[key];
         feed.backlog.settle(entry.sequence);
         if matches!(feed.owner, Owner::Durable(_)) {

@@ -136,7 +136,7 @@ impl Broker {
     ) -> bool {
         let feed = &mut self.feeds[key];
         let next = feed.ready(lane).expect("a message was ready");
-        if self.clients.withholds(key, next, turn) {
+        if self.clients.withholds(key, next, turn) || self.clients.defers_suspect(key, next, turn) {
             return false;
         }
         // Who alone gets messages gets all groups.
@@ -246,6 +246,9 @@ impl Broker {
             begins_group,
             ..delivery
         };
+        if delivery.redelivered {
+            self.clients.isolate((key, sequence), to, self.now_ms);
+        }
         if failures > 0 && self.clients.subscriptions[to].stream.is_none() {
             mark_retry(&self.feeds[key].policy, (sequence, failures), &mut delivery);
         }

@@ -32,6 +32,7 @@ impl Broker {
         self.attend(effects);
         self.end_waits(effects);
         self.end_doubts(effects);
+        self.end_isolations(effects);
         self.end_spreading(effects);
         self.end_gathering(effects);
         self.note_listened();

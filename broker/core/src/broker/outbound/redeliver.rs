@@ -8,6 +8,7 @@ use prost::Message as _;
 use replicamq_proto::store::v1::Header;
 
 use super::parking::{self, Parking};
+use crate::api::command::Disposition;
 use crate::api::effect::{Delivery, Effect, LoadRequest};
 use crate::api::jms::KEEP_PRODUCER_ID;
 use crate::broker::boot::Failures;
@@ -410,6 +411,41 @@ impl Broker {
         }
         if !failed.parked.is_empty() {
             parking::delete_records(of, &mut self.outbox.encoder);
+        }
+    }
+
+    /// Ends a lost connection, and rejects the messages that have crashed as many consumers as their policies allow.
+    pub(in crate::broker) fn lose(
+        &mut self,
+        connection: Key<Connection>,
+        effects: &mut Vec<Effect>,
+    ) -> Safe {
+        for culprit in self.clients.note_crash(connection) {
+            let only = culprit.delivery..=culprit.delivery;
+            if (1..=culprit.crashes).contains(&self.feeds[culprit.feed].policy.consumer_crashes_max)
+                && let Some(taken) =
+                    self.clients
+                        .take_back(culprit.consumer, &only, &mut self.memory)
+            {
+                let mut rejected =
+                    self.acknowledged(culprit.consumer, taken, Disposition::Poisoned);
+                rejected.cause =
+                    Some(format!("its consumer crashed {} times", culprit.crashes).into());
+                self.settle(rejected);
+            }
+        }
+        self.disconnect(connection, effects)
+    }
+
+    pub(super) fn end_isolations(&mut self, effects: &mut Vec<Effect>) {
+        let (feeds, consumers) = self.clients.end_isolations(self.now_ms);
+        for key in consumers {
+            self.refill(key, effects);
+        }
+        for key in feeds {
+            if self.feeds.get(key).is_some() {
+                self.serve_all(key, effects);
+            }
         }
     }
 }

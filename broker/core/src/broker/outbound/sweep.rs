@@ -58,8 +58,8 @@ struct Sweep {
     due_ms: u64,
     /// The read under way, and where it ends.
     reading: Option<(u64, u64)>,
-/// The budget that its full pages have used.
-cost: usize,
+    /// The budget that its full pages have used.
+    cost: usize,
 }
 
 /// The sweeps in progress, which take turns reading the store.
@@ -71,33 +71,54 @@ pub(in crate::broker) struct Sweeps {
     last: Option<Key<Feed>>,
     /// Where the search for queues to sweep goes on.
     next_feed: usize,
-budget: usize,
-/// The next read waits for the commit of this batch.
-awaited: u64,
+    budget: usize,
+    /// The next read waits for the commit of this batch.
+    awaited: u64,
 }
 
 impl Sweeps {
-fn next_turn(&mut self, committed: u64) -> Option<Sweep> {
-if self.paused.is_empty() || self.current.is_some() || self.budget == 0 || self.awaited > committed { return None; }
-let next = self.paused.range((self.last.map_or(Unbounded, Excluded), Unbounded)).next();
-let key = *next.or_else(|| self.paused.first_key_value())?.0;
-self.last = Some(key); self.budget -= 1;
-self.paused.remove(&key) }
+    fn next_turn(&mut self, committed: u64) -> Option<Sweep> {
+        if self.paused.is_empty()
+            || self.current.is_some()
+            || self.budget == 0
+            || self.awaited > committed
+        {
+            return None;
+        }
+        let next = self
+            .paused
+            .range((self.last.map_or(Unbounded, Excluded), Unbounded))
+            .next();
+        let key = *next.or_else(|| self.paused.first_key_value())?.0;
+        self.last = Some(key);
+        self.budget -= 1;
+        self.paused.remove(&key)
+    }
 }
 
 impl Broker {
     /// Renews the budget, and begins the sweeps that are due.
-pub(in crate::broker) fn check_sweeps(&mut self, effects: &mut Vec<Effect>) {
-self.sweeps.budget = BUDGET;
-for (key, end) in self.due_sweeps() { if let Some(sweep) = self.begin_sweep(key, end) { self.sweeps.paused.insert(key, sweep); } }
-self.sweep_on(effects); }
+    pub(in crate::broker) fn check_sweeps(&mut self, effects: &mut Vec<Effect>) {
+        self.sweeps.budget = BUDGET;
+        for (key, end) in self.due_sweeps() {
+            if let Some(sweep) = self.begin_sweep(key, end) {
+                self.sweeps.paused.insert(key, sweep);
+            }
+        }
+        self.sweep_on(effects);
+    }
 
-/// Starts the next read, if one may start.
-pub(in crate::broker) fn sweep_on(&mut self, effects: &mut Vec<Effect>) {
-while !self.is_batch_full() && let Some(sweep) = self.sweeps.next_turn(self.outbox.committed()) { self.continue_sweep(sweep, effects); } }
+    /// Starts the next read, if one may start.
+    pub(in crate::broker) fn sweep_on(&mut self, effects: &mut Vec<Effect>) {
+        while !self.is_batch_full()
+            && let Some(sweep) = self.sweeps.next_turn(self.outbox.committed())
+        {
+            self.continue_sweep(sweep, effects);
+        }
+    }
 
-fn continue_sweep(&mut self, mut sweep: Sweep, effects: &mut Vec<Effect>) {
-let Some(feed) = self.feeds.get_mut(sweep.feed) else {
+    fn continue_sweep(&mut self, mut sweep: Sweep, effects: &mut Vec<Effect>) {
+        let Some(feed) = self.feeds.get_mut(sweep.feed) else {
             return;
         };
         if is_read(feed) || feed.backlog.loading().is_some() {
@@ -111,7 +132,11 @@ let Some(feed) = self.feeds.get_mut(sweep.feed) else {
             let is_complete = feed.backlog.visible >= sweep.end;
             let due_ms = if is_complete { sweep.due_ms } else { 0 };
             let rest_ms = ((sweep.cost / COST_PER_REST_MS) as u64).min(REST_MS_MAX);
-feed.backlog.sweep_due_ms = feed.backlog.sweep_due_ms.min(due_ms).max(self.now_ms + rest_ms);
+            feed.backlog.sweep_due_ms = feed
+                .backlog
+                .sweep_due_ms
+                .min(due_ms)
+                .max(self.now_ms + rest_ms);
             return;
         };
         if from > sweep.cursor {
@@ -138,12 +163,8 @@ feed.backlog.sweep_due_ms = feed.backlog.sweep_due_ms.min(due_ms).max(self.now_m
         self.sweeps.current = Some(sweep);
     }
 
-
-
-
-
     /// The next feeds that are due, and where their sweeps end.
-fn due_sweeps(&mut self) -> Vec<(Key<Feed>, u64)> {
+    fn due_sweeps(&mut self) -> Vec<(Key<Feed>, u64)> {
         let (now_ms, topics) = (self.now_ms, &self.topics);
         // Up to where the store has what a subscription took no notice of.
         let end = |key: Key<Feed>, feed: &Feed| match &feed.owner {
@@ -164,11 +185,16 @@ fn due_sweeps(&mut self) -> Vec<(Key<Feed>, u64)> {
             }
         };
         let current = self.sweeps.current.as_ref().map(|sweep| sweep.feed);
-self.feeds.look_on(&mut self.sweeps.next_feed, LOOKS_MAX).filter(|(key, feed)| !is_read(feed) && is_due(*key, feed))
-.filter(|(key, _)| Some(*key) != current && !self.sweeps.paused.contains_key(key)).map(|(key, feed)| (key, end(key, feed))).collect() }
+        self.feeds
+            .look_on(&mut self.sweeps.next_feed, LOOKS_MAX)
+            .filter(|(key, feed)| !is_read(feed) && is_due(*key, feed))
+            .filter(|(key, _)| Some(*key) != current && !self.sweeps.paused.contains_key(key))
+            .map(|(key, feed)| (key, end(key, feed)))
+            .collect()
+    }
 
-fn begin_sweep(&mut self, key: Key<Feed>, end: u64) -> Option<Sweep> {
-let feed = &mut self.feeds[key];
+    fn begin_sweep(&mut self, key: Key<Feed>, end: u64) -> Option<Sweep> {
+        let feed = &mut self.feeds[key];
         feed.catch_up(end, &mut self.memory);
         let backlog = &mut feed.backlog;
         if backlog.loading().is_some() {
@@ -198,16 +224,23 @@ let feed = &mut self.feeds[key];
         key: Key<Feed>,
         (pairs, more): (Vec<(Bytes, Bytes)>, bool),
     ) {
-        let (count, bytes) = (pairs.len(), pairs.iter().map(|(_, value)| value.len()).sum::<usize>());
-let expired = self.sweep_read(pairs, more);
-let mut cost = count + bytes / BYTES_PER_COST;
-if more && expired.len() > count / 2 { (cost, self.sweeps.awaited) = (0, self.outbox.number()); self.outbox.urge(); }
-self.sweeps.budget = self.sweeps.budget.saturating_sub(cost + READ_COST);
+        let (count, bytes) = (
+            pairs.len(),
+            pairs.iter().map(|(_, value)| value.len()).sum::<usize>(),
+        );
+        let expired = self.sweep_read(pairs, more);
+        let mut cost = count + bytes / BYTES_PER_COST;
+        if more && expired.len() > count / 2 {
+            (cost, self.sweeps.awaited) = (0, self.outbox.number());
+            self.outbox.urge();
+        }
+        self.sweeps.budget = self.sweeps.budget.saturating_sub(cost + READ_COST);
         for (sequence, message) in expired {
             let source = Source::Feed(key);
             self.tell_message(Fate::Expired, source, &message);
             let (removal, _) = self.bury(source, sequence, &message, &Cause::Expired);
             self.count_removal(removal, source, &message);
+            self.clients.crashes.forget(key, sequence);
         }
         if let Some(feed) = self.feeds.get_mut(key) {
             feed.gone.read_ends(token, self.outbox.committed());
@@ -215,10 +248,8 @@ self.sweeps.budget = self.sweeps.budget.saturating_sub(cost + READ_COST);
         let Some(mut sweep) = self.sweeps.current.take() else {
             return;
         };
-sweep.cost += if more { cost } else { 0 }; self.sweeps.paused.insert(sweep.feed, sweep); else {
-            // Others have their turn.
-            self.sweeps.paused.insert(sweep.feed, sweep);
-        }
+        sweep.cost += if more { cost } else { 0 };
+        self.sweeps.paused.insert(sweep.feed, sweep);
     }
 
     /// Gives what had expired, and is deleted now.

@@ -53,6 +53,7 @@ impl Clients {
     #[inline]
     pub(super) fn is_paced(&self, consumer: &Subscription) -> bool {
         let ahead_max = match consumer.supply {
+            _ if consumer.has_isolated() => 0,
             _ if self.drain.step != DrainStep::Off => 1,
             Supply::Spreading => SPREADING_AHEAD_MAX,
             Supply::Unlimited => return false,

@@ -150,6 +150,14 @@ fn describe(status: &wire::DestinationStatus, stall: &Stall) -> wire::Problem {
             ),
             "Find out why the consumer fails. The policy's redelivery_delay sets the time between attempts.",
         ),
+        Stall::CrashingMessage { id, crashes } => (
+            "crashing_message",
+            "warning",
+            format!(
+                "Consumers lost their connection {crashes} times with the message {id:?}, so it is delivered alone."
+            ),
+            "Move or delete that message, or set the policy consumer_crashes_max to dead-letter it.",
+        ),
         Stall::Prepared { messages: count } => (
             "prepared_transaction",
             "warning",

@@ -28,7 +28,7 @@ impl Broker {
                     .depth()
                     .saturating_sub(feed.backlog.open().len() as u64);
                 stalls.extend(self.dispatch_stall(feed, waiting, target));
-                stalls.extend(self.holds(feed, target));
+                stalls.extend(self.holds(key, target));
             }
             Target::Topic(key) => {
                 let topic = &self.topics[key];
@@ -115,7 +115,8 @@ impl Broker {
     }
 
     /// Messages that have been taken from the backlog but are with no consumer.
-    fn holds(&self, feed: &Feed, target: Target) -> Vec<Stall> {
+    fn holds(&self, key: Key<Feed>, target: Target) -> Vec<Stall> {
+        let feed = &self.feeds[key];
         let owners = feed.groups.held_by_owner();
         let full = owners.filter(|(owner, _)| !self.head(*owner).can_take());
         let groups = full
@@ -125,6 +126,7 @@ impl Broker {
                 messages,
             });
         let mut stalls: Vec<Stall> = groups.collect();
+        stalls.extend(self.clients.crashes.stalls(key, feed).take(NAMED_MAX));
         if let messages @ 1.. = feed.failed.waiting_count() {
             stalls.push(Stall::RedeliveryDelay { messages });
         }
@@ -162,7 +164,7 @@ impl Broker {
         let stalls = feeds.into_iter().map(|(depth, key)| {
             let feed = &self.feeds[key];
             let messages = depth.saturating_sub(feed.backlog.open().len() as u64);
-            let mut stalls = self.holds(feed, target);
+            let mut stalls = self.holds(key, target);
             stalls.extend(match &feed.owner {
                 Owner::Durable(durable) if feed.consumers.is_empty() => {
                     let own = (&durable.record.client_id, &durable.record.name);

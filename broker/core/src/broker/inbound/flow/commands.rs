@@ -73,6 +73,7 @@ pub(super) fn passes(command: &Command) -> bool {
         | Command::Written { .. }
         | Command::Withdraw { .. }
         | Command::SetPrincipal(_)
+        | Command::Lost
         | Command::Bridge(_)
         | Command::Recover { .. } => true,
         Command::Mqtt(_) => released_id(command).is_none(),
@@ -123,6 +124,7 @@ pub(in crate::broker) fn bytes(command: &Command) -> usize {
         | Command::Body(_)
         | Command::Withdraw { .. }
         | Command::SetPrincipal(_)
+        | Command::Lost
         | Command::Bridge(_)
         | Command::Mqtt(_)
         | Command::Flush { .. } => cost(0),

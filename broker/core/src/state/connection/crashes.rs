@@ -1,0 +1,213 @@
+//! Isolates a message that keeps crashing its consumers.
+//!
+//! When a connection is lost, the oldest unacknowledged message of each consumer is suspected. After repeated crashes,
+//! nothing follows it to its consumer, and no other suspect to its connection. That ends after a time, because the
+//! consumer may be waiting for a full batch.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{Clients, Connection, Source, Subscription};
+use crate::ClientKind;
+use crate::api::admin::Stall;
+use crate::api::command::AcknowledgeMode;
+use crate::api::ids::DeliveryId;
+use crate::state::entry::Entry;
+use crate::state::queue::feed::Feed;
+use crate::util::slab::Key;
+
+const CRASHES_BEFORE_ISOLATION: u32 = 3;
+
+/// The first isolation lasts this long, and each further crash doubles it.
+const ISOLATION_MS: u64 = 2_000;
+const DOUBLINGS_MAX: u32 = 8;
+
+/// A suspect is forgotten after at least this many crashes with other messages.
+const SUSPECTS_KEPT: u64 = 10_000;
+const ID_BYTES_MAX: usize = 256;
+
+#[derive(Debug, Default)]
+struct Suspect {
+    id: String,
+    crashes: u32,
+    /// [`Crashes::total`] at its last crash.
+    latest: u64,
+}
+
+#[derive(Debug)]
+struct Isolation {
+    consumer: Key<Subscription>,
+    since_ms: u64,
+    duration_ms: u64,
+    /// Feeds whose next message is another suspect for this connection.
+    waiting: BTreeSet<Key<Feed>>,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Crashes {
+    suspects: BTreeMap<(Key<Feed>, u64), Suspect>,
+    isolations: BTreeMap<Key<Connection>, Isolation>,
+    total: u64,
+}
+
+/// A message that was alone with a consumer that crashed.
+#[derive(Debug)]
+pub(crate) struct Culprit {
+    pub(crate) feed: Key<Feed>,
+    pub(crate) consumer: Key<Subscription>,
+    pub(crate) delivery: DeliveryId,
+    pub(crate) crashes: u32,
+}
+
+impl Crashes {
+    fn count(&mut self, feed: Key<Feed>, entry: &Entry) -> u32 {
+        self.total += 1;
+        if self.total.is_multiple_of(SUSPECTS_KEPT) {
+            self.suspects
+                .retain(|_, it| it.latest + SUSPECTS_KEPT >= self.total);
+        }
+        let (suspect, id) = (
+            self.suspects.entry((feed, entry.sequence)).or_default(),
+            &entry.message.id,
+        );
+        id[..id.floor_char_boundary(ID_BYTES_MAX)].clone_into(&mut suspect.id);
+        (suspect.crashes, suspect.latest) = (suspect.crashes.saturating_add(1), self.total);
+        suspect.crashes
+    }
+
+    #[inline]
+    fn isolation_ms(&self, feed: Key<Feed>, sequence: u64) -> Option<u64> {
+        let crashes = self.suspects.get(&(feed, sequence))?.crashes;
+        Some(
+            ISOLATION_MS
+                << crashes
+                    .checked_sub(CRASHES_BEFORE_ISOLATION)?
+                    .min(DOUBLINGS_MAX),
+        )
+    }
+
+    #[inline]
+    pub(crate) fn forget(&mut self, feed: Key<Feed>, sequence: u64) {
+        if !self.suspects.is_empty() {
+            self.suspects.remove(&(feed, sequence));
+        }
+    }
+
+    pub(crate) fn stalls(&self, key: Key<Feed>, feed: &Feed) -> impl Iterator<Item = Stall> {
+        let all = self.suspects.range((key, 0)..=(key, u64::MAX));
+        all.filter(|((_, sequence), it)| {
+            it.crashes >= CRASHES_BEFORE_ISOLATION && feed.is_alive(*sequence)
+        })
+        .map(|(_, it)| Stall::CrashingMessage {
+            id: it.id.clone(),
+            crashes: it.crashes,
+        })
+    }
+}
+
+impl Subscription {
+    #[inline]
+    pub(super) fn has_isolated(&self) -> bool {
+        self.isolated
+            .is_some_and(|it| self.outstanding.contains_key(&it))
+    }
+}
+
+impl Clients {
+    /// Counts a lost connection against the first message of each of its consumers.
+    pub(crate) fn note_crash(&mut self, key: Key<Connection>) -> Vec<Culprit> {
+        let (connection, mut culprits) = (&self.connections[key], Vec::new());
+        for &consumer in connection.subscriptions.values() {
+            let subscription = &self.subscriptions[consumer];
+            if connection.peer.kind != ClientKind::Bridge
+                && subscription.stream.is_none()
+                && subscription.mode != AcknowledgeMode::Auto
+                && let Some((&delivery, entry)) = subscription.outstanding.first_key_value()
+                && let Source::Feed(feed) = subscription.source_of(entry)
+            {
+                let crashes = self.crashes.count(feed, entry);
+                if subscription.has_isolated() && subscription.outstanding.len() == 1 {
+                    culprits.push(Culprit {
+                        feed,
+                        consumer,
+                        delivery,
+                        crashes,
+                    });
+                }
+            }
+        }
+        culprits
+    }
+
+    /// Whether a suspect must wait until the consumer's connection has finished another.
+    #[inline]
+    pub(crate) fn defers_suspect(
+        &mut self,
+        feed: Key<Feed>,
+        entry: &Entry,
+        to: Key<Subscription>,
+    ) -> bool {
+        if entry.deliveries > 0
+            && self.crashes.isolation_ms(feed, entry.sequence).is_some()
+            && self.subscriptions[to].drained.is_none()
+            && let Some(isolation) = self
+                .crashes
+                .isolations
+                .get_mut(&self.subscriptions[to].connection)
+        {
+            isolation.waiting.insert(feed);
+            return true;
+        }
+        false
+    }
+
+    /// Begins an isolation if the last delivery was that of a suspect.
+    pub(crate) fn isolate(
+        &mut self,
+        (feed, sequence): (Key<Feed>, u64),
+        to: Key<Subscription>,
+        now_ms: u64,
+    ) {
+        let consumer = self.subscriptions[to].head().unwrap_or(to);
+        let subscription = &mut self.subscriptions[consumer];
+        if let Some(duration_ms) = self.crashes.isolation_ms(feed, sequence)
+            && subscription.stream.is_none()
+            && !self
+                .crashes
+                .isolations
+                .contains_key(&subscription.connection)
+        {
+            subscription.isolated = Some(DeliveryId(self.last_delivery));
+            let isolation = Isolation {
+                consumer,
+                since_ms: now_ms,
+                duration_ms,
+                waiting: BTreeSet::new(),
+            };
+            self.crashes
+                .isolations
+                .insert(subscription.connection, isolation);
+        }
+    }
+
+    /// Returns the feeds and consumers that can continue.
+    pub(crate) fn end_isolations(
+        &mut self,
+        now_ms: u64,
+    ) -> (BTreeSet<Key<Feed>>, BTreeSet<Key<Subscription>>) {
+        let (mut feeds, mut consumers) = (BTreeSet::new(), BTreeSet::new());
+        self.crashes.isolations.retain(|_, isolation| {
+            if let Some(consumer) = self.subscriptions.get_mut(isolation.consumer) {
+                if consumer.has_isolated()
+                    && now_ms.abs_diff(isolation.since_ms) < isolation.duration_ms
+                {
+                    return true;
+                }
+                consumer.isolated = None;
+                consumers.insert(isolation.consumer);
+            }
+            feeds.append(&mut isolation.waiting);
+            false
+        });
+        (feeds, consumers)
+    }
+}
