@@ -24,6 +24,7 @@ use crate::state::mqtt::Mqtt;
 use crate::state::network::Network;
 use crate::state::outbox::{Outbox, Safe};
 use crate::state::queue::feed::{Feed, Lane};
+use crate::state::reached::ReachedLimits;
 use crate::state::statistics::Traffic;
 use crate::state::topic::Topic;
 use crate::state::transaction::Transaction;
@@ -126,6 +127,7 @@ pub struct Broker {
     network: Network,
     producers: Producers,
     quotas: QuotaUsage,
+    reached: ReachedLimits,
     redeliveries: Redeliveries,
     shared: SharedSubscriptions,
     slow: SlowConsumers,
@@ -252,6 +254,7 @@ impl Broker {
         effects: &mut Vec<Effect>,
     ) {
         self.audit_refusal(id, &refusal, effects);
+        self.reached.note_refusal(&refusal, self.now_ms);
         effects.push(Effect::Refused {
             connection: id,
             receipt,
@@ -272,7 +275,10 @@ impl Broker {
         // A session's own rejection must count wherever a later `Written` does, which would consume the message.
         let is_last = matches!(
             command,
-            Command::Disconnect | Command::Written { .. } | Command::SetPrincipal(_) | Command::Lost
+            Command::Disconnect
+                | Command::Written { .. }
+                | Command::SetPrincipal(_)
+                | Command::Lost
         ) || matches!(&command, Command::Acknowledge(it) if it.cause.is_some() && it.receipt.is_none());
         let connection = match self.clients.by_id.get(&id).copied() {
             Some(connection) if self.clients.connections[connection].is_over && !is_last => {
@@ -329,7 +335,7 @@ impl Broker {
             Command::Connect { .. } => return Err(Refusal::AlreadyConnected),
             Command::Disconnect => self.disconnect(connection, effects),
             Command::Lost => self.lose(connection, effects),
-Command::Send(send) => self.send(connection, send, effects)?,
+            Command::Send(send) => self.send(connection, send, effects)?,
             Command::Subscribe(subscribe) => {
                 self.subscribe_within_quota(connection, &subscribe, effects)?
             }
@@ -549,7 +555,8 @@ fn is_patient(command: &Command) -> bool {
         | Command::Xa(_)
         | Command::Recover { .. }
         | Command::Body(_)
-        | Command::SetPrincipal(_) | Command::Lost
+        | Command::SetPrincipal(_)
+        | Command::Lost
         | Command::Flush { .. } => false,
     }
 }
@@ -582,7 +589,8 @@ fn transaction_of(command: &Command) -> Option<TransactionId> {
         | Command::Body(_)
         | Command::Bridge(_)
         | Command::Mqtt(_)
-        | Command::SetPrincipal(_) | Command::Lost
+        | Command::SetPrincipal(_)
+        | Command::Lost
         | Command::Flush { .. } => None,
     }
 }
@@ -615,7 +623,8 @@ pub(crate) fn owed(command: &Command) -> Option<Receipt> {
         Command::Disconnect
         | Command::Written { .. }
         | Command::Withdraw { .. }
-        | Command::SetPrincipal(_) | Command::Lost
+        | Command::SetPrincipal(_)
+        | Command::Lost
         | Command::Body(_) => None,
     }
 }

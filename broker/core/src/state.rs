@@ -14,6 +14,7 @@ pub(crate) mod mqtt;
 pub(crate) mod network;
 pub(crate) mod outbox;
 pub(crate) mod queue;
+pub(crate) mod reached;
 pub(crate) mod selector_index;
 pub(crate) mod spill;
 pub(crate) mod statistics;

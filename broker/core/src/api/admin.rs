@@ -301,11 +301,21 @@ pub struct Totals {
     pub dead_letters: u64,
     pub blocked_producers: u64,
     pub rejecting_duplicates: u64,
+    pub reached_limits: Vec<ReachedLimit>,
     pub memory_bytes: u64,
     pub memory_bytes_max: u64,
     pub store_bytes: u64,
     pub store_bytes_max: u64,
     pub temp_bytes_max: u64,
+}
+
+/// The fields of `ReachedLimit` in `admin.proto`.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct ReachedLimit {
+    pub limit: &'static str,
+    pub remedy: &'static str,
+    pub count: u64,
+    pub last_ms: u64,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]

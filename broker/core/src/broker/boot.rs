@@ -61,6 +61,7 @@ use crate::state::network::Network;
 use crate::state::outbox::Outbox;
 use crate::state::queue::feed::{Cursors, Durable, Feed, Owner, Queue};
 use crate::state::queue::marks::Marks;
+use crate::state::reached::ReachedLimits;
 use crate::state::statistics::Traffic;
 use crate::state::topic::Topic;
 use crate::state::topic::collection::{Collection, DurableKey};
@@ -309,6 +310,7 @@ impl Broker {
             flow: Flow::default(),
             producers: Producers::default(),
             quotas: QuotaUsage::default(),
+            reached: ReachedLimits::default(),
             duplicates,
             discards: Discards::default(),
             agenda: Agenda::new(std::mem::take(&mut records.scheduled)),

@@ -361,6 +361,12 @@ impl Writer<'_> {
         });
         self.table(DURABLE, &durables.collect::<Vec<_>>())?;
         self.table(BROKER, &[([], totals)])?;
+        let reached = totals
+            .reached_limits
+            .iter()
+            .map(|it| ([("limit", it.limit.as_str())], Count(it.count)));
+        let help = "Times that a limit refused or slowed something.";
+        self.family(("limits_reached", Counter, help), reached)?;
         self.network(status.network.as_ref().unwrap_or(&NetworkStatus::default()))?;
         let discarded = status.discarded.iter();
         let discarded = discarded.map(|one| ([("reason", &*one.reason)], Count(one.count)));

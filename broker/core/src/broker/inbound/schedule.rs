@@ -23,6 +23,7 @@ use crate::state::agenda::overdue::Wait;
 use crate::state::body::external_bytes;
 use crate::state::discard::DiscardReason;
 use crate::state::outbox::Safe;
+use crate::state::reached;
 use crate::state::transaction::{Plan, Prepared, Target};
 use crate::util::time_zone::TimeZone;
 
@@ -327,6 +328,7 @@ impl Broker {
                 overdue.is_catching_up(destination_of(&record))
             };
             if is_next && !self.come_due(place, bytes, record, effects) {
+                self.reached.note(reached::OVERDUE, self.now_ms);
                 self.agenda.overdue.scanned(place);
                 return self
                     .agenda

@@ -14,6 +14,7 @@ use crate::state::entry::{Entry, Held};
 use crate::state::outbox::Touched;
 use crate::state::queue::feed::{Feed, Lane, Owner};
 use crate::state::queue::groups;
+use crate::state::reached;
 use crate::state::transaction::Target;
 use crate::util::slab::Key;
 
@@ -160,6 +161,7 @@ impl Broker {
                 || self.clients.room(owner, &self.limits, &self.memory) != Room::Free
         });
         if waits && !feed.groups.has_room(&self.limits) {
+            self.reached.note(reached::GROUP_BACKLOG, self.now_ms);
             if let Lane::Selected(view) = lane {
                 feed.views.stir(view);
             }
@@ -175,8 +177,12 @@ impl Broker {
             feed.groups
                 .assign((group, entry.sequence), to, &mut self.memory);
             let is_unfinished = |it| feed.backlog.is_open(it) && !feed.failed.is_waiting(it);
-            feed.groups
-                .trim(is_unfinished, &self.limits, &mut self.memory);
+            if feed
+                .groups
+                .trim(is_unfinished, &self.limits, &mut self.memory)
+            {
+                self.reached.note(reached::GROUPS, self.now_ms);
+            }
         }
         if waits {
             feed.groups.hold(to, entry, &mut self.memory);
@@ -339,6 +345,7 @@ impl Broker {
         let feed = &mut self.feeds[key];
         feed.weigh_marks(self.limits.durable_marks_max);
         if feed.waits_for_marks(self.limits.durable_marks_max) {
+            self.reached.note(reached::MARKS, self.now_ms);
             return Next::Wait;
         }
         let Some(entry) = feed.ready(lane) else {
@@ -362,6 +369,7 @@ impl Broker {
             return Next::Expired;
         }
         if is_delay_full && entry.failures == 0 {
+            self.reached.note(reached::REDELIVERIES, self.now_ms);
             return Next::Wait;
         }
         if is_stored && sequence >= feed.dispatched.committed {

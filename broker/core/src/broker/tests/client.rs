@@ -206,3 +206,34 @@ fn who_connects_again_takes_the_place_of_its_last_connection() {
     connect_named(&mut harness, D, "ID:a", "me");
     assert_eq!(harness.replaced, [A]);
 }
+
+#[test]
+fn producers_and_scheduler_requests_beyond_their_limits_are_refused_and_counted() {
+    let mut harness = Harness::connected(Limits {
+        connection_producers_max: 1,
+        schedule_errands_max: 1,
+        ..Limits::default()
+    });
+    for name in ["a", "b", "c"] {
+        harness.step(
+            A,
+            Command::Produce {
+                producer: name.into(),
+                destination: None,
+                receipt: None,
+            },
+        );
+        let request = message("/topic/ActiveMQ.Scheduler.Management", "");
+        harness.send_with(
+            A,
+            with_header(request, "AMQ_SCHEDULER_ACTION", "REMOVEALL"),
+            |_| {},
+        );
+    }
+    let reached = harness.broker.totals().reached_limits;
+    assert_eq!(
+        reached.iter().map(|it| it.count).collect::<Vec<_>>(),
+        [2, 2],
+        "{reached:?}"
+    );
+}

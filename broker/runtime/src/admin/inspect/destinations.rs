@@ -190,6 +190,11 @@ impl AdminHandle {
                 scheduled: totals.scheduled,
                 dead_letters: totals.dead_letters,
                 blocked_producers: totals.blocked_producers,
+                reached_limits: totals
+                    .reached_limits
+                    .into_iter()
+                    .map(reached_limit)
+                    .collect(),
                 rejecting_duplicates: totals.rejecting_duplicates,
                 memory_bytes: totals.memory_bytes,
                 memory_bytes_max: totals.memory_bytes_max,
@@ -260,4 +265,13 @@ fn sort_key(name: &str) -> Result<Option<SortKey>, AdminError> {
             )));
         }
     }))
+}
+
+fn reached_limit(reached: replicamq_core::admin::ReachedLimit) -> wire::ReachedLimit {
+    wire::ReachedLimit {
+        limit: reached.limit.to_owned(),
+        remedy: reached.remedy.to_owned(),
+        count: reached.count,
+        last_ms: reached.last_ms,
+    }
 }

@@ -15,6 +15,7 @@ use crate::base::identity::broker_name;
 pub(in crate::admin) const LAG_MS_MAX: u64 = 5_000;
 
 const NEARLY_FULL_PERCENT: u128 = 90;
+const LIMIT_SHOWN_MS: u64 = 10 * 60_000;
 
 /// So many elections within the window are too many. A rolling restart of three nodes causes at most three.
 const ELECTIONS_FREQUENT: usize = 4;
@@ -289,6 +290,15 @@ impl Problems {
     }
 
     fn of_usage(&mut self, totals: &wire::BrokerTotals) {
+        let since_ms = clock::unix_ms().saturating_sub(LIMIT_SHOWN_MS);
+        for reached in totals
+            .reached_limits
+            .iter()
+            .filter(|it| it.last_ms >= since_ms)
+        {
+            let summary = format!("A limit was reached: {}.", reached.limit);
+            self.add(INFO, "limit_reached", summary, &sentence(&reached.remedy));
+        }
         if let count @ 1.. = totals.rejecting_duplicates {
             let summary = format!(
                 "Clients reject redelivered messages of {count} queue(s) or subscription(s) as duplicates. The messages wait for another connection."
