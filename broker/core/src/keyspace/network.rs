@@ -36,6 +36,10 @@ pub(crate) struct PeerRecord {
     /// Its first id, which names its proxy subscriptions; empty if it has had no other.
     #[prost(string, tag = "7")]
     pub(crate) first_id: String,
+    /// Durable subscriptions are announced to it with their client id in their name. An ActiveMQ that knew an
+    /// earlier release holds messages under the plain names, and so keeps those.
+    #[prost(bool, tag = "8")]
+    pub(crate) qualifies_names: bool,
 }
 
 #[derive(Clone, PartialEq, Eq, prost::Message)]

@@ -311,8 +311,16 @@ impl Broker {
         self.network.links.get_mut(&key)?.announced.as_mut()
     }
 
-    fn emit(&mut self, key: Key<Connection>, event: BridgeEvent, effects: &mut Vec<Effect>) {
+    fn emit(&mut self, key: Key<Connection>, mut event: BridgeEvent, effects: &mut Vec<Effect>) {
         let link = &self.network.links[&key];
+        // Without conduit subscriptions, ActiveMQ creates them all under the client id of its bridge.
+        if let BridgeEvent::Added(demand) | BridgeEvent::Removed(demand) = &mut event
+            && let DemandId::Durable { client_id, name } = &mut demand.id
+            && !link.bridge.options.conduit_subscriptions
+            && self.network.peers[link.peer].record.qualifies_names
+        {
+            *name = format!("{name}_{client_id}_{}", client_id.len());
+        }
         let is_change = event != BridgeEvent::Synchronized;
         self.network.peers[link.peer].counters.demand_sent += u64::from(is_change);
         effects.push(Effect::Bridge {

@@ -33,8 +33,15 @@ impl Broker {
             *peer
         } else {
             self.make_room_for_peer()?;
+            let qualifies_names = !remote.is_replicamq
+                && self
+                    .network
+                    .peers
+                    .iter()
+                    .all(|(_, it)| it.record.name != remote.name || it.record.qualifies_names);
             let record = PeerRecord {
                 id: remote.id.clone(),
+                qualifies_names,
                 ..PeerRecord::default()
             };
             self.network.add_peer(self.network.last_peer + 1, record)
