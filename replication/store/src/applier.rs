@@ -2,9 +2,9 @@
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender};
+use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use replicamq_log::{Floor, Index, LogError};
@@ -20,6 +20,9 @@ use crate::{FatalError, Load, Pressure, StoreEvent};
 use replicamq_log::pace::Pace;
 
 const UPKEEP_EVERY: Duration = Duration::from_secs(1);
+
+/// Pending deletions reach RocksDB within about this time.
+const DELETIONS_EVERY: Duration = Duration::from_secs(3);
 
 /// Space that a flush needs in addition to the pending changes.
 const FLUSH_OVERHEAD_BYTES: u64 = 64 << 10;
@@ -65,6 +68,7 @@ impl Applier {
 
     fn serve(&mut self, commands: &Receiver<Command>) -> Result<(), FatalError> {
         let mut pace = Pace::new(UPKEEP_EVERY);
+        let mut deletions = Pace::new(DELETIONS_EVERY);
         let mut waiting = VecDeque::new();
         loop {
             if waiting.is_empty() {
@@ -93,6 +97,12 @@ impl Applier {
             }
             if is_due {
                 self.flush_if_space_is_low()?;
+                if deletions.due()
+                    && self.progress.space.pressure() == Pressure::None
+                    && self.pending.deletes_much()
+                {
+                    self.write()?;
+                }
             }
         }
         self.write()?;
@@ -181,6 +191,13 @@ impl Applier {
     /// RocksDB gets what is pending.
     fn write(&mut self) -> Result<(), FatalError> {
         self.progress.space.measure(self.pending.bytes() as u64);
+        // The lock keeps the collector from compacting a range before RocksDB has its deletions.
+        let mut deletions = self
+            .progress
+            .deletions
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        self.pending.note_deletions(&mut deletions);
         let mut changes = self.pending.take();
         if let Some(voters) = self.voters.take() {
             self.table.put_voters(&mut changes, &voters);

@@ -15,6 +15,7 @@ mod aside;
 mod backup;
 mod budget;
 mod damage;
+mod deletions;
 mod directory;
 mod error;
 mod event;

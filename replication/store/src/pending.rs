@@ -14,6 +14,7 @@ use replicamq_proto::store::v1::{Batch, DeleteRange, Put};
 use rocksdb::WriteBatch;
 use smallvec::SmallVec;
 
+use crate::deletions::Deletions;
 use crate::{FatalError, Load};
 
 /// What a change takes beside its value, about.
@@ -26,6 +27,9 @@ const COPIED_BYTES_MAX: usize = 512;
 /// RocksDB flushes, and then each of its write buffers holds a whole write.
 const LARGE_BYTES_MIN: usize = 8 << 10;
 const LARGE_WEIGHT: usize = 4;
+
+/// So many values can take 16 MiB.
+const DELETES_MANY: usize = 32;
 
 /// Most keys are short.
 type Key = SmallVec<[u8; 16]>;
@@ -193,6 +197,28 @@ impl Pending {
             }
         }
         batch
+    }
+
+    fn deleted_keys(&self) -> impl Iterator<Item = &Key> {
+        let deleted = self
+            .keys
+            .iter()
+            .filter(|(_, change)| matches!(change, Change::Delete));
+        deleted.map(|(key, _)| key)
+    }
+
+    /// Whether writing it could free much space or speed up reads.
+    pub(crate) fn deletes_much(&self) -> bool {
+        !self.ranges.is_empty() || self.deleted_keys().nth(DELETES_MANY).is_some()
+    }
+
+    pub(crate) fn note_deletions(&self, deletions: &mut Deletions) {
+        for (from, to) in &self.ranges {
+            deletions.add_range(from, to);
+        }
+        for key in self.deleted_keys() {
+            deletions.add_key(key);
+        }
     }
 }
 

@@ -1,7 +1,9 @@
-//! The thread that watches the volume, and compacts deleted messages away when space is low.
+//! The thread that watches the volume, and compacts deleted messages away: after a large deletion, and when space is low.
 //!
 //! A compaction frees its input only after it has written its output, so none is started without
 //! space for that output.
+
+mod collector;
 
 use std::convert::Infallible;
 use std::path::PathBuf;
@@ -12,6 +14,7 @@ use std::time::{Duration, Instant};
 
 use replicamq_log::pace::{self, Pace};
 
+use self::collector::Collector;
 use crate::store::Progress;
 use crate::table::Table;
 use crate::{Aside, Pressure, aside};
@@ -31,11 +34,13 @@ pub(crate) struct Reclaimer {
     /// The flushed sequence at the last attempt, and whether that attempt had space for any compaction.
     attempted: Option<(u64, bool)>,
     next_attempt: Instant,
+    collector: Collector,
 }
 
 impl Reclaimer {
     pub(crate) fn new(table: Arc<Table>, progress: Arc<Progress>, directory: PathBuf) -> Self {
         Self {
+            collector: Collector::new(&table),
             table,
             progress,
             directory,
@@ -87,7 +92,7 @@ impl Reclaimer {
             drop(self.table.set_compacting(has_space));
         }
         if !is_low {
-            return;
+            return self.collector.step(&self.table, &self.progress.deletions);
         }
         // Rewriting a table frees nothing while a backup or a snapshot still links to it.
         let pinned = aside::pinned_bytes(&self.directory).unwrap_or(0);

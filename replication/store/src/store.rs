@@ -8,15 +8,16 @@ use std::fs;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, RecvError, SyncSender, sync_channel};
+use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
 
 use replicamq_log::{Context, DiskError, Fill, Floor, Held, Index, Log, pace};
 use replicamq_quorum::{Entry, Epoch, EpochHistory, NodeId, Position, Recovered, Sequence};
 
 use crate::applier::{self, Applier};
+use crate::deletions::Deletions;
 use crate::directory::{Begun, Directory, Locked};
 use crate::error::is_unreadable;
 use crate::flush::FlushPolicy;
@@ -74,6 +75,7 @@ pub(crate) struct Progress {
     /// Replicas that the log waits for.
     pub(crate) holds: Arc<Holds>,
     pub(crate) space: Space,
+    pub(crate) deletions: Mutex<Deletions>,
 }
 
 /// What [`Store::open`] gives.
@@ -158,6 +160,7 @@ impl Store {
         let identity = directory.identity();
         let table = Arc::new(table);
         let progress = Progress {
+            deletions: Mutex::default(),
             submitted: AtomicU64::new(floor.applied.sequence.0),
             flushed: AtomicU64::new(floor.applied.sequence.0),
             waits_for_flush: AtomicU64::new(0),

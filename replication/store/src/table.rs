@@ -4,6 +4,7 @@
 //! the state after exactly that position.
 
 pub(crate) mod compaction;
+mod garbage;
 pub(crate) mod offline;
 
 use std::path::{Path, PathBuf};

@@ -242,7 +242,7 @@ fn what_queues_during_a_sync_goes_with_the_next() {
     let directory = tempfile::tempdir().unwrap();
     let (sender, events) = mpsc::channel();
     let (release, released) = sync_channel::<()>(0);
-    let released = std::sync::Mutex::new(released);
+    let released = Mutex::new(released);
     // Holds the log's thread after its first group, as a slow disk would.
     let notify = move |event| {
         sender.send(event).unwrap();

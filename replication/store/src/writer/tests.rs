@@ -141,6 +141,7 @@ fn run(sync: SyncMode, entries: Vec<Entry>, fault: impl Fn(&Worn)) -> (Vec<Store
         sync_observer: None,
         directory: Arc::clone(&opened),
         progress: Arc::new(Progress {
+            deletions: std::sync::Mutex::default(),
             submitted: AtomicU64::new(0),
             flushed: AtomicU64::new(0),
             waits_for_flush: AtomicU64::new(0),
