@@ -199,6 +199,10 @@ pub(in crate::run) fn store_options(
             options.retention_bytes = options.retention_bytes.min(budget.retention_bytes());
         }
     }
+    if config.limits.is_log_retention_default && config.cluster.is_none() && config.site.is_none() {
+        // No replica or standby site reads this log.
+        options.retention_bytes = options.retention_bytes.min(options.segment_bytes);
+    }
     options
 }
 
