@@ -91,7 +91,7 @@ struct Accepted {
 /// One client's side of the port.
 pub(super) struct Endpoint {
     context: Context,
-    remote: Remote,
+    pub(super) remote: Remote,
     /// Set if the client is beyond a connection limit.
     refusal: Option<String>,
     session: Mutex<Session>,

@@ -48,6 +48,10 @@ impl Batch {
         }
         self.reader
     }
+
+    pub(super) fn fingerprint(&self) -> u64 {
+        self.messages.first().map_or(0, Stored::fingerprint)
+    }
 }
 
 /// The parameters in the query of a `GetMessages` request.

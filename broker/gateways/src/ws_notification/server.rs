@@ -10,7 +10,9 @@ use hyper::server::conn::http1::Builder;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use replicamq::gateway::{Context, Remote, Reservation};
-use replicamq::http::{ACK_ID_HEADER, Outgoing, Responses, Socket, Transfer, Watched, watch};
+use replicamq::http::{
+    ACK_ID_HEADER, Outgoing, Responses, Socket, Transfer, Watched, is_forwarded, watch,
+};
 use replicamq_config::Transport;
 use tokio::net::TcpStream;
 use tokio::sync::Semaphore;
@@ -110,8 +112,12 @@ async fn serve_requests(
     endpoint: Endpoint,
 ) -> hyper::Result<()> {
     let (endpoint, responses) = (&endpoint, &responses);
-    let service = service_fn(|request| async move {
-        let (mut head, reply) = Box::pin(endpoint.respond(request)).await.into_parts();
+    let service = service_fn(|request: hyper::Request<_>| async move {
+        let is_proxy = is_forwarded(request.headers());
+        let (mut head, mut reply) = Box::pin(endpoint.respond(request)).await.into_parts();
+        if let Some(settlement) = &mut reply.settlement {
+            settlement.set_peer(endpoint.remote.address.ip(), is_proxy);
+        }
         head.headers
             .extend(reply.ack_id.map(|id| (ACK_ID_HEADER, id)));
         let time = endpoint::transfer_time(context, reply.text.len());

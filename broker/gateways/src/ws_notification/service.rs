@@ -276,9 +276,11 @@ impl Call<'_> {
         reply.reservation = reservation;
         if !batch.is_empty() {
             let acknowledge = |batch: Batch| drop(batch.acknowledge());
-            let (settlement, id) = pull_point
-                .acks
-                .hold(user, options.mode, batch, acknowledge)?;
+            let fingerprint = batch.fingerprint();
+            let (settlement, id) =
+                pull_point
+                    .acks
+                    .hold(user, options.mode, (batch, fingerprint), acknowledge)?;
             (reply.settlement, reply.ack_id) = (Some(settlement), id);
         }
         Ok(reply)

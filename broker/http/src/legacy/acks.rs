@@ -27,7 +27,10 @@ impl Acks {
         }
         let user = &admin.caller().principal.name;
         let acknowledge = |leases: Vec<Lease>| leases.into_iter().for_each(Lease::ack_nowait);
-        let (settlement, id) = self.0.hold(user, mode, leases, acknowledge)?;
+        let fingerprint = leases[0].fingerprint();
+        let (settlement, id) = self
+            .0
+            .hold(user, mode, (leases, fingerprint), acknowledge)?;
         response.extensions_mut().insert(settlement);
         if let Some(id) = id {
             let headers = response.headers_mut();

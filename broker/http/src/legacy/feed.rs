@@ -114,6 +114,10 @@ impl Lease {
         let acks: Vec<_> = self.messages.drain(..).map(Pulled::ack).collect();
         try_join_all(acks).await.map(drop)
     }
+
+    pub(super) fn fingerprint(&self) -> u64 {
+        self.messages.first().map_or(0, Pulled::fingerprint)
+    }
 }
 
 impl Drop for Lease {

@@ -30,7 +30,7 @@ use super::containment::{ContainingExecutor, respond};
 use super::{AdminHandle, grpc, tls};
 use crate::base::incoming::{Arrival, Incoming, listen_addresses};
 use crate::base::supervise::supervise;
-use crate::http::{Responses, Socket, Watched, watch};
+use crate::http::{Responses, Settlement, Socket, Watched, is_forwarded, watch};
 
 /// A connection without an authenticated request is closed after this time, to free its slot.
 const ADMISSION_TIMEOUT: Duration = Duration::from_secs(5);
@@ -262,8 +262,18 @@ async fn serve_requests(
         } else {
             &services.http
         };
+        let (address, is_proxy) = (
+            peer.address.ip(),
+            peer.is_proxied || is_forwarded(request.headers()),
+        );
         let response = respond(router.clone().oneshot(request), is_grpc);
-        let response = async move { response.await.unwrap_or_else(|never| match never {}) };
+        let response = async move {
+            let Ok(mut response) = response.await;
+            if let Some(settlement) = response.extensions_mut().get_mut::<Settlement>() {
+                settlement.set_peer(address, is_proxy);
+            }
+            response
+        };
         let response = Arc::clone(&services.budget).serve(Arc::clone(&responses), response);
         async move { Ok::<_, Infallible>(response.await) }
     });

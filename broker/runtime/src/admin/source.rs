@@ -11,15 +11,7 @@ use replicamq_config::utf8_or_latin1;
 
 use super::guard::ADMIN;
 use super::server::PeerInfo;
-
-/// Headers that only a proxy adds, besides `X-Forwarded-*`.
-const FORWARDING: [&str; 5] = [
-    "forwarded",
-    "via",
-    "x-real-ip",
-    "x-client-ip",
-    "true-client-ip",
-];
+use crate::http::is_forwarded;
 
 /// The source of a request.
 #[derive(Debug, Clone, Copy)]
@@ -33,9 +25,7 @@ pub struct Source {
 impl Source {
     /// The source of a request that came from `address`.
     pub fn of(request: &Parts, address: SocketAddr) -> Self {
-        let is_forwarded = request.headers.keys().any(|name| {
-            name.as_str().starts_with("x-forwarded") || FORWARDING.contains(&name.as_str())
-        });
+        let is_forwarded = is_forwarded(&request.headers);
         let is_proxied = request
             .extensions
             .get::<PeerInfo>()

@@ -1,5 +1,6 @@
 //! A consumer and further calls for a gateway that keeps its own state in the broker.
 
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
@@ -60,6 +61,13 @@ impl Stored {
 
     fn is_expired(&self) -> bool {
         (1..=clock::unix_ms()).contains(&self.0.message.expires_ms)
+    }
+
+    /// A hash that is the same for every delivery of the message.
+    pub fn fingerprint(&self) -> u64 {
+        let message = &self.0.message;
+        let identity = replicamq_core::provenance::identity(message);
+        BuildHasherDefault::<DefaultHasher>::new().hash_one((identity, &message.destination))
     }
 }
 

@@ -1,6 +1,7 @@
 //! The acknowledgement modes of an HTTP pull, and the responses that wait for a client's acknowledgement.
 
 use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -10,6 +11,7 @@ use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::sleep;
 
 use super::Settlement;
+use super::proxies::{Probe, Proxies};
 
 /// The response header with the id to acknowledge.
 pub const ACK_ID_HEADER: HeaderName = HeaderName::from_static("ack-id");
@@ -51,12 +53,15 @@ pub enum AckMode {
     Write,
     /// The client sent the response's id within this time after the response was written.
     Client(Duration),
+    /// The request chose no mode: like `Write` for a proxy, and like `Auto` otherwise.
+    Unspecified,
 }
 
 impl AckMode {
     /// Reads the parameters `ack` and `ackTimeout`.
     pub fn parse(mode: Option<&str>, timeout: Option<&str>) -> Result<Self, AckError> {
         match (mode.unwrap_or("auto"), timeout) {
+            (_, None) if mode.is_none() => Ok(Self::Unspecified),
             ("auto", None) => Ok(Self::Auto),
             ("write", None) => Ok(Self::Write),
             ("auto" | "write", Some(_)) => Err(AckError::Timeout),
@@ -78,6 +83,7 @@ struct State<T> {
     /// By user and id, with the timer.
     pending: BTreeMap<(String, u128), (T, AbortHandle)>,
     timers: JoinSet<()>,
+    proxies: Arc<Mutex<Proxies>>,
 }
 
 impl<T> Default for PendingAcks<T> {
@@ -85,6 +91,7 @@ impl<T> Default for PendingAcks<T> {
         Self(Arc::new(Mutex::new(State {
             pending: BTreeMap::new(),
             timers: JoinSet::new(),
+            proxies: Arc::default(),
         })))
     }
 }
@@ -95,17 +102,26 @@ impl<T: Send + 'static> PendingAcks<T> {
     }
 
     /// Returns the settlement for a response with `messages`, and the value of [`ACK_ID_HEADER`] if the client must
-    /// acknowledge. Otherwise the settlement calls `acknowledge`.
+    /// acknowledge. Otherwise the settlement calls `acknowledge`. `fingerprint` identifies the first message.
     pub fn hold(
         &self,
         user: &str,
         mode: AckMode,
-        messages: T,
+        (messages, fingerprint): (T, u64),
         acknowledge: fn(T),
     ) -> Result<(Settlement, Option<HeaderValue>), AckError> {
         let timeout = match mode {
             AckMode::Auto => {
                 return Ok((Settlement::on_receipt(move || acknowledge(messages)), None));
+            }
+            AckMode::Unspecified => {
+                let mut settlement = Settlement::on_receipt(move || acknowledge(messages));
+                settlement.probe = Some(Probe {
+                    proxies: Arc::clone(&self.state().proxies),
+                    client: (Ipv4Addr::UNSPECIFIED.into(), user.to_owned()),
+                    message: fingerprint,
+                });
+                return Ok((settlement, None));
             }
             AckMode::Write => {
                 return Ok((Settlement::on_write(move || acknowledge(messages)), None));
@@ -152,8 +168,14 @@ mod tests {
     #[tokio::test]
     async fn each_user_has_a_limit_that_an_acknowledgement_lifts() {
         let acks = PendingAcks::default();
-        let hold =
-            |user, number| acks.hold(user, AckMode::Client(Duration::from_mins(1)), number, drop);
+        let hold = |user, number| {
+            acks.hold(
+                user,
+                AckMode::Client(Duration::from_mins(1)),
+                (number, 0),
+                drop,
+            )
+        };
         let held: Vec<_> = (0..PENDING_MAX)
             .map(|number| hold("ann", number).unwrap())
             .collect();

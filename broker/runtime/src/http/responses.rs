@@ -5,12 +5,14 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::sync::Notify;
 use tokio::time::sleep;
 
+use super::proxies::Probe;
 use super::{Pace, TICK};
 
 /// How long after a response was written a reset still makes it fail.
@@ -24,6 +26,7 @@ pub struct Settlement {
     /// Shared because the extensions of a response must be `Clone`.
     action: Arc<Mutex<Option<Action>>>,
     awaits_receipt: bool,
+    pub(super) probe: Option<Probe>,
 }
 
 impl Settlement {
@@ -32,6 +35,7 @@ impl Settlement {
         Self {
             action: Arc::new(Mutex::new(Some(Box::new(action)))),
             awaits_receipt: true,
+            probe: None,
         }
     }
 
@@ -40,6 +44,14 @@ impl Settlement {
         Self {
             awaits_receipt: false,
             ..Self::on_receipt(action)
+        }
+    }
+
+    /// Unless the request chose a mode, a response to a proxy counts as received when it is written.
+    pub fn set_peer(&mut self, address: IpAddr, is_proxy: bool) {
+        if let Some(probe) = &mut self.probe {
+            probe.client.0 = address;
+            self.awaits_receipt = !is_proxy && !probe.is_for_proxy();
         }
     }
 
@@ -182,6 +194,14 @@ impl Responses {
     }
 
     pub(super) fn fail_all(&self) {
+        self.settle_if(|entry| {
+            let probe = entry
+                .transfer
+                .settlement
+                .as_ref()
+                .and_then(|it| it.probe.as_ref());
+            entry.stage == Stage::Written && probe.is_some_and(Probe::note_reset)
+        });
         self.state().entries.clear();
     }
 

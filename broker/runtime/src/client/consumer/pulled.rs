@@ -126,4 +126,9 @@ impl Pulled {
             Disposition::Accepted,
         )
     }
+
+    /// A hash that is the same for every delivery of the message.
+    pub fn fingerprint(&self) -> u64 {
+        self.stored.fingerprint()
+    }
 }
