@@ -109,6 +109,8 @@ pub struct Conversion {
     settings: Rendered,
     /// The top-level keys that are left out because of an undefined placeholder.
     unresolved_keys: Vec<&'static str>,
+    /// The file has no connector address, so its connectors are the defaults.
+    has_default_ports: bool,
     /// Sorted.
     entries: Vec<Entry>,
 }
@@ -158,6 +160,7 @@ fn convert_bytes(bytes: &[u8], path: &Path, context: &Context) -> Result<Convers
         preamble: render::preamble(path, &entries),
         settings,
         unresolved_keys,
+        has_default_ports: connectors::omits_addresses(&document, broker),
         entries,
     })
 }

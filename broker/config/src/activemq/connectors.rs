@@ -87,7 +87,7 @@ pub(super) fn translate(document: &Document, broker: &Element, out: &mut Output)
 }
 
 /// Whether the file has Amazon MQ's form, in which the service chooses the addresses. An empty list means no ports.
-fn omits_addresses(document: &Document, broker: &Element) -> bool {
+pub(super) fn omits_addresses(document: &Document, broker: &Element) -> bool {
     let connectors = document.objects(broker, "transportConnectors");
     let has = |name: &str| {
         broker.peek(name).is_some() || broker.children.iter().any(|it| it.name == name)
@@ -117,7 +117,7 @@ fn usual_connectors(document: &Document, broker: &Element, out: &mut Output) {
     }
     out.warning(
         broker,
-        "no <transportConnector> has a uri, so the usual ports open on 127.0.0.1 only; to serve other hosts, add users with --users-file and pass --openwire tcp://0.0.0.0:61616, and likewise --stomp, --amqp and --mqtt",
+        "no <transportConnector> has a uri, so the usual ports open on 127.0.0.1 only, unless a flag or variable sets a TLS connector; to serve other hosts, add users with --users-file and pass --openwire tcp://0.0.0.0:61616, and likewise --stomp, --amqp and --mqtt",
     );
     out.warning(broker, FOREIGN_ORIGINS);
 }

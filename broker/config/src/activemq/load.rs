@@ -212,6 +212,39 @@ fn yield_defaults(xml: &Keys, given: &mut Keys, origins: &mut Origins) {
     }
 }
 
+/// Ports that nobody asked for must neither bypass a TLS connector nor keep the broker from starting.
+fn limit_default_ports(xml: &mut Keys, given: &Keys) {
+    let lists = [
+        &given.openwire,
+        &given.stomp,
+        &given.amqp,
+        &given.mqtt,
+        &given.xmpp,
+        &given.ws_notification,
+    ];
+    let has_tls = lists
+        .into_iter()
+        .flatten()
+        .flat_map(|it| &it.0)
+        .any(|it| it.endpoint.transport.is_tls());
+    for list in [
+        &mut xml.openwire,
+        &mut xml.stomp,
+        &mut xml.amqp,
+        &mut xml.mqtt,
+    ]
+    .into_iter()
+    .flatten()
+    {
+        if has_tls {
+            list.0.clear();
+        }
+        for connector in &mut list.0 {
+            connector.options.protocols.overrides.is_optional = Some(true);
+        }
+    }
+}
+
 impl Conversion {
     /// The configuration that `serve` resolves with these flags and variables, provided that there are no `obstacles`.
     #[doc(hidden)]
@@ -235,7 +268,11 @@ impl Conversion {
 
     fn keys_for_serve(&self, given: &mut Keys, origins: &mut Origins) -> Result<Keys, Refusal> {
         yield_defaults(&self.keys(&mut Origins::default())?, given, origins);
-        self.keys(origins)
+        let mut keys = self.keys(origins)?;
+        if self.has_default_ports {
+            limit_default_ports(&mut keys, given);
+        }
+        Ok(keys)
     }
 
     /// Parses the generated TOML. Origins and errors name the lines of the XML.

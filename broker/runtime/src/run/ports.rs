@@ -78,6 +78,7 @@ pub(super) async fn reserve(
                 // Clients of the second port would bypass the proxy, or try addresses that they cannot reach.
                 settings = settings.with_addresses(watch::channel(Addresses::default()).1);
             }
+            let is_optional = port.protocols.overrides.is_optional == Some(true);
             let port = Port {
                 gateway: serve.map(setup).map(Arc::new),
                 language: port.language,
@@ -88,7 +89,12 @@ pub(super) async fn reserve(
                 settings: Arc::new(settings),
                 spawner: threads.spawner(),
             };
-            reserved.push(Reserved::new(address, port)?);
+            match Reserved::new(address, port) {
+                Err(error) if is_optional => {
+                    tracing::warn!("leaving out an optional connector: {error}");
+                }
+                port => reserved.push(port?),
+            }
         }
     }
     let mut ports = config.clients.iter();
