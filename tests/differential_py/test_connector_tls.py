@@ -65,9 +65,10 @@ def serve(broker, stores, options="", others="", **attributes):
     broker.serve(f"<sslContext><sslContext {listed}/></sslContext>", connector("stomp", options, "stomp+ssl") + others)
 
 
-def log_in(broker, stores, identity=None):
+def log_in(broker, stores, identity=None, version=ssl.TLSVersion.TLSv1_3):
     """The cipher suite and the TLS version of an accepted connection, or None."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.maximum_version = version
     context.load_verify_locations(stores / "own/ca.pem")
     if identity:
         context.load_cert_chain(stores / f"{identity}.pem", stores / f"{identity}.key")
@@ -160,6 +161,21 @@ def test_tls_versions(broker, stores, value, expected):
 def test_cipher_suites(broker, stores, value, expected):
     serve(broker, stores, f"transport.enabledCipherSuites={value}")
     assert log_in(broker, stores)[0] == expected
+
+
+@only_replicamq
+@pytest.mark.parametrize(
+    ("suites", "warning", "serves_1_2"),
+    [
+        ("TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256", "no suite fits the type of the broker's key", True),
+        ("TLS_AES_128_GCM_SHA256,TLS_ECDHE_ECDSA_WITH_AES_128_CBC_SHA", "not applied to TLS 1.2", True),
+        ("TLS_AES_128_GCM_SHA256", "refuses TLSv1.2", False),
+    ],
+)
+def test_cipher_lists_that_lock_clients_out_are_named(broker, stores, suites, warning, serves_1_2):
+    serve(broker, stores, f"transport.enabledCipherSuites={suites}")
+    assert warning in (broker.folder / "log").read_text()
+    assert bool(log_in(broker, stores, version=ssl.TLSVersion.TLSv1_2)) == serves_1_2
 
 
 @only_replicamq

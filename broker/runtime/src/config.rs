@@ -34,6 +34,9 @@ pub fn prepare(loaded: &mut Loaded) -> Result<(), Refusal> {
     loaded.warnings.extend(tls::check(loaded)?);
     loaded.warnings.extend(tls::check_links(loaded)?);
     tls::check_network(loaded)?;
+    loaded
+        .warnings
+        .extend(tls::check_cipher_suites(&loaded.config));
     loaded.warnings.extend(auth::check(loaded)?);
     loaded.warnings.extend(check_definitions(loaded)?);
     Ok(())

@@ -31,7 +31,7 @@ pub use listener::{Acceptor, check, subject};
 pub use network::check_network;
 pub use nodes::{NodeTls, check_links};
 #[doc(hidden)]
-pub use offer::Offer;
+pub use offer::{Offer, check_cipher_suites};
 
 /// Whether a handshake failed by what was said, and not by the network.
 pub fn is_refusal(error: &io::Error) -> bool {

@@ -224,6 +224,7 @@ pub(super) fn expiry_ms(files: &Tls) -> Result<u64, Unusable> {
 fn read(files: &Tls, offer: Offer) -> Result<Acceptors, Unusable> {
     let store = files.stores.identity.as_ref();
     let (certificates, key) = keystore::identity(&files.certificate, &files.key, store)?;
+    let offer = offer.usable_with(&key);
     let trusted = files.clients.as_ref().zip(files.stores.trust.as_ref());
     let trusted = trusted.map(|(clients, access)| keystore::trusted(&clients.ca, access));
     let trusted = trusted.transpose()?;

@@ -219,7 +219,8 @@ fn cipher_suites(uri: &Attribute, out: &mut Output) -> Option<String> {
     let list = percent_decode_str(list).decode_utf8_lossy();
     let (source, version) = (uri.option("enabledCipherSuites"), only_version(uri));
     let is_usable = |suite: &&str| CIPHER_SUITES.contains(suite) && suits_version(suite, version);
-    let (usable, others): (Vec<&str>, Vec<&str>) = items(&list).into_iter().partition(is_usable);
+    let (mut usable, others): (Vec<&str>, Vec<&str>) =
+        items(&list).into_iter().partition(is_usable);
     if usable.is_empty() {
         out.warning(&source, "it is not applied, because it lists no supported suite: those are AES-GCM and ChaCha20-Poly1305, with ECDHE");
         return None;
@@ -229,6 +230,14 @@ fn cipher_suites(uri: &Attribute, out: &mut Output) -> Option<String> {
             &source,
             &format!("these suites are not offered: {}", others.join(", ")),
         );
+    }
+    let is_for_1_2 = |suite: &&str| suits_version(suite, Some(TlsVersion::V1_2));
+    if version.is_none() && others.iter().any(is_for_1_2) && !usable.iter().any(is_for_1_2) {
+        out.warning(
+            &source,
+            "it is not applied to TLS 1.2, because it lists no supported suite for that version",
+        );
+        usable.extend(CIPHER_SUITES.into_iter().filter(is_for_1_2));
     }
     out.applied(&source, "only listed cipher suites are offered");
     Some(usable.join("+"))
