@@ -108,10 +108,13 @@ def test_connections_share_a_container_id(brokers, name, mode, options):
         second.sync()
 
 
-def test_an_unknown_consumer_option_refuses_the_link(client, name):
-    client.receiver(f"{name}?consumer.prefetchSize=1&other=1")
-    with pytest.raises(LinkError, match="amqp:invalid-field"):
-        client.receiver(f"{name}?consumer.x=1")
+def test_an_unknown_consumer_option_refuses_the_link_only_in_activemq_mode(brokers, client, name):
+    client.send(name, "a")
+    assert client.receiver(f"{name}?consumer.prefetch=1").consume() == ["a"]
+    with Amqp(brokers["activemq"].amqp_url) as strict:
+        strict.receiver(f"{name}?consumer.prefetchSize=1&other=1")
+        with pytest.raises(LinkError, match="amqp:invalid-field"):
+            strict.receiver(f"{name}?consumer.x=1")
 
 
 def test_open_names_the_platform(client):

@@ -1,7 +1,9 @@
 //! Turns the source of a receiving link into a subscription, as the AMQP JMS mapping defines it.
 
 use bytes::BytesMut;
-use replicamq_core::{AcknowledgeMode, Command, DurableRequest, DurableTerms, Subscribe};
+use replicamq_core::{
+    AcknowledgeMode, Command, Compatibility, DurableRequest, DurableTerms, Subscribe,
+};
 
 use super::attach::{Attaching, put_capabilities, put_node, without_options};
 use super::consumer::{Consumer, Durable};
@@ -53,7 +55,7 @@ impl Session {
         };
         let (client_id, name) = self.subscription_name(attach.name, capabilities);
         let mut subscribe = match (&source, &attaching.resumed) {
-            (Some(source), _) => from_source(attaching, source, name)?,
+            (Some(source), _) => from_source(attaching, source, name, self.config.compatibility)?,
             (None, Some(terms)) => Subscribe {
                 durable: Some(name.to_owned()),
                 selector: Some(terms.selector.clone()),
@@ -128,7 +130,12 @@ impl Session {
     }
 }
 
-fn from_source(attaching: &Attaching, source: &Source<'_>, name: &str) -> Result<Subscribe, Error> {
+fn from_source(
+    attaching: &Attaching,
+    source: &Source<'_>,
+    name: &str,
+    compatibility: Compatibility,
+) -> Result<Subscribe, Error> {
     let node = &source.node;
     let destination = match (&attaching.place.dynamic, node.address) {
         (Some(created), _) => created.clone(),
@@ -160,8 +167,8 @@ fn from_source(attaching: &Attaching, source: &Source<'_>, name: &str) -> Result
                 };
                 subscribe.priority = clamp_priority(value.parse().map_err(invalid)?);
             }
-            Some((name, _)) => check_ignored_option(name)?,
-            None => {}
+            Some((name, _)) if compatibility.is_activemq() => check_ignored_option(name)?,
+            Some(_) | None => {}
         }
     }
     Ok(subscribe)
