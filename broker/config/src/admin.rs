@@ -6,8 +6,6 @@ use std::str::FromStr;
 use serde::de::{self, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::value::reads_like_a_flag;
-
 /// The settings that guard the admin port.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AdminAccess {
@@ -43,7 +41,7 @@ impl Roles {
     }
 }
 
-/// A comma-separated list of names, or `none`.
+/// A comma-separated list of names, or `none`. The items of an array stay whole, as distinguished names need.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Names(pub Vec<String>);
 
@@ -69,4 +67,51 @@ impl fmt::Display for Names {
     }
 }
 
-reads_like_a_flag!(Names, "a list of names" or list);
+impl<'de> Deserialize<'de> for Names {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        struct TextOrArray;
+        impl<'de> Visitor<'de> for TextOrArray {
+            type Value = Names;
+            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.write_str("a list of names")
+            }
+            fn visit_str<E: de::Error>(self, text: &str) -> Result<Names, E> {
+                text.parse().map_err(E::custom)
+            }
+            fn visit_seq<A: de::SeqAccess<'de>>(self, array: A) -> Result<Names, A::Error> {
+                let items =
+                    Vec::<String>::deserialize(de::value::SeqAccessDeserializer::new(array))?;
+                let names: Vec<&str> = items
+                    .iter()
+                    .map(|it| it.trim())
+                    .filter(|it| !it.is_empty())
+                    .collect();
+                match names[..] {
+                    _ if items.is_empty() => Err(de::Error::custom(
+                        "the list is empty: write a list of names",
+                    )),
+                    ["none"] => Ok(Names::default()),
+                    _ => Ok(Names(names.into_iter().map(str::to_owned).collect())),
+                }
+            }
+        }
+        deserializer.deserialize_any(TextOrArray)
+    }
+}
+
+impl Serialize for Names {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        if self.0.iter().any(|name| name.contains(',')) {
+            self.0.serialize(serializer)
+        } else {
+            serializer.collect_str(self)
+        }
+    }
+}
+
+impl Names {
+    /// Also splits the items of an array, for names that cannot contain a comma.
+    pub(crate) fn split(&mut self) {
+        *self = self.to_string().parse().unwrap_or_default();
+    }
+}

@@ -75,10 +75,16 @@ struct Resolver {
 }
 
 pub(super) fn resolve(
-    keys: Keys,
+    mut keys: Keys,
     origins: Origins,
     surroundings: &Surroundings,
 ) -> Result<Loaded, Refusal> {
+    for names in [&mut keys.admin_hosts, &mut keys.members]
+        .into_iter()
+        .flatten()
+    {
+        names.split();
+    }
     let mut resolver = Resolver {
         keys,
         origins,
