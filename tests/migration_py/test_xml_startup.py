@@ -7,8 +7,10 @@ from contextlib import closing, contextmanager
 
 import pytest
 
+import requests
 from cluster_handle import binary, clean_environment, wait_for_port
-from support.brokers.nodes import WAIT_SECONDS, replicamq
+from support.brokers.nodes import WAIT_SECONDS, replicamq, until
+from support.brokers.servers import accepts, make_certificates
 from support.clients.stomp import Client
 from support.namespace import ADDRESS, network_namespace
 from support.services import slapd
@@ -195,3 +197,30 @@ def test_an_encrypted_value_in_a_file_is_decrypted_or_undefined(write, tmp_path)
     path = write(beans=JASYPT.replace('Configurer"', 'Configurer" p:location="secrets"'), name="${secret}")
     assert convert(path, master="master")[0]["broker_name"] == "pässword 1"
     assert "--property secret=" in convert(path, master="wrong")[1]
+
+
+def test_a_taken_default_port_is_left_out(namespace, write):
+    with socket.create_server(("127.0.0.1", 1883)), serving(write()), closing(Client(STOMP)) as client:
+        client.send("/queue/a", "served")
+        until("the other ports are open", lambda: accepts(("127.0.0.1", 5672)))
+
+
+def test_no_default_port_opens_beside_a_tls_connector(write, tmp_path):
+    files = make_certificates(tmp_path)
+    identity = "--tls-certificate", files / "broker.pem", "--tls-key", files / "broker.key"
+    checked = replicamq(
+        "serve", "--check-config", "--config", write(), "--openwire", "ssl://127.0.0.1:61617", *identity
+    )
+    assert [tomllib.loads(checked.stdout)[key] for key in ("stomp", "amqp", "mqtt")] == ["none"] * 3
+
+
+def test_the_operations_that_jolokias_policy_denies_are_refused(namespace, write, tmp_path):
+    bean = "org.apache.activemq:type=Broker,brokerName={},destinationType=Queue,destinationName={}"
+    rule = f"<mbean><name>{bean.format('*', 'kept*')}</name><operation>purge</operation></mbean>"
+    (tmp_path / "jolokia-access.xml").write_text(f"<restrict><deny>{rule}</deny></restrict>")
+    with serving(write(beans=JETTY.splitlines()[-1])), closing(Client(STOMP)) as client:
+        for queue, operation, status in [("kept", "purge()", 403), ("kept", "pause", 200), ("other", "purge()", 200)]:
+            client.send(f"/queue/{queue}", "a")
+            call = {"type": "exec", "mbean": bean.format("b", queue), "operation": operation}
+            answer = requests.post("http://127.0.0.1:8161/api/jolokia", json=call, auth=("admin", "admin"), timeout=30)
+            assert answer.json()["status"] == status

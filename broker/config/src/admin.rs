@@ -16,6 +16,8 @@ pub struct AdminAccess {
     pub hosts: Option<Vec<String>>,
     /// Foreign origins whose pages may call the APIs.
     pub origins: Vec<String>,
+    /// `OPERATION` or `MBEAN_PATTERN#OPERATION`.
+    pub jolokia_deny: Vec<String>,
     pub connections_max: usize,
     /// The number of destinations that `/metrics` reports one by one.
     pub metrics_destinations_max: usize,

@@ -266,6 +266,8 @@ keys! {
         admin_token_login: bool, "REPLICAMQ_ADMIN_TOKEN_LOGIN", "BOOL";
         /// Host names under which HTTP clients may reach the admin port besides hostname and IP addresses, comma-separated; * allows any name [default: *, or none if admin is a loopback address]
         admin_hosts: Names, "REPLICAMQ_ADMIN_HOSTS", "NAME,…";
+        /// Jolokia operations that nobody may run, each as `OPERATION` or `MBEAN_PATTERN#OPERATION`, with `*` as a wildcard; use an array if a pattern has commas
+        jolokia_deny: Names, "REPLICAMQ_JOLOKIA_DENY", "OPERATION,…";
         /// Origins of other web pages that may call the HTTP APIs, comma-separated, such as `https://hawtio.example.com`
         admin_origins: WebOrigins, "REPLICAMQ_ADMIN_ORIGINS", "ORIGIN,…";
         /// PEM file with the CA certificates used to verify admin ports with TLS, when this node forwards a request and in admin commands with --config [default: replication_tls_ca, or the system trust store]

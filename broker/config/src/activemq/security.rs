@@ -10,6 +10,7 @@ pub(crate) mod fuzz;
 mod jaas;
 mod jetty;
 mod jetty_modules;
+mod jolokia;
 mod ldap;
 mod login_config;
 mod permissions;

@@ -50,6 +50,7 @@ impl Resolver {
                 .cure("list each origin, such as \"https://hawtio.example.com\""));
         }
         Ok(AdminAccess {
+            jolokia_deny: groups(&self.keys.jolokia_deny),
             roles,
             requires_login,
             hosts: admin.and_then(|admin| self.admin_hosts(admin, hostname)),

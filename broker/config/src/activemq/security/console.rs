@@ -65,7 +65,7 @@ pub(super) fn translate(document: &Document, client_realm: Option<&str>, out: &m
             out.unsupported(&listener.source, "the console has one port, and uses the first HTTPS connector or else the first connector");
         }
     }
-    check_jolokia_policy(document, &console.listeners[0].source, out);
+    super::jolokia::translate(document, &console.listeners[0].source, out);
     let Some((login, source)) = &console.login else {
         let text = "the console always needs a login; pass --security-token-file or --admin-realm";
         return out.warning(&console.listeners[0].source, text);
@@ -92,23 +92,6 @@ pub(super) fn translate(document: &Document, client_realm: Option<&str>, out: &m
     // Without the console's users, roles would go to messaging users whose groups have the same names.
     if has_users {
         roles(&console.constraints, source, out);
-    }
-}
-
-/// ActiveMQ's start script passes this file to Jolokia, so no XML file names it.
-fn check_jolokia_policy(document: &Document, console: &Source, out: &mut Output) {
-    let location = document.property("jolokia.conf");
-    let path = document.resource(
-        location
-            .as_deref()
-            .unwrap_or("classpath:jolokia-access.xml"),
-    );
-    if location.is_some() || document.context.reads_files && path.exists() {
-        let text = format!(
-            "{} is not applied: a console user may run every Jolokia operation that the user's role allows; to forbid changes such as purge, list the user's group in monitor_groups only",
-            path.display()
-        );
-        out.warning(console, &text);
     }
 }
 

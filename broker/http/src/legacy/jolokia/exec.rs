@@ -13,6 +13,7 @@ use super::destinations::{self, address};
 use super::facts::{Facts, Need};
 use super::failure::Failure;
 use super::messages::{self, Holder, Shape};
+use super::name::{ObjectName, glob};
 use super::operations::{self, Action, Arguments, Operation};
 use super::read;
 use super::request::{Call, Wanted, text_of};
@@ -22,6 +23,7 @@ use crate::legacy::lists;
 pub(super) async fn exec(admin: &AdminHandle, call: &Call) -> Result<Value, Failure> {
     let bean = beans::find_one(admin, &call.bean).await?;
     let operation = operations::resolve(bean.class, call)?;
+    check_allowed(admin, &bean.name, operation.name())?;
     let arguments = Arguments::bind(operation, &call.arguments)?;
     let destination = |kind: &str| match &bean.subject {
         Subject::Destination(one) => destinations::request(one),
@@ -80,6 +82,25 @@ pub(super) async fn exec(admin: &AdminHandle, call: &Call) -> Result<Value, Fail
         Action::DeleteJob => delete_jobs(admin, arguments.text("jobId"), false).await?,
         Action::DeleteJobs => delete_jobs(admin, String::new(), true).await?,
     })
+}
+
+/// A rule with a signature denies every operation of that name, and one with an invalid pattern applies to every bean.
+fn check_allowed(admin: &AdminHandle, bean: &ObjectName, operation: &str) -> Result<(), Failure> {
+    let denies = |rule: &String| {
+        let (pattern, denied) = rule.rsplit_once('#').unwrap_or(("*:*", rule));
+        glob(denied.split('(').next().unwrap_or(denied), operation)
+            && ObjectName::parse(pattern).map_or(true, |it| it.matches(bean))
+    };
+    if admin.config().admin_access.jolokia_deny.iter().any(denies) {
+        return Err(admin
+            .deny(
+                "use Jolokia",
+                operation,
+                "jolokia_deny lists this operation",
+            )
+            .into());
+    }
+    Ok(())
 }
 
 fn subscriber(bean: &Bean) -> &Subscriber {
