@@ -247,3 +247,9 @@ def test_a_replica_answers_for_the_master(cluster, name):
     assert jolokia.read(jolokia.broker)["Slave"] is True
     assert Jolokia(cluster.master_node()).read(jolokia.broker, "Slave") is False
     assert [one["size"] for one in page(replica, "queues") if one["name"] == name] == ["1"]
+
+
+def test_a_bulk_of_too_many_searches_is_refused(broker):
+    bulk = json.dumps([{"type": "search", "mbean": "*:destinationName=none*,*"}] * 501)
+    answer = broker.request("POST", "/api/jolokia", bulk, {"Content-Type": "application/json"}).json()
+    assert "more than 500 patterns" in answer["error"]

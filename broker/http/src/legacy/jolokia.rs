@@ -42,6 +42,8 @@ const RESPONSE_BYTES_MAX: usize = 64 << 20;
 /// The requests of a bulk, and those among them that list more than one bean.
 const BULK_REQUESTS_MAX: usize = 10_000;
 const BULK_LISTS_MAX: usize = 100;
+/// Each of these may list every destination and client.
+const BULK_PATTERNS_MAX: usize = 500;
 
 /// The JSON objects and arrays of a request body.
 const CONTAINERS_MAX: usize = 100_000;
@@ -127,6 +129,13 @@ fn parse_bulk(bulk: Vec<Value>, options: &Options) -> Result<Vec<Request>, Failu
         .filter(|one| matches!(one.command, Command::List) && one.path.len() < 2);
     if lists.count() > BULK_LISTS_MAX {
         return Err(too_many(BULK_LISTS_MAX, "list requests that name no MBean"));
+    }
+    let patterns = requests.iter().filter(|one| matches!(&one.command, Command::Search(name) | Command::Read(name, _) if name.is_pattern() && name.literal("destinationName").is_none()));
+    if patterns.count() > BULK_PATTERNS_MAX {
+        return Err(too_many(
+            BULK_PATTERNS_MAX,
+            "patterns that name no destination",
+        ));
     }
     Ok(requests)
 }
