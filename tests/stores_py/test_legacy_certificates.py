@@ -5,6 +5,7 @@ import shutil
 import pytest
 
 from database_server import is_installed
+from support.brokers.doors import openssl
 from support.lacking import not_tested
 from support.services.databases import Server
 from support.services.legacy_certificates import REQUIREMENTS, legacy_certificate
@@ -29,10 +30,13 @@ def test_the_broker_connects_or_says_what_the_certificate_needs(groups, kind, tm
     database = groups.beneath.enter_context(server).create_database()
     if not server.is_postgres:
         database.run(f"ALTER USER {database.user} REQUIRE SSL")
+    requirement = None if form == "version-1" else REQUIREMENTS[form]
+    legacy_certificate(tmp_path / "namesake", form)
     for options, host, trusted, error in [
         ("", "127.0.0.1", None, None),
         ("sslmode=require" if server.is_postgres else "sslMode=REQUIRED", "127.0.0.1", None, None),
-        ("", "localhost", "ca.pem", REQUIREMENTS[form]),
+        ("", "localhost", "ca.pem", requirement),
+        ("", "localhost", "../namesake/ca.pem", "certificate"),
         ("", "localhost", "server.pem", None),
         ("", "127.0.0.1", "server.pem", "must list the host in its subjectAltName"),
     ]:
@@ -43,4 +47,17 @@ def test_the_broker_connects_or_says_what_the_certificate_needs(groups, kind, tm
         else:
             group.start().send("/queue/orders", [b"order"])
             group.stop()
-    assert database.count("ACTIVEMQ_MSGS") == (3 if REQUIREMENTS[form] else 4)
+    assert database.count("ACTIVEMQ_MSGS") == (3 if requirement else 4)
+
+
+def test_a_version_1_client_certificate_with_a_der_key_is_presented(groups, tmp_path):
+    legacy = legacy_certificate(tmp_path / "legacy", "version-1")
+    openssl(legacy, "pkcs8", "-topk8", "-nocrypt", "-in", "server.key", "-outform", "DER", "-out", "key.pk8")
+    server = Server("postgres", tls=True)
+    clients = shutil.copy(legacy / "ca.pem", server.folder / "data/clients.pem")
+    shutil.chown(clients, clients.parent.owner())
+    server.options = {"ssl_ca_file": clients.name}
+    database = groups.beneath.enter_context(server).create_database()
+    url = database.url(options=f"sslmode=require&sslcert={legacy}/server.pem&sslkey={legacy}/key.pk8")
+    groups.create(database, 1, sql_url=url).start()
+    assert ["/CN=localhost"] in database.run("SELECT client_dn FROM pg_stat_ssl")

@@ -130,7 +130,7 @@ fn a_refusal_names_the_cause_but_not_the_password() {
         ("mysql://db/mq?enabledTLSProtocols=TLSv1.3", "`enabledTLSProtocols` is not supported"),
         ("mysql://db/mq?allowPublicKeyRetrieval=false", "sslMode=REQUIRED"),
         ("mysql://db/mq?serverSslCert=classpath:ca.pem", "PEM file"),
-        ("postgres://db/mq?sslcert=/c.pem&sslkey=/k.pk8", "PEM file"),
+        ("postgres://db/mq?sslcert=/c.pem&sslkey=/k.p12", "PEM file"),
         ("postgres://db/mq?sslcert=/c.pem", "only one of"),
         ("postgres://db/mq?sslpassword=hunter2", "`sslpassword` is not supported"),
         ("postgres://db/mq?channel_binding=require", "`channel_binding` is not supported"),

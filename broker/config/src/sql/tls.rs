@@ -127,7 +127,7 @@ fn identity(options: &mut Options) -> Result<Option<(PathBuf, PathBuf)>, UrlErro
 
 fn file(value: String) -> Result<PathBuf, UrlError> {
     let extension = value.rsplit_once('.').unwrap_or_default().1;
-    let is_binary = ["der", "jks", "p12", "pfx", "pk8"].contains(&&*extension.to_ascii_lowercase());
+    let is_binary = ["jks", "p12", "pfx"].contains(&&*extension.to_ascii_lowercase());
     if is_binary || value.starts_with("classpath:") || value.contains("-----BEGIN") {
         return refuse(
             "a certificate or key is not given as the path of a PEM file",

@@ -1,6 +1,7 @@
 //! TLS toward a SQL server, with the meaning that PostgreSQL's client gives to each `sslmode`.
 
 use std::io;
+use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::Context;
@@ -11,12 +12,13 @@ use tokio_rustls::rustls::client::danger::{
 };
 use tokio_rustls::rustls::crypto::aws_lc_rs;
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
 use tokio_rustls::rustls::{
     AlertDescription, CertificateError, ClientConfig, DigitallySignedStruct, Error, SignatureScheme,
 };
 
 use super::files::{Pem, Role};
-use super::trust_store::ServerVerifier;
+use super::trust_store::{ServerVerifier, is_version_1};
 use super::{Trust, keystore, refusal};
 
 /// Reads the files, and so blocks. A CA file replaces the system's CAs.
@@ -41,13 +43,27 @@ pub fn connector(tls: &DatabaseTls) -> anyhow::Result<TlsConnector> {
     let config = match &tls.identity {
         None => builder.with_no_client_auth(),
         Some((certificate, key)) => {
-            let (chain, secret) = keystore::identity(certificate, key, None)?;
-            builder
-                .with_client_auth_cert(chain, secret)
-                .with_context(|| format!("use {} with {}", certificate.display(), key.display()))?
+            let identity = identity(certificate, key)
+                .with_context(|| format!("use {} with {}", certificate.display(), key.display()))?;
+            builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(identity)))
         }
     };
     Ok(Arc::new(config).into())
+}
+
+fn identity(certificate: &Path, key: &Path) -> anyhow::Result<CertifiedKey> {
+    let (chain, secret) = keystore::identity(certificate, key, None)?;
+    if is_version_1(&chain[0]) {
+        return Ok(CertifiedKey::new(
+            chain,
+            aws_lc_rs::sign::any_supported_type(&secret)?,
+        ));
+    }
+    Ok(CertifiedKey::from_der(
+        chain,
+        secret,
+        &aws_lc_rs::default_provider(),
+    )?)
 }
 
 /// Whether the mode checks the server's certificate.
@@ -86,11 +102,17 @@ impl ServerCertVerifier for Verifier {
         if !verifies(self.mode) {
             return Ok(ServerCertVerified::assertion());
         }
+        // Trusting the certificate itself leaves its validity and name to check.
+        let own_only = (is_version_1(own) && self.full.has_issued(own))
+            .then(|| ServerVerifier::new(&[own.clone().into_owned()]));
         // The name is checked last, so this error implies a valid chain.
-        match self
-            .full
-            .verify_server_cert(own, intermediates, host, ocsp, now)
-        {
+        match own_only.as_ref().unwrap_or(&self.full).verify_server_cert(
+            own,
+            intermediates,
+            host,
+            ocsp,
+            now,
+        ) {
             Err(Error::InvalidCertificate(
                 CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. },
             )) if self.mode == DatabaseTlsMode::VerifyCa => Ok(ServerCertVerified::assertion()),

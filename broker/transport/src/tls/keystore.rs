@@ -85,7 +85,8 @@ pub(super) fn identity(
 ) -> Result<Identity, Unusable> {
     let Some(access) = store else {
         let chain = Pem::read(Role::Certificate, certificate)?.certificates()?;
-        return Ok((chain, Pem::read(Role::Key, key)?.key()?));
+        let der = PrivateKeyDer::try_from(read_bytes(Role::Key, key, "a PEM file")?);
+        return Ok((chain, der.or_else(|_| Pem::read(Role::Key, key)?.key())?));
     };
     let bytes = read_bytes(Role::Key, key, "a key store")?;
     identity_in(&bytes, access).map_err(|error| error.at(Role::Key, key))

@@ -20,7 +20,7 @@ use tokio_rustls::rustls::{
 };
 use x509_cert::der::{Decode, Encode};
 use x509_cert::ext::pkix::name::GeneralName;
-use x509_cert::ext::pkix::{BasicConstraints, SubjectAltName};
+use x509_cert::ext::pkix::{BasicConstraints, NameConstraints, SubjectAltName};
 use x509_cert::{Certificate, TbsCertificate, Version};
 
 use super::files::Unusable;
@@ -215,6 +215,42 @@ impl ServerVerifier {
         self.trusted.authorities = Arc::new(authorities);
         self
     }
+
+    /// Whether a trusted CA without name constraints has signed this certificate directly.
+    pub(super) fn has_issued(&self, der: &[u8]) -> bool {
+        let Ok(certificate) = Certificate::from_der(der) else {
+            return false;
+        };
+        let Ok(signed) = certificate.tbs_certificate().to_der() else {
+            return false;
+        };
+        let mut issuers = self
+            .trusted
+            .certificates
+            .iter()
+            .filter_map(|it| fields(it))
+            .filter(|it| {
+                is_authority(it)
+                    && it.subject() == certificate.tbs_certificate().issuer()
+                    && matches!(it.get_extension::<NameConstraints>(), Ok(None))
+            });
+        issuers.any(|issuer| {
+            let key = issuer
+                .subject_public_key_info()
+                .subject_public_key
+                .raw_bytes();
+            let mut algorithms = self.trusted.algorithms.all.iter();
+            algorithms.any(|it| {
+                it.verify_signature(key, &signed, certificate.signature().raw_bytes())
+                    .is_ok()
+            })
+        })
+    }
+}
+
+/// Whether a certificate is of X.509 version 1, which `webpki` does not read.
+pub(super) fn is_version_1(certificate: &[u8]) -> bool {
+    fields(certificate).is_some_and(|it| it.version() == Version::V1)
 }
 
 impl ServerCertVerifier for ServerVerifier {
@@ -226,9 +262,7 @@ impl ServerCertVerifier for ServerVerifier {
         _ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        if fields(own).is_some_and(|it| it.version() == Version::V1)
-            && self.trusted.contains(own, now)?
-        {
+        if is_version_1(own) && self.trusted.contains(own, now)? {
             return if has_only_common_name(own, host) {
                 Ok(ServerCertVerified::assertion())
             } else {
