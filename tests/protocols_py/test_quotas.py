@@ -312,6 +312,32 @@ def test_a_throttled_producer_that_leaves_loses_nothing(site, ending):
     site.wait_for_connections(1)
 
 
+def test_asynchronous_jms_sends_outlive_a_close_that_times_out(site):
+    site.limit(messages_per_second=20)
+    options = "jms.useAsyncSend=true&jms.closeTimeout=1000&jms.userName=ann&jms.password=secret"
+    with java_shell() as shell:
+        jms = Jms(shell, "tcp://{}:{}?wireFormat.maxInactivityDuration=3000&{}".format(*site.broker.openwire, options))
+        for number in range(2000):
+            jms("send", "/queue/q", f"{number:0200}")
+        jms.close()
+    closed_at = site.metric("messages")
+    until("heartbeats have reached the closed socket", lambda: site.metric("messages") > closed_at + 80)
+    site.configure("")
+    site.wait_for_connections(0)
+    assert (site.metric("messages"), site.metric("quota_cut_off_connections_total")) == (2000, 0)
+
+
+def test_a_producer_that_leaves_with_unread_input_is_reported(site):
+    site.limit(messages_per_second=20)
+    with Bare(site.broker.stomp) as producer:
+        producer.send(b"CONNECT\nlogin:ann\npasscode:secret\n\n\0")
+        producer.socket.settimeout(3)
+        with pytest.raises(TimeoutError):
+            producer.send(b"SEND\ndestination:/queue/q\nreceipt:r\n\n%01000d\0" % 0 * 64_000)
+    until("it is counted", lambda: site.metric("quota_cut_off_connections_total") == 1)
+    assert "unconfirmed sends may be lost" in site.broker.log()
+
+
 def test_a_reconnect_keeps_the_qos_0_backlog_of_the_previous_connection(site):
     site.limit(messages_per_second=50, connections_max=1)
     watcher = site.watcher("/topic/t")

@@ -16,6 +16,7 @@ mod entry;
 mod keep_alive;
 mod login;
 mod pipe;
+mod read_ahead;
 mod refusals;
 pub(crate) mod reject;
 mod revocation;
@@ -318,6 +319,7 @@ impl Conversation<'_> {
     async fn run(&mut self) -> Result<(), End> {
         let end = self.exchange().await;
         if self.backlog.is_some() && matches!(end, Err(End::Closed | End::Socket(_))) {
+            self.report_cut_off(&end);
             // The first reason for the end is the one to report.
             drop(Box::pin(self.drain_backlog()).await);
         }
@@ -332,6 +334,7 @@ impl Conversation<'_> {
                 self.read()?;
             }
             self.take_input().await?;
+            self.read_ahead()?;
             self.note_bridge();
             self.refusals.write(self.session.take_refusals());
             self.tick().await?;
@@ -359,7 +362,7 @@ impl Conversation<'_> {
 
     /// Reads what has come, if anything has; does not wait.
     fn read(&mut self) -> Result<(), End> {
-        if !self.stream.may_have_input() {
+        if !self.stream.may_have_input() && !self.has_read_ahead() {
             return Ok(());
         }
         let from = self.input.len();
@@ -377,7 +380,12 @@ impl Conversation<'_> {
         } else {
             buffers::borrow_input(&mut self.input);
         }
-        let count = self.stream.read(&mut self.input, room)?;
+        let count = match &mut self.backlog {
+            Some(backlog) if !backlog.input.is_empty() => {
+                Some(backlog.input.take(&mut self.input, room))
+            }
+            Some(_) | None => self.stream.read(&mut self.input, room)?,
+        };
         if let Some(websocket) = &mut self.websocket {
             websocket.receive(&mut self.input, from, &mut self.out.write);
         }
@@ -531,6 +539,9 @@ impl Conversation<'_> {
         }
         buffers::release_output(&mut self.out.write);
         let read = self.hears();
+        if read && self.has_read_ahead() {
+            return Ok(());
+        }
         let (deadline, is_waiting) = (self.session.deadline(), self.session.is_waiting());
         let stalled_ms = self.withheld.as_ref().map(|it| it.due_ms);
         let deadline = earliest([deadline, stalled_ms, self.backlog_due_ms()]);

@@ -55,6 +55,7 @@ const PROCESS: &[Column<NodeMetrics>] = &[
     ("last_backup_timestamp_seconds", Gauge, "When this process last served a complete backup, since the Unix epoch; 0 means never.", |node| Milliseconds(node.last_backup_ms)),
     ("elections", Counter, "Elections that the node has seen end.", |node| Count(node.elections)),
     ("quota_throttled_messages", Counter, "Sends that waited for the rate of a quota.", |node| Count(node.quotas.throttled_messages)),
+    ("quota_cut_off_connections", Counter, "Throttled clients that left before all their input was read.", |node| Count(node.quotas.cut_off)),
     ("quota_throttled_seconds", Counter, "The time that connections waited for the rate of a quota.", |node| Milliseconds(node.quotas.throttled_ms)),
 ];
 

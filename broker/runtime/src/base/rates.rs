@@ -35,6 +35,7 @@ pub(crate) struct Rates {
     pub(crate) throttled_messages: AtomicU64,
     /// The sum of their delays.
     pub(crate) throttled_ns: AtomicU64,
+    pub(crate) cut_off: AtomicU64,
 }
 
 #[derive(Debug, Default)]
@@ -201,6 +202,10 @@ impl Meter {
         {
             lock(&self.rates.backlogs).remove(name);
         }
+    }
+
+    pub(crate) fn count_cut_off(&self) {
+        self.rates.cut_off.fetch_add(1, Ordering::Relaxed);
     }
 
     /// `None` if no rate applies to the connection.

@@ -30,6 +30,8 @@ pub(crate) struct Budget {
     converted: Arc<Semaphore>,
     converted_max: usize,
     throttled: Arc<Semaphore>,
+    /// For the input of throttled clients.
+    pub(super) read_ahead: Arc<Semaphore>,
 }
 
 impl Budget {
@@ -40,6 +42,7 @@ impl Budget {
             converted: Arc::new(Semaphore::new(shares.converted)),
             converted_max: shares.converted,
             free: Arc::new(Semaphore::new(bytes_max)),
+            read_ahead: Arc::new(Semaphore::new(bytes_max)),
             throttled: Arc::new(Semaphore::new(bytes_max / 2)),
             bytes_max,
             turns: Arc::new(Semaphore::new(INFLATING_MAX)),

@@ -1,12 +1,13 @@
 //! Slows a client that exceeds the rate of a quota.
 //!
-//! The commands from its first delayed send on stay here in order, and its socket is not read until they have been
+//! The commands from its first delayed send on stay here in order, and its input is not processed until they have been
 //! submitted. Receipts, deliveries and heartbeats are still written.
 
 use replicamq_core::{Command, Effect, Refusal};
 use replicamq_transport::clock;
 use tokio::sync::OwnedSemaphorePermit;
 
+use super::read_ahead::ReadAhead;
 use super::{Conversation, End, Flow, KeepAlive};
 use crate::base::rates::RETRY_MS;
 
@@ -20,6 +21,7 @@ pub(super) struct Backlog {
     retry_ms: u64,
     /// Covers a large frame among the commands.
     memory: Option<OwnedSemaphorePermit>,
+    pub(super) input: ReadAhead,
 }
 
 impl Conversation<'_> {
@@ -35,6 +37,29 @@ impl Conversation<'_> {
     /// When `take_input` has to run for the backlog's sake.
     pub(super) fn backlog_due_ms(&self) -> Option<u64> {
         self.backlog.as_ref().map(|backlog| backlog.retry_ms)
+    }
+
+    pub(super) fn has_read_ahead(&self) -> bool {
+        self.backlog.as_ref().is_some_and(|it| !it.input.is_empty())
+    }
+
+    pub(super) fn read_ahead(&mut self) -> Result<(), End> {
+        if let Some(backlog) = self.backlog.as_mut().filter(|it| !it.commands.is_empty()) {
+            backlog
+                .input
+                .fill(&mut self.stream, &self.budget.read_ahead)?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn report_cut_off(&self, end: &Result<(), End>) {
+        if matches!(end, Err(End::Socket(_)))
+            && self.backlog.as_ref().is_some_and(|it| it.input.is_full)
+        {
+            self.local.meter().count_cut_off();
+            let client_id = self.refusals.client_id();
+            tracing::warn!(peer = %self.address, client_id, "a throttled client left before all its input was read, so its last unconfirmed sends may be lost: let it wait for a confirmation, or raise its quota");
+        }
     }
 
     /// Leaves only those commands in the output that may be submitted now, starting with the delayed ones. Returns
@@ -58,7 +83,11 @@ impl Conversation<'_> {
         } else if let Some(backlog) = &mut self.backlog {
             let now_ms = clock::monotonic_ms();
             backlog.memory = None;
-            if was_throttled || self.flow != Flow::Read || self.stream.unread_bytes() > 0 {
+            if was_throttled
+                || self.flow != Flow::Read
+                || !backlog.input.is_empty()
+                || self.stream.unread_bytes() > 0
+            {
                 backlog.retry_ms = now_ms + RETRY_MS;
             } else if backlog.retry_ms <= now_ms {
                 self.backlog = None;
@@ -97,6 +126,11 @@ impl Conversation<'_> {
             }
             let due_ms = retry_ms.unwrap_or_else(|| clock::monotonic_ms() + DRAIN_IDLE_MS);
             let reads = self.hears();
+            if reads && self.has_read_ahead() {
+                tokio::task::yield_now().await;
+                self.read()?;
+                continue;
+            }
             // Every arm only waits, and loses nothing when it is cancelled.
             tokio::select! {
                 biased;

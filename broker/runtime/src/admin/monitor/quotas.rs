@@ -13,6 +13,7 @@ pub(crate) struct QuotaCounters {
     refusals: [AtomicU64; Resource::ALL.len()],
     throttled_messages: AtomicU64,
     throttled_ns: AtomicU64,
+    cut_off: AtomicU64,
 }
 
 /// The effects of quotas since the process started.
@@ -24,6 +25,8 @@ pub struct QuotaMetrics {
     pub throttled_messages: u64,
     /// The sum of their delays.
     pub throttled_ms: u64,
+    /// Throttled clients that left before all their input was read.
+    pub cut_off: u64,
 }
 
 impl QuotaCounters {
@@ -38,6 +41,7 @@ impl QuotaCounters {
         for (total, new) in [
             (&self.throttled_messages, &rates.throttled_messages),
             (&self.throttled_ns, &rates.throttled_ns),
+            (&self.cut_off, &rates.cut_off),
         ] {
             total.fetch_add(new.swap(0, Ordering::Relaxed), Ordering::Relaxed);
         }
@@ -49,6 +53,7 @@ impl QuotaCounters {
             refusals: Resource::ALL.map(|it| (it.name(), load(&self.refusals[it as usize]))),
             throttled_messages: load(&self.throttled_messages),
             throttled_ms: load(&self.throttled_ns) / 1_000_000,
+            cut_off: load(&self.cut_off),
         }
     }
 }
