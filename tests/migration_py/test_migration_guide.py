@@ -302,3 +302,41 @@ def test_the_checks_fail_while_a_subscriber_depends_on_the_bridge(network):
     guide.run(6)
     durable.member = new
     assert remaining(durable.attach(), new, PRICES) == [b"collected"]
+
+
+def test_shared_names_composites_and_stranded_messages_arrive_once(network):
+    rule = '<compositeTopic name="prices.eu" forwardOnly="false"><forwardTo><queue physicalName="copy"/></forwardTo>'
+    old = activemq(network, re.sub("<virtualTopic .*/>", f"{rule}</compositeTopic>", LOCAL_VIRTUAL_TOPICS)).start()
+    new = network.broker("new").append(
+        '[[policy]]\ntopic = "prices.eu"\nforward_to = ["/queue/copy"]\nforward_only = false\n'
+    )
+    guide, name = Guide(old, new), {"activemq.subscriptionName": "s"}
+
+    def subscribers(broker):
+        for client in map(broker.client, ("c0", "c1")):
+            client.subscribe(PRICES, **name)
+            yield client
+
+    for client in subscribers(old):
+        client.with_receipt(client.connection.disconnect)
+    guide.add_bridge("conduit_subscriptions = false\n")
+    assert f"{PRICES} is a composite destination" in guide.run(2)
+    busy, copies = old.client(), new.client()
+    busy.subscribe("/queue/orders", ack="client")
+    copies.subscribe("/queue/copy")
+    guide.settle()
+    old.send(PRICES, [b"early"])
+    new.send("/queue/orders", [b"stranded"])
+    assert (busy.bodies(1), copies.bodies(1)) == ([b"stranded"], [b"early"])
+    guide.settle()
+    old.close_clients()
+    assert "/queue/orders has at least 1 messages" in guide.run(4)
+    guide.remove_bridge()
+    new.send(PRICES, [b"late"])
+    guide.run(6)
+    for queue, expected in {"/queue/copy": [b"late"], "/queue/orders": [b"stranded"]}.items():
+        client = new.client()
+        client.subscribe(queue)
+        assert remaining(client, new, queue) == expected
+    for client in subscribers(new):
+        assert client.bodies(2) == [b"early", b"late"]

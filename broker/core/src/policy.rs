@@ -396,6 +396,27 @@ impl Policies {
             .any(|after_ms| after_ms > 0)
     }
 
+    /// The patterns of the destinations that forward messages and also keep them.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn copying_destinations(&self) -> Vec<String> {
+        let forwarding = self
+            .rules
+            .iter()
+            .filter(|rule| rule.settings.forward_to.is_some());
+        forwarding
+            .filter_map(|rule| {
+                let name = rule.pattern.to_string();
+                let address = Address {
+                    kind: rule.kind,
+                    name: &name,
+                };
+                let policy = self.of(address);
+                (!policy.forward_to.is_empty() && !policy.forward_only).then(|| address.to_string())
+            })
+            .collect()
+    }
+
     /// Whether some destination's dead letters go to this queue.
     pub(crate) fn takes_dead_letters(&self, queue: &str) -> bool {
         let rules = self.rules.iter();

@@ -216,7 +216,13 @@ pub async fn migrate(args: Box<MigrateArgs>) -> anyhow::Result<()> {
         return report.print(args.json);
     };
     if args.prepare {
-        let work = prepare::prepare(&admin, &inventory, &connected, &mut report);
+        let work = async {
+            prepare::prepare(&admin, &inventory, &connected, &mut report).await?;
+            if !args.allow_clients {
+                prepare::check_stranded(&source, &inventory, &mut report).await?;
+            }
+            Ok(())
+        };
         let outcome = clients.beside(work).await;
         clients.connection.close().await;
         return finish(outcome, &report, args.json);

@@ -220,9 +220,9 @@ impl<'a, 'p> Drain<'a, 'p> {
                 "{backlog}: the message of job {id} may be delivered twice: it cannot be told from that of a job that was moved"
             ));
         }
-        let mut path = message.broker_path.iter().flatten().flatten();
+
         if backlog.durable.is_some()
-            && path.any(|broker| broker.value.starts_with(REPLICAMQ_ID))
+            && is_bridged(message)
             && !self.sink.tracking.existed(&self.target)
         {
             self.sink.uncertainties.insert(format!(
@@ -312,4 +312,10 @@ impl<'a, 'p> Drain<'a, 'p> {
         self.sink.progress.add(moved);
         Ok(())
     }
+}
+
+/// Whether a message came to ActiveMQ from ReplicaMQ.
+pub(super) fn is_bridged(message: &Message) -> bool {
+    let mut path = message.broker_path.iter().flatten().flatten();
+    path.any(|broker| broker.value.starts_with(REPLICAMQ_ID))
 }

@@ -7,6 +7,7 @@ use replicamq_protocols::openwire::client::management;
 
 use super::clients::unlimited_consumer;
 use super::connection::{Connection, Event, Refused, Source, unique_id};
+use super::drain::is_bridged;
 use super::inventory::{Backlog, Durable, Inventory, Selection};
 use super::memory;
 use super::report::{Depth, Report, Row};
@@ -92,7 +93,9 @@ async fn queue_depths(source: &Source) -> anyhow::Result<BTreeMap<String, u64>> 
 }
 
 #[derive(Debug, Default)]
-struct Tally {
+pub(super) struct Tally {
+    /// Messages that came from ReplicaMQ.
+    pub(super) bridged: u64,
     messages: u64,
     bytes: u64,
 }
@@ -100,6 +103,7 @@ struct Tally {
 impl Tally {
     fn add(&mut self, message: &Message) {
         self.messages += 1;
+        self.bridged += u64::from(is_bridged(message));
         self.bytes += u64::from(message.window_bytes().unsigned_abs());
     }
 
@@ -116,6 +120,11 @@ impl Tally {
 }
 
 async fn count_queue(connection: &mut Connection, queue: &Backlog) -> anyhow::Result<Depth> {
+    let tally = browse(connection, queue).await?;
+    Ok(tally.depth(tally.messages >= BROWSE_PAGE))
+}
+
+pub(super) async fn browse(connection: &mut Connection, queue: &Backlog) -> anyhow::Result<Tally> {
     let (browser, _) = connection.client.subscribe(queue.browser(BROWSED_MAX))?;
     let mut tally = Tally::default();
     while !tally.is_full() {
@@ -130,7 +139,7 @@ async fn count_queue(connection: &mut Connection, queue: &Backlog) -> anyhow::Re
     }
     let closed = connection.client.close_consumer(&browser)?;
     connection.confirm(closed).await?;
-    Ok(tally.depth(tally.messages >= BROWSE_PAGE))
+    Ok(tally)
 }
 
 /// A subscription cannot be browsed, so this receives its messages and returns them unacknowledged.

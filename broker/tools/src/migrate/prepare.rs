@@ -12,6 +12,8 @@ use replicamq_proto::archive::v1::{ExportRequest, Target};
 use replicamq_transport::clock;
 use tokio::time::sleep;
 
+use super::connection::{Source, unique_id};
+use super::dry_run;
 use super::inventory::{BRIDGE_SUBSCRIPTION, Inventory};
 use super::report::{Report, Row};
 use super::target;
@@ -64,7 +66,11 @@ async fn check_bridge(
 ) -> anyhow::Result<()> {
     let (mut admin, request) = (admin.clone(), NetworkRequest {});
     let network = admin.call(&request, async |client, it| client.network(it).await);
-    let peers = network.await?.peers;
+    let network = network.await?;
+    for destination in network.copying_destinations {
+        report.warnings.push(format!("{destination} is a composite destination: if ActiveMQ has the same rule, a message sent on ReplicaMQ is copied by both brokers; start its producers on ReplicaMQ only after the bridge is removed"));
+    }
+    let peers = network.peers;
     let peer = peers.iter().find(|it| it.name == report.source);
     if peer.is_none_or(|it| it.direction != "both")
         && report.destinations.iter().any(|row| row.is_connected)
@@ -119,4 +125,20 @@ async fn is_forwarded(
         }
         request.from = Some(cursor);
     }
+}
+
+/// Names the queues with messages that the bridge took to ActiveMQ, which does not send them back.
+pub(super) async fn check_stranded(
+    source: &Source,
+    inventory: &Inventory,
+    report: &mut Report,
+) -> anyhow::Result<()> {
+    let mut connection = source.open(&unique_id()).await?;
+    for queue in inventory.backlogs.iter().filter(|it| it.durable.is_none()) {
+        match dry_run::browse(&mut connection, queue).await.map(|it| it.bridged) { Ok(0) => {}
+Ok(count) => report.warnings.push(format!("{queue} has at least {count} messages on ActiveMQ that came from ReplicaMQ and cannot cross the bridge again: consume them there, or remove the bridge and run migrate")),
+Err(error) => report.warnings.push(format!("cannot browse {queue}: {error:#}")), }
+    }
+    connection.close().await;
+    Ok(())
 }

@@ -29,6 +29,7 @@ impl AdminHandle {
             peers: status.peers.into_iter().map(peer).collect(),
             addresses: dialed.into_iter().map(dialed_address).collect(),
             distant_bridges: distant.collect(),
+            copying_destinations: self.current_config().policies.copying_destinations(),
             problems: Vec::new(),
         };
         let peers = &mut network.peers;
