@@ -66,7 +66,7 @@ def test_responses_that_are_closed_unread_are_delivered_again(broker, name, kind
     destination = fill(broker, kind, name, 20)
     for _ in range(20):
         with dial(broker) as connection:
-            leave_unread(connection, url(destination, clientId=name), Connection=persistence)
+            leave_unread(connection, url(destination, clientId=name, ack="auto"), Connection=persistence)
     assert any(one.headers["JMSRedelivered"] == "true" for one in drain(broker, destination, name, 20))
 
 
@@ -83,7 +83,7 @@ def test_a_close_that_crosses_the_response_loses_nothing(broker, name):
     delay = 0.001
     for _ in range(60):
         with dial(broker) as connection:
-            connection.request("GET", url(queue), headers=LOGIN)
+            connection.request("GET", url(queue, ack="auto"), headers=LOGIN)
             arrived, _, _ = select.select([connection.sock], [], [], delay)
         # The delay converges on the response time.
         delay *= 0.8 if arrived else 1.25
@@ -210,3 +210,15 @@ def test_invalid_options_take_nothing_and_a_send_keeps_them_as_properties(broker
         assert (refused.status, list(options)[-1] in refused.text) == (400, True)
     headers = receive(broker, queue).headers
     assert [headers[one] for one in ("action", "ackId", "ack", "ack-id")] == ["ack", "7", "x", None]
+
+
+def test_three_resets_of_one_message_mark_a_proxy(start_broker, name):
+    broker, bodies = start_broker(), ""
+    queue = fill(broker, "queue", name, 3)
+    for _ in range(5):
+        with dial(broker) as connection:
+            bodies += fetch(connection, url(queue))
+            connection.sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+        wait_for(broker, name, ConsumerCount=0)
+    assert bodies == "00012"
+    assert "treating an HTTP client as a proxy" in broker.log()

@@ -4,19 +4,17 @@ With REPLICAMQ_HTTP_CLIENT set to the class path of ActiveMQ 6, the tests use it
 """
 
 import re
-import shutil
-import subprocess
 from pathlib import Path
 
 import pytest
 
-from cluster_handle import free_ports, wait_for_port
+from cluster_handle import free_ports
 from support.brokers import doors
 from support.brokers.nodes import until
 from support.brokers.servers import Broker, ProtocolCluster, accepts
 from support.clients.http_transport import TRUSTED, Tunnel
-from support.lacking import not_tested
 from support.matrix import long_except
+from support.services.nginx import run_nginx
 
 MANUAL = Path(__file__).resolve().parents[2] / "docs/http-transport.md"
 XAER_NOTA, XAER_RMFAIL = "-4", "-7"
@@ -55,9 +53,6 @@ def urls(tmp_path_factory, certificates):
 @pytest.fixture(scope="module")
 def nginx(urls, tmp_path_factory):
     """Runs the manual's example at /mq/, and nginx's defaults at /default/."""
-    program = shutil.which("nginx") or shutil.which("/usr/sbin/nginx")
-    if not program:
-        not_tested("no nginx: run `make deps DEPS=tests`")
     folder, (port, closed) = tmp_path_factory.mktemp("nginx"), free_ports(2)
     example = re.search(r"```nginx\n(.*?)```", MANUAL.read_text(), re.DOTALL)[1]
     # Like a replica, the first server refuses connections.
@@ -66,18 +61,8 @@ def nginx(urls, tmp_path_factory):
     default = f"location /default/ {{ proxy_pass {urls['http']}/; client_max_body_size 0; }}"
     example = example.replace("listen 80;", f"listen 127.0.0.1:{port}; {default}")
     assert "broker-" not in example and default in example
-    paths = "".join(
-        f"{kind}_temp_path {folder}/{kind};" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi")
-    )
-    main = f"daemon off; master_process off; pid {folder}/pid; events {{}}"
-    (folder / "nginx.conf").write_text(f"{main} http {{ access_log off; {paths} {example} }}")
-    process = subprocess.Popen([program, "-e", folder / "error.log", "-c", folder / "nginx.conf"])
-    try:
-        wait_for_port(port, process)
+    with run_nginx(folder, port, example):
         yield f"http://127.0.0.1:{port}"
-    finally:
-        process.terminate()
-        process.wait()
 
 
 ROUTES = ["http", "gzip", "https", "nginx", "nginx-default-gzip"]

@@ -33,7 +33,8 @@ def test_small_responses_that_are_closed_unread_are_returned_again(broker, persi
     body = envelope("<n:GetMessages><n:MaximumNumber>1</n:MaximumNumber></n:GetMessages>")
     for _ in texts:
         with closing(http.client.HTTPConnection("127.0.0.1", broker.ports[0], timeout=WAIT_SECONDS)) as unread:
-            unread.request("POST", f"/{path_of(point)}", body, {"Content-Type": "text/xml", "Connection": persistence})
+            headers = {"Content-Type": "text/xml", "Connection": persistence}
+            unread.request("POST", f"/{path_of(point)}?ack=auto", body, headers)
             assert unread.sock.recv(12, socket.MSG_PEEK) == b"HTTP/1.1 200"
     assert sorted(client.texts(point, 20)) == texts
     assert client.at(point).GetMessages() == []
