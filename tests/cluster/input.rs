@@ -3,7 +3,6 @@
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::process::Command;
-use std::time::Duration;
 
 use replicamq_harness::cluster::Cluster;
 use replicamq_harness::load::{self, Load};
@@ -217,27 +216,19 @@ fn one_connection_too_many_is_refused_and_the_others_stay() {
     let master = &cluster.nodes[cluster.master()];
     let load = Load::start(&cluster.addresses(), "/queue/beside-many");
     load.goes_on(100);
-    let mut many: Vec<Client> = (0..30)
-        .map(|_| Client::open(master.stomp).unwrap())
+    let mut many: Vec<TcpStream> = (0..30)
+        .map(|_| TcpStream::connect(master.stomp).unwrap())
         .collect();
     master.says("client connections (connections_max)");
     load.goes_on(100);
-    let mut told = Vec::new();
-    wait::until("ten of them are told why", || {
-        for client in &mut many {
-            client.wait_at_most(Duration::from_millis(20));
-            told.push(client.rest());
-        }
-        told.retain(|frames| !frames.is_empty());
-        (told.len() >= 10).then_some(())
+    let is_closed = |stream: &&TcpStream| {
+        stream.set_nonblocking(true).unwrap();
+        matches!(stream.peek(&mut [0]), Ok(0))
+    };
+    let closed = wait::until("ten of them are closed", || {
+        Some(many.iter().filter(is_closed).count()).filter(|it| *it >= 10)
     });
-    for frames in &told {
-        refused(
-            frames,
-            "this broker has reached its limit of 20 client connections (connections_max)",
-        );
-    }
-    assert!(told.len() < 30, "all were refused");
+    assert!(closed < 30, "all were refused");
     // Room again, once some are gone.
     many.clear();
     load::connect(&[master.stomp]);

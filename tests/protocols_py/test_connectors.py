@@ -112,12 +112,15 @@ def test_plain_text_on_a_tls_port_gets_the_reason(broker):
     assert_refused(*addresses, "amqp:not-allowed", "Server unavailable", "this port speaks TLS")
 
 
-def test_a_client_beyond_the_connection_limit_gets_the_reason(start_broker):
+def test_a_client_beyond_the_connection_limit_is_closed_and_logged(start_broker):
     broker = start_broker("connections_max = 1")
     with socket.create_connection(broker.stomp, WAIT_SECONDS) as first:
         first.sendall(b"CONNECT\n\n\0")
         assert first.recv(9) == b"CONNECTED"
-        assert_refused(broker.amqp, broker.mqtt, "amqp:resource-limit-exceeded", "Quota exceeded", "connections_max")
+        for address in (broker.amqp, broker.mqtt, broker.stomp):
+            with socket.create_connection(address, WAIT_SECONDS) as refused:
+                assert refused.recv(1) == b""
+    until("each is logged", lambda: broker.log().count("refused a client") == 3)
 
 
 def test_the_options_of_a_connector_reach_its_sessions(start_broker):

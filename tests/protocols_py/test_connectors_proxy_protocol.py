@@ -255,7 +255,7 @@ def test_the_connectors_of_an_activemq_xml_get_second_ports(tmp_path):
         stack.callback(process.terminate)
         until("the last port listens", lambda: process.poll() or accepts((host, 4703)))
         assert stack.enter_context(dial((host, 4701), LOCAL + connect_frame("a"))).recv(9) == b"CONNECTED"
-        assert b"maximumConnections" in answer((host, 3701), connect_frame("b"))
+        assert answer((host, 3701), connect_frame("b")) == b""
         assert not accepts((host, 4702))
         data = LOCAL + connect_frame("c")
         assert answer((host, 3703), data, "127.0.0.3") == answer((host, 4703), data) == b""

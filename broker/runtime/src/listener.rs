@@ -185,7 +185,7 @@ impl Open {
 async fn accept(mut listener: Incoming, port: Port, places: Places, inbox: InboxSender) {
     let transport = port.transport;
     let mut connections = JoinSet::new();
-    let mut refused = Refused::new(port.language, transport);
+    let mut refused = Refused::new(transport);
     loop {
         // Every arm only waits: a cancelled one lost nothing.
         tokio::select! {

@@ -1,7 +1,7 @@
-//! Clients for whom there is no place: each is told why, and none is waited for.
+//! Clients for whom there is no place: none is waited for.
 //!
-//! What is said fits into the buffer of a fresh socket and goes there at once. The
-//! socket is then closed in good order, for a bounded number of clients at a time.
+//! Only a WebSocket client is told why. After a protocol's own error, MQTT.js, stompit and rhea never reconnect.
+//! The socket is closed in good order, for a bounded number of clients at a time.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -9,16 +9,13 @@ use std::time::Duration;
 use bytes::BytesMut;
 use futures::FutureExt;
 use replicamq_panics::{Scope, contain};
-use replicamq_protocols::detect::Protocol;
-use replicamq_protocols::stranger::{Cause, Rejection, turn_away};
 use replicamq_protocols::websocket::Refusal;
 use rustix::net::SendFlags;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 
-use crate::connection::reject;
-use replicamq_config::{Language, Transport};
+use replicamq_config::Transport;
 use replicamq_transport::clock;
 
 /// Refused clients whose sockets are still open; those beyond it are cut off behind
@@ -37,7 +34,6 @@ const UNHEARD_BYTES: usize = 1 << 10;
 /// The clients that are being refused.
 #[derive(Debug)]
 pub(super) struct Refused {
-    language: Language,
     transport: Transport,
     leaving: JoinSet<()>,
     /// Refused since the log was told last.
@@ -47,9 +43,8 @@ pub(super) struct Refused {
 }
 
 impl Refused {
-    pub(super) fn new(language: Language, transport: Transport) -> Self {
+    pub(super) fn new(transport: Transport) -> Self {
         Self {
-            language,
             transport,
             leaving: JoinSet::new(),
             untold: 0,
@@ -57,7 +52,7 @@ impl Refused {
         }
     }
 
-    /// Tells a client why there is no place. Never waits for it.
+    /// Logs why there is no place, and closes the connection without waiting.
     pub(super) fn refuse(&mut self, stream: TcpStream, peer: SocketAddr, why: &str) {
         self.untold += 1;
         let now_ms = clock::monotonic_ms();
@@ -66,43 +61,20 @@ impl Refused {
             self.untold = 0;
             self.tell_at_ms = now_ms + TELL_EVERY_MS;
         }
-        let speaks = match self.language {
-            Language::Stomp => Protocol::Stomp,
-            Language::OpenWire => Protocol::OpenWire,
-            Language::Amqp => Protocol::Amqp,
-            Language::Mqtt => Protocol::Mqtt,
-            Language::Xmpp | Language::WsNotification => {
-                unreachable!("gateways refuse their own clients")
-            }
-        };
-        // These protocols have no error that can be sent before the client has spoken.
-        if matches!(speaks, Protocol::Amqp | Protocol::Mqtt) && self.transport == Transport::Tcp {
-            if self.leaving.len() < LEAVING_MAX {
-                let rejection = Rejection::new(Cause::ConnectionLimit, why);
-                self.leaving
-                    .spawn(contain(Scope::Connection, see_off(stream, Some(rejection))).map(drop));
-            }
-            return;
-        }
         let flags = SendFlags::DONTWAIT | SendFlags::NOSIGNAL;
-        let told = rustix::net::send(&stream, &self.last_word(speaks, why), flags);
+        let told = rustix::net::send(&stream, &self.last_word(why), flags);
         // One that is gone already needs no farewell.
         if told.is_ok() && self.leaving.len() < LEAVING_MAX {
             self.leaving
-                .spawn(contain(Scope::Connection, see_off(stream, None)).map(drop));
+                .spawn(contain(Scope::Connection, see_off(stream)).map(drop));
         }
     }
 
-    /// What a refused client gets: nothing where it would take a handshake first.
-    fn last_word(&self, speaks: Protocol, why: &str) -> BytesMut {
+    fn last_word(&self, why: &str) -> BytesMut {
         let mut said = BytesMut::new();
-        match self.transport {
-            Transport::Tcp => turn_away(speaks, "limit reached", why, &mut said),
-            Transport::WebSocket => {
-                let why = why.to_owned();
-                Refusal::Full { why }.answer(&mut said);
-            }
-            _ => {}
+        if self.transport == Transport::WebSocket {
+            let why = why.to_owned();
+            Refusal::Full { why }.answer(&mut said);
         }
         said
     }
@@ -115,12 +87,8 @@ impl Refused {
 
 /// Reads what the client still sends until it hangs up: a socket that is closed over
 /// unread bytes is reset, and on some systems the reset takes the last word with it.
-async fn see_off(mut stream: TcpStream, rejection: Option<Rejection>) {
+async fn see_off(mut stream: TcpStream) {
     let hung_up = async {
-        if let Some(mut rejection) = rejection {
-            let receive = |input: &mut _, write: &mut _| rejection.receive(input, write);
-            reject::exchange(&mut stream, BytesMut::new(), receive).await?;
-        }
         let mut unheard = [0; UNHEARD_BYTES];
         stream.shutdown().await?;
         while stream.read(&mut unheard).await? > 0 {}
@@ -135,6 +103,7 @@ mod tests {
     use std::io::Write;
     use std::sync::Arc;
 
+    use replicamq_config::Language;
     use replicamq_protocols::session::SessionConfig;
 
     use super::*;
@@ -143,11 +112,11 @@ mod tests {
     use crate::connection::Settings;
     use crate::listener::{Open, Places, Port, Reserved};
 
-    /// Connects and says CONNECT, before the listener can do anything: everything in a
+    /// Connects and begins a request, before the listener can do anything: everything in a
     /// test runs on one thread.
     fn client(address: SocketAddr) -> TcpStream {
         let mut stream = std::net::TcpStream::connect(address).unwrap();
-        let connect = b"CONNECT\naccept-version:1.2\nhost:/\n\n\0";
+        let connect = b"GET / HTTP/1.1\r\n";
         stream.write_all(connect).unwrap();
         stream.set_nonblocking(true).unwrap();
         TcpStream::from_std(stream).unwrap()
@@ -158,7 +127,7 @@ mod tests {
         let port = Port {
             is_dual_stack: false,
             language: Language::Stomp,
-            transport: Transport::Tcp,
+            transport: Transport::WebSocket,
             slots: Places::of_connector(port),
             proxies: replicamq_config::Proxies::default(),
             settings: Arc::new(Settings::new(SessionConfig::default())),
@@ -176,7 +145,7 @@ mod tests {
         let mut said = Vec::new();
         let told = tokio::time::timeout(Duration::from_secs(30), stream.read_to_end(&mut said));
         told.await.expect("the broker hangs up")?;
-        Ok(String::from_utf8(said).expect("an ERROR is text"))
+        Ok(String::from_utf8(said).expect("the response is text"))
     }
 
     #[tokio::test]
@@ -196,9 +165,8 @@ mod tests {
             let (address, _port, _inputs) = open(of_port, of_broker);
             let first = client(address);
             let said = rest(client(address)).await.expect("closed in good order");
-            assert!(said.starts_with("ERROR\nmessage:limit reached\n"), "{said}");
+            assert!(said.starts_with("HTTP/1.1 503"), "{said}");
             assert!(said.contains(limit), "{said}");
-            assert!(said.ends_with("\0\n"), "{said:?}");
             let mut nothing = [0];
             let early = first.try_read(&mut nothing).unwrap_err();
             assert_eq!(early.kind(), std::io::ErrorKind::WouldBlock);
