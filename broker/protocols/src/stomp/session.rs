@@ -387,8 +387,8 @@ impl Session {
 
     /// Says why with an ERROR, after which the connection closes.
     fn fail(&mut self, fault: Fault, receipt: Option<&str>, write: &mut BytesMut) {
-        // ActiveMQ closes a silent connection without an ERROR.
-        if !(self.is_activemq() && matches!(fault, Fault::Silent { .. })) {
+        // A client that was only paused reconnects after a close, whereas stompit throws an ERROR uncaught.
+        if !matches!(fault, Fault::Silent { .. }) {
             self.write_error(&fault, receipt, write);
         }
         self.fault = Some(fault);

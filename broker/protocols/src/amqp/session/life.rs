@@ -104,7 +104,9 @@ impl Session {
             }
         } else if is_due(self.silent_at_ms()) {
             let silence_ms = self.pulse.silence_ms(now_ms);
-            format!("idle timeout: no frame for {silence_ms} ms")
+            // rhea reconnects after no other condition.
+            let text = format!("idle timeout: no frame for {silence_ms} ms");
+            return self.fail(Error::new(condition::CONNECTION_FORCED, text), write);
         } else {
             if is_due(self.pulse.beat_due_ms()) {
                 if write.is_empty() {

@@ -201,7 +201,7 @@ fn idle_timeouts_apply_in_both_directions() {
     assert_eq!(at_ms, 45_000);
     check(
         &[close],
-        &["close[error[:amqp:resource-limit-exceeded \"idle timeout*"],
+        &["close[error[:amqp:connection:forced \"idle timeout*"],
     );
 }
 

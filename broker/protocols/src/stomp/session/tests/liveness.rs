@@ -15,6 +15,12 @@ fn beating(version: &str, beats: &str) -> Talk {
     talk
 }
 
+fn closed_silently(talk: &mut Talk) -> String {
+    assert_eq!(talk.gets(), "");
+    assert!(talk.session.is_closing());
+    talk.session.fault().unwrap().to_string()
+}
+
 #[test]
 fn a_connection_that_says_nothing_is_closed() {
     for text in ["", "\n\n", "CONNECT\nlogin:", "CONN"] {
@@ -79,8 +85,8 @@ fn a_client_that_promised_beats_and_falls_silent_is_closed() {
         talk.tick(START_MS + 21_999);
         assert!(!talk.session.is_closing());
         talk.tick(START_MS + 22_000);
-        let error = talk.error();
-        assert!(error.contains("message:heart-beat timeout\n"), "{error}");
+        let error = closed_silently(&mut talk);
+
         assert!(
             error.contains("no data or heart-beat received from the client for 12000 ms"),
             "{error}"
@@ -108,7 +114,7 @@ fn half_a_frame_is_a_sign_of_life_only_when_it_comes() {
     assert_eq!(talk.receive(), Flow::Read);
     assert_eq!(talk.session.deadline(), Some(START_MS + 10_000));
     talk.tick(START_MS + 10_000);
-    talk.error();
+    closed_silently(&mut talk);
 }
 
 #[test]
@@ -138,5 +144,5 @@ fn a_broker_that_slept_gives_its_clients_another_chance() {
     assert!(!talk.session.is_closing());
     assert_eq!(talk.session.deadline(), Some(START_MS + 70_000));
     talk.tick(START_MS + 70_000);
-    talk.error();
+    closed_silently(&mut talk);
 }
