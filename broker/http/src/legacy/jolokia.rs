@@ -71,7 +71,14 @@ pub(super) async fn handle(Auth(admin): Auth, request: HttpRequest) -> Response 
         },
         _ => return rest::not_allowed("GET, POST"),
     };
+    let accepted = parts
+        .headers
+        .get(header::ACCEPT)
+        .and_then(|it| it.to_str().ok());
+    let prefers_json = admin.config().compatibility.is_activemq()
+        || accepted.is_some_and(|it| it.contains("application/json"));
     let media_type = match options.get("mimeType") {
+        None if prefers_json => "application/json;charset=utf-8",
         Some("application/json") => "application/json;charset=utf-8",
         _ => "text/plain;charset=utf-8",
     };
