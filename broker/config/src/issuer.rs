@@ -1,6 +1,6 @@
 //! The `[[issuer]]` tables: identity providers whose signed tokens are accepted as logins.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -23,6 +23,8 @@ pub(super) const SETTINGS: &[&str] = &[
     "name",
     "url",
     "audience",
+    "audience_claim",
+    "required_claims",
     "algorithms",
     "clock_skew",
     "close_at_expiry",
@@ -32,6 +34,7 @@ pub(super) const SETTINGS: &[&str] = &[
     "tls_ca",
     "bearer_file",
     "user_claim",
+    "fallback_user_claim",
     "user_prefix",
     "group_claims",
     "group_prefix",
@@ -61,6 +64,8 @@ pub struct Table {
     name: Option<String>,
     url: Option<String>,
     audience: Option<Groups>,
+    audience_claim: Option<String>,
+    required_claims: Option<Groups>,
     algorithms: Option<Groups>,
     clock_skew: Option<Interval>,
     close_at_expiry: Option<bool>,
@@ -70,6 +75,7 @@ pub struct Table {
     tls_ca: Option<PathBuf>,
     bearer_file: Option<PathBuf>,
     user_claim: Option<String>,
+    fallback_user_claim: Option<String>,
     user_prefix: Option<String>,
     group_claims: Option<Groups>,
     group_prefix: Option<String>,
@@ -90,6 +96,10 @@ pub struct Issuer {
     pub url: String,
     /// An access token must name one of these. Empty if the issuer serves only the console.
     pub audience: BTreeSet<String>,
+    /// The claim that names the audience of an access token, if that is not `aud`.
+    pub audience_claim: Option<String>,
+    /// Each of these claims must have one of its values. A value that starts with `*` is a suffix.
+    pub required_claims: BTreeMap<String, Vec<String>>,
     pub algorithms: BTreeSet<String>,
     /// How far `nbf` and `iat` may lie in the future. It does not apply to `exp`.
     pub clock_skew: Duration,
@@ -101,6 +111,8 @@ pub struct Issuer {
     /// Holds the bearer token for requests for the keys.
     pub bearer_file: Option<PathBuf>,
     pub user_claim: String,
+    /// For tokens without `user_claim`.
+    pub fallback_user_claim: Option<String>,
     /// `None`: the issuer's name and a colon.
     pub user_prefix: Option<String>,
     pub group_claims: BTreeSet<String>,
@@ -239,6 +251,9 @@ impl Table {
             url,
             audience,
             algorithms,
+            audience_claim: self.audience_claim.clone(),
+            required_claims: self.required_claims()?,
+            fallback_user_claim: self.fallback_user_claim.clone(),
             clock_skew: within(
                 "clock_skew",
                 self.clock_skew.unwrap_or(CLOCK_SKEW),
@@ -259,6 +274,28 @@ impl Table {
             groups: names(self.groups.as_ref(), &[]),
             console,
         })
+    }
+
+    fn required_claims(&self) -> Result<BTreeMap<String, Vec<String>>, Problem> {
+        let mut claims: BTreeMap<String, Vec<String>> = BTreeMap::new();
+        for rule in names(self.required_claims.as_ref(), &[]) {
+            let parts = rule
+                .split_once('=')
+                .map(|(claim, value)| (claim.trim(), value.trim()));
+            let Some((claim, value)) =
+                parts.filter(|(claim, value)| !claim.is_empty() && !value.is_empty())
+            else {
+                return problem(
+                    "has an invalid item in required_claims",
+                    "write CLAIM=VALUE, such as \"hd=example.com\"",
+                );
+            };
+            claims
+                .entry(claim.to_owned())
+                .or_default()
+                .push(value.to_owned());
+        }
+        Ok(claims)
     }
 
     fn keys(&self, url: &str, variables: Variables) -> Result<KeyLocation, Problem> {

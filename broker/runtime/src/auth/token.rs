@@ -29,7 +29,7 @@ pub(super) use self::code_flow::CodeFlow;
 #[cfg(fuzzing)]
 pub use self::fuzz::fuzz_tokens;
 pub(super) use self::jwt::is_jwt;
-use self::jwt::{Claims, Rejection, Unverified};
+use self::jwt::{Audience, Claims, Rejection, Unverified};
 pub(super) use self::keys::KeyCache;
 pub(super) use self::provider::check;
 use super::{Authenticator, Credentials, Evidence, Grant, LoginError, Operator, Sources};
@@ -226,7 +226,7 @@ impl Authenticator {
             return Err(self.reject(&reason.into(), None, from));
         };
         let verify = async {
-            let claims = self.verify_token(&token, issuer, &issuer.audience).await?;
+            let claims = self.verify_token(&token, issuer, Audience::Broker).await?;
             let login = claims.login(issuer)?;
             Ok((sources.token_holder(&login).await?, login))
         };
@@ -239,7 +239,7 @@ impl Authenticator {
         &self,
         token: &Unverified<'_>,
         issuer: &Issuer,
-        audience: &BTreeSet<String>,
+        audience: Audience<'_>,
     ) -> Result<Claims, Rejection> {
         let cached = self.keys.cached(issuer);
         match token.verify(issuer, audience, &cached, unix_ms()) {
@@ -301,6 +301,20 @@ pub(crate) fn issuer_summary(issuers: &[Issuer]) -> Vec<u8> {
     let summaries = issuers.iter().map(|it| {
         let user = (&it.user_claim, jwt::user_name(it, ""));
         let groups = (&it.group_claims, &it.group_prefix, &it.groups);
+        // Without these settings, the summary equals that of earlier releases.
+        let is_plain = it.audience_claim.is_none()
+            && it.required_claims.is_empty()
+            && it.fallback_user_claim.is_none();
+        let newer = if is_plain {
+            String::new()
+        } else {
+            serde_json::json!([
+                it.audience_claim,
+                it.required_claims,
+                it.fallback_user_claim
+            ])
+            .to_string()
+        };
         serde_json::json!([
             it.url,
             it.audience,
@@ -310,6 +324,7 @@ pub(crate) fn issuer_summary(issuers: &[Issuer]) -> Vec<u8> {
             groups
         ])
         .to_string()
+            + &newer
     });
     summaries
         .collect::<BTreeSet<_>>()

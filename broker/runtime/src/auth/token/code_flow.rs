@@ -8,13 +8,13 @@ use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use replicamq_config::{ConsoleClient, Issuer};
 use replicamq_panics::inherit;
-use replicamq_transport::clock::monotonic_ms;
+use replicamq_transport::clock::{monotonic_ms, unix_ms};
 use serde_json::Value;
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 
 use super::TokenLogin;
-use super::jwt::{Rejection, Unverified};
+use super::jwt::{Audience, Rejection, Unverified};
 use super::provider::{self, Metadata};
 use crate::auth::expiring::Expiring;
 use crate::auth::{Authenticator, LoginError};
@@ -32,6 +32,11 @@ pub struct AuthorizationCode {
     /// The PKCE code verifier.
     pub verifier: String,
     pub nonce: String,
+}
+
+struct Tokens {
+    id: String,
+    access: String,
 }
 
 pub(in crate::auth) struct CodeFlow {
@@ -77,12 +82,12 @@ impl CodeFlow {
         Ok(fetched)
     }
 
-    async fn id_token(
+    async fn tokens(
         &self,
         issuer: &Issuer,
         client: ConsoleClient,
         code: AuthorizationCode,
-    ) -> anyhow::Result<String> {
+    ) -> anyhow::Result<Tokens> {
         let metadata = self.metadata(issuer).await?;
         self.request(issuer, move |issuer| {
             exchange(issuer, &client, &metadata, &code)
@@ -96,7 +101,7 @@ fn exchange(
     client: &ConsoleClient,
     metadata: &Metadata,
     code: &AuthorizationCode,
-) -> anyhow::Result<String> {
+) -> anyhow::Result<Tokens> {
     let mut form: Vec<(&str, &str)> = vec![
         ("grant_type", "authorization_code"),
         ("code", &code.code),
@@ -125,7 +130,13 @@ fn exchange(
     )?;
     let response: Value = serde_json::from_str(&response).unwrap_or_default();
     let token = response["id_token"].as_str().map(str::to_owned);
-    token.context("the provider's response has no ID token")
+    Ok(Tokens {
+        id: token.context("the provider's response has no ID token")?,
+        access: response["access_token"]
+            .as_str()
+            .unwrap_or_default()
+            .to_owned(),
+    })
 }
 
 impl Authenticator {
@@ -155,11 +166,11 @@ impl Authenticator {
                 .as_ref()
                 .ok_or("the issuer has no client_id")?;
             let nonce = code.nonce.clone();
-            let token = self.code_flow.id_token(issuer, client.clone(), code).await;
-            let token = token.map_err(Rejection::Provider)?;
-            let token = Unverified::parse(&token)?;
+            let tokens = self.code_flow.tokens(issuer, client.clone(), code).await;
+            let tokens = tokens.map_err(Rejection::Provider)?;
+            let token = Unverified::parse(&tokens.id)?;
             let claims = self
-                .verify_token(&token, issuer, &[client.id.clone()].into())
+                .verify_token(&token, issuer, Audience::Client(&client.id))
                 .await?;
             if claims.text("nonce") != Some(&nonce)
                 || claims.text("azp").is_some_and(|it| it != client.id)
@@ -168,7 +179,17 @@ impl Authenticator {
                     "the ID token belongs to another login or client",
                 ));
             }
-            let login = claims.login(issuer)?;
+            let mut login = claims.login(issuer)?;
+            // Keycloak puts roles only into the access token.
+            let verify = |it: Unverified<'_>| {
+                it.verify(issuer, Audience::Any, &self.keys.cached(issuer), unix_ms())
+            };
+            if login.groups.is_empty()
+                && let Ok(access) = Unverified::parse(&tokens.access).and_then(verify)
+                && access.text("sub") == claims.text("sub")
+            {
+                login.groups = access.groups(issuer);
+            }
             self.sources().0.token_holder(&login).await?;
             Ok(login)
         };

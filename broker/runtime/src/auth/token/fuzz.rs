@@ -31,7 +31,7 @@ fn verify(data: &[u8]) -> Option<TokenLogin> {
     let keys = Key::parse_set(keys).unwrap_or_default();
     let token = Unverified::parse(is_jwt(token).then_some(token)?).ok()?;
     let claims = token
-        .verify(&ISSUER, &ISSUER.audience, &keys, NOW_MS)
+        .verify(&ISSUER, super::jwt::Audience::Broker, &keys, NOW_MS)
         .ok()?;
     claims.login(&ISSUER).ok()
 }

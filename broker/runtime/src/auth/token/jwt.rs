@@ -45,6 +45,17 @@ impl From<&'static str> for Rejection {
     }
 }
 
+/// Whom a token must be for.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Audience<'a> {
+    /// An access token with the issuer's `audience`.
+    Broker,
+    /// An ID token for this client.
+    Client(&'a str),
+    /// An access token that the provider has just handed to the console.
+    Any,
+}
+
 /// Whether text has the form of a token, valid or not: three or more parts, of which the first is a JOSE header.
 pub(crate) fn is_jwt(text: &str) -> bool {
     let Some((header, rest)) = bare(text).split_once('.') else {
@@ -60,6 +71,10 @@ pub(crate) fn is_jwt(text: &str) -> bool {
 /// Applications often pass the content of a file, or the value of an HTTP header.
 fn bare(text: &str) -> &str {
     text.strip_prefix("Bearer ").unwrap_or(text).trim()
+}
+
+fn is_name(name: &str) -> bool {
+    !name.is_empty() && !name.contains(char::is_control)
 }
 
 /// A public key for signatures.
@@ -138,7 +153,7 @@ impl<'a> Unverified<'a> {
     pub(super) fn verify(
         &self,
         issuer: &Issuer,
-        audience: &BTreeSet<String>,
+        audience: Audience<'_>,
         keys: &[Key],
         now_ms: u64,
     ) -> Result<Claims, Rejection> {
@@ -154,22 +169,21 @@ impl<'a> Unverified<'a> {
         let mut validation = Validation::new(self.algorithm);
         // The library accepts a token during the second after its expiry.
         validation.validate_exp = false;
-        validation.set_required_spec_claims(&["iss", "aud"]);
+        validation.set_required_spec_claims(&["iss"]);
         validation.set_issuer(&[&issuer.url]);
-        validation.set_audience(&Vec::from_iter(audience));
+        validation.validate_aud = false;
         for key in keys
             .iter()
             .filter(|key| key.suits(self))
             .take(CANDIDATES_MAX)
         {
             let error = match jsonwebtoken::decode(self.text, &key.public, &validation) {
-                Ok(token) => return Ok(Claims(token.claims)),
+                Ok(token) => return Ok(Claims(token.claims).for_audience(issuer, audience)?),
                 Err(error) => error,
             };
             return Err(Rejection::Invalid(match error.kind() {
-                ErrorKind::InvalidAudience => "the token is for another audience",
                 ErrorKind::InvalidIssuer => "the token is from another issuer",
-                ErrorKind::MissingRequiredClaim(_) => "the token names no audience or no issuer",
+                ErrorKind::MissingRequiredClaim(_) => "the token names no issuer",
                 ErrorKind::InvalidToken | ErrorKind::Json(_) | ErrorKind::Base64(_) => MALFORMED,
                 _ => continue,
             }));
@@ -197,6 +211,44 @@ impl Claims {
 
     pub(super) fn text(&self, name: &str) -> Option<&str> {
         self.get(name)?.as_str()
+    }
+
+    /// The value of a claim, or the items of an array.
+    fn values(&self, name: &str) -> &[Value] {
+        match self.get(name) {
+            Some(Value::Array(items)) => items,
+            other => other.map_or(&[], std::slice::from_ref),
+        }
+    }
+
+    fn for_audience(self, issuer: &Issuer, audience: Audience<'_>) -> Result<Self, &'static str> {
+        let (claim, client) = match audience {
+            Audience::Broker => (issuer.audience_claim.as_deref().unwrap_or("aud"), None),
+            Audience::Client(id) => ("aud", Some(id)),
+            Audience::Any => return Ok(self),
+        };
+        self.get(claim).ok_or("the token names no audience")?;
+        let is_wanted =
+            |name| client.map_or_else(|| issuer.audience.contains(name), |id| id == name);
+        let is_meant = self
+            .values(claim)
+            .iter()
+            .filter_map(Value::as_str)
+            .any(is_wanted);
+        is_meant
+            .then_some(self)
+            .ok_or("the token is for another audience")
+    }
+
+    fn has(&self, claim: &str, wanted: &str) -> bool {
+        self.values(claim).iter().any(|value| {
+            let text = value
+                .as_str()
+                .map_or_else(|| value.to_string(), str::to_owned);
+            wanted
+                .strip_prefix('*')
+                .map_or(text == wanted, |suffix| text.ends_with(suffix))
+        })
     }
 
     fn time_ms(&self, name: &str) -> Result<Option<u64>, &'static str> {
@@ -227,17 +279,35 @@ impl Claims {
     }
 
     pub(super) fn login(&self, issuer: &Issuer) -> Result<TokenLogin, &'static str> {
-        let is_name = |name: &&str| !name.is_empty() && !name.contains(char::is_control);
-        let subject = self.text(&issuer.user_claim).filter(is_name);
+        let mut required = issuer.required_claims.iter();
+        if !required.all(|(claim, values)| values.iter().any(|it| self.has(claim, it))) {
+            return Err("the token lacks one of the issuer's required_claims");
+        }
+        let fallback = issuer
+            .fallback_user_claim
+            .as_ref()
+            .filter(|_| self.get(&issuer.user_claim).is_none());
+        let user_claim = fallback.unwrap_or(&issuer.user_claim);
+        let subject = self.text(user_claim).filter(|it| is_name(it));
         let subject = subject.filter(|it| user_name(issuer, it).len() <= USER_BYTES_MAX);
         let subject =
             subject.ok_or("the token has no valid user name in the issuer's user_claim")?;
         let is_unverified = self
             .get("email_verified")
             .is_some_and(|it| it != true && it != "true");
-        if issuer.user_claim == "email" && is_unverified {
+        if (user_claim == "email" || issuer.required_claims.contains_key("email")) && is_unverified
+        {
             return Err("the token's email address is not verified");
         }
+        Ok(TokenLogin {
+            issuer: issuer.url.clone(),
+            subject: subject.to_owned(),
+            groups: self.groups(issuer),
+            expires_ms: self.expires_ms()?,
+        })
+    }
+
+    pub(super) fn groups(&self, issuer: &Issuer) -> Vec<String> {
         let mut groups = BTreeSet::new();
         for claim in &issuer.group_claims {
             match self.get(claim) {
@@ -248,16 +318,11 @@ impl Claims {
                 other => groups.extend(other.and_then(Value::as_str)),
             }
         }
-        Ok(TokenLogin {
-            issuer: issuer.url.clone(),
-            subject: subject.to_owned(),
-            groups: groups
-                .into_iter()
-                .filter(is_name)
-                .map(str::to_owned)
-                .collect(),
-            expires_ms: self.expires_ms()?,
-        })
+        groups
+            .into_iter()
+            .filter(|it| is_name(it))
+            .map(str::to_owned)
+            .collect()
     }
 }
 
