@@ -73,6 +73,8 @@ impl KeyCache {
 
     /// Never returns. The schedule continues if it is cancelled and called again.
     pub(super) async fn keep_current(&self, issuer: &Issuer) {
+        // This starts again after a reload, which must drop withdrawn keys.
+        let mut is_first = true;
         loop {
             let entry = self.entry(issuer);
             let mut fetches = Arc::clone(&entry.fetches).lock_owned().await;
@@ -81,7 +83,7 @@ impl KeyCache {
                 None => issuer.keys_refresh,
             };
             let wait = remaining(period, fetches.last_ms);
-            if wait.is_zero() {
+            if std::mem::take(&mut is_first) || wait.is_zero() {
                 // A fetch that panics must not be repeated at once.
                 fetches.last_ms = Some(monotonic_ms());
                 entry.fetch(issuer.clone(), fetches).await;
