@@ -6,7 +6,8 @@ import os
 import re
 import subprocess
 import tempfile
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -35,6 +36,31 @@ def project_file(artifacts: Sequence[str]) -> str:
     )
 
 
+@contextmanager
+def locked() -> Iterator[None]:
+    """Maven 3.8 does not lock its local repository."""
+    CACHE.mkdir(parents=True, exist_ok=True)
+    with (CACHE / "lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        yield
+
+
+def run(folder: Path, *arguments: str, repository: Path = CACHE / "repository") -> None:
+    # Without --update-snapshots, Maven remembers a failed download for a day.
+    options = ["--batch-mode", "--quiet", "--strict-checksums", "--update-snapshots"]
+    done = subprocess.run(
+        ["mvn", *options, f"-Dmaven.repo.local={repository}", *arguments],
+        cwd=folder,
+        env={"MAVEN_OPTS": " ".join(JVM_OPTIONS), **os.environ},
+        capture_output=True,
+        text=True,
+        timeout=RESOLVE_SECONDS,
+    )
+    if done.returncode != 0 and "transfer" in done.stdout and UNREACHABLE.search(done.stdout):
+        unavailable(Service.MAVEN_CENTRAL)
+    assert done.returncode == 0, f"mvn {arguments} failed:\n{done.stdout}{done.stderr}"
+
+
 def resolve(*artifacts: str) -> str:
     """Returns the class path of `group:name:version` artifacts and their dependencies.
 
@@ -46,10 +72,7 @@ def resolve(*artifacts: str) -> str:
         return result.exists() and all(Path(jar).exists() for jar in result.read_text().split(":"))
 
     if not is_cached():
-        CACHE.mkdir(parents=True, exist_ok=True)
-        # Maven 3.8 does not lock its local repository.
-        with (CACHE / "lock").open("w") as lock:
-            fcntl.flock(lock, fcntl.LOCK_EX)
+        with locked():
             if not is_cached():
                 download(artifacts, result)
     return result.read_text()
@@ -58,19 +81,7 @@ def resolve(*artifacts: str) -> str:
 def download(artifacts: Sequence[str], result: Path) -> None:
     with tempfile.TemporaryDirectory(dir=CACHE) as folder:
         Path(folder, "pom.xml").write_text(project_file(artifacts))
-        # Without --update-snapshots, Maven remembers a failed download for a day.
-        options = ["--batch-mode", "--quiet", "--strict-checksums", "--update-snapshots"]
-        done = subprocess.run(
-            ["mvn", *options, f"-Dmaven.repo.local={CACHE}/repository", "-Dmdep.outputFile=jars", BUILD_CLASS_PATH],
-            cwd=folder,
-            env={"MAVEN_OPTS": " ".join(JVM_OPTIONS), **os.environ},
-            capture_output=True,
-            text=True,
-            timeout=RESOLVE_SECONDS,
-        )
-        if done.returncode != 0 and UNREACHABLE.search(done.stdout):
-            unavailable(Service.MAVEN_CENTRAL)
-        assert done.returncode == 0, f"cannot resolve {artifacts}:\n{done.stdout}{done.stderr}"
+        run(Path(folder), "-Dmdep.outputFile=jars", BUILD_CLASS_PATH)
         Path(folder, "jars").rename(result)
 
 
