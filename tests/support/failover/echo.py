@@ -21,6 +21,7 @@ from paho.mqtt.enums import CallbackAPIVersion
 HOST = "127.0.0.1"
 HEARTBEAT_SECONDS = 3
 CONNECT_SECONDS = 2
+PAUSE_SECONDS = int(os.environ["ECHO_PAUSE_SECONDS"])
 STARTING = threading.Semaphore(4)
 FAILURES = (OSError, stomp.exception.StompException)
 
@@ -52,6 +53,12 @@ class Mqtt:
             if self.client.loop():
                 raise ConnectionError
         return self.inbox.pop(0)
+
+    def pause(self) -> None:
+        end = time.monotonic() + PAUSE_SECONDS
+        while time.monotonic() < end:
+            if self.client.loop():
+                raise ConnectionError
 
 
 class Stomp:
@@ -89,6 +96,11 @@ class Stomp:
             self.client.ack(frame.headers["ack"])
         return str(frame.body)
 
+    def pause(self) -> None:
+        """Ends early at a message or a disconnection."""
+        with suppress(queue.Empty):
+            self.inbox.put(self.inbox.get(timeout=PAUSE_SECONDS))
+
 
 def run(client: Mqtt | Stomp, user: str, ports: list[int]) -> None:
     number = failures = 0
@@ -103,7 +115,7 @@ def run(client: Mqtt | Stomp, user: str, ports: list[int]) -> None:
                 if number == 0:
                     STARTING.release()
                 number, failures = number + 1, 0
-                time.sleep(1)
+                client.pause()
         failures += 1
         if failures % len(ports) == 0:
             time.sleep(1)

@@ -4,6 +4,7 @@ The password of the user NAME is NAME-secret.
 """
 
 import functools
+import os
 import re
 import subprocess
 import sys
@@ -45,9 +46,11 @@ def documented_urls(page: str, scheme: str, nodes: Sequence[SiteNode]) -> list[s
 class Fleet(ExitStack):
     """`launcher` is a command that runs each client process."""
 
-    def __init__(self, *launcher: str) -> None:
+    def __init__(self, *launcher: str, pause_seconds: int = 1) -> None:
         super().__init__()
         self.launcher = launcher
+        self.variables = os.environ | {"ECHO_PAUSE_SECONDS": str(pause_seconds)}
+        self.processes: list[subprocess.Popen[str]] = []
         self.events: Counter[str] = Counter()
         self.round_trips: dict[str, list[float]] = {}
 
@@ -64,11 +67,19 @@ class Fleet(ExitStack):
     def _start(self, command: list[str], users: Sequence[str]) -> None:
         self.round_trips |= {user: [] for user in users}
         command = [*self.launcher, *command, *users]
-        process = self.enter_context(subprocess.Popen(command, stdout=subprocess.PIPE, text=True))
+        process = subprocess.Popen(
+            command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, env=self.variables
+        )
+        self.processes.append(self.enter_context(process))
         reader = threading.Thread(target=self._read, args=(process.stdout,))
         reader.start()
         self.callback(reader.join)
         self.callback(process.kill)
+
+    def wake(self) -> None:
+        """Ends the pause of the Java clients, whose libraries hide a disconnection."""
+        for process in self.processes:
+            print(file=process.stdin, flush=True)
 
     def _read(self, lines: Iterable[str]) -> None:
         for user, _, event in (line.strip().partition(" ") for line in lines):
