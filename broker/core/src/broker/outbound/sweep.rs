@@ -37,6 +37,10 @@ const BUDGET: usize = 40_000;
 const READ_COST: usize = 40;
 const BYTES_PER_COST: usize = 512;
 
+/// A new master sweeps every backlog, and its returning clients need the CPU first.
+const BUSY_CONNECTIONS: u64 = 8;
+const BUSY_BUDGET: usize = BUDGET / 10;
+
 /// A feed's next sweep waits a millisecond for this much cost, up to `REST_MS_MAX`.
 const COST_PER_REST_MS: usize = 2;
 const REST_MS_MAX: u64 = 15_000;
@@ -72,6 +76,8 @@ pub(in crate::broker) struct Sweeps {
     /// Where the search for queues to sweep goes on.
     next_feed: usize,
     budget: usize,
+    /// The connections that had been opened at the last check.
+    connections: u64,
     /// The next read waits for the commit of this batch.
     awaited: u64,
 }
@@ -99,7 +105,10 @@ impl Sweeps {
 impl Broker {
     /// Renews the budget, and begins the sweeps that are due.
     pub(in crate::broker) fn check_sweeps(&mut self, effects: &mut Vec<Effect>) {
-        self.sweeps.budget = BUDGET;
+        let opened = self.traffic.connections;
+        let is_busy = opened.abs_diff(std::mem::replace(&mut self.sweeps.connections, opened))
+            > BUSY_CONNECTIONS;
+        self.sweeps.budget = if is_busy { BUSY_BUDGET } else { BUDGET };
         for (key, end) in self.due_sweeps() {
             if let Some(sweep) = self.begin_sweep(key, end) {
                 self.sweeps.paused.insert(key, sweep);

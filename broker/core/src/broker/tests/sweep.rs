@@ -416,3 +416,19 @@ fn a_long_backlog_takes_several_checks_and_holds_up_no_other_queue() {
         assert_eq!(["long", "short"].map(|it| harness.depth(it)), depths);
     }
 }
+
+#[test]
+fn sweeps_slow_down_while_clients_return() {
+    let mut harness = Harness::connected(dropping_expired());
+    for number in 0..300 {
+        send_ten(&mut harness, &number.to_string(), usize::MAX);
+    }
+    harness.fail_over(0);
+    for number in 1..20 {
+        harness.connect(crate::ConnectionId(number), None);
+    }
+    ticks(&mut harness, 1);
+    assert!((2_000..3_000).contains(&harness.stored(b'm')));
+    ticks(&mut harness, 1);
+    assert_eq!(harness.stored(b'm'), 0);
+}
