@@ -23,7 +23,8 @@ HEARTBEAT_SECONDS = 3
 CONNECT_SECONDS = 2
 PAUSE_SECONDS = int(os.environ["ECHO_PAUSE_SECONDS"])
 STARTING = threading.Semaphore(4)
-FAILURES = (OSError, stomp.exception.StompException)
+# stomp.py raises AttributeError if its reader closes the socket during a write.
+FAILURES = (AttributeError, OSError, stomp.exception.StompException)
 
 
 class Mqtt:

@@ -44,11 +44,10 @@ def documented_urls(page: str, scheme: str, nodes: Sequence[SiteNode]) -> list[s
 
 
 class Fleet(ExitStack):
-    """`launcher` is a command that runs each client process."""
+    """Each client pauses between its round trips."""
 
-    def __init__(self, *launcher: str, pause_seconds: int = 1) -> None:
+    def __init__(self, pause_seconds: int = 1) -> None:
         super().__init__()
-        self.launcher = launcher
         self.variables = os.environ | {"ECHO_PAUSE_SECONDS": str(pause_seconds)}
         self.processes: list[subprocess.Popen[str]] = []
         self.events: Counter[str] = Counter()
@@ -64,9 +63,13 @@ class Fleet(ExitStack):
         for first in range(0, len(users), USERS_PER_PROCESS):
             self._start([sys.executable, str(HERE / "echo.py"), protocol, ports, ca], users[first:][:USERS_PER_PROCESS])
 
+    def add_crowd(self, nodes: Sequence[SiteNode], users: Sequence[str], ca: str) -> None:
+        ports = ",".join(str(node.stomp[1]) for node in nodes)
+        self._start([sys.executable, str(HERE / "crowd.py"), ports, ca], users)
+
     def _start(self, command: list[str], users: Sequence[str]) -> None:
         self.round_trips |= {user: [] for user in users}
-        command = [*self.launcher, *command, *users]
+        command = [*command, *users]
         process = subprocess.Popen(
             command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, env=self.variables
         )
