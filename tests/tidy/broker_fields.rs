@@ -44,6 +44,7 @@ const FEATURES: &[&str] = &[
     "network",
     "producers",
     "quotas",
+    "reached",
     "redeliveries",
     "shared",
     "slow",
