@@ -21,6 +21,9 @@ pub(crate) struct Addresses {
     amqp: [String; 4],
 }
 
+/// Bounds the list where brokers get a new address at each start.
+const ABSENT_BROKERS_MAX: usize = 4;
+
 const TUNNELS: [Transport; 3] = [Transport::Http, Transport::Https, Transport::Udp];
 
 /// The URL scheme of AMQP clients on each transport, and the schemes of the connectors that serve them, best first.
@@ -99,6 +102,37 @@ impl Addresses {
         }
     }
 
+    /// Sets the nodes that AMQP clients receive. Qpid JMS reads the list once for each connection and replaces the
+    /// addresses of its URL with it, so the list must include the nodes that are down, or be empty.
+    pub(crate) fn with_amqp_nodes(self, nodes: &[&str]) -> Self {
+        Self {
+            amqp: Self::of_nodes(nodes).amqp,
+            ..self
+        }
+    }
+
+    /// Keeps the AMQP addresses of brokers that have left a shared store, whose group has no fixed size.
+    /// A broker that has never seen another sends no list.
+    pub(crate) fn keeping_amqp_nodes(mut self, earlier: &Self) -> Self {
+        for (list, earlier) in self.amqp.iter_mut().zip(&earlier.amqp) {
+            let present: Vec<_> = list.split_terminator(',').collect();
+            let absent = earlier
+                .split_terminator(',')
+                .filter(|url| !present.contains(url));
+            let all: Vec<_> = present
+                .iter()
+                .copied()
+                .chain(absent.take(ABSENT_BROKERS_MAX))
+                .collect();
+            *list = if all.len() > 1 {
+                all.join(",")
+            } else {
+                String::new()
+            };
+        }
+        self
+    }
+
     /// Wakes those who hear of it only if it is news.
     pub(crate) fn tell(self, told: &watch::Sender<Self>) {
         told.send_if_modified(|told| {
@@ -133,6 +167,20 @@ mod tests {
     use replicamq_quorum::Position;
 
     use super::*;
+
+    #[test]
+    fn amqp_list_keeps_brokers_that_left_a_shared_store() {
+        let (a, b) = ("amqp://a:1", "amqp://b:1");
+        let mut told = Addresses::default();
+        for (present, expected) in [
+            (vec![a], vec![]),
+            (vec![a, b], vec![a, b]),
+            (vec![b], vec![b, a]),
+        ] {
+            told = Addresses::of_nodes(&present).keeping_amqp_nodes(&told);
+            assert_eq!(told.for_amqp(Transport::Tcp), expected.join(","));
+        }
+    }
 
     #[test]
     fn clients_hear_of_the_nodes_by_the_way_they_came() {

@@ -262,20 +262,32 @@ impl Engine {
     pub(super) fn update_addresses(&mut self, members: &BTreeMap<NodeId, MemberInfo>) {
         let present = members.values().map(|it| it.client_addresses.clone());
         self.site.present_addresses = present.clone().collect();
-        self.publish_addresses();
         // The link may be down when an absent node returns, so the other site keeps its address.
         let known = &mut self.site.known_addresses;
         known.retain(|node, _| self.node.quorum().voters().any(|voter| voter == node));
         known.extend(members.keys().cloned().zip(present));
         self.node
             .set_client_addresses(known.values().cloned().collect());
+        self.publish_addresses();
     }
 
     fn publish_addresses(&self) {
         if let Some(told) = &self.addresses {
             let [own, other] = [&self.site.present_addresses, &self.site.peer_addresses]
                 .map(|all| all.iter().map(String::as_str).collect::<Vec<_>>());
-            Addresses::of_sites(&own, &other, self.site.is_linked).tell(told);
+            let known = &self.site.known_addresses;
+            let mut all = Vec::new();
+            if known.len() >= self.board.replicas() {
+                all.extend(
+                    known
+                        .values()
+                        .chain(&self.site.peer_addresses)
+                        .map(String::as_str),
+                );
+            }
+            Addresses::of_sites(&own, &other, self.site.is_linked)
+                .with_amqp_nodes(&all)
+                .tell(told);
         }
     }
 }

@@ -162,7 +162,8 @@ impl Engine {
         }
         // Clients need the standbys' addresses most when this broker has lost the store.
         if let Some(told) = self.addresses.as_ref().filter(|_| view.is_complete) {
-            Addresses::of(&view.members).tell(told);
+            let addresses = Addresses::of(&view.members).keeping_amqp_nodes(&told.borrow());
+            addresses.tell(told);
         }
         self.board.set_group(view);
     }
