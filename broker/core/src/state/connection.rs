@@ -391,6 +391,9 @@ impl Clients {
         if let Some(client_id) = &client_id {
             self.by_client_id.insert(client_id.clone(), id);
         }
+        if let Some(name) = &name {
+            self.crashes.reconnected(name);
+        }
         let key = self.connections.insert(Connection {
             id,
             client_id,

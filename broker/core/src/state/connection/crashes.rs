@@ -43,9 +43,18 @@ struct Isolation {
 }
 
 #[derive(Debug, Default)]
+struct Lost {
+    suspects: Vec<(Key<Feed>, u64)>,
+    /// [`Crashes::total`] at the loss.
+    latest: u64,
+}
+
+#[derive(Debug, Default)]
 pub(crate) struct Crashes {
     suspects: BTreeMap<(Key<Feed>, u64), Suspect>,
     isolations: BTreeMap<Key<Connection>, Isolation>,
+    /// The suspects of lost OpenWire connections, by connection ID.
+    lost: BTreeMap<String, Lost>,
     total: u64,
 }
 
@@ -64,6 +73,8 @@ impl Crashes {
         if self.total.is_multiple_of(SUSPECTS_KEPT) {
             self.suspects
                 .retain(|_, it| it.latest + SUSPECTS_KEPT >= self.total);
+            self.lost
+                .retain(|_, it| it.latest + SUSPECTS_KEPT >= self.total);
         }
         let (suspect, id) = (
             self.suspects.entry((feed, entry.sequence)).or_default(),
@@ -72,6 +83,15 @@ impl Crashes {
         id[..id.floor_char_boundary(ID_BYTES_MAX)].clone_into(&mut suspect.id);
         (suspect.crashes, suspect.latest) = (suspect.crashes.saturating_add(1), self.total);
         suspect.crashes
+    }
+
+    /// An OpenWire connection ID is unique to its process, so a client that returns with one did not crash.
+    pub(super) fn reconnected(&mut self, name: &str) {
+        for key in self.lost.remove(name).unwrap_or_default().suspects {
+            if let Some(suspect) = self.suspects.get_mut(&key) {
+                suspect.crashes = suspect.crashes.saturating_sub(1);
+            }
+        }
     }
 
     #[inline]
@@ -125,6 +145,14 @@ impl Clients {
                 && let Source::Feed(feed) = subscription.source_of(entry)
             {
                 let crashes = self.crashes.count(feed, entry);
+                if connection.peer.kind == ClientKind::OpenWire
+                    && let Some(name) = &connection.name
+                    && name.len() <= ID_BYTES_MAX
+                {
+                    let lost = self.crashes.lost.entry(name.clone()).or_default();
+                    lost.suspects.push((feed, entry.sequence));
+                    lost.latest = self.crashes.total;
+                }
                 if subscription.has_isolated() && subscription.outstanding.len() == 1 {
                     culprits.push(Culprit {
                         feed,
