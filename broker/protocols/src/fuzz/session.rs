@@ -11,7 +11,7 @@ use replicamq_fuzzing::Input;
 use replicamq_proto::store::v1::{Header, Message};
 
 use crate::session::{Flow, Outputs, SessionConfig};
-use crate::stomp::{Decoder, Limits, Session, Settings, Verb};
+use crate::stomp::{Decoder, Fault, Limits, Session, Settings, Verb};
 
 const START_MS: u64 = 1_000_000;
 
@@ -284,7 +284,8 @@ impl Talk {
         }
         assert!(self.out.write.is_empty(), "half a frame was written");
         let errors = verbs.iter().filter(|verb| **verb == Verb::Error).count();
-        assert_eq!(errors, usize::from(self.session.fault().is_some()));
+        let is_reported = !matches!(self.session.fault(), None | Some(Fault::Silent { .. }));
+        assert_eq!(errors, usize::from(is_reported));
         assert!(errors == 0 || verbs.last() == Some(&Verb::Error));
     }
 }
