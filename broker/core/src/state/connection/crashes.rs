@@ -197,7 +197,9 @@ impl Clients {
     ) {
         let consumer = self.subscriptions[to].head().unwrap_or(to);
         let subscription = &mut self.subscriptions[consumer];
+        // MQTT requires that a resumed session gets all its unacknowledged messages again.
         if let Some(duration_ms) = self.crashes.isolation_ms(feed, sequence)
+            && self.connections[subscription.connection].mqtt.is_none()
             && subscription.stream.is_none()
             && !self
                 .crashes
