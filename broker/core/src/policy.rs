@@ -236,10 +236,10 @@ settings! {
     dead_letter_rejected: bool = true;
     /// Whether a message that a JMS client rejects as a duplicate is dead-lettered instead of redelivered.
     dead_letter_duplicates: bool = false;
-/// Whether the messages that a non-durable subscriber misses through a pending limit or expiry are dead-lettered.
-dead_letter_dropped: bool = false;
-/// A message is rejected when so many connections were lost with it, the last with it alone; 0 means never.
-consumer_crashes_max: u32 = 0;
+    /// Whether the messages that a non-durable subscriber misses through a pending limit or expiry are dead-lettered.
+    dead_letter_dropped: bool = false;
+    /// A message is rejected when so many connections were lost with it, the last with it alone; 0 means never.
+    consumer_crashes_max: u32 = 0;
     /// Whether the broker's clock replaces the timestamp of a message, and moves its expiration with it.
     broker_timestamp: bool = false;
     /// Whether that is skipped where it would not make the expiration later.

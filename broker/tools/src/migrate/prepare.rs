@@ -135,9 +135,20 @@ pub(super) async fn check_stranded(
 ) -> anyhow::Result<()> {
     let mut connection = source.open(&unique_id()).await?;
     for queue in inventory.backlogs.iter().filter(|it| it.durable.is_none()) {
-        match dry_run::browse(&mut connection, queue).await.map(|it| it.bridged) { Ok(0) => {}
-Ok(count) => report.warnings.push(format!("{queue} has at least {count} messages on ActiveMQ that came from ReplicaMQ and cannot cross the bridge again: consume them there, or remove the bridge and run migrate")),
-Err(error) => report.warnings.push(format!("cannot browse {queue}: {error:#}")), }
+        match dry_run::browse(&mut connection, queue)
+            .await
+            .map(|it| it.bridged)
+        {
+            Ok(0) => {}
+            Ok(count) => report.warnings.push(format!(
+                "{queue} has at least {count} messages on ActiveMQ that came from ReplicaMQ and \
+                 cannot cross the bridge again: consume them there, or remove the bridge and run \
+                 migrate"
+            )),
+            Err(error) => report
+                .warnings
+                .push(format!("cannot browse {queue}: {error:#}")),
+        }
     }
     connection.close().await;
     Ok(())

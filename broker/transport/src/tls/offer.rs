@@ -75,11 +75,30 @@ impl Offer {
 #[must_use]
 pub fn check_cipher_suites(config: &Config) -> Vec<String> {
     let warnings = config.clients.iter().filter_map(|port| {
-let offer = Offer { version: port.protocols.tls_version, cipher_suites: Some(port.protocols.overrides.cipher_suites?) };
-let files = config.tls.as_ref()?;
-let (_, key) = super::keystore::identity(&files.certificate, &files.key, files.stores.identity.as_ref()).ok()?;
-let ((usable, unusable), url) = (offer.versions_for(&key), port.url());
-let version = unusable.first()?;
-Some(if usable.is_empty() { format!("enabledCipherSuites of {url} is not applied, because no suite fits the type of the broker's key") } else { format!("{url} refuses {version}, because enabledCipherSuites has no suite for that version and the broker's key") }) });
+        let offer = Offer {
+            version: port.protocols.tls_version,
+            cipher_suites: Some(port.protocols.overrides.cipher_suites?),
+        };
+        let files = config.tls.as_ref()?;
+        let (_, key) = super::keystore::identity(
+            &files.certificate,
+            &files.key,
+            files.stores.identity.as_ref(),
+        )
+        .ok()?;
+        let ((usable, unusable), url) = (offer.versions_for(&key), port.url());
+        let version = unusable.first()?;
+        Some(if usable.is_empty() {
+            format!(
+                "enabledCipherSuites of {url} is not applied, because no suite fits the type of \
+                 the broker's key"
+            )
+        } else {
+            format!(
+                "{url} refuses {version}, because enabledCipherSuites has no suite for that \
+                 version and the broker's key"
+            )
+        })
+    });
     warnings.collect()
 }
