@@ -236,17 +236,26 @@ def test_a_session_continues_at_an_address_that_was_unknown_when_it_began(zookee
     hosts.write_text("")
     keys = f'zk_address = "first.test:{port},second.test:{port}"\nzk_path = "/replies-{next(NUMBERS)}"\n'
     node = Standalone(tmp_path, keys + 'zk_session_timeout = "10s"\nreplicas = 1\nbind = "tcp://127.0.0.1:0"')
+    replies = bytearray()
+
+    def record(data):
+        replies.extend(data)
+        return len(data)
+
     start_with_hosts(node, hosts)
     try:
         until("the node misses the name", lambda: "cannot resolve first.test" in node.log())
         assert node.get("/health/live").status == 200
-        with FaultyProxy(zookeeper, address=("127.0.0.2", port)) as new:
+        with FaultyProxy(zookeeper, framing=record, address=("127.0.0.2", port)) as new:
             with FaultyProxy(zookeeper, address=("127.0.0.1", port)):
                 hosts.write_text("127.0.0.1 first.test\n")
                 until("the node serves", lambda: "listening for STOMP" in node.log())
                 hosts.write_text(f"127.0.0.2 {name}\n")
             until("the node uses the new address", lambda: new.connections)
-            until("the session continues", lambda: "connected to ZooKeeper again, in the same session" in node.log())
+            # The node logs no reconnection if the loss interrupted a request, so read the ID in ZooKeeper's handshake.
+            until("ZooKeeper answers", lambda: len(replies) >= 20)
+            assert f"session={int.from_bytes(replies[12:20]):#x} " in node.log()
+            assert node.log().count("connected to ZooKeeper at") == 1
             node.stop()
     finally:
         node.stop()
