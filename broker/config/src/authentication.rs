@@ -60,6 +60,9 @@ pub struct Authentication {
     pub console: ConsoleUsers,
     /// Failed logins per minute for one user from one address; 0 means no limit.
     pub failures_max: u32,
+    /// Users of any source who must not log in.
+    #[doc(hidden)]
+    pub disabled_users: BTreeSet<String>,
 }
 
 /// When anonymous access also admits a client whose credentials identify no user.
@@ -181,6 +184,7 @@ impl Authentication {
 impl Default for Authentication {
     fn default() -> Self {
         Self {
+            disabled_users: BTreeSet::new(),
             is_forced: false,
             users: Vec::new(),
             memberships: BTreeMap::new(),

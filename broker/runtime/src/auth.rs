@@ -237,6 +237,7 @@ impl Authenticator {
             verified.unwrap_or_else(|panicked| Err(LoginError::Unavailable(panicked.to_string())));
         let audit = |error: &LoginError| self.audit(error, credentials, subject.as_ref());
         let (principal, evidence) = verified.inspect_err(audit)?;
+        self.refuse_disabled(&principal.name, credentials.from)?;
         Ok(Grant {
             principal: Arc::new(principal),
             generation,
@@ -255,6 +256,15 @@ impl Authenticator {
             action = "login",
             "denied a login: {error}"
         );
+    }
+
+    fn refuse_disabled(&self, user: &str, from: Option<IpAddr>) -> Result<(), LoginError> {
+        self.sources().0.admit(user).map_err(|reason| {
+self.throttle.count(&LoginError::Denied);
+let from = from.map(tracing::field::display);
+tracing::warn!(target: "audit", user, from, action = "login", "denied a login: {reason}");
+LoginError::Denied
+})
     }
 
     /// Refuses empty credentials and throttled clients.
@@ -412,6 +422,7 @@ impl Authenticator {
     /// An LDAP outage ends no grant.
     pub(crate) async fn recheck(&self, grant: &Grant) -> Result<Grant, &'static str> {
         let (sources, generation) = self.sources();
+        sources.admit(&grant.principal.name)?;
         let principal = match &grant.evidence {
             Evidence::Anonymous if sources.config.anonymous => anonymous(&sources.config),
             Evidence::Anonymous => return Err("anonymous access was turned off"),
@@ -455,6 +466,7 @@ impl Authenticator {
     /// password of `users.properties`, so it must not leave the process except inside a keyed hash.
     pub(crate) async fn look_up(&self, name: &str) -> Option<(Arc<Principal>, Fingerprint)> {
         let identity = self.sources().0.identity(name).await.ok()??;
+        self.sources().0.admit(&identity.principal.name).ok()?;
         Some((Arc::new(identity.principal), identity.fingerprint))
     }
 }

@@ -98,6 +98,18 @@ enum Action {
         #[arg(value_name = "NAME")]
         name: String,
     },
+    /// Close a user's connections and console sessions on all nodes, and refuse new logins
+    Disable {
+        /// A local, LDAP or certificate user, or that of a token, such as corp:ann
+        #[arg(value_name = "NAME")]
+        name: String,
+    },
+    /// Allow a disabled user to log in again
+    Enable {
+        /// The user's name
+        #[arg(value_name = "NAME")]
+        name: String,
+    },
 }
 
 /// Where the users are kept.
@@ -160,12 +172,18 @@ pub(crate) async fn user(args: UserArgs) -> anyhow::Result<()> {
                 outcome.await?
             )
         }
+        Action::Disable { name } => source.set_disabled(&name, true).await?,
+        Action::Enable { name } => source.set_disabled(&name, false).await?,
         Action::Remove { name } => {
             let outcome = source.edit(&name, |old| {
                 ensure!(old.is_some(), "{} has no user {name}", source.label());
                 Ok(None)
             });
-            format!("Removed the user {name}. {}", outcome.await?)
+            let outcome = outcome.await?;
+            if name.contains(':') {
+                terminal::remark("warning: a token still logs in: see `replicamq user disable`");
+            }
+            format!("Removed the user {name}. {outcome}")
         }
     };
     if generated.is_some() {
@@ -230,6 +248,17 @@ impl Source {
             } => path.display().to_string(),
             _ => "the broker".to_owned(),
         }
+    }
+
+    async fn set_disabled(&self, name: &str, is_disabled: bool) -> anyhow::Result<String> {
+        let Self::Broker(users) = self else {
+            anyhow::bail!("this needs stored definitions: run `replicamq definitions adopt`");
+        };
+        let version = users.set_disabled(name, is_disabled).await?;
+        let verb = if is_disabled { "Disabled" } else { "Enabled" };
+        Ok(format!(
+            "{verb} the user {name}. The definitions are at version {version}."
+        ))
     }
 
     async fn users(self) -> anyhow::Result<Memberships> {

@@ -9,6 +9,7 @@ use super::kinds::{
     Access, CERTIFICATE, DefinitionKind, IdentitySources, LDAP, PERMISSION, POLICY, QUOTA, TOKEN,
 };
 use super::{Definitions, UserKind};
+use crate::ListedPassword;
 use crate::authentication::ANONYMOUS;
 use crate::origin::Origin;
 use crate::permission::Groups;
@@ -49,6 +50,7 @@ impl Definitions {
         let name = |name: &String| (name != ANONYMOUS).then(|| name.clone());
         let sources: Vec<String> = own.identity_sources().map(str::to_owned).collect();
         let access = Access {
+            disabled_users: None,
             require_login: own.is_required().then_some(true),
             identity_sources: list(&sources).map(IdentitySources),
             anonymous_access: own.anonymous.then_some(true),
@@ -105,6 +107,21 @@ impl Definitions {
         self.access().require_login == Some(false)
     }
 
+    /// Names a feature in use that release 0.3.0 cannot read.
+    pub fn feature_after_0_3(&self) -> Option<&'static str> {
+        let is_pair = |it: &ListedPassword| matches!(it, ListedPassword::Hashed(hash) if hash.reveal().contains(' '));
+        let features = [
+            (
+                "a second password",
+                self.entries().filter_map(Entry::password).any(is_pair),
+            ),
+            ("disabled_users", self.access().disabled_users.is_some()),
+        ];
+        features
+            .into_iter()
+            .find_map(|(name, is_used)| is_used.then_some(name))
+    }
+
     fn allows(&self, source: &str) -> bool {
         self.settings
             .list("identity_sources")
@@ -137,6 +154,7 @@ impl Definitions {
         };
         let mut authentication = Authentication {
             is_forced: self.requires_login(),
+            disabled_users: self.settings.list("disabled_users").collect(),
             users: self.accounts(UserKind::Client),
             memberships: memberships(UserKind::Client),
             certificate_memberships: memberships(UserKind::Certificate),

@@ -54,6 +54,7 @@ pub(super) const SETTINGS: DefinitionKind = DefinitionKind {
         "operator_groups",
         "monitor_groups",
         "user_roles",
+        "disabled_users",
     ],
     is_ordered: false,
     identity: &[],
@@ -176,6 +177,7 @@ pub(super) struct Access {
     pub(super) monitor_groups: Option<Groups>,
     #[serde(deserialize_with = "crate::quoted::optional")]
     pub(super) user_roles: Option<bool>,
+    pub(super) disabled_users: Option<Groups>,
 }
 
 pub(super) const CERTIFICATE: &str = "certificate";

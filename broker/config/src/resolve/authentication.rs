@@ -41,6 +41,7 @@ impl Resolver {
             users: self.listed_users()?,
             memberships: BTreeMap::new(),
             certificate_memberships: BTreeMap::new(),
+            disabled_users: BTreeSet::new(),
             users_file: self.keys.users_file.clone(),
             users_properties: self.keys.users_properties.clone(),
             groups_properties: self.keys.groups_properties.clone(),

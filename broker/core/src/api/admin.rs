@@ -90,8 +90,8 @@ pub struct NewDefinitions {
     pub document: Bytes,
     pub user: String,
     pub summary: String,
-    /// A user has two password hashes.
-    pub has_second_password: bool,
+    /// A feature in the document that needs keyspace format 8.
+    pub feature_after_0_3: Option<&'static str>,
 }
 
 /// A request to [`Broker::request`](crate::Broker::request). A change is answered after its commit.

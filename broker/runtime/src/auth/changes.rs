@@ -36,7 +36,10 @@ impl Authenticator {
 
     /// Whether `new` may have other users than the present sources had when they were loaded. LDAP always may.
     pub(crate) fn users_differ_from(&self, new: &Sources) -> bool {
-        new.directory.is_some() || new.loaded != self.sources().0.loaded
+        let (old, _) = self.sources();
+        new.directory.is_some()
+            || new.loaded != old.loaded
+            || new.config.disabled_users != old.config.disabled_users
     }
 
     /// Names the sources of passwords, for the error of a failed login.

@@ -32,6 +32,7 @@ impl Authenticator {
     /// Fails with the reason if `login` no longer identifies `user`. A changed password does not matter.
     pub(crate) async fn resume(&self, user: &str, login: &Login) -> Result<Principal, String> {
         let (sources, _) = self.sources();
+        sources.admit(user)?;
         let (found, reason) = match login {
             Login::Anonymous => (
                 (sources.config.anonymous).then(|| anonymous(&sources.config)),

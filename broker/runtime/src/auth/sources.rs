@@ -98,6 +98,14 @@ impl Sources {
             (identity, _) => Ok(identity),
         }
     }
+
+    /// Fails for a disabled user.
+    pub(super) fn admit(&self, user: &str) -> Result<(), &'static str> {
+        if self.config.disabled_users.contains(user) {
+            return Err("the user is disabled");
+        }
+        Ok(())
+    }
 }
 
 /// Rejects a configuration whose sources of users cannot be loaded, and returns warnings about them.

@@ -81,6 +81,7 @@ impl Sources {
             jwt::user_name(issuer, &login.subject),
             self.files.get().await,
         );
+        self.admit(&name)?;
         if issuer.user_prefix.is_none() && files.account(&name).is_some() {
             return Err("a local user has the name of the token's user");
         }

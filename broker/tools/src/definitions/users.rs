@@ -115,6 +115,38 @@ impl Users {
             .version)
     }
 
+    /// Adds a name to the setting `disabled_users`, or removes it. Returns the version of the definitions.
+    pub async fn set_disabled(&self, name: &str, is_disabled: bool) -> anyhow::Result<u64> {
+        const KEY: &str = "disabled_users";
+        let request = ListDefinitionsRequest {
+            kind: "settings".to_owned(),
+            limit: 1,
+            ..Default::default()
+        };
+        let page = call(&self.access, request, Client::list_definitions).await?;
+        let mut settings: serde_json::Map<_, _> =
+            serde_json::from_str(page.entries.first().map_or("{}", |it| &it.json))?;
+        let mut names: BTreeSet<String> =
+            serde_json::from_value(settings.remove(KEY).unwrap_or(json!([])))?;
+        if is_disabled {
+            names.insert(name.to_owned());
+        } else {
+            ensure!(names.remove(name), "the user {name} is not disabled");
+        }
+        if !names.is_empty() {
+            settings.insert(KEY.to_owned(), json!(names));
+        }
+        let request = EditDefinitionRequest {
+            kind: "settings".to_owned(),
+            expected_version: Some(page.version),
+            json: json!(settings).to_string(),
+            ..Default::default()
+        };
+        let update = call(&self.access, request, Client::edit_definition).await?;
+        print_warnings(&update);
+        Ok(update.version)
+    }
+
     async fn page(
         &self,
         name: &str,

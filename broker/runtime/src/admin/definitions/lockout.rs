@@ -159,7 +159,12 @@ fn local_administrators(config: &Config) -> BTreeSet<&str> {
         .users
         .iter()
         .filter(|it| clients_have_roles(config) && !hidden.contains(&it.name));
-    let users = own.console.users.iter().chain(clients);
+    let users = own
+        .console
+        .users
+        .iter()
+        .chain(clients)
+        .filter(|it| !own.disabled_users.contains(&it.name));
     users
         .filter(|user| groups.iter().any(|group| user.groups.contains(group)))
         .map(|user| user.name.as_str())

@@ -91,11 +91,6 @@ fn hash_one(password: &str, old: Option<&ListedPassword>) -> String {
     kept.map_or_else(|| generate_hash(password), str::to_owned)
 }
 
-pub(super) fn has_second(definitions: &Definitions) -> bool {
-    let mut passwords = definitions.entries().filter_map(Entry::password);
-    passwords.any(|it| matches!(it, ListedPassword::Hashed(hash) if hash.reveal().contains(' ')))
-}
-
 fn validate(entry: &Entry, hash: &str) -> Result<(), String> {
     let is_jetty = entry.is_user_of(UserKind::Console)
         && matches!(JettyPassword::parse(hash), Ok(JettyPassword::Md5(_)));

@@ -34,8 +34,8 @@ impl Broker {
         if !self.admin.definitions.is_current(new.replaces, committed) {
             return Err(Failure::Outdated(new.replaces));
         }
-        if new.has_second_password {
-            self.require_format(format::RELEASE_0_4, "a second password")?;
+        if let Some(feature) = new.feature_after_0_3 {
+            self.require_format(format::RELEASE_0_4, feature)?;
             self.note_format(format::RELEASE_0_4);
         }
         self.note_format(format::RELEASE_0_3);
