@@ -140,7 +140,7 @@ def unsigned(issuer):
         (unsigned, "unsigned"),
         (lambda it: it.token().rsplit(".", 1)[0] + ".", "signature"),
         (lambda it: it.token(new_key("RS256"), {"kid": it.keys[0].kid}), "signature"),
-        (lambda it: it.token(padding="x" * 7130), "larger than"),
+        (lambda it: it.token(padding="x" * 12_000), "larger than"),
         (lambda it: it.token(aud="other"), "another audience"),
         (lambda it: it.token(aud=[]), "another audience"),
         (lambda it: it.token(aud=None), "no audience"),

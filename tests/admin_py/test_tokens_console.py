@@ -11,7 +11,7 @@ import flask
 import oidc_provider_mock
 from authlib.oauth2.rfc7636 import create_s256_code_challenge
 from cluster_handle import free_ports
-from support.brokers.nodes import Standalone
+from support.brokers.nodes import Standalone, until
 from support.clients import chromium
 from support.services.issuers import Issuer, issuer_table
 from werkzeug.serving import make_server
@@ -108,3 +108,29 @@ def test_a_pasted_token_opens_a_session_that_ends_with_its_issuer(start_broker):
     node.configuration.write_text(node.configuration.read_text().split("[[issuer]]")[0])
     node.reload()
     assert node.get("/admin/queues", **session).status == 401
+
+
+def test_a_short_session_ends_and_another_account_can_be_chosen(page, node, provider):
+    usual = node.configuration.read_text()
+    callback = f"{node.url}/admin/sso/corp/callback"
+    registration = {"redirect_uris": [callback], "token_endpoint_auth_method": "client_secret_post"}
+    client, secret = provider.api.post("/oauth2/clients", json=registration).json, node.folder / "posted-secret"
+    secret.write_text(client["client_secret"])
+    table = issuer_table(name="corp", url=provider.url, client_id=client["client_id"], client_secret_file=secret)
+    settings = 'console_session = "2s"\nclient_secret_post = true'
+    node.configuration.write_text(usual.split("[[issuer]]")[0] + table + settings)
+    node.reload()
+    try:
+        sessions = node.log().count("opened a console session")
+        page.goto(f"{node.url}/admin/sso/corp")
+        authorize(page, "ann")
+        until("the login is audited", lambda: node.log().count("opened a console session") > sessions)
+        assert "client_secret" in provider.requests["/oauth2/token"]
+        page.wait_for_url(f"{node.url}/admin/**")
+        until("the session ends", lambda: page.request.get(f"{node.url}/api/v1/queues").status == 401)
+        page.goto(f"{node.url}/admin/login")
+        page.get_by_role("link", name="Use another corp account").click()
+        page.wait_for_url(lambda url: url.startswith(provider.url) and url.endswith("&prompt=login"))
+    finally:
+        node.configuration.write_text(usual)
+        node.reload()

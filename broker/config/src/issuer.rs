@@ -25,6 +25,7 @@ pub(super) const SETTINGS: &[&str] = &[
     "audience",
     "audience_claim",
     "required_claims",
+    "token_type",
     "algorithms",
     "clock_skew",
     "close_at_expiry",
@@ -41,8 +42,10 @@ pub(super) const SETTINGS: &[&str] = &[
     "groups",
     "client_id",
     "client_secret_file",
+    "client_secret_post",
     "scopes",
     "console_url",
+    "console_session",
 ];
 
 /// Only public-key signatures: with a shared secret, every broker could issue tokens.
@@ -56,6 +59,7 @@ const CLOCK_SKEW_MS: RangeInclusive<u64> = 0..=600_000;
 const FILE_REFRESH: Interval = Interval::from_ms(5_000);
 const URL_REFRESH: Interval = Interval::from_ms(300_000);
 const REFRESH_MS: RangeInclusive<u64> = 1_000..=86_400_000;
+const SESSION_MS: RangeInclusive<u64> = 1_000..=43_200_000;
 
 /// One `[[issuer]]`.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -84,6 +88,9 @@ pub struct Table {
     client_secret_file: Option<PathBuf>,
     scopes: Option<Groups>,
     console_url: Option<String>,
+    console_session: Option<Interval>,
+    client_secret_post: Option<bool>,
+    token_type: Option<String>,
 }
 
 /// An identity provider.
@@ -120,6 +127,8 @@ pub struct Issuer {
     /// The groups of all users of this issuer.
     pub groups: BTreeSet<String>,
     pub console: Option<ConsoleClient>,
+    /// The `typ` that an access token must have in its header or claims.
+    pub token_type: Option<String>,
 }
 
 /// Where an issuer's JSON Web Key Set is.
@@ -141,6 +150,10 @@ pub struct ConsoleClient {
     pub scope: String,
     /// The origin at which browsers reach the console. `None`: that of the request.
     pub origin: Option<String>,
+    /// Sends the secret in the form, whatever the provider's metadata offers.
+    pub posts_secret: bool,
+    /// Replaces the ID token's expiry as the end of a console login.
+    pub session: Option<Duration>,
 }
 
 impl Issuer {
@@ -253,6 +266,7 @@ impl Table {
             algorithms,
             audience_claim: self.audience_claim.clone(),
             required_claims: self.required_claims()?,
+            token_type: self.token_type.clone(),
             fallback_user_claim: self.fallback_user_claim.clone(),
             clock_skew: within(
                 "clock_skew",
@@ -350,6 +364,11 @@ impl Table {
             secret: secret.transpose()?,
             scope: Vec::from_iter(scopes).join(" "),
             origin: origin.transpose()?,
+            posts_secret: self.client_secret_post == Some(true),
+            session: self
+                .console_session
+                .map(|it| within("console_session", it, &SESSION_MS))
+                .transpose()?,
         }))
     }
 }

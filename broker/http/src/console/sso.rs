@@ -165,12 +165,12 @@ pub(super) async fn begin(
             next: next.to_owned(),
             expires_ms: unix_ms() + LIFETIME_MS,
         };
+        let mut url = attempt.url(&endpoint, &client);
+        if Link::of(&request.uri).get("prompt") == "login" {
+            url.push_str("&prompt=login");
+        }
         let cookie = header_value(&cookie(attempt.sign(&app, &name), &visit));
-        Ok((
-            [(header::SET_COOKIE, cookie)],
-            Redirect::to(&attempt.url(&endpoint, &client)),
-        )
-            .into_response())
+        Ok(([(header::SET_COOKIE, cookie)], Redirect::to(&url)).into_response())
     };
     redirect
         .await
@@ -219,13 +219,14 @@ async fn open_session(
     attempt: Attempt,
     here: &Link,
 ) -> Result<HeaderValue, HttpError> {
-    let (issuer, _) = registration(app, name)?;
+    let (issuer, client) = registration(app, name)?;
     if here.get("code").is_empty() {
         let message = format!(
-            "the identity provider refused the login: {:.64}",
-            here.get("error")
+            "the identity provider refused the login: {:.64} {:.200}",
+            here.get("error"),
+            here.get("error_description")
         );
-        return Err(HttpError::new(StatusCode::UNAUTHORIZED, message));
+        return Err(HttpError::new(StatusCode::UNAUTHORIZED, message.trim_end()));
     }
     let code = AuthorizationCode {
         code: here.get("code").to_owned(),
@@ -240,5 +241,10 @@ async fn open_session(
     let denial =
         "the identity provider's token is not valid: the broker's audit log has the reason";
     let login = login.map_err(|error| HttpError::of_login(error, Some(denial)))?;
-    app.sessions.login_with_token(visit, login, u64::MAX).await
+    let expires_max = client
+        .session
+        .map_or(u64::MAX, |_| login.expires_ms / 1_000);
+    app.sessions
+        .login_with_token(visit, login, expires_max)
+        .await
 }

@@ -12,6 +12,8 @@ use replicamq_core::{CHUNK_BYTES, Compatibility, Encoding};
 use super::{Frame, Limits, Verb, Version, Violation};
 use crate::session::{Chunk, WHOLE_FRAME_BYTES_MAX};
 
+const PASSCODE: &[u8] = b"passcode:";
+
 /// Bodies up to this length are copied out of the read buffer. A longer one
 /// shares its memory: that saves the copy, but keeps the whole buffer alive for
 /// as long as the message waits in its queue.
@@ -302,7 +304,17 @@ impl Decoder {
             let unseen = input.get(scanned..).unwrap_or_default();
             let end = memchr2(b'\n', 0, unseen).map(|at| scanned + at);
             let line_bytes = end.unwrap_or(input.len()) - start;
-            let limit = self.limits.header_bytes_max.saturating_add(extra);
+            let mut limit = self.limits.header_bytes_max.saturating_add(extra);
+            if line_bytes > limit
+                && limit >= PASSCODE.len()
+                && matches!(verb, Verb::Connect | Verb::Stomp)
+                && input
+                    .get(start..)
+                    .is_some_and(|it| it.starts_with(PASSCODE))
+            {
+                // Access tokens have up to 16 KiB.
+                limit = limit.saturating_mul(2);
+            }
             if line_bytes > limit {
                 return Err(Violation::HeaderTooLong { verb, limit });
             }

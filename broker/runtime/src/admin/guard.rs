@@ -164,6 +164,12 @@ impl Guard {
                     .succeeded(source.address.ip(), ADMIN);
                 return Ok(Caller::system(ADMIN, Some(source.address)));
             }
+            if password == ADMIN && self.is_unconfigured() {
+                self.log_refusal(
+                    source,
+                    "the default password works only locally and without a proxy: add a user",
+                );
+            }
         }
         let credentials = Credentials {
             is_operator: true,

@@ -108,6 +108,13 @@ impl Sources {
     }
 }
 
+/// Providers with one issuer for all customers, who choose the audience of their tokens.
+const SHARED_ISSUERS: [&str; 3] = [
+    "https://accounts.google.com",
+    "https://token.actions.githubusercontent.com",
+    "https://gitlab.com",
+];
+
 /// Rejects a configuration whose sources of users cannot be loaded, and returns warnings about them.
 pub(crate) fn check(loaded: &Loaded) -> Result<Vec<String>, Refusal> {
     let config = &loaded.config.authentication;
@@ -118,5 +125,13 @@ pub(crate) fn check(loaded: &Loaded) -> Result<Vec<String>, Refusal> {
         Directory::new(ldap).map_err(refuse)?;
     }
     super::token::check(&config.issuers).map_err(refuse)?;
+    for issuer in &config.issuers {
+        if SHARED_ISSUERS.contains(&issuer.url.as_str()) && issuer.required_claims.is_empty() {
+            warnings.push(format!(
+                "every customer of {} can log in: set required_claims",
+                issuer.url
+            ));
+        }
+    }
     Ok(warnings)
 }

@@ -224,7 +224,7 @@ impl Authenticator {
             } else {
                 "this node has no definitions with \"token\" in identity_sources"
             };
-            return Err(self.reject(&reason.into(), None, from));
+            return Err(self.reject_token(&reason.into(), None, from, Some(&token)));
         };
         let verify = async {
             let claims = self.verify_token(&token, issuer, Audience::Broker).await?;
@@ -233,7 +233,7 @@ impl Authenticator {
         };
         verify
             .await
-            .map_err(|it| self.reject(&it, Some(issuer), from))
+            .map_err(|it| self.reject_token(&it, Some(issuer), from, Some(&token)))
     }
 
     async fn verify_token(
@@ -245,7 +245,8 @@ impl Authenticator {
         let cached = self.keys.cached(issuer);
         match token.verify(issuer, audience, &cached, unix_ms()) {
             Err(Rejection::Signature | Rejection::NoKeys) => {
-                let fetched = self.keys.after_miss(issuer).await;
+                let age = Duration::from_millis(unix_ms().saturating_sub(token.issued_ms()));
+                let fetched = self.keys.after_miss(issuer, age).await;
                 token.verify(issuer, audience, &fetched, unix_ms())
             }
             verified => verified,
@@ -258,11 +259,21 @@ impl Authenticator {
         issuer: Option<&Issuer>,
         from: Option<IpAddr>,
     ) -> LoginError {
+        self.reject_token(rejection, issuer, from, None)
+    }
+
+    fn reject_token(
+        &self,
+        rejection: &Rejection,
+        issuer: Option<&Issuer>,
+        from: Option<IpAddr>,
+        token: Option<&Unverified<'_>>,
+    ) -> LoginError {
         let error = match rejection {
             Rejection::NoKeys | Rejection::Provider(_) => LoginError::Unavailable(
                 "the broker cannot use the identity provider: try again later, or see the broker's log".to_owned(),
             ),
-            Rejection::Signature | Rejection::Invalid(_) => LoginError::Denied,
+            Rejection::Signature | Rejection::Invalid(_) | Rejection::Algorithm(_) => LoginError::Denied,
         };
         self.throttle.count(&error);
         tracing::warn!(
@@ -270,6 +281,7 @@ impl Authenticator {
             issuer = issuer.map(|it| it.name.as_str()),
             from = from.map(tracing::field::display),
             action = "login",
+            claims = token.map(Unverified::summary),
             "denied a login: {rejection}"
         );
         error
@@ -305,14 +317,16 @@ pub(crate) fn issuer_summary(issuers: &[Issuer]) -> Vec<u8> {
         // Without these settings, the summary equals that of earlier releases.
         let is_plain = it.audience_claim.is_none()
             && it.required_claims.is_empty()
-            && it.fallback_user_claim.is_none();
+            && it.fallback_user_claim.is_none()
+            && it.token_type.is_none();
         let newer = if is_plain {
             String::new()
         } else {
             serde_json::json!([
                 it.audience_claim,
                 it.required_claims,
-                it.fallback_user_claim
+                it.fallback_user_claim,
+                it.token_type
             ])
             .to_string()
         };

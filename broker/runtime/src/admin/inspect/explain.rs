@@ -32,10 +32,17 @@ impl AdminHandle {
                     "give at most {GROUPS_MAX} groups"
                 )));
             }
-            groups => Arc::new(Principal::user(
-                &name,
-                groups.iter().filter(|one| !one.is_empty()),
-            )),
+            groups => {
+                let mut groups = groups.to_vec();
+                // A login through a token or LDAP also gets the groups that are stored for its name.
+                if !self.authenticator().has_account(&name).await {
+                    groups.extend(self.authenticator().listed_groups(&name).await);
+                }
+                Arc::new(Principal::user(
+                    &name,
+                    groups.iter().filter(|one| !one.is_empty()),
+                ))
+            }
         };
         let (user, groups) = (
             principal.name.clone(),
@@ -65,6 +72,13 @@ impl AdminHandle {
     async fn client_named(&self, name: &str) -> Result<Arc<Principal>, AdminError> {
         if !self.authenticator().has_users() {
             return Ok(Arc::new(Principal::user(ANONYMOUS, [ANONYMOUS])));
+        }
+        if self.authenticator().is_access_token(name) {
+            let login = self.authenticator().log_in_with_token(name, None).await;
+            let reason = "the token is not valid: the broker's audit log has the reason";
+            return login
+                .map(|(it, _)| Arc::new(it))
+                .map_err(|_| AdminError::Invalid(reason.to_owned()));
         }
         if let Some((principal, _)) = self.authenticator().look_up(name).await {
             return Ok(principal);

@@ -110,7 +110,7 @@ fn exchange(
     ];
     let mut authorization = None;
     match &client.secret {
-        Some(secret) if metadata.accepts_basic_authentication() => {
+        Some(secret) if !client.posts_secret && metadata.accepts_basic_authentication() => {
             // RFC 6749, section 2.3.1.
             let encode =
                 |text: &str| form_urlencoded::byte_serialize(text.as_bytes()).collect::<String>();
@@ -180,6 +180,9 @@ impl Authenticator {
                 ));
             }
             let mut login = claims.login(issuer)?;
+            if let Some(session) = client.session {
+                login.expires_ms = unix_ms() + session.as_secs() * 1_000;
+            }
             // Keycloak puts roles only into the access token.
             let verify = |it: Unverified<'_>| {
                 it.verify(issuer, Audience::Any, &self.keys.cached(issuer), unix_ms())

@@ -16,7 +16,7 @@ use serde_json::Value;
 use super::TokenLogin;
 
 /// The same on every protocol, so it has to fit into a STOMP header.
-const TOKEN_BYTES_MAX: usize = 10_000;
+const TOKEN_BYTES_MAX: usize = 16 << 10;
 /// The core shortens longer names.
 const USER_BYTES_MAX: usize = 256;
 const KEYS_MAX: usize = 100;
@@ -37,6 +37,8 @@ pub(super) enum Rejection {
     Invalid(&'static str),
     #[error("{0:#}")]
     Provider(anyhow::Error),
+    #[error("the token's algorithm {0:?} is not supported")]
+    Algorithm(String),
 }
 
 impl From<&'static str> for Rejection {
@@ -77,6 +79,27 @@ fn is_name(name: &str) -> bool {
     !name.is_empty() && !name.contains(char::is_control)
 }
 
+fn unsupported_algorithm(token: &str) -> Option<String> {
+    let header = BASE64_URL_SAFE_NO_PAD
+        .decode(token.split('.').next()?)
+        .ok()?;
+    let header: Value = serde_json::from_slice(&header).ok()?;
+    let name = header["alg"].as_str()?;
+    let is_signature = !name.eq_ignore_ascii_case("none") && header.get("enc").is_none();
+    (is_signature && name.parse::<Algorithm>().is_err()).then(|| format!("{name:.32}"))
+}
+
+/// Some providers pad an RSA modulus, or keep the sign byte of Java's `BigInteger`.
+fn with_canonical_modulus(mut jwk: Value) -> Value {
+    let text = jwk["n"].as_str().map(|it| it.trim_end_matches('='));
+    if let Some(Ok(bytes)) = text.map(|it| BASE64_URL_SAFE_NO_PAD.decode(it)) {
+        jwk["n"] = BASE64_URL_SAFE_NO_PAD
+            .encode(bytes.strip_prefix(&[0]).unwrap_or(&bytes))
+            .into();
+    }
+    jwk
+}
+
 /// A public key for signatures.
 pub(super) struct Key {
     pub(super) id: Option<String>,
@@ -99,7 +122,10 @@ impl Key {
     }
 
     fn parse(jwk: &Value) -> Option<Self> {
-        let public = DecodingKey::from_jwk(&serde_json::from_value(jwk.clone()).ok()?).ok()?;
+        let public = DecodingKey::from_jwk(
+            &serde_json::from_value(with_canonical_modulus(jwk.clone())).ok()?,
+        )
+        .ok()?;
         let verifies = jwk.get("use").is_none_or(|it| it == "sig")
             && jwk["key_ops"]
                 .as_array()
@@ -124,19 +150,23 @@ pub(super) struct Unverified<'a> {
     algorithm: Algorithm,
     key_id: Option<String>,
     claims: Claims,
+    media_type: Option<String>,
 }
 
 impl<'a> Unverified<'a> {
     pub(super) fn parse(text: &'a str) -> Result<Self, Rejection> {
         let text = bare(text);
         if text.len() > TOKEN_BYTES_MAX {
-            return Err("the token is larger than 10,000 bytes".into());
+            return Err("the token is larger than 16 KiB".into());
         }
-        let token = jsonwebtoken::dangerous::insecure_decode(text).map_err(|_| MALFORMED)?;
+        let token = jsonwebtoken::dangerous::insecure_decode(text).map_err(|_| {
+            unsupported_algorithm(text).map_or(MALFORMED.into(), Rejection::Algorithm)
+        })?;
         Ok(Self {
             text,
             algorithm: token.header.alg,
             key_id: token.header.kid,
+            media_type: token.header.typ,
             claims: Claims(token.claims),
         })
     }
@@ -147,6 +177,35 @@ impl<'a> Unverified<'a> {
 
     pub(super) fn has_expired(&self, now_ms: u64) -> bool {
         self.claims.expires_ms().is_ok_and(|ms| ms <= now_ms)
+    }
+
+    pub(super) fn issued_ms(&self) -> u64 {
+        self.claims.time_ms("iat").ok().flatten().unwrap_or(0)
+    }
+
+    /// The claims that explain most refusals, for the audit log.
+    pub(super) fn summary(&self) -> String {
+        let claims = ["iss", "aud", "sub", "groups"]
+            .into_iter()
+            .filter_map(|name| {
+                Some(format!(
+                    "{name}={:.200}",
+                    self.claims.get(name)?.to_string()
+                ))
+            });
+        claims.collect::<Vec<_>>().join(" ")
+    }
+
+    fn has_type(&self, wanted: &str) -> bool {
+        let mut types = self
+            .media_type
+            .as_deref()
+            .into_iter()
+            .chain(self.claims.text("typ"));
+        types.any(|it| {
+            it.trim_start_matches("application/")
+                .eq_ignore_ascii_case(wanted)
+        })
     }
 
     /// Checks the algorithm, the signature, the issuer, the audience and the times.
@@ -166,6 +225,14 @@ impl<'a> Unverified<'a> {
         }
         // First, so that an old token, whose key may be retired, causes no request for keys.
         self.claims.check_times(issuer.clock_skew, now_ms)?;
+        if matches!(audience, Audience::Broker)
+            && issuer
+                .token_type
+                .as_ref()
+                .is_some_and(|it| !self.has_type(it))
+        {
+            return Err("the token's typ is not the issuer's token_type".into());
+        }
         let mut validation = Validation::new(self.algorithm);
         // The library accepts a token during the second after its expiry.
         validation.validate_exp = false;
@@ -298,6 +365,10 @@ impl Claims {
         if (user_claim == "email" || issuer.required_claims.contains_key("email")) && is_unverified
         {
             return Err("the token's email address is not verified");
+        }
+        if issuer.group_claims.contains("groups") && self.get("/_claim_names/groups").is_some() {
+            let text = "the provider omitted the token's groups as too many: use application roles";
+            tracing::warn!(issuer = issuer.name, subject, "{text}");
         }
         Ok(TokenLogin {
             issuer: issuer.url.clone(),

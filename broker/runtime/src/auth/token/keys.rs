@@ -16,6 +16,8 @@ use crate::auth::expiring::Expiring;
 
 /// The pause after a fetch that failed, and after one that an unknown key caused.
 const RETRY: Duration = Duration::from_secs(10);
+/// `iat` is rounded to seconds, and comes from another clock.
+const ISSUED_AT_ERROR: Duration = Duration::from_secs(2);
 
 /// By the issuer's URL and the location of its keys. A full cache drops the least recently used entries.
 pub(in crate::auth) struct KeyCache(Expiring<(String, KeyLocation), Entry>);
@@ -60,8 +62,13 @@ impl KeyCache {
     }
 
     /// The keys for a token that matched none of the cached ones. Fetches them at most once per [`RETRY`].
-    pub(super) async fn after_miss(&self, issuer: &Issuer) -> Arc<[Key]> {
+    pub(super) async fn after_miss(&self, issuer: &Issuer, token_age: Duration) -> Arc<[Key]> {
         let (entry, missed_ms) = (self.entry(issuer), monotonic_ms());
+        // A token that is about as new as the last fetch may have a newer key, so it waits for the next fetch.
+        let wait = remaining(RETRY, entry.fetches.lock().await.last_miss_ms);
+        if !wait.is_zero() && token_age + wait < RETRY + ISSUED_AT_ERROR {
+            sleep(wait).await;
+        }
         let mut fetches = Arc::clone(&entry.fetches).lock_owned().await;
         let has_waited = fetches.last_ms > Some(missed_ms);
         if !has_waited && remaining(RETRY, fetches.last_miss_ms).is_zero() {

@@ -145,7 +145,19 @@ pub(super) fn post(
 }
 
 fn body(response: Result<Response<Body>, ureq::Error>) -> anyhow::Result<String> {
+    let response = response.map_err(|error| {
+        if error.to_string().contains("CaUsedAsEndEntity") {
+            anyhow!("{error}: give the provider a certificate with basicConstraints=CA:FALSE")
+        } else {
+            error.into()
+        }
+    });
     let (head, body) = response?.into_parts();
+    ensure!(
+        !head.status.is_redirection(),
+        "{}: redirects are not followed, so set keys_url to the final address",
+        head.status
+    );
     let text = body
         .into_with_config()
         .limit(DOCUMENT_BYTES_MAX)
@@ -153,8 +165,16 @@ fn body(response: Result<Response<Body>, ureq::Error>) -> anyhow::Result<String>
     if head.status.is_success() {
         return Ok(text);
     }
-    match serde_json::from_str::<Value>(&text).unwrap_or_default()["error"].as_str() {
-        Some(code) => bail!("{}: {code:.64}", head.status),
+    let details: Value = serde_json::from_str(&text).unwrap_or_default();
+    let description = details["error_description"]
+        .as_str()
+        .map(|it| format!(" ({it:.200})"));
+    match details["error"].as_str() {
+        Some(code) => bail!(
+            "{}: {code:.64}{}",
+            head.status,
+            description.unwrap_or_default()
+        ),
         None => bail!("{}", head.status),
     }
 }
