@@ -20,6 +20,11 @@ from support.clients.jms import Jms, java_shell
 from support.clients.stomp import Bare, Client
 
 EXCEEDED = 0x97
+MQTT_LOGIN = b"\x10\x1e\0\x04MQTT\x04\xc2\0\0\0\x05other\0\x03ann\0\x06secret"
+
+
+def stomp_login(name):
+    return f"CONNECT\nlogin:{name}\npasscode:secret\n\n\0".encode()
 
 
 def user(name, *groups):
@@ -59,6 +64,11 @@ class Site(ExitStack):
 
     def stomp(self, name="ann", **options):
         return self.enter_context(closing(Client(self.broker.stomp, username=name, passcode="secret", **options)))
+
+    def hangs_up(self, login):
+        with Bare(self.broker.stomp) as client:
+            client.send(login)
+            return client.rest() == b""
 
     def watcher(self, destination):
         client = self.stomp("eve")
@@ -109,8 +119,7 @@ def refused(resource, prefix=""):
 
 
 def test_every_protocol_refuses_a_connection(site, shell):
-    first = site.stomp()
-    site.limit(connections_max=1)
+    site.limit(connections_max=0)
     with refused("connections"):
         site.stomp()
     with refused("connections", "ResourceAllocationException"):
@@ -121,6 +130,14 @@ def test_every_protocol_refuses_a_connection(site, shell):
     assert site.mqtt("old", mqtt.V3_1_1).try_connect(site.broker.mqtt) == 0x88
     assert site.rest("POST", "x") == 429
     assert site.refusals("connections") == 6
+
+
+def test_a_full_quota_invites_another_attempt(site):
+    first = site.stomp()
+    site.limit(connections_max=1)
+    assert site.hangs_up(stomp_login("ann")) and site.hangs_up(MQTT_LOGIN)
+    assert "quota's connections_max" in site.broker.log()
+    assert site.rest("POST", "x") == 429
     first.close()
     site.wait_for_connections(0)
     assert site.rest("POST", "x") == 200
@@ -132,7 +149,7 @@ def test_a_client_takes_over_only_its_own_connection_at_the_limit(site):
     other = site.mqtt("other", name="eve").connect(site.broker.mqtt)
     site.mqtt("own").connect(site.broker.mqtt)
     old.closed()
-    assert site.mqtt("other").try_connect(site.broker.mqtt) == EXCEEDED
+    assert site.hangs_up(MQTT_LOGIN)
     assert other.subscribe("t") == 1
 
 
@@ -142,8 +159,7 @@ def test_defaults_are_for_each_user_and_groups_share(site):
     for name in ("ann", "ann", "bob", "eve"):
         site.stomp(name)
     for name in ("ann", "eve"):
-        with refused("connections"):
-            site.stomp(name)
+        assert site.hangs_up(stomp_login(name))
     site.base = site.base.replace(user("bob", "team"), user("bob"))
     site.configure(tables)
     until("bob's connection leaves the group", lambda: site.rest("POST", "x") == 200)

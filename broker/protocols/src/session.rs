@@ -35,6 +35,8 @@ mod unconverted;
 use std::sync::Arc;
 
 use bytes::BytesMut;
+use replicamq_core::Refusal;
+use replicamq_core::quota::Resource;
 use replicamq_core::{Command, Effect};
 use replicamq_proto::store::v1::Message;
 
@@ -74,6 +76,12 @@ pub(crate) use speaker::Speaker;
 
 /// What a frame may take of whose client nobody knows yet who it is: no room that all share.
 pub(crate) const UNCONNECTED_BYTES_MAX: usize = 32 * 1024;
+
+/// Whether a refused connection can succeed once another has ended. Common clients give up after a protocol's error.
+pub(crate) fn is_temporary(refusal: &Refusal) -> bool {
+    Resource::exceeded_in(refusal) == Some(Resource::Connections)
+        && !matches!(refusal, Refusal::LimitReached { limit: 0, .. })
+}
 
 /// What a session wants done.
 #[derive(Debug, Default)]

@@ -391,6 +391,10 @@ impl Session {
         if !matches!(fault, Fault::Silent { .. }) {
             self.write_error(&fault, receipt, write);
         }
+        self.close(fault);
+    }
+
+    fn close(&mut self, fault: Fault) {
         self.fault = Some(fault);
         self.phase = Phase::Closing;
         self.intake.whole();

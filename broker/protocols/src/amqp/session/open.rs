@@ -9,6 +9,7 @@ use crate::amqp::error::{Error, condition};
 use crate::amqp::frame::{self, FRAME_BYTES_MIN};
 use crate::amqp::performative::Open;
 use crate::amqp::types::Writer;
+use crate::session::is_temporary;
 use crate::session::{HeartBeat, Login, Pulse};
 
 /// The highest channel number: a connection has at most 32,768 sessions.
@@ -93,7 +94,12 @@ impl Session {
         write: &mut BytesMut,
     ) {
         if let Some(refusal) = refusal {
-            return self.fail(refusal.into(), write);
+            let error = if is_temporary(refusal) {
+                Error::new(condition::CONNECTION_FORCED, refusal.to_string())
+            } else {
+                refusal.into()
+            };
+            return self.fail(error, write);
         }
         self.put_open(false, write);
         self.phase = Phase::Opened;

@@ -14,6 +14,7 @@ use crate::mqtt::message::{self, Publication};
 use crate::mqtt::packet::{self, Connect, Protocol};
 use crate::mqtt::wire::{Reader, Version};
 use crate::mqtt::write::{Offer, PACKET_BYTES_MAX, Writer};
+use crate::session::is_temporary;
 use crate::session::{HeartBeat, Login, Pulse};
 
 /// A client is gone after one and a half keep-alive periods (MQTT-3.1.2-22).
@@ -114,6 +115,10 @@ impl Session {
             let mut rejection = Rejection::of(refusal, reason::TOPIC_NAME_INVALID);
             if awaited == Awaited::Connect && is_about_client_id(refusal) {
                 rejection.code = reason::CLIENT_ID_NOT_VALID;
+            }
+            if is_temporary(refusal) {
+                // Without a CONNACK.
+                self.close();
             }
             return Err(Fault::Rejected(rejection));
         }

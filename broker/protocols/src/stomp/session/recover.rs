@@ -11,6 +11,7 @@ use super::outstanding::Deliveries;
 use super::owed::{Answer, Request};
 use super::{Fault, Phase, Session};
 use crate::session::Outputs;
+use crate::session::is_temporary;
 use crate::stomp::{Frame, Verb};
 
 /// What has to be undone if a transaction does not commit.
@@ -89,6 +90,9 @@ impl Session {
             Some(Answer::Connected(_)) | None => None,
         };
         let fault = Fault::from(refusal.clone());
+        if is_temporary(refusal) {
+            return self.close(fault);
+        }
         let is_last = self.phase == Phase::Connecting
             || matches!(answer, Some(Answer::Disconnected(_)))
             || closes_in_activemq(&fault);
