@@ -399,3 +399,20 @@ def test_quotas_are_definitions(start_broker):
                 client.send("/queue/q", "x")
             with refused("consumers"):
                 client.subscribe("/queue/q")
+
+
+def test_an_operator_sees_traffic_and_throttling(site):
+    site.limit(messages_per_second=2, connections_max=5)
+    consumer, producer = site.watcher("/queue/q"), site.stomp()
+    for _ in range(200):
+        producer.connection.send("/queue/q", "12345")
+    consumer.take(4)
+    eve, ann = site.http("GET", "/api/v1/connections").json()["connections"]
+    assert ann["is_throttled"] and not eve["is_throttled"]
+    for traffic in (ann["received"], eve["delivered"]):
+        assert traffic["bytes"] == 5 * traffic["messages"] >= 20 and 1 <= traffic["per_second"] <= 3
+    assert ann["delivered"]["messages"] == eve["received"]["messages"] == 0
+    page = site.http("GET", "/admin/connections").text
+    assert "Throttled" in page and "uses 1 of 5 connections" in page
+    assert "a quota is throttling a producer" in site.broker.log()
+    site.limit()

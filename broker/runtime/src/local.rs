@@ -72,7 +72,7 @@ impl LocalConnection {
         inbox.opened(id, sender).await?;
         let local = Self {
             id,
-            meter: inbox.new_meter(),
+            meter: inbox.new_meter(id),
             inbox,
             lease,
             is_closed: AtomicBool::new(false),

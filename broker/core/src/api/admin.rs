@@ -329,6 +329,19 @@ pub struct ConnectionStatus {
     pub producers: usize,
     pub in_flight: usize,
     pub is_blocked: bool,
+    pub received: Traffic,
+    pub delivered: Traffic,
+    /// The usage of each limit that its quotas set, as text.
+    pub quotas: Vec<String>,
+    pub transactions: usize,
+}
+
+/// The messages of a connection in one direction, and the size of their bodies.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Traffic {
+    pub messages: u64,
+    pub bytes: u64,
+    pub per_second: u64,
 }
 
 /// Selects consumers; the default selects all.

@@ -59,6 +59,23 @@ impl QuotaUsage {
         limited.map_or(&[], |limited| &limited.quotas)
     }
 
+    /// Items such as `user:ann uses 3 of 20 connections`.
+    pub(super) fn describe(&self, key: Key<Connection>) -> Vec<String> {
+        let quotas = self.quotas_of(Some(key)).iter();
+        quotas
+            .flat_map(|(account, quota)| {
+                Resource::ALL.into_iter().filter_map(move |it| {
+                    let (used, limit) = (self.totals.used(account, it), quota.limit(it)?);
+                    Some(format!(
+                        "{} uses {used} of {limit} {}",
+                        account.0,
+                        it.name()
+                    ))
+                })
+            })
+            .collect()
+    }
+
     fn check_all(
         &self,
         quotas: &[(Account, Quota)],

@@ -41,6 +41,7 @@ pub(crate) mod prefetch;
 pub(crate) mod ranges;
 mod room;
 mod share;
+mod throughput;
 
 use room::Turn;
 
@@ -95,6 +96,8 @@ pub(crate) struct Connection {
     pub(crate) is_held: bool,
     /// Its session ends because something was refused: nothing that came behind that is done.
     pub(crate) is_over: bool,
+    pub(crate) received: throughput::Throughput,
+    pub(crate) delivered: throughput::Throughput,
 }
 
 impl Connection {
@@ -419,6 +422,8 @@ impl Clients {
             waiting: Vec::new(),
             is_held: false,
             is_over: false,
+            received: throughput::Throughput::default(),
+            delivered: throughput::Throughput::default(),
         });
         self.by_id.insert(id, key);
         self.by_name.extend(name.map(|name| (name, key)));

@@ -90,3 +90,7 @@ fn protocol(connection: &wire::ConnectionStatus) -> &str {
         other => other,
     }
 }
+
+fn directions(connection: &wire::ConnectionStatus) -> [wire::Traffic; 2] {
+    [connection.received, connection.delivered].map(Option::unwrap_or_default)
+}

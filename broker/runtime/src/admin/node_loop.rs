@@ -1,5 +1,8 @@
 //! The interface through which administrative jobs use the node loop, on the node's thread.
 
+use std::collections::BTreeMap;
+
+use replicamq_core::ConnectionId;
 use replicamq_core::admin::{Request, Response};
 use replicamq_node::{Drained, Node};
 use replicamq_proto::admin::v1::TransferResponse;
@@ -9,6 +12,7 @@ use replicamq_storage::Storage;
 use tokio::sync::{oneshot, watch};
 
 use super::AdminError;
+use crate::base::rates::Rates;
 use crate::network::board::DialStatus;
 
 /// No method blocks, because clients wait while a job runs.
@@ -66,4 +70,9 @@ pub(crate) trait NodeLoop {
 
     /// Changes at the end of each drain.
     fn drained(&self) -> watch::Receiver<Drained>;
+
+    fn rates(&self) -> &Rates;
+
+    /// The connections whose output waits, with the number of its batches.
+    fn unwritten(&self) -> BTreeMap<ConnectionId, usize>;
 }

@@ -109,8 +109,8 @@ impl InboxSender {
         receiver
     }
 
-    pub(crate) fn new_meter(&self) -> Meter {
-        Meter::new(Arc::clone(&self.signals.rates))
+    pub(crate) fn new_meter(&self, connection: ConnectionId) -> Meter {
+        Meter::new(Arc::clone(&self.signals.rates), connection)
     }
 
     pub(crate) fn may_chunk(&self) -> bool {

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 
+use replicamq_core::ConnectionId;
 use replicamq_core::network::BridgeCommand;
 use replicamq_core::quota::{Account, Quotas, RateLimiter};
 use replicamq_core::{BodyStep, ClientKind, Command, Peer, Principal};
@@ -19,6 +20,9 @@ use super::mutex::lock;
 pub(crate) const RETRY_MS: u64 = 250;
 
 const MILLISECOND_NS: u64 = 1_000_000;
+/// How long a connection counts as throttled after a wait.
+const THROTTLED_MS: u64 = 2_000;
+const LOG_INTERVAL_MS: u64 = 10_000;
 
 type SharedLimiter = Arc<Mutex<RateLimiter>>;
 
@@ -36,6 +40,9 @@ pub(crate) struct Rates {
     /// The sum of their delays.
     pub(crate) throttled_ns: AtomicU64,
     pub(crate) cut_off: AtomicU64,
+    /// When each open connection last had to wait.
+    delayed_ms: Mutex<BTreeMap<ConnectionId, u64>>,
+    next_log_ms: AtomicU64,
 }
 
 #[derive(Debug, Default)]
@@ -61,6 +68,14 @@ impl Rates {
             self.version.fetch_add(1, Ordering::Release);
             self.is_enabled.store(quotas.has_rates(), Ordering::Release);
         }
+    }
+
+    pub(crate) fn throttled(&self) -> BTreeSet<ConnectionId> {
+        let (delayed, now_ms) = (lock(&self.delayed_ms), clock::monotonic_ms());
+        delayed
+            .iter()
+            .filter_map(|(id, ms)| (ms + THROTTLED_MS > now_ms).then_some(*id))
+            .collect()
     }
 
     fn limiters_of(&self, principal: Option<&Principal>) -> Vec<SharedLimiter> {
@@ -97,6 +112,7 @@ pub(crate) struct Delay {
 pub(crate) struct Meter {
     rates: Arc<Rates>,
     state: Mutex<State>,
+    connection: ConnectionId,
 }
 
 #[derive(Debug, Default)]
@@ -123,8 +139,9 @@ struct Reservation {
 }
 
 impl Meter {
-    pub(crate) fn new(rates: Arc<Rates>) -> Self {
+    pub(crate) fn new(rates: Arc<Rates>, connection: ConnectionId) -> Self {
         Self {
+            connection,
             rates,
             state: Mutex::default(),
         }
@@ -172,14 +189,35 @@ impl Meter {
             };
             let now_ns = *now_ns.get_or_insert_with(clock::monotonic_ns);
             let retry_ms = state.charge(message, now_ns, &self.rates)?;
+            self.note_delay(&state);
             Some(Delay { index, retry_ms })
         })
     }
 
     /// Like [`Self::admit`] for one message. Returns the time to retry, if it has to wait.
     pub(crate) fn admit_message(&self, message: &Message) -> Option<u64> {
-        self.limited_state()?
+        let mut state = self.limited_state()?;
+        state
             .charge(message, clock::monotonic_ns(), &self.rates)
+            .inspect(|_| self.note_delay(&state))
+    }
+
+    fn note_delay(&self, state: &State) {
+        let (rates, now_ms) = (&self.rates, clock::monotonic_ms());
+        let is_first = lock(&rates.delayed_ms)
+            .insert(self.connection, now_ms)
+            .is_none();
+        if is_first && rates.next_log_ms.load(Ordering::Relaxed) <= now_ms {
+            rates
+                .next_log_ms
+                .store(now_ms + LOG_INTERVAL_MS, Ordering::Relaxed);
+            let user = state.principal.as_ref().map(|it| it.name.as_str());
+            tracing::info!(
+                connection = self.connection.0,
+                user,
+                "a quota is throttling a producer"
+            );
+        }
     }
 
     /// Makes the client's next connection wait until [`Self::end_backlog`], if a send is waiting.
@@ -226,6 +264,7 @@ impl Meter {
 
 impl Drop for Meter {
     fn drop(&mut self) {
+        lock(&self.rates.delayed_ms).remove(&self.connection);
         self.end_backlog();
     }
 }

@@ -242,6 +242,14 @@ impl Clients {
         &self.signals.rates
     }
 
+    pub(crate) fn unwritten(&self) -> BTreeMap<ConnectionId, usize> {
+        let all = self
+            .outboxes
+            .iter()
+            .map(|(id, it)| (*id, it.sender.max_capacity() - it.sender.capacity()));
+        all.filter(|(_, count)| *count > 0).collect()
+    }
+
     /// Publishes the node's state to the connections at the end of a turn.
     pub(crate) fn signal(&self, may_chunk: bool, now_ms: u64) {
         self.signals.may_chunk.store(may_chunk, Ordering::Relaxed);

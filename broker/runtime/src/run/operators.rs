@@ -1,5 +1,8 @@
 //! What operators ask of the node loop.
 
+use std::collections::BTreeMap;
+
+use replicamq_core::ConnectionId;
 use replicamq_core::admin::{Request, Response};
 use replicamq_core::{Operation, Progress};
 use replicamq_node::{DRAIN_MS, Drained, Node};
@@ -9,6 +12,7 @@ use replicamq_storage::Storage;
 use tokio::sync::{oneshot, watch};
 
 use crate::admin::{AdminError, Asked, NodeLoop, Reply};
+use crate::base::rates::Rates;
 use crate::network::board::DialStatus;
 use crate::run::engine::{Engine, now};
 use crate::run::site;
@@ -202,5 +206,13 @@ impl NodeLoop for Engine {
 
     fn drained(&self) -> watch::Receiver<Drained> {
         self.handover.drained.subscribe()
+    }
+
+    fn rates(&self) -> &Rates {
+        self.clients.rates()
+    }
+
+    fn unwritten(&self) -> BTreeMap<ConnectionId, usize> {
+        self.clients.unwritten()
     }
 }

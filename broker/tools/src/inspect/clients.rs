@@ -196,6 +196,8 @@ fn connection_table(connections: &[ConnectionStatus]) -> Vec<String> {
         "CONSUMERS",
         "IN FLIGHT",
         "STATE",
+        "IN/S",
+        "OUT/S",
     ];
     listing(connections, "There are no connections.", &headings, |one| {
         let protocol = match one.transport.as_str() {
@@ -213,7 +215,16 @@ fn connection_table(connections: &[ConnectionStatus]) -> Vec<String> {
             time(one.connected_ms),
             one.consumers.to_string(),
             one.in_flight.to_string(),
-            if one.is_blocked { "blocked" } else { "open" }.to_owned(),
+            if one.is_blocked {
+                "blocked"
+            } else if one.is_throttled {
+                "throttled"
+            } else {
+                "open"
+            }
+            .to_owned(),
+            one.received.unwrap_or_default().per_second.to_string(),
+            one.delivered.unwrap_or_default().per_second.to_string(),
         ]
     })
 }

@@ -168,6 +168,9 @@ impl Broker {
         prepared.chosen_id = chosen_id;
         prepared.plan = plan;
         self.check_size(&prepared)?;
+        self.clients.connections[connection]
+            .received
+            .add(&prepared.message, self.now_ms);
         Ok(prepared)
     }
 

@@ -47,7 +47,11 @@ impl Broker {
         mut delivery: Delivery,
         effects: &mut Vec<Effect>,
     ) {
-        if self.clients.subscriptions[to].stream.is_some() {
+        let consumer = &self.clients.subscriptions[to];
+        self.clients.connections[consumer.connection]
+            .delivered
+            .add(&delivery.message, self.now_ms);
+        if consumer.stream.is_some() {
             self.network.arrived.push_back((to, delivery.delivery));
         } else if !self.withhold_delivery(to, &delivery) {
             self.adapt_delivery(to, &mut delivery);

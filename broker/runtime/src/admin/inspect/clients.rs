@@ -1,5 +1,6 @@
 //! Lists connections, consumers and durable subscriptions, closes connections and creates durable subscriptions.
 
+use replicamq_core::ClientKind;
 use replicamq_core::admin::{ConnectionStatus, ConsumerFilter, ConsumerStatus, Request};
 use replicamq_core::{ConnectionId, DurableStatus, Peer};
 use replicamq_proto::admin::v1 as wire;
@@ -19,7 +20,14 @@ impl AdminHandle {
             self.query(move |broker| Ok(broker.connections_after(last, TURN_ENTRIES_MAX)))
         });
         let is_found = searcher(&request.search);
-        let all = all.await?.into_iter().map(connection);
+        let (throttled, unwritten) = self
+            .on_master(|it| Ok((it.rates().throttled(), it.unwritten())))
+            .await?;
+        let all = all.await?.into_iter().map(|it| wire::ConnectionStatus {
+            is_throttled: throttled.contains(&it.id),
+            unwritten: unwritten.get(&it.id).copied().map_or(0, count),
+            ..connection(it)
+        });
         let found = all.filter(|one| is_found(&[&one.client_id, &one.user, &one.address]));
         let (connections, total) = page(found.collect(), request.offset, request.limit);
         Ok(wire::ListConnectionsResponse {
@@ -136,6 +144,13 @@ pub(super) fn user(peer: &Peer) -> String {
 }
 
 fn connection(status: ConnectionStatus) -> wire::ConnectionStatus {
+    let [received, delivered] = [status.received, status.delivered].map(|it| {
+        Some(wire::Traffic {
+            messages: it.messages,
+            bytes: it.bytes,
+            per_second: it.per_second,
+        })
+    });
     wire::ConnectionStatus {
         id: status.id.0,
         name: status.name.unwrap_or_default(),
@@ -149,6 +164,13 @@ fn connection(status: ConnectionStatus) -> wire::ConnectionStatus {
         producers: count(status.producers),
         in_flight: status.in_flight as u64,
         is_blocked: status.is_blocked,
+        is_throttled: false,
+        received,
+        delivered,
+        quotas: status.quotas,
+        transactions: count(status.transactions),
+        unwritten: 0,
+        is_bridge: status.peer.kind == ClientKind::Bridge,
     }
 }
 

@@ -38,6 +38,10 @@ impl Broker {
                 producers: self.producers.count_of(*key),
                 in_flight: connection.outstanding,
                 is_blocked: !connection.waiting.is_empty(),
+                received: connection.received.at(self.now_ms),
+                delivered: connection.delivered.at(self.now_ms),
+                quotas: self.quotas.describe(*key),
+                transactions: connection.transactions.len(),
             }
         })
         .collect()
