@@ -318,6 +318,9 @@ pub struct ReachedLimit {
     pub last_ms: u64,
 }
 
+/// The name of the limit that `transaction_messages_max` sets.
+pub const TRANSACTION_MESSAGES_LIMIT: &str = "the number of messages sent in a transaction";
+
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConnectionStatus {
     pub id: ConnectionId,

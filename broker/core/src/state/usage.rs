@@ -22,6 +22,9 @@ pub(crate) struct RareUsage {
     pub(crate) blocked_sends: u64,
     pub(crate) blocked_ms: Summary,
     pub(crate) baseline: Baseline,
+    /// Messages that came from other brokers.
+    pub(crate) received: u64,
+    pub(crate) purged: u64,
 }
 
 /// The values of the monotonic counters at the last reset.

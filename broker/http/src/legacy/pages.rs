@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use axum::http::Uri;
 use axum::response::Response;
 use replicamq::host::{AdminError, AdminHandle};
+use replicamq_proto::admin::v1 as wire;
 
 use super::lists;
 use super::xml::Document;
@@ -32,7 +33,7 @@ async fn destinations(
             ("size", lists::queue_size(&one)),
             ("consumerCount", one.consumers.into()),
             ("enqueueCount", one.enqueued),
-            ("dequeueCount", one.dequeued),
+            ("dequeueCount", one.dequeued + purged(&one)),
         ]);
         document.close(kind);
     }
@@ -68,4 +69,13 @@ async fn subscribers(admin: &AdminHandle) -> Result<Document, AdminError> {
         document.close("subscriber");
     }
     Ok(document)
+}
+
+/// ActiveMQ counts these as dequeued.
+fn purged(destination: &wire::DestinationStatus) -> u64 {
+    destination
+        .removed
+        .iter()
+        .find(|it| it.reason == "purged")
+        .map_or(0, |it| it.count)
 }

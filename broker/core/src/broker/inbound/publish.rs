@@ -107,6 +107,11 @@ impl Broker {
         {
             return safe;
         }
+        if !message.broker_path.is_empty()
+            && let Some(usage) = self.usage_mut(target)
+        {
+            usage.rare_mut().received += 1;
+        }
         self.tell_arrival(target, from, &message);
         match target {
             // What comes there dies with this master, whatever its producer wishes.

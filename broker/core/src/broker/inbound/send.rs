@@ -251,7 +251,7 @@ impl Broker {
         let (what, limit, cure) = if transaction.sent() >= limits.transaction_sends_max {
             let cure = "roll it back and commit more often, or raise transaction_messages_max";
             (
-                "the number of messages sent in a transaction",
+                crate::admin::TRANSACTION_MESSAGES_LIMIT,
                 limits.transaction_sends_max,
                 cure,
             )

@@ -41,6 +41,10 @@ impl Broker {
         }
         if let Some(usage) = from.and_then(|from| self.usage_mut(from)) {
             usage.removed.add(reason, count);
+            if reason == RemovalReason::Purged {
+                usage.rare_mut().purged += count;
+                self.traffic.usage.rare_mut().purged += count;
+            }
         }
         if let (Some(consumer), RemovalReason::Acknowledged | RemovalReason::Forwarded) =
             (by, reason)

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use replicamq_core::admin::TRANSACTION_MESSAGES_LIMIT;
 use replicamq_proto::admin::v1 as wire;
 use replicamq_proto::management::v1::{BrokerStatistics, Cache, DestinationStatistics, Summary};
 use replicamq_transport::clock;
@@ -11,7 +12,7 @@ use self::Getter::{
     Bridge as N, Broker as B, BrokerUsage as BU, Connection as C, Connector, Cursor,
     Destination as D, DestinationUsage as DU, Producer as P, Subscriber as S,
 };
-use super::beans::{Bean, Class, Subject, reference, remote_address};
+use super::beans::{Bean, Class, Subject, activemq_url, reference, remote_address};
 use super::bridges::Bridge;
 use super::destinations::is_temporary;
 use super::facts::Facts;
@@ -96,6 +97,7 @@ const NAMES: &str = "[Ljavax.management.ObjectName;";
 
 /// For a setting of ActiveMQ whose behavior cannot be turned off here.
 const ALWAYS: Getter = B(|_| true.into());
+const NEVER: Getter = B(|_| false.into());
 
 #[rustfmt::skip]
 const BROKER: &[Attribute] = &[
@@ -143,6 +145,16 @@ const BROKER: &[Attribute] = &[
     Attribute("TopicSubscribers", NAMES, Subscribers, B(|f| f.subscribers(|s| s.consumer.kind == "topic" && s.durable.is_none()))),
     Attribute("DurableTopicSubscribers", NAMES, Subscribers, B(|f| f.subscribers(|s| s.durable.is_some() && s.is_active()))),
     Attribute("InactiveDurableTopicSubscribers", NAMES, Subscribers, B(|f| f.subscribers(|s| !s.is_active()))),
+    Attribute("TotalQueuesCount", "int", Destinations("queue"), B(|f| f.count("queue"))),
+    Attribute("TotalManagedQueuesCount", "int", Destinations("queue"), B(|f| f.count("queue"))),
+    Attribute("TotalTemporaryQueuesCount", "int", Destinations("temp-queue"), B(|f| f.count("temp-queue"))),
+    Attribute("TotalTopicsCount", "int", Destinations("topic"), B(|f| f.count("topic"))),
+    Attribute("TotalManagedTopicsCount", "int", Destinations("topic"), B(|f| f.count("topic"))),
+    Attribute("TotalTemporaryTopicsCount", "int", Destinations("temp-topic"), B(|f| f.count("temp-topic"))),
+    Attribute("MaxUncommittedCount", "int", Totals, BU(|u, _| int(u.transaction_messages_max))),
+    Attribute("TotalMaxUncommittedExceededCount", "long", Totals, B(oversized_transactions)),
+    Attribute("DedicatedTaskRunner", "boolean", Nothing, NEVER),
+    Attribute("VirtualThreadTaskRunner", "boolean", Nothing, NEVER),
 ];
 
 /// Empty for a SQL store without a journal, which has no directory.
@@ -154,6 +166,13 @@ fn data_directory(facts: &Facts) -> Value {
     }
 }
 
+fn oversized_transactions(facts: &Facts) -> Value {
+    let mut all = facts.totals.reached_limits.iter();
+    all.find(|it| it.limit == TRANSACTION_MESSAGES_LIMIT)
+        .map_or(0, |it| it.count)
+        .into()
+}
+
 const HEALTH: &[Attribute] = &[Attribute("CurrentStatus", STRING, Status, B(health))];
 
 #[rustfmt::skip]
@@ -162,6 +181,7 @@ const SCHEDULER: &[Attribute] = &[
     Attribute("NextScheduleJobs", TABLE, NextJobs, B(|f| job_table(f.jobs.iter().take_while(|job| job.due_ms == f.jobs[0].due_ms)))),
     Attribute("NextScheduleTime", STRING, NextJobs, B(|f| job_time(f.jobs.first().map_or(0, |job| job.due_ms)).into())),
     Attribute("ScheduledMessageCount", "int", Totals, B(|f| f.totals.scheduled.into())),
+    Attribute("DelayedMessageCount", "int", Jobs, B(|f| f.jobs.iter().filter(|job| job.cron.is_empty()).count().into())),
 ];
 
 #[rustfmt::skip]
@@ -172,6 +192,19 @@ const CONNECTOR: &[Attribute] = &[
     Attribute("RebalanceClusterClients", "boolean", Nothing, B(|_| false.into())),
     Attribute("UpdateClusterFilter", STRING, Nothing, B(|_| Value::Null)),
     Attribute("AllowLinkStealingEnabled", "boolean", Nothing, Connector(|name, f| overrides(name, f).link_stealing.unwrap_or(name.starts_with("mqtt")).into())),
+    Attribute("Name", STRING, Nothing, Connector(|name, _| name.into())),
+    Attribute("BrokerName", STRING, Nothing, B(|f| f.admin.broker_name().into())),
+    Attribute("URI", STRING, Nothing, Connector(uri)),
+    Attribute("ConnectURI", STRING, Nothing, Connector(uri)),
+    Attribute("PublishableConnectURI", STRING, Nothing, Connector(uri)),
+    Attribute("AutoStart", "boolean", Nothing, ALWAYS),
+    Attribute("Started", "boolean", Health, B(|f| f.health.is_master.into())),
+    Attribute("ConnectionCount", "int", Connections, Connector(|name, f| f.connections.values().filter(|c| f.names.connector_of(c) == name).count().into())),
+    Attribute("MaxConnectionExceededCount", "long", Need::Refusals, B(|f| f.connections_refused.into())),
+    Attribute("MaximumProducersAllowedPerConnection", "int", Nothing, Connector(|name, f| int(overrides(name, f).producers_max.unwrap_or(u64::MAX)))),
+    Attribute("MaximumConsumersAllowedPerConnection", "int", Nothing, Connector(|name, f| int(overrides(name, f).consumers_max.unwrap_or(u64::MAX)))),
+    Attribute("AuditNetworkProducers", "boolean", Nothing, ALWAYS),
+    Attribute("EnableStatusMonitor", "boolean", Nothing, NEVER),
     Attribute("StatisticsEnabled", "boolean", Nothing, ALWAYS),
 ];
 
@@ -188,6 +221,13 @@ fn updates_clients(connector: &str, facts: &Facts) -> Value {
         .into()
 }
 
+fn uri(connector: &str, facts: &Facts) -> Value {
+    let mut all = facts.names.connectors.iter();
+    all.find(|(name, _)| *name == connector)
+        .map(|(name, url)| activemq_url(name, url))
+        .into()
+}
+
 #[rustfmt::skip]
 const BRIDGE: &[Attribute] = &[
     Attribute("LocalBrokerName", STRING, Nothing, B(|f| f.admin.broker_name().into())),
@@ -198,6 +238,7 @@ const BRIDGE: &[Attribute] = &[
     Attribute("EnqueueCounter", "long", Nothing, N(|n, _| (n.peer.forwarded + n.peer.unconfirmed).into())),
     Attribute("DequeueCounter", "long", Nothing, N(|n, _| n.peer.forwarded.into())),
     Attribute("ReceivedCounter", "long", Nothing, N(|n, _| n.peer.received.into())),
+    Attribute("StartedTimestamp", "long", Nothing, N(|n, _| n.connection.connected_ms.into())),
 ];
 
 #[rustfmt::skip]
@@ -208,7 +249,7 @@ const DESTINATION: &[Attribute] = &[
     Attribute("ProducerCount", "long", Nothing, D(|d, _| d.producers.into())),
     Attribute("EnqueueCount", "long", Nothing, D(|d, _| d.enqueued.into())),
     Attribute("DequeueCount", "long", Nothing, D(|d, _| d.dequeued.into())),
-    Attribute("DispatchCount", "long", Nothing, D(|d, f| as_activemq(d, f).map_or(d.dequeued + d.in_flight, |u| u.dispatched).into())),
+    Attribute("DispatchCount", "long", Nothing, D(|d, f| as_activemq(d, f).map_or(d.dequeued + d.in_flight - d.statistics.as_ref().map_or(0, |u| u.purged), |u| u.dispatched).into())),
     Attribute("InFlightCount", "long", Nothing, D(|d, _| d.in_flight.into())),
     Attribute("ExpiredCount", "long", Nothing, D(|d, _| d.expired.into())),
     Attribute("AverageEnqueueTime", "double", Nothing, D(|d, _| d.enqueue_time_average_ms.into())),
@@ -235,6 +276,22 @@ const DESTINATION: &[Attribute] = &[
     Attribute("UseCache", "boolean", Nothing, ALWAYS),
     Attribute("DLQ", "boolean", Nothing, D(|d, _| d.is_dead_letter_queue.into())),
     Attribute("Subscriptions", NAMES, Subscribers, D(|d, f| f.subscribers_of(d))),
+    Attribute("NetworkEnqueues", "long", Nothing, DU(|u| u.received.into())),
+    Attribute("NetworkDequeues", "long", Nothing, DU(|u| u.forwarded.into())),
+    Attribute("MaxBrowsePageSize", "int", Nothing, DU(|u| int(if u.browse_max == 0 { u64::MAX } else { u.browse_max }))),
+    Attribute("EnableAudit", "boolean", Nothing, DU(|u| (u.duplicate_window > 0).into())),
+    Attribute("AdvancedNetworkStatisticsEnabled", "boolean", Nothing, ALWAYS),
+    Attribute("AdvancedMessageStatisticsEnabled", "boolean", Nothing, NEVER),
+    // These have the values that ActiveMQ reports while that setting is off.
+    Attribute("EnqueuedMessageId", STRING, Nothing, B(|_| Value::Null)),
+    Attribute("EnqueuedMessageClientId", STRING, Nothing, B(|_| Value::Null)),
+    Attribute("EnqueuedMessageTimestamp", "long", Nothing, B(|_| 0.into())),
+    Attribute("EnqueuedMessageBrokerInTime", "long", Nothing, B(|_| 0.into())),
+    Attribute("DequeuedMessageId", STRING, Nothing, B(|_| Value::Null)),
+    Attribute("DequeuedMessageClientId", STRING, Nothing, B(|_| Value::Null)),
+    Attribute("DequeuedMessageTimestamp", "long", Nothing, B(|_| 0.into())),
+    Attribute("DequeuedMessageBrokerInTime", "long", Nothing, B(|_| 0.into())),
+    Attribute("DequeuedMessageBrokerOutTime", "long", Nothing, B(|_| 0.into())),
 ];
 
 /// The statistics, for the two attributes that have ActiveMQ's meaning only in its compatibility mode.
@@ -331,18 +388,26 @@ const CONNECTION: &[Attribute] = &[
     Attribute("Blocked", "boolean", Nothing, C(|c, _| c.is_blocked.into())),
     Attribute("Consumers", NAMES, Subscribers, C(|c, f| f.consumers_of(c.id))),
     Attribute("Slow", "boolean", Subscribers, C(|c, f| f.on_connection(c.id).any(|s| s.statistics.is_slow).into())),
+    Attribute("Producers", NAMES, Producers, C(|c, f| f.producers_where(|p| p.connection == c.id))),
+    Attribute("ConnectionId", STRING, Nothing, C(|c, _| lists::connection_id(Some(c)).into())),
+    Attribute("ConnectedTimestamp", "long", Nothing, C(|c, _| c.connected_ms.into())),
+    Attribute("NetworkConnection", "boolean", Nothing, C(|c, _| c.is_bridge.into())),
+    Attribute("DispatchQueueSize", "int", Nothing, C(|c, _| c.unwritten.into())),
+    Attribute("ActiveTransactionCount", "int", Nothing, C(|c, _| c.transactions.into())),
     // Only open connections are listed.
     Attribute("Active", "boolean", Nothing, C(|_, _| true.into())),
     Attribute("Connected", "boolean", Nothing, C(|_, _| true.into())),
-    // The broker does not measure these, and py-activemq-manager fails without them.
-    Attribute("DispatchQueueSize", "int", Nothing, B(|_| Value::Null)),
-    Attribute("ActiveTransactionCount", "int", Nothing, B(|_| Value::Null)),
+    // The broker does not measure this, and py-activemq-manager fails without it.
     Attribute("OldestActiveTransactionDuration", "java.lang.Long", Nothing, B(|_| Value::Null)),
 ];
 
 /// A limit within the range of a Java `long`.
 fn long(limit: u64) -> Value {
     i64::try_from(limit).unwrap_or(i64::MAX).into()
+}
+
+fn int(limit: impl TryInto<i32>) -> Value {
+    limit.try_into().unwrap_or(i32::MAX).into()
 }
 
 #[expect(

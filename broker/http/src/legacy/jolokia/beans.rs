@@ -95,9 +95,15 @@ pub(super) struct Names {
 impl Names {
     pub(super) fn new(admin: &AdminHandle) -> Self {
         let broker = ObjectName::new(DOMAIN).with("type", "Broker");
+        let mut connectors = admin.connectors();
+        if admin.config().compatibility.is_activemq() {
+            for (name, url) in &mut connectors {
+                *url = activemq_url(name, url);
+            }
+        }
         Self {
             broker: broker.with("brokerName", &admin.broker_name()),
-            connectors: admin.connectors(),
+            connectors,
         }
     }
 
@@ -197,6 +203,16 @@ pub(super) fn remote_address(one: &wire::ConnectionStatus) -> String {
 /// The value of an attribute that refers to a bean.
 pub(super) fn reference(name: &ObjectName) -> Value {
     json!({"objectName": name.canonical()})
+}
+
+/// In ActiveMQ, the scheme names the protocol of a connector.
+pub(super) fn activemq_url(connector: &str, url: &str) -> String {
+    match url.split_once(':') {
+        Some(("tcp" | "ssl", address)) if connector != "openwire" => {
+            format!("{connector}:{address}")
+        }
+        _ => url.to_owned(),
+    }
 }
 
 /// The beans that match. It asks the broker only for the kinds of objects that can.

@@ -71,13 +71,11 @@ pub(super) async fn exec(admin: &AdminHandle, call: &Call) -> Result<Value, Fail
                 .map(|one| (&one.code, health_row(one)))
                 .collect()
         }
-        Action::Jobs => {
-            let period = time(&arguments, "start")?..=time(&arguments, "finish")?;
-            let jobs = facts(Need::Jobs).await?.jobs;
-            job_table(
-                jobs.iter()
-                    .filter(|job| period.contains(&job_time(job.due_ms))),
-            )
+        Action::Jobs => list_jobs(facts(Need::Jobs).await?.jobs, &arguments)?,
+        Action::NextJobs => {
+            let mut jobs = facts(Need::NextJobs).await?.jobs;
+            jobs.truncate(jobs.partition_point(|job| job.due_ms == jobs[0].due_ms));
+            list_jobs(jobs, &arguments)?
         }
         Action::DeleteJob => delete_jobs(admin, arguments.text("jobId"), false).await?,
         Action::DeleteJobs => delete_jobs(admin, String::new(), true).await?,
@@ -189,7 +187,7 @@ async fn remove_message(
 
 /// Finds a connector by its name or by the scheme of its URL.
 fn connector_url(admin: &AdminHandle, wanted: &str) -> Value {
-    let mut all = admin.connectors().into_iter();
+    let mut all = Names::new(admin).connectors.into_iter();
     let found = all.find(|(name, url)| *name == wanted || url.split(':').next() == Some(wanted));
     found.map(|(_, url)| url).into()
 }
@@ -213,7 +211,12 @@ async fn operate(
     action: QueueAction,
     arguments: &Arguments,
 ) -> Result<u64, Failure> {
-    let limit = arguments.count("maximumMessages");
+    let limit = arguments
+        .count("maximumMessages")
+        .max(arguments.count("numberOfMessages"));
+    if limit == 0 && arguments.get("numberOfMessages").is_some() {
+        return Ok(0);
+    }
     let request = wire::OperateRequest {
         queue,
         action: action.into(),
@@ -236,6 +239,25 @@ async fn close(admin: &AdminHandle, bean: &Bean) -> Result<Value, AdminError> {
 async fn delete_jobs(admin: &AdminHandle, id: String, all: bool) -> Result<Value, AdminError> {
     let request = wire::DeleteScheduledRequest { id, all };
     void(admin.delete_scheduled(request).await)
+}
+
+fn list_jobs(mut jobs: Vec<wire::ScheduledJob>, arguments: &Arguments) -> Result<Value, Failure> {
+    if arguments.get("start").is_some() {
+        let period = time(arguments, "start")?..=time(arguments, "finish")?;
+        jobs.retain(|job| period.contains(&job_time(job.due_ms)));
+    }
+    let mut table = job_table(jobs.iter());
+    if let Some(is_wanted) = arguments.get("includeDestinationName") {
+        for job in &jobs {
+            let name = job
+                .destination
+                .splitn(3, '/')
+                .last()
+                .filter(|_| is_wanted == "true");
+            table[&job.id]["destinationName"] = name.unwrap_or_default().into();
+        }
+    }
+    Ok(table)
 }
 
 /// The result of an operation without one. ActiveMQ reports no error for deleting something that does not exist.

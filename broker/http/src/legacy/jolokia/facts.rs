@@ -30,6 +30,7 @@ pub(super) enum Need {
     Connections,
     Jobs,
     NextJobs,
+    Refusals,
 }
 
 /// Fields that were not needed are empty.
@@ -51,6 +52,7 @@ pub(super) struct Facts {
     by_name: BTreeMap<String, Vec<usize>>,
     by_wildcard: Vec<(Pattern, usize)>,
     by_connection: BTreeMap<u64, Vec<usize>>,
+    pub(super) connections_refused: u64,
 }
 
 impl Facts {
@@ -67,6 +69,7 @@ impl Facts {
             status: wire::StatusResponse::default(),
             health: wire::HealthResponse::default(),
             jobs: Vec::new(),
+            connections_refused: 0,
             connections: BTreeMap::new(),
             destinations: Vec::new(),
             subscribers: Vec::new(),
@@ -92,6 +95,9 @@ impl Facts {
                 Need::Destinations(kind) => {
                     let all = destinations::list(admin, kind, "").await?;
                     facts.destinations.extend(all);
+                }
+                Need::Refusals => {
+                    facts.connections_refused = admin.metrics().await?.connections_refused;
                 }
                 Need::Producers => facts.producers = lists::producers(admin).await?,
                 Need::Subscribers => facts.index(subscribers::list(admin, only).await?),
@@ -135,7 +141,11 @@ impl Facts {
 
     /// References to the producers of one kind of destination.
     pub(super) fn producers(&self, kind: &str) -> Value {
-        let all = self.producers.iter().filter(|one| one.kind == kind);
+        self.producers_where(|one| one.kind == kind)
+    }
+
+    pub(super) fn producers_where(&self, test: impl Fn(&wire::ProducerStatus) -> bool) -> Value {
+        let all = self.producers.iter().filter(|one| test(one));
         all.map(|one| reference(&self.names.producer(one)))
             .collect()
     }
@@ -163,6 +173,14 @@ impl Facts {
         let all = self.destinations.iter().filter(|one| one.kind == kind);
         all.map(|one| reference(&self.names.destination(kind, &one.name)))
             .collect()
+    }
+
+    pub(super) fn count(&self, kind: &str) -> Value {
+        self.destinations
+            .iter()
+            .filter(|one| one.kind == kind)
+            .count()
+            .into()
     }
 
     /// References to the subscribers that pass a test.

@@ -89,7 +89,8 @@ fn describe(class: Class) -> Value {
         let parameter =
             |(name, kind): &(&str, &str)| json!({"name": name, "type": kind, "desc": name});
         let parameters: Value = one.parameters().iter().map(parameter).collect();
-        let description = json!({"args": parameters, "ret": one.returns(), "desc": one.name()});
+        let description =
+            json!({"args": parameters, "ret": one.returns(), "desc": one.description()});
         overloads.entry(one.name()).or_default().push(description);
     }
     let unwrap_single = |(name, mut all): (&str, Vec<Value>)| {
@@ -109,8 +110,19 @@ fn describe(class: Class) -> Value {
         Class::Durable => "DurableSubscription".to_owned(),
         other => format!("{other:?}"),
     };
+    let parent = match class {
+        Class::Queue | Class::Topic => Some("Destination"),
+        Class::TopicConsumer | Class::Durable => Some("Subscription"),
+        _ => None,
+    };
+    let interfaces: Value = [&*view]
+        .into_iter()
+        .chain(parent)
+        .map(|it| format!("{DOMAIN}.broker.jmx.{it}ViewMBean"))
+        .collect();
     let mut description = json!({
         "class": format!("{DOMAIN}.broker.jmx.{view}View"),
+        "interfaces": interfaces,
         "desc": view,
         "attr": attributes.collect::<Value>(),
     });

@@ -38,6 +38,7 @@ pub(super) enum Action {
     HealthList,
     HealthTable,
     Jobs,
+    NextJobs,
     DeleteJob,
     DeleteJobs,
 }
@@ -65,6 +66,35 @@ impl Operation {
 
     pub(super) fn returns(&self) -> &'static str {
         self.2
+    }
+
+    pub(super) fn description(&self) -> &'static str {
+        match self.3 {
+            Action::Create(_) => "Creates a destination.",
+            Action::Delete(_) => "Deletes a destination and its messages.",
+            Action::Query(_) => "Lists a page of destinations as JSON.",
+            Action::Matches(_) => "Tells whether the subscription covers a destination.",
+            Action::Get(_) => "Describes the pending messages.",
+            Action::ResetStatistics => "Sets the counters to zero.",
+            Action::RemoveGroups => "Lets message groups move to other consumers.",
+            Action::ConnectorUrl => "Returns the URL of a connector.",
+            Action::ConnectionCount => "Counts the open connections.",
+            Action::CreateDurable => "Creates a durable subscription.",
+            Action::DeleteDurable => "Deletes a durable subscription and its messages.",
+            Operate(Move) => "Moves messages to another destination.",
+            Operate(Copy) => "Copies messages to another destination.",
+            Operate(Retry) => "Returns dead letters to their original destinations.",
+            Operate(Pause) => "Stops deliveries to consumers.",
+            Operate(Resume) => "Resumes deliveries to consumers.",
+            Operate(_) | Action::RemoveFromDurable => "Deletes messages.",
+            Browse(_) => "Shows messages without consuming them.",
+            Action::Send => "Sends a text message.",
+            Action::Close => "Closes the connection.",
+            Action::HealthStatus | Action::HealthList | Action::HealthTable => "Reports problems.",
+            Action::Jobs => "Lists scheduled messages.",
+            Action::NextJobs => "Lists the scheduled messages that are due next.",
+            Action::DeleteJob | Action::DeleteJobs => "Deletes scheduled messages.",
+        }
     }
 
     fn signature(&self) -> String {
@@ -105,6 +135,7 @@ const SELECTOR: Parameter = ("selector", STRING);
 const MESSAGE_ID: Parameter = ("messageId", STRING);
 const TARGET: Parameter = ("destinationName", STRING);
 const MAXIMUM: Parameter = ("maximumMessages", "int");
+const WITH_DESTINATION: Parameter = ("includeDestinationName", "boolean");
 const HEADERS: Parameter = ("headers", MAP);
 const PROPERTIES: Parameter = ("properties", STRING);
 const BODY: Parameter = ("body", STRING);
@@ -144,6 +175,7 @@ const DESTINATION: &[Operation] = &[
 const QUEUE: &[Operation] = &[
     Operation("getMessage", &[MESSAGE_ID], COMPOSITE, Browse(Shape::Single)),
     Operation("purge", &[], "void", Operate(DeleteMessages)),
+    Operation("purge", &[("numberOfMessages", "long")], "void", Operate(DeleteMessages)),
     Operation("pause", &[], "void", Operate(Pause)),
     Operation("resume", &[], "void", Operate(Resume)),
     Operation("removeMessageGroup", &[("groupName", STRING)], "void", Action::RemoveGroups),
@@ -197,6 +229,9 @@ const HEALTH: &[Operation] = &[
 #[rustfmt::skip]
 const SCHEDULER: &[Operation] = &[
     Operation("getAllJobs", &[("start", STRING), ("finish", STRING)], TABLE, Action::Jobs),
+    Operation("getAllJobs", &[("start", STRING), ("finish", STRING), WITH_DESTINATION], TABLE, Action::Jobs),
+    Operation("getAllJobs", &[WITH_DESTINATION], TABLE, Action::Jobs),
+    Operation("getNextScheduleJobs", &[WITH_DESTINATION], TABLE, Action::NextJobs),
     Operation("removeJob", &[("jobId", STRING)], "void", Action::DeleteJob),
     Operation("removeAllJobs", &[], "void", Action::DeleteJobs),
 ];
@@ -210,6 +245,8 @@ pub(super) fn resolve(class: Class, call: &Call) -> Result<&'static Operation, F
     match (exact, &*named) {
         (Some(one), _) => Ok(one),
         (None, [only]) if name == wanted => Ok(only),
+        // Earlier releases had only the first form of these, so callers need no signature.
+        (None, [first, ..]) if matches!(&*wanted, "purge" | "getAllJobs") => Ok(first),
         (None, []) => {
             let bean = call.bean.canonical();
             Err(Failure::invalid(format!(
@@ -245,6 +282,10 @@ impl Arguments {
             let value = match *kind {
                 "int" => text
                     .parse::<i32>()
+                    .map_err(|_| Failure::not_a_number(&text))?
+                    .into(),
+                "long" => text
+                    .parse::<i64>()
                     .map_err(|_| Failure::not_a_number(&text))?
                     .into(),
                 MAP if text.is_empty() => Map::new().into(),

@@ -75,11 +75,14 @@ impl Broker {
         let mut details = self.details_of(target);
         status.waiting = self.blocked_by(target);
         status.enqueued = status.enqueued.saturating_sub(rare.baseline.enqueued);
-        status.dequeued = status.dequeued.saturating_sub(rare.baseline.dequeued);
+        status.dequeued = status.dequeued.saturating_sub(rare.baseline.dequeued) + rare.purged;
         details.expired = details.expired.saturating_sub(rare.baseline.expired);
         let statistics = DestinationStatistics {
             dispatched: usage.dispatched,
             forwarded: rare.forwarded,
+            received: rare.received,
+            purged: rare.purged,
+            browse_max: policy.browser_messages_max.into(),
             message_bytes: Some(usage.message_bytes),
             blocked_sends: rare.blocked_sends,
             blocked_ms: Some(rare.blocked_ms),
@@ -136,7 +139,8 @@ impl Broker {
         let baseline = self.traffic.usage.rare().baseline;
         BrokerStatistics {
             enqueued: self.traffic.enqueued - baseline.enqueued,
-            dequeued: self.traffic.dequeued - baseline.dequeued,
+            dequeued: self.traffic.dequeued - baseline.dequeued + self.traffic.usage.rare().purged,
+            transaction_messages_max: self.limits.transaction_sends_max,
             message_bytes: Some(self.traffic.usage.message_bytes),
             temp_bytes: self.temp_usage(),
             store_bytes: self.store_usage(),
