@@ -147,6 +147,10 @@ pub(super) fn default_policies(
     }
     let scheduler = out.flag(broker, "schedulerSupport");
     let repeats = out.number(broker, "maxSchedulerRepeatAllowed");
+    if let (Some((true, attribute)), None) = (scheduler, repeats) {
+        let text = "any number of repeats is accepted; maxSchedulerRepeatAllowed is 1000 by default in ActiveMQ 6";
+        out.applied(attribute, text);
+    }
     for table in [queues, topics] {
         if let Some((is_on, attribute)) = scheduler {
             table.set("scheduled_delivery", is_on, attribute);

@@ -99,6 +99,10 @@ pub(super) fn translate(document: &Document, broker: &Element, out: &mut Output)
                 let mut table = Table::new(NETWORK, element);
                 table.set("uri", uri, attribute);
                 settings(document, element, &mut table, out);
+                if element.peek("decreaseNetworkConsumerPriority").is_none() {
+                    let text = "[[network]], with decreaseNetworkConsumerPriority=\"false\"; its default is true since ActiveMQ 5.18";
+                    out.applied(element, text);
+                }
                 out.push(table);
             }
             Err(problem) => out.blocking(element, &problem),

@@ -2,7 +2,7 @@
 
 mod composite;
 mod patterns;
-mod plugins;
+pub(super) mod plugins;
 mod redelivery;
 #[cfg(test)]
 mod tests;

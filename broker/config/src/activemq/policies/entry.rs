@@ -6,9 +6,10 @@ use crate::activemq::broker::{JVM_TUNING, flow_control};
 use crate::activemq::document::Document;
 use crate::activemq::networks::bridge_filter;
 use crate::activemq::output::{Output, Table, duration};
+use crate::activemq::routing::plugins::copy_timestamp_settings;
 use crate::activemq::tree::{Attribute, Element, Node};
 
-const TUNING: &str = "advancedMessageStatisticsEnabled advancedNetworkStatisticsEnabled blockedProducerWarningInterval \
+const TUNING: &str = "blockedProducerWarningInterval \
     cursorMemoryHighWaterMark doOptimzeMessageStorage lazyDispatch minimumMessageSize optimizedDispatch \
     optimizeMessageStoreInFlightLimit pendingDurableSubscriberPolicy pendingSubscriberPolicy reduceMemoryFootprint \
     useCache useTopicSubscriptionInflightStats";
@@ -41,6 +42,9 @@ impl Entry<'_> {
         self.inactivity(table, out);
         self.advisories(table, out);
         self.dead_letters(table, out);
+        if let Some(strategy) = self.strategy("messageInterceptorStrategy") {
+            force_headers(strategy, table, out);
+        }
         if let Some(strategy) = self.strategy("slowConsumerStrategy") {
             slow_consumers::translate(strategy, table, out);
         }
@@ -250,6 +254,23 @@ impl Entry<'_> {
     fn without_settings(self, out: &mut Output) {
         let element = self.element;
         out.skip(element, TUNING, JVM_TUNING);
+        out.skip(
+            element,
+            "advancedNetworkStatisticsEnabled",
+            "these statistics are always on",
+        );
+        for (name, reason) in [
+            (
+                "advancedMessageStatisticsEnabled",
+                "Jolokia's attributes about the last message stay empty",
+            ),
+            (
+                "allowTempDestinationStealing",
+                "only its own connection can consume from a temporary destination",
+            ),
+        ] {
+            out.only_default(element, name, false, reason);
+        }
         match out.number(element, "storeUsageHighWaterMark") {
             Some((100, attribute)) => out.no_effect(attribute, "it is the default"),
             Some((_, attribute)) => out.warning(
@@ -279,4 +300,30 @@ impl Entry<'_> {
 fn is_for_both_kinds(entry: &Element) -> bool {
     let has = |names: [&str; 2]| names.iter().any(|it| entry.peek(it).is_some());
     has(["queue", "tempQueue"]) == has(["topic", "tempTopic"])
+}
+
+fn force_headers(strategy: &Element, table: &mut Table, out: &mut Output) {
+    if strategy.name != "headerMessageInterceptorStrategy" {
+        return;
+    }
+    if let Some((true, attribute)) = out.flag(strategy.accept(), "forceDeliveryMode") {
+        let is_persistent = out.flag(strategy, "persistent").is_none_or(|(it, _)| it);
+        table.set(
+            "delivery_mode",
+            if is_persistent {
+                "persistent"
+            } else {
+                "non_persistent"
+            },
+            attribute,
+        );
+    } else {
+        out.skip(strategy, "persistent", "forceDeliveryMode is off");
+    }
+    let Some((true, attribute)) = out.flag(strategy, "forceExpiration") else {
+        let names = "futureOnly processNetworkMessages zeroExpirationOverride expirationCeiling";
+        return out.skip(strategy, names, "forceExpiration is off");
+    };
+    table.set("broker_timestamp", true, attribute);
+    copy_timestamp_settings(strategy, "expirationCeiling", table, out);
 }

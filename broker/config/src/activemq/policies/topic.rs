@@ -153,6 +153,11 @@ fn eviction(strategy: &Element, table: &mut Table, out: &mut Output) {
         _ => return,
     };
     table.set("pending_eviction", value, strategy.accept());
+    out.skip(
+        strategy,
+        "expiryCheckEnabled",
+        "it only tunes a scan for expired messages",
+    );
     if let Some(attribute) = strategy.peek("evictExpiredMessagesHighWatermark") {
         out.unsupported(attribute, "expired messages are not evicted before others");
     }

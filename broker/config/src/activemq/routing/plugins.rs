@@ -3,6 +3,7 @@
 use super::{BOTH_KINDS, policy_for_all};
 use crate::activemq::document::Document;
 use crate::activemq::output::Output;
+use crate::activemq::output::Table;
 use crate::activemq::tree::Element;
 
 pub(super) fn translate(document: &Document, broker: &Element, out: &mut Output) {
@@ -27,6 +28,17 @@ pub(super) fn translate(document: &Document, broker: &Element, out: &mut Output)
 fn timestamps(plugin: &Element, out: &mut Output) {
     let mut table = policy_for_all(&BOTH_KINDS, plugin);
     table.set("broker_timestamp", true, plugin);
+    copy_timestamp_settings(plugin, "ttlCeiling", &mut table, out);
+    out.push(table);
+}
+
+/// `ceiling` names the attribute with the longest time to live.
+pub(in crate::activemq) fn copy_timestamp_settings(
+    plugin: &Element,
+    ceiling: &str,
+    table: &mut Table,
+    out: &mut Output,
+) {
     for (name, key) in [
         ("futureOnly", "broker_timestamp_future_only"),
         ("processNetworkMessages", "broker_timestamp_bridged"),
@@ -37,11 +49,10 @@ fn timestamps(plugin: &Element, out: &mut Output) {
     }
     for (name, key) in [
         ("zeroExpirationOverride", "time_to_live"),
-        ("ttlCeiling", "time_to_live_max"),
+        (ceiling, "time_to_live_max"),
     ] {
         if let Some((value, attribute)) = out.duration(plugin, name) {
             table.set(key, value, attribute);
         }
     }
-    out.push(table);
 }
