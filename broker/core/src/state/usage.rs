@@ -77,6 +77,8 @@ pub(crate) struct ConsumerUsage {
     pub(crate) dispatched_before: u64,
     pub(crate) requested_pending_max: u32,
     pub(crate) is_retroactive: bool,
+    /// An advisory has reported its full prefetch, and it has not caught up since.
+    pub(crate) is_reported_slow: bool,
 }
 
 impl ConsumerUsage {

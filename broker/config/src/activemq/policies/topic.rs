@@ -32,12 +32,6 @@ impl Entry<'_> {
                     enabled.push(advisory);
                     table.set("advisories", enabled.join(","), attribute);
                     out.applied(attribute, "[[policy]] advisories");
-                    if (self.kind, advisory) == ("queue", "SlowConsumer") {
-                        out.warning(
-                            attribute,
-                            "a queue's consumer is reported only when it is aborted",
-                        );
-                    }
                 }
                 Some((false, attribute)) => out.no_effect(attribute, "it is the default"),
                 None => {}

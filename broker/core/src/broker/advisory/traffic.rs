@@ -49,6 +49,17 @@ impl Broker {
         }
     }
 
+    /// Reports a consumer whose prefetch the last delivery has filled.
+    pub(in crate::broker) fn tell_if_full(&mut self, feed: Key<Feed>, key: Key<Subscription>) {
+        let consumer = &mut self.clients.subscriptions[key];
+        let is_full = (1..=consumer.outstanding.len()).contains(&(consumer.prefetch() as usize));
+        if is_full && !std::mem::replace(&mut consumer.usage.is_reported_slow, true) {
+            self.tell_slow_consumer(Source::Feed(feed), key);
+        } else if !is_full && consumer.outstanding.len() == 1 {
+            consumer.usage.is_reported_slow = false;
+        }
+    }
+
     /// As in ActiveMQ, selectors count for a topic, but not for a queue.
     fn has_receiver(
         &self,

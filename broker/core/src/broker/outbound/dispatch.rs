@@ -8,6 +8,7 @@ use crate::broker::commit::BATCH_BYTES_ENOUGH;
 use crate::broker::outbound::gather::Gathering;
 use crate::broker::outbound::redeliver::{keep_producer_id, mark_retry};
 use crate::broker::{Broker, LoadFor};
+use crate::policy::advisories::Optional;
 use crate::state::connection::{Connection, Room, Source, Subscription};
 use crate::state::discard::{DiscardReason, Removal};
 use crate::state::entry::{Entry, Held};
@@ -263,6 +264,13 @@ impl Broker {
             if self.clients.subscriptions[to].stream.is_none() {
                 keep_producer_id(&self.clients.connections[connection], &mut delivery);
             }
+        }
+        if self.feeds[key]
+            .policy
+            .advisories
+            .lists(Optional::SlowConsumer)
+        {
+            self.tell_if_full(key, to);
         }
         self.count_dispatch(Source::Feed(key));
         self.pass_delivery(to, delivery, effects);
