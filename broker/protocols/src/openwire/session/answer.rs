@@ -228,7 +228,7 @@ impl Session {
         if exception.class != Class::Security {
             self.refusals.add(&exception.message);
         }
-        let exception = Some(Box::new(exception.throwable()));
+        let exception = Some(Box::new(exception.throwable_for(self.java_version)));
         match command {
             Some(correlation_id) => self.say(
                 &ExceptionResponse {

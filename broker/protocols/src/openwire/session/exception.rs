@@ -77,6 +77,17 @@ impl Exception {
     pub(super) fn throwable(&self) -> Throwable {
         Throwable::new(self.class.name(), &self.message)
     }
+
+    /// The 6.0 client does not translate the `javax` names, as later ones do.
+    pub(super) fn throwable_for(&self, java_version: Option<(u32, u32)>) -> Throwable {
+        if java_version != Some((6, 0)) {
+            return self.throwable();
+        }
+        Throwable::new(
+            &self.class.name().replace("javax.jms", "jakarta.jms"),
+            &self.message,
+        )
+    }
 }
 
 impl From<&Refusal> for Exception {
