@@ -37,7 +37,7 @@ def inbound(address, paho, raw_mqtt, name, step):
         assert publisher.expect_ack(PUBREC, 7) == 0
     if done < 3:
         publisher.ack(PUBREL, 7)
-        assert publisher.expect_ack(PUBCOMP, 7) in ((0,) if done < 2 else (0, 0x92))
+        assert publisher.expect_ack(PUBCOMP, 7) == 0
     publisher.send(publish_packet(name, b"second", 2, 7))
     assert publisher.expect_ack(PUBREC, 7) == 0
     assert paho(f"{name}-s", clean=False).connect(address).drain_texts(name) == ["first", "second"], step

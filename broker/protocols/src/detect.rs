@@ -110,7 +110,7 @@ pub fn detect(bytes: &[u8]) -> Detected {
 /// Packet type CONNECT, a length of one to four bytes, the protocol's name.
 fn mqtt(bytes: &[u8]) -> Option<bool> {
     let (&first, rest) = bytes.split_first()?;
-    if first != 0x10 {
+    if first & 0xf0 != 0x10 || first == TLS_FIRST_BYTE {
         return Some(false);
     }
     let more = rest
@@ -119,19 +119,23 @@ fn mqtt(bytes: &[u8]) -> Option<bool> {
         .take_while(|byte| **byte >= 0x80)
         .count();
     let name = rest.get(more + 1..).unwrap_or_default();
+    // MQTT 3.1 does not use the flags of CONNECT, and later versions forbid them.
+    if first != 0x10 {
+        return matches_one_of(name, &[b"\x00\x06MQIsdp"]);
+    }
     matches_one_of(name, &[b"\x00\x04MQTT", b"\x00\x06MQIsdp"])
 }
 
 /// Whether bytes of no known protocol start like a packet of an MQTT client. No STOMP command does.
 pub(crate) fn is_mqtt_packet(bytes: &[u8]) -> bool {
-    // The first bytes of PUBREC, PUBREL and PUBCOMP are letters, so their length has to match too.
-    matches!(
-        bytes,
-        [
-            0x10 | 0x30..=0x3d | 0x40 | 0x82 | 0xa2 | 0xc0 | 0xe0 | 0xf0,
-            ..
-        ] | [0x50 | 0x62 | 0x70, 2..=4, ..]
-    )
+    match bytes {
+        // These first bytes are a space or a letter, so the length has to match too.
+        [0x20 | 0x50 | 0x62 | 0x70, 2..=4, ..] => true,
+        [first, ..] => {
+            matches!(first, 0x01..=0x08 | 0x10..=0x1f | 0x30..=0x3d | 0x40 | 0x80..=0xe0 | 0xf0)
+        }
+        [] => false,
+    }
 }
 
 /// A length of four bytes, the type of a wire format info, its magic.

@@ -180,6 +180,14 @@ impl Session {
         }
     }
 
+    /// Writes the last packet to a client whose login has ended.
+    #[doc(hidden)]
+    pub fn revoked(&mut self, write: &mut BytesMut) {
+        if let Some(speaker) = self.speaker_mut() {
+            speaker.revoked(write);
+        }
+    }
+
     /// A message whose body has to be inflated for this effect, and may become large. Make its [`Body`] where that
     /// holds up nobody, and [`Session::prepare`] it before [`Session::effect`].
     pub fn laborious<'a>(&self, effect: &'a Effect) -> Option<&'a Arc<Message>> {

@@ -171,7 +171,8 @@ impl Decoder {
 fn check_first_byte(first: u8, version: Option<Version>) -> Result<(), Fault> {
     let (kind, flags) = (kind::of(first), first & 0x0f);
     let is_valid = match (kind, version) {
-        (kind::CONNECT, None) => flags == 0,
+        // Protocol detection admits flags only for MQTT 3.1.
+        (kind::CONNECT, None) => true,
         (_, None) => return Err(Fault::Protocol("the first packet is not CONNECT")),
         (kind::CONNECT, Some(_)) => return Err(Fault::Protocol("a second CONNECT")),
         (kind::CONNACK | kind::SUBACK | kind::UNSUBACK | kind::PINGRESP, _) => {

@@ -75,6 +75,7 @@ pub(crate) struct Session {
     deliveries: Deliveries,
     refusals: Refusals,
     fault: Option<Fault>,
+    is_resumed: bool,
 }
 
 fn request(step: Step, awaited: Option<Awaited>) -> Command {
@@ -97,6 +98,7 @@ impl Session {
             keep_alive_s: 0,
             ping_due_ms: None,
             is_persistent: false,
+            is_resumed: false,
             handshake: None,
             publications: Publications::default(),
             subscriptions: Subscriptions::default(),
@@ -337,6 +339,13 @@ impl Speaker for Session {
     fn deny(&mut self, denied: Denied, out: &mut Outputs) {
         out.commands.clear();
         self.fail(Fault::Denied(Box::new(denied)), &mut out.write);
+    }
+
+    fn revoked(&mut self, write: &mut BytesMut) {
+        if self.phase == Phase::Connected {
+            self.writer
+                .disconnect(reason::NOT_AUTHORIZED, "the login has ended", write);
+        }
     }
 
     fn effect(&mut self, effect: &Effect, now_ms: u64, write: &mut BytesMut) {

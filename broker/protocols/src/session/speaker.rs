@@ -50,6 +50,9 @@ pub(crate) trait Speaker: Debug + Send + Sync {
         false
     }
 
+    /// Writes the last packet to a client whose login has ended.
+    fn revoked(&mut self, _write: &mut BytesMut) {}
+
     fn keeps_room(&self) -> bool {
         false
     }

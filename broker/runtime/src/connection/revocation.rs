@@ -37,6 +37,9 @@ impl Conversation<'_> {
                 receipt: Receipt::FINAL,
                 ..
             } => {
+                let from = self.out.write.len();
+                self.session.revoked(&mut self.out.write);
+                self.enclose(from);
                 self.is_answered = true;
                 false
             }

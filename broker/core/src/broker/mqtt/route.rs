@@ -184,6 +184,9 @@ impl Broker {
             let records = members
                 .iter()
                 .map(|one| &session.subscriptions[&one.1].record);
+            // ActiveMQ keeps QoS 0 publications too for an offline subscription with a higher QoS.
+            let keeps_all =
+                self.limits.compatibility.is_activemq() && records.clone().any(|it| it.qos > 0);
             let fields = records
                 .filter(|record| !record.hides(name))
                 .filter(|record| !(published.is_recovered && record.declines_retained))
@@ -199,7 +202,7 @@ impl Broker {
             if let Some(mut fields) = fields
                 && !self.topics[published.topic]
                     .withholds(message, || Some(&*session.record.client_id))
-                && (fields.qos > 0 || session.connection.is_some())
+                && (fields.qos > 0 || keeps_all || session.connection.is_some())
                 && rights.is_none_or(|rights| may_read(rights, topic(name)))
             {
                 fields.retain |= published.is_recovered;

@@ -140,6 +140,7 @@ impl Session {
             limit: self.writer.packet_bytes_max,
             source_name: "that the client set",
         })?;
+        self.is_resumed = handshake.opened.is_present;
         self.deliveries.start(&handshake.opened, write);
         let heartbeat = HeartBeat {
             send_ms: 0,

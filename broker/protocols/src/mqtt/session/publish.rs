@@ -227,6 +227,8 @@ impl Session {
     ) -> Result<(), Fault> {
         let outcome = match refusal {
             None => Ok(()),
+            // The first PUBCOMP was lost. MQTT.js would report the delivered publication as failed.
+            Some(Refusal::DeliveryUnknown) if self.is_resumed => Ok(()),
             Some(Refusal::DeliveryUnknown) => Err(Rejection::new(reason::PACKET_ID_NOT_FOUND, &"")),
             Some(refusal) => {
                 let code = reason::IMPLEMENTATION_SPECIFIC;
