@@ -69,7 +69,7 @@ impl Broker {
             self.route_new(Target::Queue(key));
         }
         let feed = &mut self.feeds[key];
-        if feed.policy.is_lasting() {
+        if feed.policy.is_lasting() || self.limits.compatibility.is_activemq() {
             self.outbox.touch_feed(key, feed);
         }
         self.tell_destination(Target::Queue(key), Change::Made);

@@ -85,9 +85,8 @@ impl Session {
                 self.phase = Phase::SaslResponse;
                 return Ok(());
             }
-            "PLAIN" => {
-                plain(response).ok_or("the SASL PLAIN response is malformed or names two users")
-            }
+            "PLAIN" => plain(response, self.config.compatibility.is_activemq())
+                .ok_or("the SASL PLAIN response is malformed or names two users"),
             "XOAUTH2" if self.logins.token => {
                 xoauth2(response).ok_or("the SASL XOAUTH2 response has no bearer token")
             }
@@ -143,8 +142,9 @@ fn xoauth2(response: &[u8]) -> Option<Login> {
 }
 
 /// RFC 4616. A user cannot act as another one.
-fn plain(response: &[u8]) -> Option<Login> {
+fn plain(response: &[u8], ignores_identity: bool) -> Option<Login> {
     let mut parts = str::from_utf8(response).ok()?.splitn(3, '\0');
     let (acts_as, user, password) = (parts.next()?, parts.next()?, parts.next()?);
-    (acts_as.is_empty() || acts_as == user).then(|| Login::new(Some(user), Some(password)))
+    (ignores_identity || acts_as.is_empty() || acts_as == user)
+        .then(|| Login::new(Some(user), Some(password)))
 }
