@@ -16,7 +16,6 @@ from support.services.issuers import issuer_table
 from test_tokens import COMMON, INVALID
 
 ARCHIVE = "org.keycloak:keycloak-quarkus-dist:26.7.3:tar.gz"
-UNPACK = maven.BUILD_CLASS_PATH.replace("build-classpath", "unpack")
 pytestmark = [pytest.mark.long, pytest.mark.timeout(900)]
 
 
@@ -53,9 +52,7 @@ def node(tmp_path_factory):
     url = f"http://localhost:{port}/realms/main"
     table = issuer_table(name="corp", url=url, audience="replicamq", client_id="console", **claims)
     node = Standalone(folder / "broker", COMMON + rules("orders") + table)
-    (folder / "pom.xml").write_text(maven.project_file([]))
-    with maven.locked():
-        maven.run(folder, UNPACK, f"-Dartifact={ARCHIVE}", "-DoutputDirectory=.")
+    maven.fetch(folder, ARCHIVE, "unpack")
     [home] = folder.glob("keycloak-*")
     (home / "data/import").mkdir(parents=True)
     (home / "data/import/main-realm.json").write_text(json.dumps(realm(node.url)))

@@ -78,6 +78,13 @@ def resolve(*artifacts: str) -> str:
     return result.read_text()
 
 
+def fetch(folder: Path, artifact: str, goal: str = "copy") -> None:
+    """Puts `group:name:version:type[:classifier]` into the folder. The goal `unpack` extracts it."""
+    (folder / "pom.xml").write_text(project_file([]))
+    with locked():
+        run(folder, BUILD_CLASS_PATH.replace("build-classpath", goal), f"-Dartifact={artifact}", "-DoutputDirectory=.")
+
+
 def download(artifacts: Sequence[str], result: Path) -> None:
     with tempfile.TemporaryDirectory(dir=CACHE) as folder:
         Path(folder, "pom.xml").write_text(project_file(artifacts))
