@@ -19,10 +19,17 @@ OWN_VALUES = re.compile(
     r"Broker(Id|Version)|DataDirectory|Uptime.*|Persistent|.*Limit|.*Usage.*|.*MessageSize|.*EnqueueTime|ConnectionId"
     r"|TransportConnectors|RemoteAddress|PrefetchSize|UpdateClusterClients|AllJobs|NextSchedule.*|TotalMessageCount"
     r"|MaxPageSize|MaxAuditDepth|SessionId|SubscriptionId|DynamicDestinationProducers|CacheEnabled|ConsumedCount"
+    r"|Producers"
 )
 # ActiveMQ counts an inactive durable subscription as a consumer, and says that it is not durable.
 INACTIVE = re.compile(r".*Name=prices,.* (ConsumerCount|Durable)|.* TotalConsumerCount")
-NOT_MEASURED = {"DispatchQueueSize", "ActiveTransactionCount"}
+# ActiveMQ 5.17.2 lacks these members. differential_py/test_activemq6.py compares them.
+NEWER = re.compile(
+    r"Total\w*(Queues|Topics)Count|\w*MaxUncommitted\w+|\w+TaskRunner|Network(Enqueues|Dequeues|Connection)|Advanced\w+"
+    r"|(En|De)queuedMessage\w+|MaxBrowsePageSize|Enable(Audit|StatusMonitor)|Connect(ionId|edTimestamp|ionCount)"
+    r"|(Broker)?Name|\w*URI|AutoStart|Started|MaxConnectionExceededCount|\w+AllowedPerConnection|AuditNetworkProducers"
+)
+NEWER_OVERLOADS = {("purge", "long"), ("getAllJobs", "boolean"), ("getNextScheduleJobs", "boolean")}
 # The members of ActiveMQ's MBean interfaces that are not offered: a class, its members, and the reason.
 NO_MEANING = [
     ("Broker", "gc reloadLog4jProperties terminateJVM VMURL", "there is no JVM"),
@@ -98,10 +105,12 @@ def test_the_same_beans_exist_with_the_same_types_and_values(both):
     differences = []
     for name, attributes in ours.items():
         for attribute, value in attributes.items():
+            if attribute not in theirs[name] and NEWER.fullmatch(attribute):
+                continue
             expected = theirs[name][attribute]
             if OWN_VALUES.fullmatch(attribute) or INACTIVE.fullmatch(f"{name} {attribute}"):
                 value, expected = type(value), type(expected)
-            if value != expected and attribute not in NOT_MEASURED:
+            if value != expected:
                 differences.append(f"{name} {attribute}: {value!r}, and in ActiveMQ {expected!r}")
     assert not differences, "\n".join(differences)
 
@@ -119,8 +128,8 @@ def test_attributes_and_operations_are_declared_as_in_activemq(both):
     theirs, ours = (normal(one.get(f"list/{DOMAIN}")["value"]) for one in both)
 
     for name, bean in ours.items():
-        assert not types(bean) - types(theirs[name]), name
-        assert not signatures(bean) - signatures(theirs[name]), name
+        assert not [it for it, _ in types(bean) - types(theirs[name]) if not NEWER.fullmatch(it)], name
+        assert {(it[0], it[-1]) for it in signatures(bean) - signatures(theirs[name])} <= NEWER_OVERLOADS, name
 
 
 def test_every_member_of_activemqs_interfaces_is_offered_or_has_no_meaning(both):
@@ -236,7 +245,7 @@ def test_hawtios_table_has_the_same_rows(both):
     theirs, ours = (json.loads(one.execute(BROKER, *query)) for one in both)
     assert (ours["count"], ours["data"].keys()) == (theirs["count"], theirs["data"].keys())
     ((name, row),) = ours["data"].items()
-    assert row.keys() <= theirs["data"][name].keys()
+    assert all(NEWER.fullmatch(it[0].upper() + it[1:]) for it in row.keys() - theirs["data"][name].keys())
     for column in (
         "name",
         "queueSize",
