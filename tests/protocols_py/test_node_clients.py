@@ -1,4 +1,4 @@
-"""Node.js libraries come back after a pause, a full connection table and a restart."""
+"""Node.js libraries and Spring's STOMP relay come back after a pause, a connection limit and a restart."""
 
 import re
 import shutil
@@ -12,8 +12,12 @@ import pytest
 from support.brokers.nodes import WAIT_SECONDS, until
 from support.clients.stomp import Bare, Client
 from support.failover.observe import metric
+from support.java.launch import java_command
+from support.java.maven import resolve
 from support.lacking import Service, not_tested, unavailable
 
+SPRING = [f"org.springframework.boot:spring-boot-starter-{it}:4.2.0" for it in ("websocket", "reactor-netty")]
+LIMITS = {"": "connections_refused_total", '[[quota]]\nuser = "*"\n': 'quota_refusals_total{resource="connections"}'}
 pytestmark = [pytest.mark.long, pytest.mark.timeout(600)]
 
 
@@ -31,10 +35,12 @@ def worker(tmp_path_factory):
     return ["node", folder / "worker.js"]
 
 
-def test_every_library_returns(start_broker, worker, tmp_path):
-    broker = start_broker("connections_max = 6", tls=True)
+@pytest.mark.parametrize(("table", "refusals"), LIMITS.items(), ids=["broker", "quota"])
+def test_every_library_returns(start_broker, worker, tmp_path, table, refusals):
+    relay = java_command(Path(__file__).with_name("StompRelay.java"), resolve(*SPRING))
+    broker = start_broker(table + "connections_max = 7", tls=True)
     addresses = {"mqtt3": broker.mqtt, "mqtt5": broker.mqtt, "rhea": broker.amqp, "stompit": broker.stomp}
-    addresses["stompjs"] = broker.connector("mqtt", "ws")
+    addresses |= {"stompjs": broker.connector("mqtt", "ws"), "spring": broker.stomp}
 
     def all_receive(text):
         def has_arrived():
@@ -49,7 +55,8 @@ def test_every_library_returns(start_broker, worker, tmp_path):
         workers = {}
         for name, (_, port) in addresses.items():
             with (tmp_path / name).open("w") as output:
-                workers[name] = stack.enter_context(subprocess.Popen([*worker, name, str(port)], stdout=output))
+                command = relay if name == "spring" else [*worker, name]
+                workers[name] = stack.enter_context(subprocess.Popen([*command, str(port)], stdout=output))
             stack.callback(workers[name].kill)
         all_receive("at first")
         for it in workers.values():
@@ -58,15 +65,15 @@ def test_every_library_returns(start_broker, worker, tmp_path):
 
         def is_full():
             fillers.enter_context(Bare(broker.stomp)).send(b"CONNECT\n\n\0")
-            return metric(broker, "connections") == 6
+            return metric(broker, "connections") == 7
 
         with ExitStack() as fillers:
             until("the table is full", is_full)
-            refused = metric(broker, "connections_refused_total")
+            refused = metric(broker, refusals)
             for it in workers.values():
                 it.send_signal(signal.SIGCONT)
-            until("they have retried", lambda: metric(broker, "connections_refused_total") > refused + 30)
-        until("a slot is free", lambda: metric(broker, "connections") < 6)
+            until("they have retried", lambda: metric(broker, refusals) > refused + 30)
+        until("a slot is free", lambda: metric(broker, "connections") < 7)
         all_receive("after the refusals")
         broker.kill()
         broker.start()

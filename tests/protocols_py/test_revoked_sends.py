@@ -58,7 +58,7 @@ def over_mqtt(broker, queue, password):
     client.paho.on_publish = on_publish
     for _ in range(WINDOW):
         client.paho.publish(f"$queue/{queue}", qos=1)
-    client.closed()
+    assert client.closed() == 0x87
     return next(confirmed)
 
 
