@@ -1,6 +1,5 @@
 //! Creates and deletes queues and topics.
 
-pub(super) mod configured;
 pub(super) mod consumer_queue;
 pub(super) mod delete;
 pub(super) mod destination;

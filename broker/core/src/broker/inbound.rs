@@ -9,5 +9,4 @@ pub(super) mod publish;
 pub(super) mod route;
 pub(super) mod schedule;
 pub(super) mod send;
-pub(super) mod stamp;
 pub(super) mod withdraw;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::api::admin::ReachedLimit;
 use crate::api::refusal::Refusal;
 
-/// What a limit bounds, and the remedy.
+/// The name of the limited quantity, and the remedy.
 pub(crate) type Description = (&'static str, &'static str);
 
 pub(crate) const REDELIVERIES: Description = (
