@@ -25,6 +25,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         .bytes(".")
         .boxed(".replicamq.store.v1.Message.external_body")
         .boxed(".replicamq.store.v1.Message.mqtt")
+        .boxed(".replicamq.store.v1.Message.sent_by")
         .boxed(".replicamq.archive.v1.Record.kind.entry")
         .boxed(".replicamq.archive.v1.Target.mqtt_session")
         .boxed(".replicamq.site.v1.Message.kind.state")
@@ -71,10 +72,10 @@ fn with_json(builder: Builder) -> Builder {
     builder
         .message_attribute(ADMIN, derive)
         .message_attribute(ADMIN, "#[serde(default, deny_unknown_fields)]")
-// Only the management beans read these.
-.field_attribute("statistics", "#[serde(skip)]")
-.field_attribute(format!("{ADMIN}.MqttSubscription.pattern"), "#[serde(skip)]")
-.field_attribute(format!("{ADMIN}.MqttSubscription.is_no_local"), "#[serde(skip)]")
+        // Only the management beans read these.
+        .field_attribute("statistics", "#[serde(skip)]")
+        .field_attribute(format!("{ADMIN}.MqttSubscription.pattern"), "#[serde(skip)]")
+        .field_attribute(format!("{ADMIN}.MqttSubscription.is_no_local"), "#[serde(skip)]")
         .field_attribute(
             format!("{ADMIN}.BackupResponse.data"),
             "#[serde(skip)]",

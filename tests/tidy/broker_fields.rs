@@ -37,6 +37,7 @@ const FEATURES: &[&str] = &[
     "expiry",
     "flow",
     "formats",
+    "history",
     "idle",
     "ids",
     "listeners",

@@ -9,6 +9,8 @@ pub(crate) mod connector;
 pub(crate) mod cron;
 pub(crate) mod effect;
 pub(crate) mod handover;
+#[doc(hidden)]
+pub mod history;
 pub(crate) mod ids;
 #[doc(hidden)]
 pub mod jms;

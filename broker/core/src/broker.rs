@@ -20,6 +20,7 @@ use crate::state::connection::{Clients, Connection, Subscription};
 use crate::state::discard::Discards;
 use crate::state::duplicate::Duplicates;
 use crate::state::entry::Memory;
+use crate::state::history::History;
 use crate::state::mqtt::Mqtt;
 use crate::state::network::Network;
 use crate::state::outbox::{Outbox, Safe};
@@ -61,6 +62,7 @@ mod boot;
 mod commit;
 mod connector;
 mod destinations;
+mod history;
 mod identity;
 mod inbound;
 mod mqtt;
@@ -120,6 +122,7 @@ pub struct Broker {
     /// Who waits for room.
     flow: Flow,
     formats: Formats,
+    history: History,
     idle: IdleFeeds,
     ids: Ids,
     listeners: Listeners,
@@ -172,6 +175,10 @@ enum LoadFor {
     Chunk(ConnectionId),
     Release,
     Spill,
+    /// A page of the history index, or of a deleted backlog.
+    History {
+        is_index: bool,
+    },
 }
 
 impl Broker {

@@ -39,6 +39,11 @@
 //! | `E` | version u64 | description of a version of the definitions | `definitions.rs` |
 //! | `C` | index u64 | a chunk of the current definitions | `definitions.rs` |
 //! | `c` | version u64, index u64 | a chunk of an earlier version | `definitions.rs` |
+//! | `H` | segment u64 | summary of consecutive history entries of one destination | `history.rs` |
+//! | `h` | position u64 | a history entry | `history.rs` |
+//! | `l` | hash u64, position u64 | nothing: that entry has an id with this hash | `history.rs` |
+//! | `L` | number u64 | the backlog of a deleted queue or subscription, until it is in history | `history.rs` |
+//! | `J` | nothing | the counters of all history | `history.rs` |
 //! | `I` | nothing | the broker id, as text | `identity.rs` |
 //! | `K` | nothing | the last write stamp, if the broker has had a standby site | `stamp.rs` |
 //! | `G` | nothing | nothing: a forced promotion awaits its first broker | `site.rs` |
@@ -46,7 +51,7 @@
 //! | `V` | nothing | u32: the format of all this, if it is not the first | `format.rs` |
 //!
 //! Records, marks, failures, slots, pages and branches are read completely when a mastership begins;
-//! so are `g`, `B`, `r`, `U`, `M`, `P`, `R`, `p`, `E`, `C` and the records of remote brokers. Messages (`m`, `t`, `s`, `u`) and other chunks never are.
+//! so are `g`, `B`, `r`, `U`, `M`, `P`, `R`, `p`, `E`, `C`, `H`, `L`, `J` and the records of remote brokers. Messages (`m`, `t`, `s`, `u`) and other chunks never are.
 
 use bytes::Bytes;
 use thiserror::Error;
@@ -59,6 +64,8 @@ pub(crate) mod duplicate;
 pub(crate) mod durable;
 pub(crate) mod failure;
 pub(crate) mod format;
+#[doc(hidden)]
+pub(crate) mod history;
 pub(crate) mod identity;
 pub(crate) mod import;
 pub(crate) mod mark;
@@ -209,6 +216,9 @@ pub(crate) fn boot_ranges() -> Vec<(Bytes, Bytes)> {
         import::KIND,
         definitions::REVISION_KIND,
         definitions::CURRENT_KIND,
+        history::COUNTERS_KIND,
+        history::SEGMENT_KIND,
+        history::BACKLOG_KIND,
     ]
     .map(kind_range)
     .to_vec()

@@ -43,6 +43,8 @@ pub use api::cron::{Cron, CronError};
 pub use api::effect::{Delivery, Effect, LoadRequest, Note};
 #[doc(hidden)]
 pub use api::handover::{DrainStep, Unfinished};
+#[doc(hidden)]
+pub use api::history;
 pub use api::ids::DeliveryId;
 pub use api::ids::{ConnectionId, Receipt, SubscriptionId, TransactionId};
 #[doc(hidden)]

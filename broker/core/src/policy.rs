@@ -118,6 +118,12 @@ settings! {
     /// One without messages and consumers that nobody has used for so long is forgotten; 0: never.
     /// Queues that a virtual topic feeds never are, if no rule says anything else.
     forget_after_ms: u64 = 600_000;
+    /// How long the finished messages of queues and durable subscriptions are kept; 0: not at all.
+    history_ms: u64 = 0;
+    /// The size of one destination's history; 0: no limit.
+    history_bytes_max: u64 = 1 << 30;
+    /// History includes the bodies.
+    history_bodies: bool = true;
     /// Of a topic: what is sent to it also goes to each queue `Consumer.ANY.NAME`. Topics under
     /// `VirtualTopic.` are so, if no rule says anything else.
     virtual_topic: bool = false;
@@ -394,6 +400,15 @@ impl Policies {
         let set = rules.filter_map(|rule| rule.settings.abort_slow_after_ms);
         set.chain([self.usual.abort_slow_after_ms])
             .any(|after_ms| after_ms > 0)
+    }
+
+    #[doc(hidden)]
+    pub fn has_history(&self) -> bool {
+        let set = self
+            .rules
+            .iter()
+            .filter_map(|rule| rule.settings.history_ms);
+        set.chain([self.usual.history_ms]).any(|ms| ms > 0)
     }
 
     /// The patterns of the destinations that forward messages and also keep them.

@@ -9,6 +9,7 @@ pub(crate) mod definitions;
 pub(crate) mod discard;
 pub(crate) mod duplicate;
 pub(crate) mod entry;
+pub(crate) mod history;
 pub(crate) mod import;
 pub(crate) mod mqtt;
 pub(crate) mod network;

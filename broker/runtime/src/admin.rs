@@ -74,6 +74,7 @@ pub(crate) enum Asked {
     },
     Operate {
         operation: Operation,
+        user: String,
         answer: Reply<Progress>,
     },
     Transactions {

@@ -115,6 +115,11 @@ impl Definitions {
                 "a second password",
                 self.entries().filter_map(Entry::password).any(is_pair),
             ),
+            (
+                "history",
+                self.of_kind(&POLICY)
+                    .any(|it| it.fields.keys().any(|key| key.starts_with("history"))),
+            ),
             ("disabled_users", self.access().disabled_users.is_some()),
         ];
         features

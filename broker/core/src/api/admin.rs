@@ -166,6 +166,9 @@ pub enum Request {
     ImportBody(archive::ImportBodyRequest),
     /// The answer is [`Response::Exported`].
     Export(Box<archive::ExportRequest>),
+    History(crate::history::Request),
+    /// Names the administrator for the history of the messages that the request removes.
+    As(String, Box<Self>),
 }
 
 /// The largest body that can be imported, which is twice the largest that a client can send.
@@ -189,6 +192,7 @@ pub enum Response {
     Exported(archive::ExportResponse),
     /// The number of objects that a change affected.
     Count(u64),
+    History(crate::history::Page),
 }
 
 /// Why a [`Request`] failed.

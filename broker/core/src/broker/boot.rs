@@ -38,6 +38,7 @@ use crate::broker::transactions::staging::Staging;
 use crate::broker::upgrade::Formats;
 use crate::broker::{Broker, Loads, Numbers};
 use crate::compatibility::Compatibility;
+use crate::keyspace::history;
 use crate::keyspace::message::Log;
 use crate::keyspace::parked;
 use crate::keyspace::{
@@ -55,6 +56,7 @@ use crate::state::definitions::Definitions;
 use crate::state::discard::Discards;
 use crate::state::duplicate::Duplicates;
 use crate::state::entry::Memory;
+use crate::state::history::History;
 use crate::state::import::Imports;
 use crate::state::mqtt::Mqtt;
 use crate::state::network::Network;
@@ -191,6 +193,7 @@ struct Records {
     imports: Imports,
     definitions: Definitions,
     site: StoredSite,
+    history: History,
 }
 
 /// By their feeds and sequences.
@@ -253,6 +256,9 @@ impl Records {
                 self.definitions.restore(key, value)?;
             }
             Some(stamp::KIND | site::PROMOTED_KIND) => self.site.add(key, &value)?,
+            Some(history::COUNTERS_KIND | history::SEGMENT_KIND | history::BACKLOG_KIND) => {
+                self.history.restore(key, value)?;
+            }
             Some(import::KIND) => self.imports.restore(import::parse(key, value)?),
             _ => return Err(Damage::Key),
         }
@@ -326,6 +332,7 @@ impl Broker {
             dispatcher: Dispatcher::default(),
             durables: DurableSubscriptions::default(),
             expiry: Expiry::default(),
+            history: std::mem::take(&mut records.history),
             idle: IdleFeeds::default(),
             redeliveries: Redeliveries::default(),
             shared: SharedSubscriptions::default(),
@@ -341,6 +348,7 @@ impl Broker {
         self.outbox.encoder.bodies = records.bodies;
         self.restore_queues(records.queues)?;
         let topics = self.restore_topics(records.topics)?;
+        self.restore_history();
         let collections = self.restore_collections(records.collections)?;
         for (number, record) in records.durables {
             let marks = records.marks.remove(&number).unwrap_or_default();

@@ -35,12 +35,13 @@ impl Broker {
         self.put_totals();
         self.put_accepted();
         self.close_stamp();
+        self.history.flush(&mut self.outbox.encoder);
         self.outbox.take()
     }
 
     /// Bytes of the batch being built: reason to take it before it grows too large.
     pub fn batch_bytes(&self) -> usize {
-        self.outbox.encoder.bytes()
+        self.outbox.encoder.bytes() + self.history.batch_bytes()
     }
 
     /// Whether what can wait for the next batch has to.
@@ -106,6 +107,7 @@ impl Broker {
         self.release_on(effects);
         self.sweep_on(effects);
         self.requests_committed(effects);
+        self.continue_history(effects);
         self.network_committed(effects);
         if !self.admin.operations.is_empty() {
             self.operate_on(effects);
@@ -185,6 +187,9 @@ impl Broker {
             Some(LoadFor::Chunk(connection)) => {
                 let data = pairs.into_iter().next().map(|(_, data)| data);
                 effects.push(Effect::Chunk { connection, data });
+            }
+            Some(LoadFor::History { is_index }) => {
+                self.history_loaded(is_index, pairs, more, effects);
             }
             Some(LoadFor::Release) => self.release_loaded((pairs, more), effects),
             Some(LoadFor::Spill) => self.spill_loaded(pairs, effects),

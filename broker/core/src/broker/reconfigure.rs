@@ -32,6 +32,7 @@ impl Broker {
             return;
         }
         self.now_ms = now_ms;
+        self.history.is_enabled = policies.has_history();
         self.limits.policies = policies;
         self.limits.permissions = permissions;
         self.apply_policies();

@@ -32,6 +32,7 @@ mod forward;
 mod full;
 mod groups;
 mod harness;
+mod history;
 mod identity;
 mod inspect;
 mod jms_acknowledgements;

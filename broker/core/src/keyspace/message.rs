@@ -21,6 +21,11 @@ impl Log {
         }
     }
 
+    pub(crate) fn prefix(self) -> super::NumberKey {
+        let (kind, number) = self.parts();
+        super::number_key(kind, number)
+    }
+
     pub(crate) fn key(self, sequence: u64) -> SequenceKey {
         let (kind, number) = self.parts();
         sequence_key(kind, number, sequence)

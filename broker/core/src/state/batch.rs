@@ -3,11 +3,15 @@
 //! Written by hand so that a message is encoded straight into the bytes that
 //! go to the disk and to every replica. The tests hold it against prost.
 
+use std::collections::BTreeMap;
+
 use bytes::{BufMut, Bytes};
 use prost::{Message, encode_length_delimiter, length_delimiter_len};
 use replicamq_proto::store::v1::Message as Stored;
 
+use crate::keyspace::NumberKey;
 use crate::keyspace::body::reference_key;
+use crate::keyspace::message::Log;
 use crate::keyspace::stamp;
 use crate::state::body::{self, Bodies};
 
@@ -45,6 +49,8 @@ pub(crate) struct BatchEncoder {
     pub(crate) stamps: Option<stamp::Record>,
     /// Whether a value has the stamp of that record.
     pub(crate) has_stamped: bool,
+    /// The prefixes of message logs in which deletions are ignored, each with the number of its protections.
+    protected: BTreeMap<NumberKey, usize>,
 }
 
 impl BatchEncoder {
@@ -116,7 +122,27 @@ impl BatchEncoder {
         }
     }
 
+    pub(crate) fn protect(&mut self, log: Log) {
+        *self.protected.entry(log.prefix()).or_default() += 1;
+    }
+
+    pub(crate) fn unprotect(&mut self, log: Log) {
+        if let Some(count @ 2..) = self.protected.remove(&log.prefix()) {
+            self.protected.insert(log.prefix(), count - 1);
+        }
+    }
+
+    fn is_protected(&self, key: &[u8]) -> bool {
+        !self.protected.is_empty()
+            && key
+                .first_chunk()
+                .is_some_and(|it: &NumberKey| self.protected.contains_key(it))
+    }
+
     pub(crate) fn delete(&mut self, key: &[u8]) {
+        if self.is_protected(key) {
+            return;
+        }
         if self.bodies.release(key) {
             self.delete(&reference_key(key));
         }
@@ -126,6 +152,9 @@ impl BatchEncoder {
 
     /// Deletes every key from `from` up to but not including `to`.
     pub(crate) fn delete_range(&mut self, from: &[u8], to: &[u8]) {
+        if self.is_protected(from) {
+            return;
+        }
         if self.bodies.release_range(from, to) {
             self.delete_range(&reference_key(from), &reference_key(to));
         }

@@ -80,10 +80,22 @@ impl Node {
     /// Does one step of what an operator wants with a queue. False if this node does not serve clients
     /// now: there is no answer then.
     pub fn operate(&mut self, operation: Operation, now: Now, effects: &mut Vec<Effect>) -> bool {
+        self.operate_as(String::new(), operation, now, effects)
+    }
+
+    /// Like `operate`, and names the administrator in the history of the removed messages.
+    #[doc(hidden)]
+    pub fn operate_as(
+        &mut self,
+        user: String,
+        operation: Operation,
+        now: Now,
+        effects: &mut Vec<Effect>,
+    ) -> bool {
         if !self.accepts_commands(now) {
             return false;
         }
-        self.with_broker(|broker, out| broker.operate(operation, now.unix_ms, out));
+        self.with_broker(|broker, out| broker.operate_as(user, operation, now.unix_ms, out));
         self.pass_on(effects);
         true
     }

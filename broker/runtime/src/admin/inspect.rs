@@ -60,6 +60,7 @@ impl AdminHandle {
     }
 
     async fn commit(&self, request: Request) -> Result<wire::Affected, AdminError> {
+        let request = Request::As(self.caller.principal.name.clone(), request.into());
         affected(&self.request(request).await?)
     }
 }

@@ -67,7 +67,11 @@ impl AdminHandle {
     ) -> Result<wire::OperateResponse, AdminError> {
         let operation = operation(&request)?;
         match self
-            .ask(|answer| Asked::Operate { operation, answer })
+            .ask(|answer| Asked::Operate {
+                operation,
+                user: self.caller.principal.name.clone(),
+                answer,
+            })
             .await
         {
             Err(AdminError::NotMaster(_)) if request.local => Err(AdminError::no_master()),

@@ -40,7 +40,11 @@ impl Engine {
             Asked::Operate { .. } | Asked::Transactions { .. } if self.handover.is_less_secure => {
                 asked.fail(AdminError::no_master());
             }
-            Asked::Operate { operation, answer } => self.operate(operation, answer),
+            Asked::Operate {
+                operation,
+                user,
+                answer,
+            } => self.operate(user, operation, answer),
             Asked::Transactions { .. } if self.node.is_held_by_site(now()) => {
                 asked.fail(self.not_serving());
             }
@@ -56,10 +60,13 @@ impl Engine {
         self.node.writable_format() > 0 && !self.handover.is_less_secure
     }
 
-    fn operate(&mut self, mut operation: Operation, answer: Reply<Progress>) {
+    fn operate(&mut self, user: String, mut operation: Operation, answer: Reply<Progress>) {
         self.last_operator += 1;
         operation.token = self.last_operator;
-        if self.node.operate(operation, now(), &mut self.effects) {
+        if self
+            .node
+            .operate_as(user, operation, now(), &mut self.effects)
+        {
             self.operators.insert(self.last_operator, answer);
         } else {
             drop(answer.send(Err(self.not_serving())));

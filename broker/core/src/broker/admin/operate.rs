@@ -42,6 +42,7 @@ pub(in crate::broker) struct Operating {
     feed: Option<Key<Feed>>,
     selector: Option<Selector>,
     next: Next,
+    user: String,
 }
 
 /// What an operation waits for.
@@ -74,6 +75,20 @@ impl Broker {
         self.admit(effects);
     }
 
+    /// Like `operate`, and names the administrator in the history of the removed messages.
+    #[doc(hidden)]
+    pub fn operate_as(
+        &mut self,
+        user: String,
+        operation: Operation,
+        now_ms: u64,
+        effects: &mut Vec<Effect>,
+    ) {
+        self.history.operator = user;
+        self.operate(operation, now_ms, effects);
+        self.history.operator.clear();
+    }
+
     fn begin_operation(
         &mut self,
         mut operation: Operation,
@@ -96,6 +111,7 @@ impl Broker {
                 }),
                 operation,
                 feed: None,
+                user: String::new(),
                 selector: None,
             });
         }
@@ -141,6 +157,7 @@ impl Broker {
         Ok(Operating {
             operation,
             feed: Some(feed),
+            user: self.history.operator.clone(),
             selector,
             next,
         })
@@ -261,7 +278,9 @@ impl Broker {
             let feed = &self.feeds[key];
             let loaded = read(feed, pairs, &self.outbox.encoder.bodies);
             let (page, end) = page(feed, &operating.operation, loaded, more);
+            self.history.operator.clone_from(&operating.user);
             progress = self.work_on((key, &operating), page, end, effects);
+            self.history.operator.clear();
             let feed = &mut self.feeds[key];
             feed.gone.read_ends(token, self.outbox.committed());
             // What was ready may be gone, and more is to be read.
@@ -446,6 +465,7 @@ impl Broker {
         is_all
             && !self.is_temporary(Target::Queue(key))
             && !operation.dry_run
+            && !self.has_history(key)
             && feed.backlog.open().len() <= PURGE_OPEN_MAX
     }
 

@@ -3,6 +3,7 @@
 mod change;
 mod definitions;
 pub(in crate::broker) mod export;
+mod history;
 mod import;
 mod management;
 mod read;
@@ -14,6 +15,7 @@ use bytes::Bytes;
 use crate::api::admin::{Failure, Request, Response};
 use crate::api::effect::{Effect, LoadRequest};
 use crate::broker::{Broker, LoadFor};
+use crate::history::Request as HistoryRequest;
 use crate::state::outbox::Safe;
 use read::Read;
 
@@ -96,6 +98,13 @@ impl Broker {
             Request::PutDefinitions(new) => self.put_definitions(*new)?,
             Request::DefinitionsChunk { version, index } => {
                 return Ok(self.read_definitions(version, index));
+            }
+            Request::History(request) => return self.begin_history_request(request),
+            Request::As(user, request) => {
+                self.history.operator = user;
+                let step = self.begin_request(token, *request, effects);
+                self.history.operator.clear();
+                return step;
             }
             Request::Export(request) => return self.export(*request),
             Request::Import(request) => {
@@ -188,6 +197,17 @@ impl Broker {
         effects: &mut Vec<Effect>,
     ) {
         if let Some((token, read)) = self.admin.requests.loading.remove(&load) {
+            if let Read::History(request) = read {
+                let answer = Step::Answer(Response::History(
+                    self.finish_history_request(&request, page, effects),
+                ));
+                return match request {
+                    HistoryRequest::Change(..) => self.after_commit(token, answer, effects),
+                    HistoryRequest::LookUp { .. } | HistoryRequest::Read(_) => {
+                        self.take_step(token, answer, effects);
+                    }
+                };
+            }
             let changed = if let Read::Removal(key, ..) = read {
                 Some(key)
             } else {

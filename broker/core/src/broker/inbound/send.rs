@@ -147,6 +147,9 @@ impl Broker {
         if let Some(origin) = origin {
             set_sender(&mut message, origin);
         }
+        if self.records_history() {
+            self.prepare_for_history(connection, route.target, &mut message);
+        }
         self.share_body(&mut message, route.copies());
         let plan = match send.schedule {
             Some(schedule) => self.plan(schedule, message.encoded_len())?,

@@ -428,6 +428,9 @@ impl Broker {
         removal: Removal,
     ) -> Safe {
         self.count_removal(removal, Source::Feed(key), &entry.message);
+        if self.has_history(key) {
+            self.add_to_history(key, Arc::clone(&entry.message), entry.deliveries, removal);
+        }
         self.clients.crashes.forget(key, entry.sequence);
         let feed = &mut self.feeds[key];
         feed.backlog.settle(entry.sequence);

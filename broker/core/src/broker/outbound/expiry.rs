@@ -44,6 +44,7 @@ impl Broker {
         self.continue_recount(effects);
         self.network_tick(effects);
         self.spills_tick(effects);
+        self.history_tick(effects);
         let every_ms = self.limits.expiry_interval_ms;
         if !is_due(self.expiry.next_ms, every_ms, now_ms) {
             return;
@@ -66,6 +67,8 @@ impl Broker {
             self.dispatch(key, effects);
         }
         self.check_spills(effects);
+        self.history
+            .trim(&self.limits.policies, now_ms, &mut self.outbox.encoder);
         self.abort_slow(effects);
         self.clients.end_standstill(self.now_ms);
         self.wake_starved(effects);
@@ -110,6 +113,9 @@ impl Broker {
         self.tell_message(Fate::Expired, source, message);
         let (removal, safe) = self.bury(source, self.feeds[key].next, message, &Cause::Expired);
         self.count_removal(removal, source, message);
+        if self.has_history(key) {
+            self.add_to_history(key, message.clone().into(), 0, removal);
+        }
         Some(safe)
     }
 

@@ -250,6 +250,9 @@ impl Broker {
             let (removal, _) = self.bury(source, sequence, &message, &Cause::Expired);
             self.count_removal(removal, source, &message);
             self.clients.crashes.forget(key, sequence);
+            if self.has_history(key) {
+                self.add_to_history(key, message.into(), 0, removal);
+            }
         }
         if let Some(feed) = self.feeds.get_mut(key) {
             feed.gone.read_ends(token, self.outbox.committed());

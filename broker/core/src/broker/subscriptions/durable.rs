@@ -432,6 +432,7 @@ impl Broker {
             self.count_discards(DiscardReason::DurableDeleted, self.depth_of(key), topic);
         }
         self.feeds[key].pass_skipped(key, &self.topics);
+        self.keep_backlog(key, DiscardReason::DurableDeleted);
         let feed = self.feeds.remove(key).expect("a named feed exists");
         let Owner::Durable(durable) = feed.owner else {
             unreachable!("durable subscriptions have a map of their own")

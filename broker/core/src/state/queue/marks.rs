@@ -22,6 +22,14 @@ impl Marks {
         self.ranges.is_empty()
     }
 
+    /// The start and the end of each range, in ascending order.
+    pub(crate) fn bounds(&self) -> Vec<u64> {
+        self.ranges
+            .iter()
+            .flat_map(|(start, end)| [*start, *end])
+            .collect()
+    }
+
     pub(crate) fn contains(&self, sequence: u64) -> bool {
         let before = self.ranges.range(..=sequence).next_back();
         before.is_some_and(|(_, end)| sequence < *end)

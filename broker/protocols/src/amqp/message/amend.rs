@@ -1,4 +1,4 @@
-//! The exceptions to delivering a bare message unchanged: a schedule that has run, an outdated expiry time,
+//! The exceptions to delivering a bare message unchanged: a schedule that has run, a replay, an outdated expiry time,
 //! and a duplicate key.
 
 use bytes::{BufMut, BytesMut};
@@ -25,9 +25,11 @@ pub(super) fn put_bare_properties(
     // The copies in a listing of the scheduler have a `scheduledTime`, and keep their schedule.
     let was_scheduled =
         view.header("scheduledJobId").is_some() && view.header("scheduledTime").is_none();
-    let id = (was_scheduled && is_repeated(sections)).then(|| Id::parse(&message.id));
-    let updates_expiry =
-        (was_scheduled || compatibility.is_activemq()) && has_outdated_expiry(message, sections);
+    let is_replayed = view.header(replicamq_core::history::REPLAY_OF).is_some();
+    let id =
+        (is_replayed || was_scheduled && is_repeated(sections)).then(|| Id::parse(&message.id));
+    let updates_expiry = (was_scheduled || is_replayed || compatibility.is_activemq())
+        && has_outdated_expiry(message, sections);
     let [_, _, properties, application] = sections.leading;
     if id.is_some() || updates_expiry {
         put_fields(

@@ -117,7 +117,10 @@ impl Broker {
         if part != Some(from.part) {
             numbers.clear();
         }
-        Ok(Step::Load(load, Read::Removal(key, from, numbers)))
+        Ok(Step::Load(
+            load,
+            Read::Removal(key, from, numbers, self.history.operator.clone()),
+        ))
     }
 
     /// Removes the messages with these numbers from a durable subscription, if the page has them and no consumer does.

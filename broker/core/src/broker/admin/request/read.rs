@@ -37,7 +37,8 @@ pub(super) enum Read {
     ExportJobs,
     Topic(Log),
     /// Removes the messages with these numbers from a page of a durable subscription.
-    Removal(Key<Feed>, Cursor, Vec<u64>),
+    Removal(Key<Feed>, Cursor, Vec<u64>, String),
+    History(crate::history::Request),
 }
 
 /// The part of a queue that a page covers at most.
@@ -160,9 +161,13 @@ impl Broker {
                 Response::Exported(self.exported_messages(load, (key, from), page))
             }
             Read::Topic(log) => self.topic_page(log, page),
-            Read::Removal(key, from, numbers) => {
+            Read::History(_) => unreachable!("`request_loaded` takes it"),
+            Read::Removal(key, from, numbers, user) => {
                 let page = self.exported_messages(load, (key, from), page);
-                self.remove_from_page(key, page, &numbers)
+                self.history.operator = user;
+                let response = self.remove_from_page(key, page, &numbers);
+                self.history.operator.clear();
+                response
             }
             Read::ExportJobs => Response::Exported(exported_jobs(page)),
             Read::Jobs => Response::Scheduled(job_page(page, self.agenda.totals.messages)),

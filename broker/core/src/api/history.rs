@@ -1,0 +1,103 @@
+//! Requests about the history of finished messages.
+
+use std::ops::Range;
+
+use replicamq_proto::store::v1::Message;
+
+pub use crate::keyspace::history::{ENTRY_KIND, Ending, Entry, Replayed, Segment};
+use crate::message::view::MessageView;
+
+/// The header in which a replayed message names the original.
+pub const REPLAY_OF: &str = "replayOf";
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Request {
+    /// Lists the positions from `from` on whose entries may have this id.
+    LookUp {
+        id: String,
+        from: u64,
+    },
+    Read(Range<u64>),
+    /// The positions ascend. Fails with `Failure::Busy` during another change.
+    Change(Vec<u64>, Change),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Change {
+    Erase,
+    Replay(Replay),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Replay {
+    pub queue: String,
+    pub user: String,
+    /// An entry is sent at most once for each value, so a request can be repeated.
+    pub run: u64,
+    /// Includes the entries that another run has sent.
+    pub again: bool,
+}
+
+impl Replay {
+    /// Whether another run has sent the entry, and this one leaves it out.
+    pub fn skips(&self, ending: &Ending) -> bool {
+        !self.again
+            && ending
+                .replayed
+                .as_ref()
+                .is_some_and(|it| it.run != self.run)
+    }
+}
+
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct Page {
+    /// The result of a look-up, or the changed entries.
+    pub positions: Vec<u64>,
+    pub entries: Vec<Located>,
+    /// Where to continue if the request is incomplete.
+    pub next: Option<u64>,
+    /// Why a replay stopped.
+    pub refusal: Option<String>,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct Located {
+    pub position: u64,
+    pub destination: String,
+    pub entry: Entry,
+}
+
+/// The history of one destination.
+#[derive(Debug, Clone, Default)]
+pub struct Outline {
+    pub segments: Vec<(Range<u64>, Segment)>,
+    /// Later entries have this position or a higher one.
+    pub end: u64,
+    /// 0 if nothing is recorded.
+    pub retention_ms: u64,
+    pub has_bodies: bool,
+    /// Entries of a deleted backlog or of a very large acknowledgement are still being written.
+    pub is_incomplete: bool,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Totals {
+    pub entries: u64,
+    pub bytes: u64,
+    /// 0 without entries.
+    pub oldest_ms: u64,
+    /// Why history is shorter than configured.
+    pub shortfall: Option<String>,
+}
+
+/// The ids by which a search finds the message.
+pub fn ids(message: &Message) -> impl Iterator<Item = &str> {
+    let view = MessageView::new(message);
+    [
+        Some(&*message.id),
+        view.correlation_id(),
+        view.header(REPLAY_OF),
+    ]
+    .into_iter()
+    .flatten()
+}

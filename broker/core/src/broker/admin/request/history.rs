@@ -1,0 +1,159 @@
+//! Looks up, reads, replays and erases history entries, one page for each request.
+
+use bytes::Bytes;
+use prost::Message as _;
+use replicamq_proto::store::v1::{Header, Party};
+
+use super::Step;
+use super::read::{Pairs, Read};
+use crate::api::address::DestinationKind;
+use crate::api::admin::{Destination, Failure};
+use crate::api::effect::Effect;
+use crate::broker::Broker;
+use crate::history::{Change, Located, Page, REPLAY_OF, Replay, Replayed, Request};
+use crate::keyspace::history::{ENTRY_KIND, entry_keys, index_key};
+use crate::keyspace::wide_key;
+use crate::state::history::index::position_in;
+use crate::state::transaction::Prepared;
+
+const MATCHES_MAX: usize = 200;
+/// Without a body in chunks. A replay writes an entry twice, into a batch that may be nearly full.
+const REPLAYED_BYTES_MAX: usize = 24 << 20;
+
+impl Broker {
+    pub(super) fn begin_history_request(&mut self, request: Request) -> Result<Step, Failure> {
+        let mut pairs_max = self.limits.sweep_page_messages;
+        let keys = match &request {
+            Request::LookUp { id, from } => {
+                pairs_max = MATCHES_MAX;
+                [*from, u64::MAX]
+                    .map(|it| Bytes::copy_from_slice(&index_key(id, it)))
+                    .into()
+            }
+            Request::Read(positions) => entry_keys(positions),
+            Request::Change(..) if self.history.is_changing || self.history.is_behind() => {
+                return Err(Failure::Busy);
+            }
+            Request::Change(positions, _) => {
+                self.history.is_changing = true;
+                entry_keys(
+                    &(positions.first().map_or(0, |it| *it)
+                        ..positions.last().map_or(1, |it| it + 1)),
+                )
+            }
+        };
+        Ok(self.load(keys, pairs_max, Read::History(request)))
+    }
+
+    pub(super) fn finish_history_request(
+        &mut self,
+        request: &Request,
+        (pairs, more): (Pairs, bool),
+        effects: &mut Vec<Effect>,
+    ) -> Page {
+        // The keys of entries and of the index both end with a position.
+        let last = pairs
+            .last()
+            .filter(|_| more)
+            .and_then(|(key, _)| key.last_chunk());
+        let mut page = Page {
+            next: last.map(|it| u64::from_be_bytes(*it).saturating_add(1)),
+            ..Page::default()
+        };
+        if let Request::LookUp { .. } = request {
+            let positions = pairs.iter().filter_map(|(key, _)| position_in(key));
+            page.positions = positions.filter(|it| self.history.contains(*it)).collect();
+            return page;
+        }
+        let bodies = &self.outbox.encoder.bodies;
+        page.entries = pairs
+            .into_iter()
+            .filter_map(|(key, value)| self.history.decode(&key, value, bodies))
+            .collect();
+        if let Request::Change(positions, change) = request {
+            self.history.is_changing = false;
+            page.entries
+                .retain(|it| positions.binary_search(&it.position).is_ok());
+            self.change_entries(&mut page, change, effects);
+        }
+        page
+    }
+
+    fn change_entries(&mut self, page: &mut Page, change: &Change, effects: &mut Vec<Effect>) {
+        for found in std::mem::take(&mut page.entries) {
+            let (position, ending) = (found.position, &found.entry.ending);
+            match change {
+                _ if self.is_batch_full() => return page.next = Some(position),
+                Change::Erase => self.history.erase(&found, &mut self.outbox.encoder),
+                Change::Replay(replay) if !ending.has_body || replay.skips(ending) => continue,
+                // The answer to an earlier request was lost.
+                Change::Replay(replay)
+                    if ending
+                        .replayed
+                        .as_ref()
+                        .is_some_and(|it| it.run == replay.run) => {}
+                Change::Replay(replay) => {
+                    if let Err(refusal) = self.replay_entry(found, replay, effects) {
+                        return (page.next, page.refusal) = (Some(position), Some(refusal));
+                    }
+                }
+            }
+            page.positions.push(position);
+        }
+    }
+
+    /// Sends the message and marks its entry in one batch.
+    fn replay_entry(
+        &mut self,
+        mut found: Located,
+        replay: &Replay,
+        effects: &mut Vec<Effect>,
+    ) -> Result<(), String> {
+        let queue = Destination {
+            kind: DestinationKind::Queue,
+            name: replay.queue.clone(),
+        };
+        let target = self.ensure(&queue).map_err(|refusal| refusal.to_string())?;
+        if self.full(target, &found.entry.message).is_some() || self.flow.disk_shortage.is_some() {
+            return Err(format!(
+                "{queue} or the store is full: let consumers catch up, and repeat the replay"
+            ));
+        }
+        if found.entry.encoded_len() > REPLAYED_BYTES_MAX {
+            return Err(format!(
+                "the entry {} is too large for a replay: download its body",
+                found.position
+            ));
+        }
+        let mut message = self.reissue(found.entry.message.clone());
+        message.headers.retain(|it| it.name != REPLAY_OF);
+        message.headers.push(Header {
+            name: REPLAY_OF.to_owned(),
+            value: std::mem::take(&mut message.id),
+        });
+        message.sent_by = Some(
+            Party {
+                user: replay.user.clone(),
+                ..Party::default()
+            }
+            .into(),
+        );
+        message.destination = queue.to_string();
+        (message.expires_ms, message.was_delivered) = (0, false);
+        // The mark survives a failover, so the message must too.
+        message.persistent = true;
+        self.complete(&mut message);
+        found.entry.ending.replayed = Some(Replayed {
+            run: replay.run,
+            time_ms: self.now_ms,
+            id: message.id.clone(),
+        });
+        self.outbox.encoder.put_encoded(
+            &wide_key(ENTRY_KIND, found.position),
+            &found.entry,
+            found.entry.encoded_len(),
+        );
+        self.publish(Prepared::new(target, message), effects);
+        Ok(())
+    }
+}

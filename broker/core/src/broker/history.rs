@@ -1,0 +1,339 @@
+//! Connects the history of finished messages to sends, removals and the store.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use replicamq_proto::store::v1::{Message, Party};
+
+use super::commit::read_log;
+use super::{Broker, LoadFor};
+use crate::api::address::Address;
+use crate::api::effect::{Effect, LoadRequest};
+use crate::history::{Ending, Outline, Totals};
+use crate::keyspace::format;
+use crate::keyspace::history::DeletedBacklog;
+use crate::keyspace::message::Log;
+use crate::state::connection::{Connection, Source};
+use crate::state::discard::{Removal, RemovalReason};
+use crate::state::outbox::Safe;
+use crate::state::queue::feed::{Feed, Owner};
+use crate::state::topic::Topic;
+use crate::state::transaction::Target;
+use crate::util::slab::Key;
+
+/// A topic's body is stored once if the entries of its subscriptions would copy more than this.
+const COPIED_BYTES_MAX: usize = 64 << 10;
+
+fn party(connection: &Connection) -> Party {
+    let peer = &connection.peer;
+    let user = peer
+        .principal
+        .as_ref()
+        .map(|it| &it.name)
+        .or(peer.user.as_ref());
+    Party {
+        user: user.cloned().unwrap_or_default(),
+        client_id: connection.client_id.clone().unwrap_or_default(),
+        address: peer.address.map(|it| it.to_string()).unwrap_or_default(),
+    }
+}
+
+impl Broker {
+    #[doc(hidden)]
+    pub fn history_outline(&self, address: Address<'_>) -> Outline {
+        let mut outline = self
+            .history
+            .outline(&address.to_string(), &self.limits.policies.of(address));
+        let is_session = self
+            .named_target(address.kind, address.name)
+            .is_some_and(|it| self.is_hidden(it));
+        if is_session || !self.records_history() {
+            outline.retention_ms = 0;
+        }
+        outline
+    }
+
+    #[doc(hidden)]
+    pub fn history_totals(&self) -> Totals {
+        let mut totals = self.history.totals(self.now_ms);
+        if self.history.is_enabled && !self.records_history() {
+            totals.shortfall =
+                Some("nothing is recorded until every node is upgraded and running".to_owned());
+        }
+        totals
+    }
+
+    #[inline]
+    pub(super) fn records_history(&self) -> bool {
+        self.history.is_enabled && self.may_write(format::RELEASE_0_4)
+    }
+
+    #[inline]
+    pub(super) fn has_history(&self, key: Key<Feed>) -> bool {
+        self.records_history()
+            && self.feeds[key].policy.history_ms > 0
+            && !matches!(self.feeds[key].owner, Owner::Shared(_))
+            && self
+                .target_of(Source::Feed(key))
+                .is_some_and(|it| !self.is_temporary(it))
+    }
+
+    /// Applies to every send, because its message may later move to a destination with history.
+    pub(super) fn prepare_for_history(
+        &mut self,
+        connection: Key<Connection>,
+        target: Target,
+        message: &mut Message,
+    ) {
+        self.note_format(format::RELEASE_0_4);
+        message.sent_by = Some(party(&self.clients.connections[connection]).into());
+        if let Target::Topic(key) = target
+            && let topic = &self.topics[key]
+            && topic.policy.history_ms > 0
+            && topic.policy.history_bodies
+            && topic.durables.len().saturating_sub(1) * message.body.len() > COPIED_BYTES_MAX
+        {
+            self.detach_body(message);
+        }
+    }
+
+    /// The feed must have history.
+    pub(super) fn add_to_history(
+        &mut self,
+        key: Key<Feed>,
+        message: Arc<Message>,
+        deliveries: u32,
+        removal: Removal,
+    ) {
+        let (destination, mut ending) = self.ending(key, removal);
+        ending.deliveries = deliveries;
+        self.note_format(format::RELEASE_0_4);
+        self.history
+            .append(&destination, &self.feeds[key].policy, message, ending);
+        self.history.request_batch(&mut self.outbox.encoder);
+    }
+
+    /// Also returns the feed's destination.
+    fn ending(&self, key: Key<Feed>, removal: Removal) -> (String, Ending) {
+        let consumer = removal.by.and_then(|it| self.clients.subscriptions.get(it));
+        let bridge = consumer.and_then(|it| self.network.streams.get(it.stream?));
+        let is_requested = matches!(
+            removal.reason,
+            RemovalReason::Acknowledged
+                | RemovalReason::Moved
+                | RemovalReason::Purged
+                | RemovalReason::QueueDeleted
+                | RemovalReason::DurableDeleted
+        );
+        // The client whose command is running may have closed its consumer before the commit.
+        let client = consumer
+            .map(|it| it.connection)
+            .or(self.quotas.creator.filter(|_| is_requested));
+        let operator = (is_requested && !self.history.operator.is_empty()).then(|| Party {
+            user: self.history.operator.clone(),
+            ..Party::default()
+        });
+        let peer = bridge.map(|it| self.network.peers[it.peer].record.name.clone());
+        let mut ending = Ending {
+            outcome: removal.reason.name().to_owned(),
+            time_ms: self.now_ms,
+            by: client
+                .and_then(|it| self.clients.connections.get(it))
+                .map(party)
+                .or(operator)
+                .filter(|_| bridge.is_none()),
+            to: removal
+                .to
+                .map(|it| self.address(it).to_string())
+                .or(peer)
+                .unwrap_or_default(),
+            ..Ending::default()
+        };
+        if let Owner::Durable(durable) = &self.feeds[key].owner {
+            let whole = durable
+                .collection
+                .map(|it| &self.durables.collections[it].record);
+            ending
+                .client_id
+                .clone_from(whole.map_or(&durable.record.client_id, |it| &it.client_id));
+            ending
+                .subscription
+                .clone_from(whole.map_or(&durable.record.name, |it| &it.name));
+        }
+        let target = self
+            .target_of(Source::Feed(key))
+            .expect("a feed has a destination");
+        (self.address(target).to_string(), ending)
+    }
+
+    /// Keeps the messages of a feed that is about to be deleted, if it has history.
+    pub(super) fn keep_backlog(&mut self, key: Key<Feed>, reason: RemovalReason) {
+        if !self.has_history(key) {
+            return;
+        }
+        let (feed, removal) = (&self.feeds[key], Removal::new(reason));
+        let mut volatile = feed.backlog.volatile_between(0, u64::MAX);
+        volatile.extend(feed.failed.volatile_between(0, u64::MAX));
+        let (destination, ending) = self.ending(key, removal);
+        let mut backlog = DeletedBacklog {
+            destination,
+            ending,
+            log: feed.number,
+            from: feed.backlog.lowest(feed.next),
+            to: feed.next,
+            ..DeletedBacklog::default()
+        };
+        if let Owner::Durable(durable) = &feed.owner {
+            let topic = &self.topics[durable.topic];
+            (backlog.log, backlog.to) = (topic.number, topic.record.next_sequence);
+            backlog.finished = durable.marks.bounds();
+            let record = backlog.durable.insert(durable.record.clone());
+            if let Some(selector) = &durable.selector {
+                (record.selector, record.activemq_selector) =
+                    (selector.as_str().to_owned(), selector.is_activemq());
+            }
+        }
+        for entry in volatile {
+            self.add_to_history(key, entry.message, entry.deliveries, removal);
+        }
+        if backlog.from < backlog.to {
+            self.note_format(format::RELEASE_0_4);
+            self.reserve_log(&backlog);
+            let number = self.history.next_number();
+            self.history
+                .deleted
+                .insert(number, backlog, &mut self.outbox.encoder);
+            self.history.awaited = self.history.awaited.max(self.outbox.number());
+        }
+    }
+
+    /// Keeps the number of the backlog's log from being reused.
+    fn reserve_log(&mut self, backlog: &DeletedBacklog) {
+        if let Log::Queue(number) = backlog.source() {
+            self.numbers.queue = self.numbers.queue.max(number + 1);
+        }
+        if let Some(key) = self.topic_of_backlog(backlog) {
+            self.topics[key].holders += 1;
+        }
+    }
+
+    fn topic_of_backlog(&self, backlog: &DeletedBacklog) -> Option<Key<Topic>> {
+        self.topics_by_name
+            .get(backlog.destination.strip_prefix("/topic/")?)
+    }
+
+    pub(super) fn restore_history(&mut self) {
+        self.history.is_enabled = self.limits.policies.has_history();
+        for backlog in self.history.deleted.iter().cloned().collect::<Vec<_>>() {
+            self.reserve_log(&backlog);
+            self.outbox.encoder.protect(backlog.source());
+        }
+    }
+
+    /// Gives back the space that messages need.
+    pub(super) fn history_tick(&mut self, effects: &mut Vec<Effect>) {
+        // Once the store has the format, recording continues while a node is down.
+        if self.records_history() {
+            self.note_format(format::RELEASE_0_4);
+        }
+        let free = match self.limits.store_bytes_max {
+            _ if self.flow.disk_shortage.is_some() => 0,
+            0 => u64::MAX,
+            limit => limit.saturating_sub(self.stored_bytes()),
+        };
+        self.history.shrink_to(free, &mut self.outbox.encoder);
+        self.continue_history(effects);
+    }
+
+    /// Starts the next background read, at the pace of commits.
+    #[inline]
+    pub(super) fn continue_history(&mut self, effects: &mut Vec<Effect>) {
+        self.history.request_batch(&mut self.outbox.encoder);
+        if !self.history.has_background_work() || self.history.awaited > self.outbox.committed() {
+            return;
+        }
+        let backlog = self.history.deleted.iter().next();
+        let range =
+            backlog.map(|it| (it.source().key_bytes(it.from), it.source().key_bytes(it.to)));
+        let purpose = LoadFor::History {
+            is_index: range.is_none(),
+        };
+        let (from, to) = range.unwrap_or_else(|| self.history.sweep_range());
+        self.history.awaited = u64::MAX;
+        self.loads.last_token += 1;
+        self.loads.pending.insert(self.loads.last_token, purpose);
+        effects.push(Effect::Load(LoadRequest {
+            token: self.loads.last_token,
+            from,
+            to,
+            pairs_max: self.limits.sweep_page_messages,
+            bytes_max: self.limits.sweep_page_bytes,
+        }));
+    }
+
+    pub(super) fn history_loaded(
+        &mut self,
+        is_index: bool,
+        pairs: Vec<(Bytes, Bytes)>,
+        more: bool,
+        effects: &mut Vec<Effect>,
+    ) {
+        if is_index {
+            self.history
+                .sweep_page(&pairs, more, &mut self.outbox.encoder);
+        } else {
+            self.move_backlog_page(pairs, more);
+        }
+        self.outbox.urge();
+        self.history.awaited = match self.outbox.everything() {
+            Safe::Committed(batch) => batch,
+            Safe::Now | Safe::Later => 0,
+        };
+        self.continue_history(effects);
+    }
+
+    fn move_backlog_page(&mut self, pairs: Vec<(Bytes, Bytes)>, more: bool) {
+        let encoder = &mut self.outbox.encoder;
+        let (number, mut backlog) = self
+            .history
+            .deleted
+            .take_oldest(encoder)
+            .expect("it was being read");
+        let log = backlog.source();
+        let mut page = read_log(log, pairs, &encoder.bodies);
+        let end = page
+            .last()
+            .filter(|_| more)
+            .map_or(backlog.to, |(sequence, ..)| sequence + 1);
+        backlog.retain_pending(&mut page);
+        if let Ok(address) = Address::parse(&backlog.destination, usize::MAX) {
+            let policy = self.limits.policies.of(address);
+            for (.., message) in page.into_iter().filter(|_| policy.history_ms > 0) {
+                self.history.append(
+                    &backlog.destination,
+                    &policy,
+                    Arc::new(message),
+                    backlog.ending.clone(),
+                );
+            }
+        }
+        if let Log::Queue(_) = log {
+            encoder.delete_range(&log.key(backlog.from), &log.key(end));
+        }
+        if end < backlog.to {
+            backlog.from = end;
+            self.history.deleted.insert(number, backlog, encoder);
+        } else if let Some(key) = self.topic_of_backlog(&backlog) {
+            // This repeats the deletions that the encoder has ignored.
+            let topic = &mut self.topics[key];
+            topic.holders = topic.holders.saturating_sub(1);
+            if topic.record.trimmed > 0 {
+                self.outbox
+                    .encoder
+                    .delete_range(&log.key(0), &log.key(topic.record.trimmed));
+            }
+            self.request_recount(key);
+            self.outbox.touch_topic(key, &mut self.topics);
+        }
+    }
+}

@@ -1,0 +1,86 @@
+//! Deletes the oldest segments by age and by size.
+
+use std::ops::Bound::{Excluded, Unbounded};
+
+use super::{History, positions};
+use crate::api::address::Address;
+use crate::keyspace::history::{SEGMENT_KIND, entry_keys};
+use crate::keyspace::wide_key;
+use crate::policy::Policies;
+use crate::state::batch::BatchEncoder;
+
+/// Bounds the memory of all summaries.
+const SEGMENTS_MAX: usize = 200_000;
+/// The destinations that one call examines, and the segments that it deletes to free space.
+const STEP_MAX: usize = 2_000;
+
+impl History {
+    /// Applies the policies of some destinations. Successive calls cover them all.
+    pub(crate) fn trim(&mut self, policies: &Policies, now_ms: u64, encoder: &mut BatchEncoder) {
+        let rest = self
+            .destinations
+            .range((Excluded(std::mem::take(&mut self.trimmed)), Unbounded));
+        let names: Vec<String> = rest.map(|(name, _)| name.clone()).take(STEP_MAX).collect();
+        self.trimmed = names.get(STEP_MAX - 1).cloned().unwrap_or_default();
+        for name in names {
+            let policy = Address::parse(&name, usize::MAX)
+                .ok()
+                .map(|it| policies.of(it))
+                .filter(|it| it.history_ms > 0);
+            let mut bytes: u64 = self.destinations[&name]
+                .iter()
+                .map(|it| self.segments[it].bytes)
+                .sum();
+            while let Some(&number) = self.destinations.get(&name).and_then(|it| it.front()) {
+                let oldest = self.segments.get_mut(&number).expect("it is listed");
+                oldest.retention_ms = policy
+                    .as_ref()
+                    .map_or(oldest.retention_ms, |it| it.history_ms);
+                let is_too_large = policy
+                    .as_ref()
+                    .is_some_and(|it| (1..bytes).contains(&it.history_bytes_max));
+                if !is_too_large && now_ms < oldest.last_ms.saturating_add(oldest.retention_ms) {
+                    break;
+                }
+                bytes -= oldest.bytes;
+                self.delete_segment(number, encoder);
+            }
+        }
+    }
+
+    /// Deletes the oldest segments of all destinations until the rest fits.
+    pub(crate) fn shrink_to(&mut self, bytes_max: u64, encoder: &mut BatchEncoder) {
+        for _ in 0..STEP_MAX {
+            let is_over = self.bytes > bytes_max || self.segments.len() > SEGMENTS_MAX;
+            let Some(&number) = self.segments.keys().next().filter(|_| is_over) else {
+                return;
+            };
+            self.delete_segment(number, encoder);
+        }
+    }
+
+    /// It must be the oldest of its destination.
+    fn delete_segment(&mut self, number: u64, encoder: &mut BatchEncoder) {
+        let segment = self.segments.remove(&number).expect("it is listed");
+        let own = self
+            .destinations
+            .get_mut(&segment.destination)
+            .expect("it is listed");
+        own.pop_front();
+        if own.is_empty() {
+            self.destinations.remove(&segment.destination);
+        }
+        let (from, to) = entry_keys(&positions(number, &segment));
+        encoder.delete_range(&from, &to);
+        encoder.delete(&wide_key(SEGMENT_KIND, number));
+        self.bytes -= segment.bytes;
+        self.entries -= u64::from(segment.entries);
+        self.counters.stale += u64::from(segment.entries);
+        let expires_ms = segment.last_ms.saturating_add(segment.retention_ms);
+        if segment.entries > 0 && expires_ms > self.counters.shortened_until_ms {
+            (self.counters.shortened, self.counters.shortened_until_ms) =
+                (segment.destination, expires_ms);
+        }
+        self.put_counters(encoder);
+    }
+}
