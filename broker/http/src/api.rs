@@ -10,6 +10,7 @@ mod cluster;
 mod definitions;
 mod destinations;
 mod extract;
+mod history;
 mod messages;
 mod mqtt;
 mod network;
@@ -86,6 +87,7 @@ pub(crate) fn routes() -> Router<App> {
         .merge(messages::routes())
         .merge(clients::routes())
         .merge(mqtt::routes())
+        .merge(history::routes())
         .merge(network::routes())
         .merge(site::routes())
         .merge(pending::routes());

@@ -108,6 +108,8 @@ const BROKER: &[Column<BrokerTotals>] = &[
     ("in_flight_messages", Gauge, "Messages that are delivered and not acknowledged.", |all| Count(all.in_flight)),
     ("scheduled_messages", Gauge, "Messages that wait for their delivery time.", |all| Count(all.scheduled)),
     ("dead_letters", Gauge, "Messages in dead-letter queues.", |all| Count(all.dead_letters)),
+    ("history_entries", Gauge, "Finished messages in history.", |all| Count(all.history_entries)),
+    ("history_bytes", Gauge, "The size of history.", |all| Count(all.history_bytes)),
     ("enqueued", Counter, "Messages received.", |all| Count(all.enqueued)),
     ("dequeued", Counter, "Messages acknowledged.", |all| Count(all.dequeued)),
     ("memory_usage_bytes", Gauge, "The size of the messages in memory.", |all| Count(all.memory_bytes)),

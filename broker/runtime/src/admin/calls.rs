@@ -34,6 +34,12 @@ macro_rules! master_calls {
             list_producers, own_list_producers, ListProducersRequest, ListProducersResponse;
             list_groups, own_list_groups, DestinationRequest, ListGroupsResponse;
             browse_topic, own_browse_topic, BrowseTopicRequest, BrowseResponse;
+            find_message, own_find_message, FindMessageRequest, FindMessageResponse;
+            list_history, own_list_history, ListHistoryRequest, ListHistoryResponse;
+            replay_history, own_replay_history, ChangeHistoryRequest, ChangeHistoryResponse,
+                Operator "replay history" |one| audited(&super::inspect::history_target(one), one.dry_run), |done| done.count;
+            erase_history, own_erase_history, ChangeHistoryRequest, ChangeHistoryResponse,
+                Admin "erase history" |one| audited(&super::inspect::history_target(one), one.dry_run), |done| done.count;
             get_definitions, own_get_definitions, GetDefinitionsRequest, GetDefinitionsResponse;
             list_definitions, own_list_definitions, ListDefinitionsRequest, ListDefinitionsResponse;
             apply_definitions, own_apply_definitions, ApplyDefinitionsRequest, DefinitionsUpdate,

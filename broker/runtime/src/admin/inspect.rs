@@ -12,6 +12,7 @@ mod destinations;
 mod durable;
 mod effective;
 mod explain;
+mod history;
 mod management;
 mod message;
 mod mqtt;
@@ -30,6 +31,7 @@ use tokio::sync::oneshot;
 
 pub(super) use self::browse::browsed_bytes_max;
 pub(super) use self::durable::purge_target;
+pub(super) use self::history::history_target;
 pub(super) use self::message::BodyStream;
 use super::query::PAGE_MAX as TURN_ENTRIES_MAX;
 use super::{AdminError, AdminHandle};

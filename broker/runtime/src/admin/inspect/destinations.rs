@@ -173,6 +173,7 @@ impl AdminHandle {
     ) -> Result<wire::BrokerTotals, AdminError> {
         self.query(|broker| {
             let (totals, mqtt) = (broker.totals(), broker.mqtt_totals());
+            let history = broker.history_totals();
             Ok(wire::BrokerTotals {
                 broker_id: broker.broker_id().unwrap_or_default().to_owned(),
                 epoch: broker.epoch(),
@@ -202,6 +203,9 @@ impl AdminHandle {
                 store_bytes_max: totals.store_bytes_max,
                 temp_bytes_max: totals.temp_bytes_max,
                 mqtt_sessions: mqtt.sessions,
+                history_entries: history.entries,
+                history_bytes: history.bytes,
+                history_shortfall: history.shortfall.unwrap_or_default(),
                 mqtt_subscriptions: mqtt.subscriptions,
                 retained_messages: mqtt.retained_messages,
                 retained_bytes: mqtt.retained_bytes,

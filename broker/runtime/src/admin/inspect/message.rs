@@ -156,13 +156,20 @@ impl AdminHandle {
                 let first = backlog.page(self).await?.messages.into_iter().next();
                 first.filter(|one| backlog.position(one.position) == position)
             }
+            "history" => {
+                let [position] = parse_cursor(&required("position", &wanted.position)?)?;
+                super::history::entry_at(self, position)
+                    .await?
+                    .as_ref()
+                    .map(super::history::queued)
+            }
             "scheduled" => {
                 self.scheduled_message(&wanted.name, &wanted.position)
                     .await?
             }
             _ => {
                 return Err(AdminError::Invalid(
-                    "kind must be queue, durable or scheduled".to_owned(),
+                    "kind must be queue, durable, scheduled or history".to_owned(),
                 ));
             }
         };

@@ -71,7 +71,11 @@ impl AdminHandle {
         Ok(None)
     }
 
-    async fn jobs(&self, from: (u64, u64), jobs_max: usize) -> Result<JobPage, AdminError> {
+    pub(super) async fn jobs(
+        &self,
+        from: (u64, u64),
+        jobs_max: usize,
+    ) -> Result<JobPage, AdminError> {
         match self.request(Request::Scheduled { from, jobs_max }).await? {
             Response::Scheduled(page) => Ok(page),
             _ => Err(mismatched()),
@@ -97,11 +101,11 @@ impl AdminHandle {
     }
 }
 
-fn position((due_ms, number): (u64, u64)) -> String {
+pub(super) fn position((due_ms, number): (u64, u64)) -> String {
     format!("{due_ms}-{number}")
 }
 
-fn queued(job: &ScheduledJob) -> QueuedMessage {
+pub(super) fn queued(job: &ScheduledJob) -> QueuedMessage {
     QueuedMessage {
         position: job.number,
         message: Arc::clone(&job.message),

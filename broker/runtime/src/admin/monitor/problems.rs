@@ -299,6 +299,14 @@ impl Problems {
             let summary = format!("A limit was reached: {}.", reached.limit);
             self.add(INFO, "limit_reached", summary, &sentence(&reached.remedy));
         }
+        if !totals.history_shortfall.is_empty() {
+            let summary = format!(
+                "History is shorter than configured: {}.",
+                totals.history_shortfall
+            );
+            let remedy = "Check history_bytes_max and the free space, or shorten history.";
+            self.add(INFO, "history_short", summary, remedy);
+        }
         if let count @ 1.. = totals.rejecting_duplicates {
             let summary = format!(
                 "Clients reject redelivered messages of {count} queue(s) or subscription(s) as duplicates. The messages wait for another connection."

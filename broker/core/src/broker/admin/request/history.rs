@@ -1,5 +1,7 @@
 //! Looks up, reads, replays and erases history entries, one page for each request.
 
+use std::ops::Bound::{Excluded, Unbounded};
+
 use bytes::Bytes;
 use prost::Message as _;
 use replicamq_proto::store::v1::{Header, Party};
@@ -17,10 +19,38 @@ use crate::state::history::index::position_in;
 use crate::state::transaction::Prepared;
 
 const MATCHES_MAX: usize = 200;
+const SKIPPED_MAX: usize = 2_000;
 /// Without a body in chunks. A replay writes an entry twice, into a batch that may be nearly full.
 const REPLAYED_BYTES_MAX: usize = 24 << 20;
 
 impl Broker {
+    /// The next queue by name that has messages, or the last of many empty ones.
+    #[doc(hidden)]
+    pub fn next_queue_to_search(&self, last: &str) -> Option<String> {
+        let mut rest = self.queues_by_name.after(Some(last)).zip(0..);
+        rest.find_map(|((name, key), skipped)| {
+            (skipped == SKIPPED_MAX || self.feeds[*key].depth() > 0).then(|| name.to_string())
+        })
+    }
+
+    /// The same for durable subscriptions, by client id and name.
+    #[doc(hidden)]
+    pub fn next_durable_to_search(&self, last: (String, String)) -> Option<(String, String)> {
+        let has_messages = |key| {
+            self.durable_feeds(key)
+                .into_iter()
+                .any(|it| self.depth_of(it) > 0)
+        };
+        let mut rest = self
+            .durables
+            .by_name
+            .range((Excluded(last), Unbounded))
+            .zip(0..);
+        rest.find_map(|((name, key), skipped)| {
+            (skipped == SKIPPED_MAX || has_messages(*key)).then(|| name.clone())
+        })
+    }
+
     pub(super) fn begin_history_request(&mut self, request: Request) -> Result<Step, Failure> {
         let mut pairs_max = self.limits.sweep_page_messages;
         let keys = match &request {

@@ -1,0 +1,99 @@
+//! Selects the history entries of one destination.
+
+use std::ops::Range;
+
+use replicamq_core::admin::Destination;
+use replicamq_core::history::{Located, Outline};
+use replicamq_core::{Address, RemovalReason, Selector};
+use replicamq_proto::admin::v1 as wire;
+
+use super::copy::{queued, subscription};
+use crate::admin::inspect::browse::is_selected;
+use crate::admin::{AdminError, AdminHandle};
+
+pub(super) struct Filter {
+    pub(super) destination: Destination,
+    /// A scan narrows its positions as it advances.
+    pub(super) given: wire::HistoryFilter,
+    outcomes: Vec<&'static str>,
+    selector: Option<Selector>,
+}
+
+pub(super) fn parse_destination(text: &str) -> Result<Destination, AdminError> {
+    let Address { kind, name } =
+        Address::parse(text, usize::MAX).map_err(|it| AdminError::Invalid(it.to_string()))?;
+    Ok(Destination {
+        kind,
+        name: name.to_owned(),
+    })
+}
+
+fn or_unlimited(end: u64) -> u64 {
+    if end == 0 { u64::MAX } else { end }
+}
+
+impl Filter {
+    pub(super) fn new(
+        admin: &AdminHandle,
+        given: Option<&wire::HistoryFilter>,
+    ) -> Result<Self, AdminError> {
+        let given = given.cloned().unwrap_or_default();
+        let wanted = given.outcome.replace('-', "_");
+        let is_wanted = |it: &&RemovalReason| {
+            wanted.is_empty()
+                || wanted == it.name()
+                || wanted == RemovalReason::Purged.name()
+                    && matches!(
+                        it,
+                        RemovalReason::QueueDeleted | RemovalReason::DurableDeleted
+                    )
+        };
+        let outcomes: Vec<_> = RemovalReason::ALL
+            .iter()
+            .filter(is_wanted)
+            .map(|it| it.name())
+            .collect();
+        if outcomes.is_empty() {
+            let usual =
+                "acknowledged, expired, rejected, dead_lettered, moved, forwarded or purged";
+            return Err(AdminError::Invalid(format!(
+                "unknown outcome {wanted:?}: use {usual}"
+            )));
+        }
+        Ok(Self {
+            destination: parse_destination(&given.destination)?,
+            selector: admin.parse_selector(&given.selector)?,
+            outcomes,
+            given,
+        })
+    }
+
+    pub(super) fn end(&self) -> u64 {
+        or_unlimited(self.given.to_position)
+    }
+
+    fn period(&self) -> Range<u64> {
+        self.given.since_ms..or_unlimited(self.given.until_ms)
+    }
+
+    /// The positions that may match, oldest first.
+    pub(super) fn ranges(&self, outline: &Outline) -> Vec<Range<u64>> {
+        let period = self.period();
+        let segments = outline.segments.iter().filter(|(_, it)| {
+            it.entries > 0 && it.last_ms >= period.start && it.first_ms < period.end
+        });
+        let ranges = segments
+            .map(|(all, _)| all.start.max(self.given.from_position)..all.end.min(self.end()));
+        ranges.filter(|it| !it.is_empty()).collect()
+    }
+
+    pub(super) fn matches(&self, found: &Located) -> bool {
+        let (ending, wanted) = (&found.entry.ending, &self.given.subscription);
+        self.period().contains(&ending.time_ms)
+            && self.outcomes.contains(&&*ending.outcome)
+            && (wanted.is_empty()
+                || *wanted == ending.subscription
+                || *wanted == subscription(&ending.client_id, &ending.subscription))
+            && (self.selector.is_none() || is_selected(self.selector.as_ref(), &queued(found)))
+    }
+}
