@@ -30,6 +30,7 @@ mod jetty_password;
 mod keys;
 mod keystore;
 mod links;
+mod moment;
 mod network;
 mod origin;
 mod paths;
@@ -94,6 +95,8 @@ pub use keys::KEYS;
 pub use keys::Keys;
 pub use keystore::{KeyStores, StoreAccess};
 pub use links::{ReplicationTls, TlsMode, ZkSecurity};
+#[doc(hidden)]
+pub use moment::parse_moment;
 pub use network::table::{
     REFERENCE_HEADINGS as NETWORK_REFERENCE_HEADINGS, reference_rows as network_reference_rows,
 };

@@ -16,7 +16,7 @@ use tokio::runtime::Builder;
 
 use replicamq::host;
 use replicamq_config as config;
-use replicamq_tools::inspect::{clients, explain, mqtt, network, scheduled, topic};
+use replicamq_tools::inspect::{clients, explain, history, mqtt, network, scheduled, topic};
 use replicamq_tools::{
     archive, bench, check, client, definitions, drill, durable, migrate, queue, reload, status,
     terminal, transactions,
@@ -69,6 +69,7 @@ enum Command {
     Consumer(clients::ConsumerArgs),
     Mqtt(mqtt::MqttArgs),
     Scheduled(scheduled::ScheduledArgs),
+    History(history::HistoryArgs),
     Transactions(transactions::TransactionsArgs),
     Export(archive::ExportArgs),
     Import(archive::ImportArgs),
@@ -158,6 +159,7 @@ pub(crate) fn dispatch() -> anyhow::Result<ExitCode> {
         Command::Explain(args) => on_one_thread(explain::explain(args)),
         Command::Mqtt(args) => on_one_thread(mqtt::mqtt(args)),
         Command::Scheduled(args) => on_one_thread(scheduled::scheduled(args)),
+        Command::History(args) => on_one_thread(history::history(args)),
         Command::Transactions(args) => on_one_thread(transactions::transactions(args)),
         Command::Export(args) => on_one_thread(backup::export(args)),
         Command::Import(args) => on_one_thread(archive::import(args)),

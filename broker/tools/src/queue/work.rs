@@ -7,6 +7,7 @@ use replicamq_proto::admin::v1::{OperateRequest, QueueAction};
 use tokio::time::sleep;
 
 use crate::confirm::Confirm;
+use crate::inspect::history::undo_hint;
 use crate::status::{Access, AskError, operate};
 use crate::terminal;
 use replicamq_transport::clock;
@@ -160,6 +161,16 @@ impl Work {
         if let Some(confirm) = self.confirm {
             confirm.deletion(&self.scope(), access)?;
         }
+        let deletes = !self.request.dry_run
+            && matches!(
+                self.request.action(),
+                QueueAction::DeleteMessages | QueueAction::Delete
+            );
+        let hint = if deletes {
+            undo_hint(access, &self.request.queue).await
+        } else {
+            None
+        };
         let mut tally = Tally::default();
         let mut told = clock::now();
         loop {
@@ -184,7 +195,9 @@ impl Work {
                 terminal::remark(&format!("{} so far", self.count(tally.done)));
             }
         }
-        terminal::print(&self.lines(&tally))
+        let mut lines = self.lines(&tally);
+        lines.extend(hint.filter(|_| tally.done > 0));
+        terminal::print(&lines)
     }
 
     /// A step may meet a master that goes, and is tried with the next one. Not a copy, nor so many messages
