@@ -143,6 +143,18 @@ on("input", "form[data-instant]", (form) => {
   scheduleRefresh(SEARCH_DELAY_MS);
 });
 
+// Takes the further steps of a search for a message. After an error or many results, the link stays.
+async function continueSearch() {
+  const next = document.querySelector("#searched a");
+  if (!next || document.querySelectorAll("[data-result]").length > 500) return;
+  const { page } = await load(next.href).catch(() => ({}));
+  if (!page?.getElementById("searched")) return;
+  byId("searched").replaceWith(...page.querySelectorAll("[data-result]"));
+  continueSearch();
+}
+
+addEventListener("load", continueSearch);
+
 // Dialogs
 
 function showPrompt(prompt) {

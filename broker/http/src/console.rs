@@ -13,6 +13,7 @@ mod dead_letters;
 mod definitions;
 mod destinations;
 mod format;
+mod history;
 mod link;
 mod login;
 mod messages;
@@ -153,6 +154,9 @@ async fn show(cx: &Context) -> Result<Reply, HttpError> {
         "mqtt" => mqtt::sessions(cx).await,
         "retained" => mqtt::retained(cx).await,
         "scheduled" => pending::scheduled(cx).await,
+        "find" => history::find(cx).await,
+        "history" => history::list(cx).await,
+        "history-change" => history::change::show(cx).await,
         "transactions" => pending::transactions(cx).await,
         "action" => prompt::show(cx).await,
         _ => return old_links::redirect(cx).await.map(Reply::Other),
@@ -182,6 +186,7 @@ async fn submit(
     drop(body);
     match cx.here.page() {
         "action" => action::submit(cx, &form).await,
+        "history-change" => history::change::submit(cx, &form).await,
         "definition" => definitions::edit::submit(cx, &form).await,
         "definitions-change" => definitions::confirm::submit(cx, &form).await,
         "send" => send::submit(cx, &form).await.map(Reply::Page),

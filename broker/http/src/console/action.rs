@@ -5,6 +5,7 @@ use replicamq::host::AdminError;
 use replicamq_proto::admin::v1 as wire;
 
 use super::bulk::Progress;
+use super::history;
 use super::link::{Link, Params};
 use super::outcome::Outcome;
 use super::page::Reply;
@@ -48,6 +49,7 @@ pub(super) async fn submit(cx: &Context, form: &Params) -> Result<Reply, HttpErr
                 "delete-destination" => Link::to(&format!("{kind}s")),
                 _ => back,
             };
+            let undo = history::undo_link(cx, history::end_before_deletion(cx).await);
             let report = match name {
                 "create" | "delete-destination" | "pause" | "resume" => {
                     on_destination(cx, name, form).await
@@ -57,7 +59,15 @@ pub(super) async fn submit(cx: &Context, form: &Params) -> Result<Reply, HttpErr
                 "delete-retained" => mqtt::delete_retained(cx).await,
                 _ => on_broker(cx, name).await,
             };
-            let done = report.map(|report| (Outcome::new(true, report), next));
+            let done = report.map(|report| {
+                (
+                    Outcome {
+                        undo,
+                        ..Outcome::new(true, report)
+                    },
+                    next,
+                )
+            });
             done.map_err(HttpError::from)
         }
     };

@@ -8,6 +8,7 @@ use replicamq::host::AdminError;
 use replicamq_proto::admin::v1 as wire;
 use replicamq_transport::clock;
 
+use super::history;
 use super::link::Params;
 use super::outcome::Outcome;
 use super::{Context, destinations, format, messages, table};
@@ -24,6 +25,8 @@ pub(super) struct Progress {
     pub(super) sums: wire::OperateResponse,
     /// Selected messages that had left the queue.
     missing: u64,
+    /// The end of the history before a deletion began; 0 if it cannot be undone.
+    history_end: u64,
 }
 
 impl Progress {
@@ -37,16 +40,21 @@ impl Progress {
             end: form.number("end"),
             is_done: false,
         };
-        Self { sums, missing: 0 }
+        Self {
+            sums,
+            missing: 0,
+            history_end: form.number("history_end"),
+        }
     }
 
-    pub(super) fn fields(&self) -> [(&'static str, u64); 5] {
+    pub(super) fn fields(&self) -> [(&'static str, u64); 6] {
         [
             ("done", self.sums.done),
             ("in_flight", self.sums.in_flight),
             ("homeless", self.sums.homeless),
             ("next", self.sums.next),
             ("end", self.sums.end),
+            ("history_end", self.history_end),
         ]
     }
 
@@ -62,6 +70,9 @@ impl Progress {
     /// Works until the operation is complete or the time is up. After an error, the counts are those confirmed so far.
     pub(super) async fn advance(&mut self, cx: &Context, form: &Params) -> Result<(), HttpError> {
         let request = request(cx, form.get("to"));
+        if self.sums.end == 0 {
+            self.history_end = history::end_before_deletion(cx).await;
+        }
         let selected = selected(cx)?;
         if selected.is_empty() {
             return Ok(self.run(cx, request, ROUND_TIME).await?);
@@ -135,6 +146,7 @@ impl Progress {
         }
         Outcome {
             is_complete: lines.len() == 1,
+            undo: history::undo_link(cx, self.history_end).filter(|_| self.sums.done > 0),
             lines,
         }
     }

@@ -167,6 +167,7 @@ fn locator(cx: &Context) -> wire::MessageLocator {
 pub(super) fn list_link(cx: &Context) -> Link {
     let name = cx.here.get("name");
     match cx.here.get("kind") {
+        "history" => Link::named("history", name),
         "scheduled" => Link::to("scheduled"),
         "durable" => Link::named("subscription", name).with("client_id", cx.here.get("client_id")),
         _ => Link::named("messages", name),
@@ -175,6 +176,7 @@ pub(super) fn list_link(cx: &Context) -> Link {
 
 fn section(cx: &Context) -> Section {
     match cx.here.get("kind") {
+        "history" => Section::Find,
         "scheduled" => Section::Scheduled,
         "durable" => Section::Subscriptions,
         _ => Section::Queues,

@@ -23,6 +23,9 @@ pub(super) struct Outcome {
     /// Whether everything that was requested was done.
     pub(super) is_complete: bool,
     pub(super) lines: Vec<String>,
+    /// The link that restores deleted messages from history.
+    #[serde(default)]
+    pub(super) undo: Option<String>,
 }
 
 impl Outcome {
@@ -30,6 +33,7 @@ impl Outcome {
         Self {
             is_complete,
             lines: vec![line],
+            undo: None,
         }
     }
 
@@ -40,6 +44,7 @@ impl Outcome {
     }
 
     pub(super) fn redirect(mut self, admin: &AdminHandle, next: &Link) -> Response {
+        self.undo.take_if(|link| link.len() > JSON_BYTES_MAX / 2);
         let mut chars_max = JSON_BYTES_MAX;
         let json = loop {
             let json = serde_json::to_vec(&self).expect("plain values");

@@ -26,6 +26,7 @@ pub(super) enum Section {
     Topics,
     DeadLetters,
     Scheduled,
+    Find,
     Send,
     Connections,
     Subscriptions,
@@ -37,12 +38,13 @@ pub(super) enum Section {
 }
 
 /// Each section with its page, which also names its icon, and its label.
-const SECTIONS: [(Section, &str, &str); 13] = [
+const SECTIONS: [(Section, &str, &str); 14] = [
     (Section::Overview, "", "Overview"),
     (Section::Queues, "queues", "Queues"),
     (Section::Topics, "topics", "Topics"),
     (Section::DeadLetters, "dead-letters", "Dead letters"),
     (Section::Scheduled, "scheduled", "Scheduled"),
+    (Section::Find, "find", "Find a message"),
     (Section::Send, "send", "Send"),
     (Section::Connections, "connections", "Connections"),
     (Section::Subscriptions, "subscriptions", "Subscriptions"),

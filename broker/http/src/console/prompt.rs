@@ -5,6 +5,7 @@ use replicamq::host::Role;
 use replicamq_proto::admin::v1 as wire;
 
 use super::bulk::{self, Progress};
+use super::history;
 use super::link::{Link, Params};
 use super::page::Page;
 use super::{Context, backlog, destinations, format, network, text};
@@ -121,6 +122,7 @@ pub(super) struct Prompt<'a> {
     facts: Vec<(&'static str, String)>,
     pub(super) error: String,
     pub(super) progress: Option<Progress>,
+    explanation: String,
 }
 
 pub(super) async fn show(cx: &Context) -> Result<Page, HttpError> {
@@ -172,6 +174,7 @@ impl<'a> Prompt<'a> {
             facts: facts.collect(),
             error: String::new(),
             progress: None,
+            explanation: action.explanation.to_owned(),
         }
     }
 
@@ -182,6 +185,11 @@ impl<'a> Prompt<'a> {
     /// Adds the present state of the action's subject.
     async fn look_up(&mut self) -> Result<(), HttpError> {
         let (cx, name) = (self.cx, self.cx.here.get("name"));
+        if history::end_before_deletion(cx).await > 0 {
+            self.explanation = self
+                .explanation
+                .replace("cannot be undone", "can be undone from history");
+        }
         match self.action.name {
             "purge" | "delete-destination" => {
                 let (destination, _) = destinations::find(cx, kind(cx), name).await?;

@@ -77,6 +77,7 @@ pub(in crate::console) async fn submit(cx: &Context, form: &Params) -> Result<Re
     page.outcome = Some(Outcome {
         is_complete: false,
         lines,
+        undo: None,
     });
     page.status = error.status;
     Ok(Reply::Page(page))

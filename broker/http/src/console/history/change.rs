@@ -1,0 +1,162 @@
+//! Confirms and performs a replay or an erasure. The form carries the next step, and the script resubmits it.
+
+use askama::Template;
+use axum::http::StatusCode;
+use replicamq_proto::admin::v1::{ChangeHistoryRequest, ChangeHistoryResponse};
+
+use crate::console::link::{Link, Params};
+use crate::console::outcome::Outcome;
+use crate::console::page::{Page, Reply};
+use crate::console::{Context, format, text};
+use crate::error::HttpError;
+
+/// Between two attempts while no master answers.
+const RETRY_INTERVAL: std::time::Duration = std::time::Duration::from_millis(500);
+
+#[derive(Template)]
+#[template(path = "history/change.html")]
+struct Dialog<'a> {
+    cx: &'a Context,
+    is_erasure: bool,
+    /// The result of the dry run, or of the steps so far.
+    sums: ChangeHistoryResponse,
+    is_running: bool,
+    error: String,
+}
+
+impl<'a> Dialog<'a> {
+    fn new(cx: &'a Context, request: ChangeHistoryRequest) -> Result<Self, HttpError> {
+        let next = Some(ChangeHistoryRequest {
+            filter: Some(super::filter(cx)?),
+            ..request
+        });
+        Ok(Self {
+            cx,
+            is_erasure: cx.here.get("do") == "erase",
+            sums: ChangeHistoryResponse {
+                next,
+                ..Default::default()
+            },
+            is_running: false,
+            error: String::new(),
+        })
+    }
+
+    /// Counts with a dry run, for which the target does not matter.
+    async fn estimate(cx: &'a Context) -> Result<Self, HttpError> {
+        let mut dialog = Self::new(
+            cx,
+            ChangeHistoryRequest {
+                dry_run: true,
+                to: "any".to_owned(),
+                ..Default::default()
+            },
+        )?;
+        dialog.advance().await?;
+        Ok(dialog)
+    }
+
+    /// Takes two steps, because the first only fixes the range.
+    async fn advance(&mut self) -> Result<(), HttpError> {
+        for _ in 0..2 {
+            let (Some(request), admin) = (self.sums.next.clone(), &self.cx.admin) else {
+                break;
+            };
+            let step = if self.is_erasure {
+                admin.erase_history(request).await?
+            } else {
+                admin.replay_history(request).await?
+            };
+            self.sums = ChangeHistoryResponse {
+                count: self.sums.count.saturating_add(step.count),
+                replayed_before: self
+                    .sums
+                    .replayed_before
+                    .saturating_add(step.replayed_before),
+                without_body: self.sums.without_body.saturating_add(step.without_body),
+                next: step.next,
+            };
+        }
+        Ok(())
+    }
+
+    fn title(&self) -> &'static str {
+        if self.is_erasure {
+            "Erase entries"
+        } else {
+            "Replay messages"
+        }
+    }
+
+    fn state(&self) -> String {
+        serde_json::json!(self.sums).to_string()
+    }
+
+    fn outcome(&self) -> Outcome {
+        let verb = if self.is_erasure {
+            "Erased"
+        } else {
+            "Replayed"
+        };
+        let mut outcome = Outcome::new(
+            true,
+            format!("{verb} {}.", format::counted(self.sums.count, "message")),
+        );
+        for (count, reason) in [
+            (self.sums.replayed_before, "replayed before"),
+            (self.sums.without_body, "recorded without a body"),
+        ] {
+            if count > 0 {
+                outcome =
+                    outcome.cut_short(&format!("Skipped {}: {reason}.", format::count(count)));
+            }
+        }
+        outcome
+    }
+
+    fn page(&self) -> Page {
+        Page::new(None, self.title(), self)
+    }
+}
+
+pub(in crate::console) async fn show(cx: &Context) -> Result<Page, HttpError> {
+    Ok(Dialog::estimate(cx).await?.page())
+}
+
+pub(in crate::console) async fn submit(cx: &Context, form: &Params) -> Result<Reply, HttpError> {
+    let request = ChangeHistoryRequest {
+        to: form.get("to").trim().to_owned(),
+        again: form.has("again", "1"),
+        ..Default::default()
+    };
+    let mut dialog = Dialog::new(cx, request)?;
+    if !form.get("state").is_empty() {
+        dialog.sums = serde_json::from_str(form.get("state"))
+            .map_err(|_| HttpError::bad_request("the form is invalid"))?;
+    }
+    let done = |outcome| Ok(Reply::Done(outcome, Link::local(cx.here.get("back"))));
+    if form.has("stop", "1") {
+        return done(dialog.outcome().cut_short("You stopped the operation."));
+    }
+    match dialog.advance().await {
+        Ok(()) if dialog.sums.next.is_none() => return done(dialog.outcome()),
+        Ok(()) => {}
+        Err(error) if error.status == StatusCode::SERVICE_UNAVAILABLE => {
+            tokio::time::sleep(RETRY_INTERVAL).await;
+        }
+        Err(error) if dialog.sums.count > 0 => {
+            return done(dialog.outcome().cut_short(&text::sentence(&error.message)));
+        }
+        Err(error) => {
+            let mut page = Dialog {
+                error: text::sentence(&error.message),
+                ..Dialog::estimate(cx).await?
+            }
+            .page();
+            page.status = error.status;
+            return Ok(Reply::Page(page));
+        }
+    }
+    dialog.is_running = true;
+    Ok(Reply::Page(dialog.page()))
+}
