@@ -49,6 +49,7 @@ const FEATURES: &[&str] = &[
     "redeliveries",
     "shared",
     "slow",
+    "spans",
     "spills",
     "staging",
     "sweeps",

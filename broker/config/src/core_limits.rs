@@ -47,6 +47,7 @@ pub fn core_limits<E>(
         quotas: config.quotas.clone(),
         populates_user_id: config.populate_jmsx_user_id,
         compatibility: config.compatibility,
+        traces: config.otlp_endpoint.is_some(),
         selector_bytes_max: config.limits.selector_bytes_max,
         transaction_sends_max: config.limits.transaction_messages_max,
         transaction_sent_bytes_max: config.limits.transaction_bytes_max,

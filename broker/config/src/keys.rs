@@ -98,6 +98,8 @@ keys! {
         log: String, "REPLICAMQ_LOG", "FILTER";
         /// Log format: text or json [default: text]
         log_format: LogFormat, "REPLICAMQ_LOG_FORMAT", "FORMAT";
+        /// Send spans of sampled messages to this OTLP/HTTP collector, such as `http://collector:4318`; `environment` takes it from the `OTEL_` variables [default: none]
+        otlp_endpoint: String, "REPLICAMQ_OTLP_ENDPOINT", "URL";
         /// Whose behaviour applies where ReplicaMQ and ActiveMQ Classic differ: replicamq or activemq; use the same value on every node [default: replicamq]
         compatibility: Mode, "REPLICAMQ_COMPATIBILITY", "MODE";
         /// Whether each message gets the authenticated user name of its sender as JMSXUserID: true or false [default: false]

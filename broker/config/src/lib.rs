@@ -206,6 +206,9 @@ pub struct Config {
     /// A filter that parses.
     pub log: String,
     pub log_format: LogFormat,
+    /// The URL for traces, which is empty if the `OTEL_` variables give it.
+    #[doc(hidden)]
+    pub otlp_endpoint: Option<String>,
     /// The keys from which the other fields were derived.
     pub settings: Settings,
 }

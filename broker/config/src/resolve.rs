@@ -10,6 +10,7 @@ mod links;
 mod locked;
 mod members;
 mod network;
+mod otlp;
 mod paths;
 mod permissions;
 mod ports;
@@ -163,6 +164,7 @@ impl Resolver {
             broker_name: self.keys.broker_name.clone().map(|name| name.0),
             compatibility: self.keys.compatibility.get_or_insert_default().0,
             log: self.filter(&log)?,
+            otlp_endpoint: self.otlp_endpoint()?,
             log_format: *self.keys.log_format.get_or_insert(LogFormat::Text),
             settings: crate::Settings::default(),
         };

@@ -26,6 +26,7 @@ use crate::state::network::Network;
 use crate::state::outbox::{Outbox, Safe};
 use crate::state::queue::feed::{Feed, Lane};
 use crate::state::reached::ReachedLimits;
+use crate::state::spans::Spans;
 use crate::state::statistics::Traffic;
 use crate::state::topic::Topic;
 use crate::state::transaction::Transaction;
@@ -134,6 +135,7 @@ pub struct Broker {
     redeliveries: Redeliveries,
     shared: SharedSubscriptions,
     slow: SlowConsumers,
+    spans: Spans,
     spills: Spills,
     staging: Staging,
     sweeps: Sweeps,

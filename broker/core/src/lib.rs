@@ -126,6 +126,8 @@ pub use state::body::{fingerprint as body_fingerprint, id as body_id};
 pub use state::connection::flow::DiskShortage;
 #[doc(hidden)]
 pub use state::discard::{DiscardReason, Discarded, RemovalReason};
+#[doc(hidden)]
+pub use state::spans::{Span, SpanStage};
 pub use state::transaction::branch::BranchStatus;
 #[doc(hidden)]
 pub use util::surrogates::join_surrogates;

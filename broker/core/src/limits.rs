@@ -173,6 +173,9 @@ pub struct Limits {
     /// Whether a message gets the name of its sender's principal as `JMSXUserID`.
     #[doc(hidden)]
     pub populates_user_id: bool,
+    /// Records spans for messages with a sampled `traceparent`.
+    #[doc(hidden)]
+    pub traces: bool,
     /// Whose behaviour applies where ReplicaMQ and ActiveMQ differ.
     pub compatibility: Compatibility,
     /// Without one, the broker stores no id and does not name itself in advisories.
@@ -253,6 +256,7 @@ impl Default for Limits {
             permissions: Permissions::default(),
             quotas: Quotas::default(),
             populates_user_id: false,
+            traces: false,
             compatibility: Compatibility::default(),
             identity: None,
             time_zone: None,

@@ -4,6 +4,7 @@ pub(crate) mod addresses;
 pub(crate) mod deadline;
 pub(crate) mod free_ports;
 pub(crate) mod gated;
+pub(crate) mod http_client;
 pub(crate) mod identity;
 pub(crate) mod inbox;
 pub(crate) mod incoming;

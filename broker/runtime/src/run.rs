@@ -27,6 +27,7 @@ mod rejoin;
 mod reloads;
 mod site;
 mod size;
+mod spans;
 pub(crate) mod start;
 mod ticker;
 mod without_master;

@@ -64,6 +64,7 @@ use crate::state::outbox::Outbox;
 use crate::state::queue::feed::{Cursors, Durable, Feed, Owner, Queue};
 use crate::state::queue::marks::Marks;
 use crate::state::reached::ReachedLimits;
+use crate::state::spans::Spans;
 use crate::state::statistics::Traffic;
 use crate::state::topic::Topic;
 use crate::state::topic::collection::{Collection, DurableKey};
@@ -337,6 +338,7 @@ impl Broker {
             redeliveries: Redeliveries::default(),
             shared: SharedSubscriptions::default(),
             slow: SlowConsumers::default(),
+            spans: Spans::default(),
             sweeps: Sweeps::default(),
             limits,
         };

@@ -65,6 +65,11 @@ impl Broker {
         self.outbox.owes()
     }
 
+    #[doc(hidden)]
+    pub fn take_spans(&mut self) -> Vec<crate::Span> {
+        self.spans.take()
+    }
+
     /// The batch just taken became this entry of the log.
     pub fn sealed(&mut self, sequence: u64) {
         self.outbox.seal(sequence);
@@ -75,6 +80,9 @@ impl Broker {
     pub fn committed(&mut self, sequence: u64, now_ms: u64, effects: &mut Vec<Effect>) {
         self.now_ms = now_ms;
         self.outbox.commit(sequence);
+        if self.limits.traces {
+            self.spans.committed(self.outbox.committed(), now_ms);
+        }
         while let Some((connection, receipt)) = self.outbox.pop_receipt() {
             effects.push(Effect::Receipt {
                 connection,

@@ -100,6 +100,13 @@ impl Node {
         true
     }
 
+    #[doc(hidden)]
+    pub fn take_spans(&mut self) -> Vec<replicamq_core::Span> {
+        let mut spans = Vec::new();
+        self.with_broker(|broker, _| spans = broker.take_spans());
+        spans
+    }
+
     /// The connections of an open broker that wait for room.
     #[must_use]
     pub fn waiting(&self) -> Vec<WaitingStatus> {

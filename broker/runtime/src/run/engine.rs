@@ -115,6 +115,7 @@ pub(crate) struct Engine {
     pub(super) attempts: Attempts,
     pub(super) disk: DiskWatch,
     pub(super) discards: DiscardLog,
+    pub(super) spans: super::spans::Exporter,
     pub(super) client_audit: ClientAudit,
     pub(super) reminder: Reminder,
     pub(super) repeats: Repeats,

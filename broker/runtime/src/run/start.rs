@@ -266,6 +266,7 @@ impl Process {
             attempts: Attempts::default(),
             disk: DiskWatch::new(backend.free_bytes_min),
             discards: DiscardLog::default(),
+            spans: super::spans::Exporter::start(&self.config),
             reminder: Reminder::default(),
             repeats: Repeats::default(),
             reloads: self.reloads.clone(),

@@ -141,6 +141,10 @@ impl Broker {
         encoded_bytes: usize,
     ) -> Safe {
         self.note_format(format::of(&message));
+        if self.limits.traces {
+            self.spans
+                .storing(&message, self.outbox.number(), self.now_ms);
+        }
         let feed = &mut self.feeds[key];
         let sequence = feed.next;
         feed.next += 1;
@@ -353,6 +357,10 @@ impl Broker {
             ..
         } = publication;
         self.note_format(format::of(message));
+        if self.limits.traces {
+            self.spans
+                .storing(message, self.outbox.number(), self.now_ms);
+        }
         let topic = &mut self.topics[*key];
         let bytes = stored_cost(message, *encoded_bytes) as u64;
         topic.record.bytes += bytes;

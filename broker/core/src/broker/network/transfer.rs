@@ -47,6 +47,10 @@ impl Broker {
         mut delivery: Delivery,
         effects: &mut Vec<Effect>,
     ) {
+        if self.limits.traces {
+            self.spans
+                .delivering(&delivery, to, &self.clients, self.now_ms);
+        }
         let consumer = &self.clients.subscriptions[to];
         self.clients.connections[consumer.connection]
             .delivered

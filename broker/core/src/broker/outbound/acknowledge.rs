@@ -366,6 +366,10 @@ impl Broker {
         acknowledged: Acknowledged,
         reason: RemovalReason,
     ) -> Safe {
+        if self.limits.traces {
+            self.spans
+                .settled(acknowledged.delivery, acknowledged.disposition, self.now_ms);
+        }
         let entry = &acknowledged.entry;
         let removal = Removal::new(reason).by(acknowledged.subscription);
         match (acknowledged.source, acknowledged.disposition) {

@@ -70,6 +70,7 @@ impl Broker {
         self.history
             .trim(&self.limits.policies, now_ms, &mut self.outbox.encoder);
         self.abort_slow(effects);
+        self.spans.end_abandoned(&self.clients, now_ms);
         self.clients.end_standstill(self.now_ms);
         self.wake_starved(effects);
         self.forget_unused(effects);

@@ -1,20 +1,18 @@
 //! Blocking requests to an identity provider. Every URL comes from the configuration or from the provider's metadata.
 
 use std::path::Path;
-use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, anyhow, bail, ensure};
 use replicamq_config::{Issuer, KeyLocation, read_text};
 use replicamq_transport::tls::service::authorities;
 use serde_json::Value;
-use tokio_rustls::rustls::crypto::aws_lc_rs;
 use ureq::http::Response;
-use ureq::tls::{Certificate, TlsConfig};
 use ureq::{Agent, Body};
 
 use super::jwt::Key;
 use crate::auth::sources::Invalid;
+use crate::base::http_client;
 
 /// Discovery and the request for the keys together end before a client's default `connect_timeout`.
 const TIMEOUT: Duration = Duration::from_secs(4);
@@ -102,25 +100,7 @@ fn is_https(url: &str) -> bool {
 }
 
 fn agent(issuer: &Issuer, url: &str) -> anyhow::Result<Agent> {
-    let mut config = Agent::config_builder()
-        .timeout_global(Some(TIMEOUT))
-        .max_redirects(0)
-        .http_status_as_error(false)
-        .user_agent("ReplicaMQ");
-    if Issuer::is_loopback_url(url) {
-        config = config.proxy(None);
-    }
-    if !is_https(url) {
-        return Ok(config.build().new_agent());
-    }
-    let roots = authorities(issuer.tls_ca.as_deref())?;
-    let roots = roots
-        .iter()
-        .map(|der| Certificate::from_der(der).to_owned());
-    let tls = TlsConfig::builder()
-        .root_certs(roots.into())
-        .unversioned_rustls_crypto_provider(Arc::new(aws_lc_rs::default_provider()));
-    Ok(config.tls_config(tls.build()).build().new_agent())
+    http_client::agent(url, issuer.tls_ca.as_deref(), TIMEOUT)
 }
 
 fn get(issuer: &Issuer, url: &str) -> anyhow::Result<String> {

@@ -1,0 +1,34 @@
+//! A blocking HTTP client for the services that the configuration names.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use replicamq_config::Issuer;
+use replicamq_transport::tls::service::authorities;
+use tokio_rustls::rustls::crypto::aws_lc_rs;
+use ureq::Agent;
+use ureq::tls::{Certificate, TlsConfig};
+
+/// Follows no redirects, and trusts the system's CAs unless `ca` names a file.
+pub(crate) fn agent(url: &str, ca: Option<&Path>, timeout: Duration) -> anyhow::Result<Agent> {
+    let mut config = Agent::config_builder()
+        .timeout_global(Some(timeout))
+        .max_redirects(0)
+        .http_status_as_error(false)
+        .user_agent("ReplicaMQ");
+    if Issuer::is_loopback_url(url) {
+        config = config.proxy(None);
+    }
+    if !url.starts_with("https:") {
+        return Ok(config.build().new_agent());
+    }
+    let roots = authorities(ca)?;
+    let roots = roots
+        .iter()
+        .map(|der| Certificate::from_der(der).to_owned());
+    let tls = TlsConfig::builder()
+        .root_certs(roots.into())
+        .unversioned_rustls_crypto_provider(Arc::new(aws_lc_rs::default_provider()));
+    Ok(config.tls_config(tls.build()).build().new_agent())
+}

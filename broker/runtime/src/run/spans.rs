@@ -1,0 +1,216 @@
+//! Exports the core's spans over OTLP/HTTP on other threads. The node loop never waits for them.
+
+use std::path::Path;
+use std::sync::OnceLock;
+use std::sync::mpsc::{SyncSender, sync_channel};
+use std::thread::JoinHandle;
+use std::time::{Duration, UNIX_EPOCH};
+
+use anyhow::Context as _;
+use opentelemetry::KeyValue;
+use opentelemetry::propagation::{Extractor, TextMapPropagator};
+use opentelemetry::trace::{Span as _, SpanBuilder, Status, TraceContextExt, TracerProvider};
+use opentelemetry_http::{Bytes, HttpClient, HttpError, Request, Response};
+use opentelemetry_otlp::{Protocol, SpanExporter, WithExportConfig, WithHttpConfig};
+use opentelemetry_sdk::Resource;
+use opentelemetry_sdk::propagation::TraceContextPropagator;
+use opentelemetry_sdk::trace::{
+    BatchConfigBuilder, BatchSpanProcessor, SdkTracer, SdkTracerProvider,
+};
+use replicamq_config::Config;
+use replicamq_core::{Address, Disposition, Span, SpanStage};
+
+use crate::base::http_client;
+
+/// The spans of so many ticks can wait for the exporting thread.
+const TICKS_MAX: usize = 4;
+/// The SDK's default is too small for one large transaction.
+const QUEUE_SPANS: usize = 16_384;
+const DEFAULT_TIMEOUT_MS: u64 = 10_000;
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
+
+#[derive(Debug)]
+pub(crate) struct Exporter(Option<(SyncSender<Vec<Span>>, JoinHandle<()>)>);
+
+impl Exporter {
+    /// Invalid `OTEL_` variables only turn tracing off, because the platform may have set them.
+    pub(crate) fn start(config: &Config) -> Self {
+        let is = |name, value| variable(name).is_some_and(|it| it.eq_ignore_ascii_case(value));
+        let endpoint = config
+            .otlp_endpoint
+            .as_ref()
+            .filter(|_| !is("SDK_DISABLED", "true") && !is("TRACES_EXPORTER", "none"));
+        let started = endpoint.map(|endpoint| {
+            let (provider, (sender, receiver)) = (
+                provider(endpoint, config)?,
+                sync_channel::<Vec<Span>>(TICKS_MAX),
+            );
+            let export = move || {
+                let tracer = provider.tracer("replicamq");
+                receiver
+                    .into_iter()
+                    .flatten()
+                    .for_each(|span| record(&tracer, span));
+                drop(provider.shutdown_with_timeout(SHUTDOWN_TIMEOUT));
+            };
+            let thread = std::thread::Builder::new()
+                .name("spans".to_owned())
+                .spawn(export)
+                .context("start a thread")?;
+            anyhow::Ok((sender, thread))
+        });
+        Self(started.and_then(|it| {
+            it.inspect_err(|error| tracing::warn!("tracing is off: {error:#}"))
+                .ok()
+        }))
+    }
+
+    /// Drops the spans if the exporting thread is behind.
+    pub(crate) fn export(&self, spans: Vec<Span>) {
+        if let Some((sender, _)) = self.0.as_ref().filter(|_| !spans.is_empty()) {
+            drop(sender.try_send(spans));
+        }
+    }
+}
+
+impl Drop for Exporter {
+    fn drop(&mut self) {
+        if let Some((sender, thread)) = self.0.take() {
+            drop(sender);
+            drop(thread.join());
+        }
+    }
+}
+
+fn variable(name: &str) -> Option<String> {
+    std::env::var(format!("OTEL_{name}"))
+        .ok()
+        .filter(|it| !it.is_empty())
+}
+
+fn exporter_variable(name: &str) -> Option<String> {
+    variable(&format!("EXPORTER_OTLP_TRACES_{name}"))
+        .or_else(|| variable(&format!("EXPORTER_OTLP_{name}")))
+}
+
+fn provider(endpoint: &str, config: &Config) -> anyhow::Result<SdkTracerProvider> {
+    if endpoint.is_empty() && exporter_variable("PROTOCOL").is_some_and(|it| it == "grpc") {
+        anyhow::bail!("OTLP over gRPC is not supported: set otlp_endpoint to the HTTP port");
+    }
+    let exporter = SpanExporter::builder()
+        .with_http()
+        .with_protocol(Protocol::HttpBinary)
+        .with_endpoint(endpoint)
+        .with_http_client(Client::default())
+        .build()?;
+    let mut batches = BatchConfigBuilder::default();
+    if variable("BSP_MAX_QUEUE_SIZE").is_none() {
+        batches = batches.with_max_queue_size(QUEUE_SPANS);
+    }
+    let detected = Resource::builder().build();
+    let defaults = [
+        ("service.name", "replicamq"),
+        ("service.instance.id", &config.node),
+    ]
+    .map(|(key, value)| KeyValue::new(key, value.to_owned()));
+    let is_unset = |it: &KeyValue| {
+        detected
+            .get(&it.key)
+            .is_none_or(|set| set.as_str().starts_with("unknown_service"))
+    };
+    Ok(SdkTracerProvider::builder()
+        .with_resource(
+            Resource::builder()
+                .with_attributes(defaults.into_iter().filter(is_unset))
+                .build(),
+        )
+        .with_span_processor(
+            BatchSpanProcessor::builder(exporter)
+                .with_batch_config(batches.build())
+                .build(),
+        )
+        .build())
+}
+
+struct Headers<'a>(&'a Span);
+
+impl Extractor for Headers<'_> {
+    fn get(&self, key: &str) -> Option<&str> {
+        match key {
+            "traceparent" => Some(&self.0.traceparent),
+            "tracestate" => Some(&self.0.tracestate),
+            _ => None,
+        }
+    }
+
+    fn keys(&self) -> Vec<&str> {
+        vec!["traceparent", "tracestate"]
+    }
+}
+
+fn record(tracer: &SdkTracer, span: Span) {
+    let parent = TraceContextPropagator::new().extract(&Headers(&span));
+    if !parent.has_active_span() {
+        return;
+    }
+    let operation = match span.stage {
+        SpanStage::Store => "store",
+        SpanStage::Wait => "wait",
+        SpanStage::Deliver => "deliver",
+    };
+    let outcome = match span.disposition {
+        None if span.stage != SpanStage::Deliver => "",
+        None => "unacknowledged",
+        Some(Disposition::Accepted) => "acknowledged",
+        Some(Disposition::Released) => "released",
+        Some(Disposition::Expired) => "expired",
+        Some(Disposition::Rejected | Disposition::Poisoned) => "rejected",
+    };
+    let name =
+        Address::parse(&span.destination, usize::MAX).map_or(&*span.destination, |it| it.name);
+    let attributes = [
+        ("messaging.system", "replicamq".to_owned()),
+        ("messaging.operation.name", operation.to_owned()),
+        ("messaging.destination.name", name.to_owned()),
+        ("messaging.message.id", span.message_id),
+        ("messaging.client.id", span.client_id),
+        ("messaging.replicamq.outcome", outcome.to_owned()),
+    ];
+    let attributes = attributes
+        .into_iter()
+        .filter(|(_, value)| !value.is_empty())
+        .map(|(key, value)| KeyValue::new(key, value));
+    let time = |ms| UNIX_EPOCH + Duration::from_millis(ms);
+    let mut recorded = SpanBuilder::from_name(format!("{name} {operation}"))
+        .with_start_time(time(span.start_ms))
+        .with_attributes(attributes)
+        .start_with_context(tracer, &parent);
+    if outcome == "rejected" {
+        recorded.set_status(Status::error("the consumer rejected the message"));
+    }
+    recorded.end_with_timestamp(time(span.end_ms.max(span.start_ms)));
+}
+
+/// Blocks the SDK's own thread. The SDK's default client would add a second HTTP stack to the binary.
+#[derive(Debug, Default)]
+struct Client(OnceLock<anyhow::Result<ureq::Agent>>);
+
+#[tonic::async_trait]
+impl HttpClient for Client {
+    async fn send_bytes(&self, request: Request<Bytes>) -> Result<Response<Bytes>, HttpError> {
+        let agent = self.0.get_or_init(|| {
+            let timeout_ms = exporter_variable("TIMEOUT")
+                .and_then(|it| it.parse().ok())
+                .unwrap_or(DEFAULT_TIMEOUT_MS);
+            let ca = exporter_variable("CERTIFICATE");
+            http_client::agent(
+                &request.uri().to_string(),
+                ca.as_ref().map(Path::new),
+                Duration::from_millis(timeout_ms),
+            )
+        });
+        let agent = agent.as_ref().map_err(|error| format!("{error:#}"))?;
+        let (head, mut body) = agent.run(request.map(Vec::from))?.into_parts();
+        Ok(Response::from_parts(head, body.read_to_vec()?.into()))
+    }
+}
