@@ -211,6 +211,10 @@ sim-resize: ## simulate a cluster that grows and shrinks under faults, with the 
 sim-jms: ## simulate a cluster whose consumers behave like ActiveMQ's Java client, with the same variables as sim
 	@cargo sim --locked -- --exact every_seed_removes_only_what_java_clients_finished
 
+.PHONY: sim-history
+sim-history: ## simulate a cluster whose destinations keep their history, with the same variables as sim
+	@cargo sim --locked -- --exact every_seed_keeps_each_finished_copy_in_history
+
 .PHONY: sim-network
 sim-network: ## simulate a network of two or three clusters under faults, with the same variables as sim
 	@cargo sim --locked -- --exact every_seed_of_a_network_consumes_each_message_once

@@ -13,7 +13,7 @@ use replicamq_simulation::faults::RESIZE_STEPS;
 use replicamq_simulation::pace::Since;
 use replicamq_simulation::plan::{FAULTS, Fault};
 use replicamq_simulation::simulation::{
-    CLUSTER, JMS, NETWORK, Outcome, RESIZING, SITES, Suite, drill,
+    CLUSTER, HISTORY, JMS, NETWORK, Outcome, RESIZING, SITES, Suite, drill,
 };
 use replicamq_simulation::sites::steps::STEPS;
 use replicamq_simulation::slow::{self, Slowness};
@@ -22,6 +22,7 @@ use replicamq_simulation::world::Figures;
 
 /// As many as take a few seconds.
 const SEEDS: u64 = 400;
+const HISTORY_SEEDS: u64 = 60;
 const NETWORK_SEEDS: u64 = 200;
 const RESIZING_SEEDS: u64 = 100;
 const JMS_SEEDS: u64 = 200;
@@ -282,6 +283,13 @@ fn every_seed_removes_only_what_java_clients_finished() {
             jms.failed_commits,
         ];
         assert!(cases.into_iter().all(|count| count > 0), "{jms:?}");
+    }
+}
+
+#[test]
+fn every_seed_keeps_each_finished_copy_in_history() {
+    if let Some(batch) = run_batch(HISTORY, HISTORY_SEEDS).filter(|it| it.seeds >= HISTORY_SEEDS) {
+        assert!(batch.figures.history_checked > 1_000);
     }
 }
 

@@ -7,6 +7,7 @@ mod copies;
 mod cursors;
 pub mod custody;
 mod filled;
+pub mod history;
 mod lease;
 pub mod ledger;
 mod matching;
@@ -59,6 +60,8 @@ pub struct Checkers {
     custody: Option<Box<custody::Custody>>,
     /// Set if the cluster is one of two sites.
     pub(crate) site: Option<History>,
+    /// Set if every destination has history.
+    pub history: Option<history::MessageHistory>,
 }
 
 impl Checkers {
@@ -77,6 +80,7 @@ impl Checkers {
             committed_voters: None,
             ledger: Ledger::new(durables),
             custody: None,
+            history: None,
             site: None,
         }
     }
@@ -241,7 +245,11 @@ impl Checkers {
                 Some(custody) => custody.committed(&self.ledger, sequence, ops),
                 None => self.ledger.committed(sequence, ops),
             };
-            self.note(verdict);
+            let recorded = self
+                .history
+                .as_mut()
+                .map_or(Ok(()), |it| it.committed(ops, self.ledger.durables()));
+            self.note(verdict.and(recorded));
         }
         let sets = machine
             .process

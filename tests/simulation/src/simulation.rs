@@ -3,10 +3,13 @@
 use std::fmt::Write as _;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
+use replicamq_core::Settings;
+
 use crate::bridges::Network;
 use crate::checkers::Violation;
+use crate::checkers::history::MessageHistory;
 use crate::jms::JmsCluster;
-use crate::plan::{Fault, Plan};
+use crate::plan::{Fault, Plan, policies};
 use crate::random::Random;
 use crate::sites::Sites;
 use crate::world::{Figures, World};
@@ -72,6 +75,27 @@ pub fn simulate_jms(seed: u64, text: bool) -> Outcome {
     let mut cluster = JmsCluster::new(seed, text);
     let ended = catch_unwind(AssertUnwindSafe(|| cluster.run()));
     outcome(seed, cluster.into_world(), ended)
+}
+
+/// One cluster whose destinations keep their history.
+pub const HISTORY: Suite = Suite {
+    simulate: simulate_history,
+    target: "sim-history",
+};
+
+fn simulate_history(seed: u64, text: bool) -> Outcome {
+    let mut random = Random::new(seed);
+    let mut plan = Plan::draw(&mut random);
+    plan.broker.policies = policies(&Settings {
+        history_ms: Some(u64::MAX),
+        redeliveries_max: Some(2),
+        ..Settings::default()
+    });
+    let mut world = World::with_plan(plan, random, text);
+    world.checkers.history = Some(MessageHistory::default());
+    let ended = catch_unwind(AssertUnwindSafe(|| world.run()));
+    world.figures.history_checked = world.checkers.history.as_ref().map_or(0, |it| it.checked);
+    outcome(seed, world, ended)
 }
 
 fn run(seed: u64, mut world: World) -> Outcome {

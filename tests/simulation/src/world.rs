@@ -224,6 +224,8 @@ pub struct Figures {
     pub sites: SiteFigures,
     /// What Java clients did.
     pub jms: JmsFigures,
+    /// Deleted messages that the history checker has found in history.
+    pub history_checked: u64,
 }
 
 impl Figures {
@@ -245,6 +247,7 @@ impl Figures {
         self.resizes += other.resizes;
         self.sites += other.sites;
         self.jms += other.jms;
+        self.history_checked += other.history_checked;
     }
 }
 
