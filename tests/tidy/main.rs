@@ -46,7 +46,7 @@ const MAY_DEPEND: &[(&str, &[&str], &[&str])] = &[
     (
         "transport",
         &["config", "panics"],
-        &["rustix", "tokio", "tracing"],
+        &["rustix", "socket2", "tokio", "tracing"],
     ),
     (
         "storage",

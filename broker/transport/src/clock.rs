@@ -2,18 +2,13 @@
 //!
 //! Everything else is told the time, so that it can be tested and simulated.
 
-use std::future::poll_fn;
-use std::io;
-use std::os::fd::OwnedFd;
 use std::sync::OnceLock;
-use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use rustix::time::{
-    ClockId, Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec, clock_gettime,
-    timerfd_create, timerfd_settime,
-};
-use tokio::io::unix::AsyncFd;
+use rustix::time::clock_gettime;
+
+pub use crate::platform::Alarm;
+use crate::platform::UPTIME_CLOCK;
 
 /// The monotonic time now: for deadlines and measurements.
 #[expect(
@@ -28,7 +23,7 @@ pub fn now() -> Instant {
 /// a lease ends then, too.
 pub fn monotonic_ns() -> u64 {
     static START: OnceLock<u64> = OnceLock::new();
-    let now = clock_gettime(ClockId::Boottime);
+    let now = clock_gettime(UPTIME_CLOCK);
     let now_ns = u64::try_from(now.tv_sec * 1_000_000_000 + now.tv_nsec);
     let now_ns = now_ns.expect("it counts from the machine's start");
     now_ns.saturating_sub(*START.get_or_init(|| now_ns))
@@ -47,49 +42,6 @@ pub async fn until(at_ms: Option<u64>) {
             tokio::time::sleep(Duration::from_millis(wait_ms)).await;
         }
         None => std::future::pending().await,
-    }
-}
-
-/// For waits of less than the milliseconds that the runtime's timers count.
-#[derive(Debug)]
-pub struct Alarm(AsyncFd<OwnedFd>);
-
-impl Alarm {
-    #[expect(
-        deprecated,
-        reason = "unsound only with a type whose file may be closed, which an `OwnedFd` keeps open"
-    )]
-    pub fn new() -> io::Result<Self> {
-        let timer = timerfd_create(TimerfdClockId::Monotonic, TimerfdFlags::NONBLOCK)?;
-        Ok(Self(AsyncFd::new(timer)?))
-    }
-
-    /// Rings once after this, and not when it was to ring before; zero: not at all.
-    pub fn set(&self, after: Duration) -> io::Result<()> {
-        let once = Itimerspec {
-            it_interval: Timespec::default(),
-            it_value: after.try_into().map_err(io::Error::other)?,
-        };
-        timerfd_settime(&self.0, TimerfdTimerFlags::empty(), &once)?;
-        Ok(())
-    }
-
-    /// Waits until it rings. Cancelled, it still does.
-    pub async fn rings(&self) -> io::Result<()> {
-        poll_fn(|context| self.poll_rings(context)).await
-    }
-
-    /// Polls [`Self::rings`].
-    #[doc(hidden)]
-    pub fn poll_rings(&self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        loop {
-            let mut ready = ready!(self.0.poll_read_ready(context))?;
-            let read = |timer: &AsyncFd<OwnedFd>| Ok(rustix::io::read(timer, &mut [0; 8])?);
-            if let Ok(rang) = ready.try_io(read) {
-                ready.clear_ready();
-                return Poll::Ready(rang.map(drop));
-            }
-        }
     }
 }
 

@@ -2,6 +2,7 @@
 #![doc(hidden)]
 
 pub mod clock;
+pub mod platform;
 pub mod proxy;
 pub mod renewed;
 pub mod stream;

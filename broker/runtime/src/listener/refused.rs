@@ -10,7 +10,7 @@ use bytes::BytesMut;
 use futures::FutureExt;
 use replicamq_panics::{Scope, contain};
 use replicamq_protocols::websocket::Refusal;
-use rustix::net::SendFlags;
+use replicamq_transport::platform::SEND_NOW;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
@@ -61,8 +61,7 @@ impl Refused {
             self.untold = 0;
             self.tell_at_ms = now_ms + TELL_EVERY_MS;
         }
-        let flags = SendFlags::DONTWAIT | SendFlags::NOSIGNAL;
-        let told = rustix::net::send(&stream, &self.last_word(why), flags);
+        let told = rustix::net::send(&stream, &self.last_word(why), SEND_NOW);
         // One that is gone already needs no farewell.
         if told.is_ok() && self.leaving.len() < LEAVING_MAX {
             self.leaving

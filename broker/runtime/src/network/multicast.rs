@@ -6,7 +6,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use replicamq_config::{Announcement, Endpoint, Interface, Multicast, NetworkConnector};
-use replicamq_transport::clock;
+use replicamq_transport::{clock, platform};
 use socket2::{Domain, InterfaceIndexOrAddress, Socket, Type};
 use tokio::net::UdpSocket;
 use tokio::sync::watch;
@@ -107,13 +107,13 @@ fn join(group: &Multicast) -> io::Result<UdpSocket> {
     let socket = socket()?;
     // Other brokers and clients on this machine listen on the same port.
     socket.set_reuse_address(true)?;
-    socket.set_multicast_all_v4(false)?;
+    platform::receive_only_joined_groups(&socket)?;
     // Bound to the group's address, the socket receives no unicast datagrams.
     socket.bind(&SocketAddr::V4(group.address).into())?;
     let interface = match &group.interface {
         Some(Interface::Address(address)) => InterfaceIndexOrAddress::Address(*address),
         Some(Interface::Name(name)) => {
-            InterfaceIndexOrAddress::Index(rustix::net::netdevice::name_to_index(&socket, name)?)
+            InterfaceIndexOrAddress::Index(platform::interface_index(&socket, name)?)
         }
         None => InterfaceIndexOrAddress::Address(Ipv4Addr::UNSPECIFIED),
     };

@@ -9,7 +9,8 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
+use replicamq_transport::platform::ProcessHandle;
+use rustix::process::{Pid, Signal};
 use tokio::process::{Child, Command};
 
 use super::{DrillNode, Fault};
@@ -136,12 +137,14 @@ impl Process {
         let pid = self
             .pid()
             .with_context(|| format!("the node for {name} is not running"))?;
-        let handle = pidfd_open(pid, PidfdFlags::empty()).context("open the process of a node")?;
+        let handle = ProcessHandle::open(pid).context("open the process of a node")?;
         // Between reading and opening the number may have passed to another process.
         if self.pid() != Some(pid) {
             bail!("the node for {name} exited unexpectedly");
         }
-        pidfd_send_signal(handle, signal).with_context(|| format!("signal the node for {name}"))
+        handle
+            .signal(signal)
+            .with_context(|| format!("signal the node for {name}"))
     }
 
     /// Returns when it has ended.
