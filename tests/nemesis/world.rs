@@ -1,5 +1,6 @@
 //! A cluster on hosts of its own under load, and what is done to it.
 
+use std::env::consts::ARCH;
 use std::fs;
 use std::path::Path;
 use std::time::Duration;
@@ -34,7 +35,9 @@ const BALLAST_COUNT: u64 = 8;
 const BALLAST_BYTES: usize = 1 << 20;
 
 /// Moves the clock of a process: where distributions put it.
-const FAKETIME: &str = "/usr/lib/x86_64-linux-gnu/faketime/libfaketimeMT.so.1";
+fn faketime() -> String {
+    format!("/usr/lib/{ARCH}-linux-gnu/faketime/libfaketimeMT.so.1")
+}
 
 /// Seconds by which a clock jumps, one after another.
 const JUMPS: [&str; 4] = ["+3600", "-7200", "+86400000", "-86400"];
@@ -165,8 +168,8 @@ impl World {
                 }
                 Err(why) => Some(format!("the kernel cannot limit a link's rate: {why}")),
             },
-            Kind::JumpClocks if !Path::new(FAKETIME).exists() => {
-                Some(format!("there is no {FAKETIME} (package libfaketime)"))
+            Kind::JumpClocks if !Path::new(&faketime()).exists() => {
+                Some(format!("there is no {} (package libfaketime)", faketime()))
             }
             _ => None,
         }
@@ -435,8 +438,9 @@ impl World {
         let path = file.to_str().expect("our own names are text").to_owned();
         fs::write(&file, "+0").expect("there is room for a line");
         self.stop(index);
+        let library = faketime();
         let variables = [
-            ("LD_PRELOAD", FAKETIME),
+            ("LD_PRELOAD", library.as_str()),
             ("DONT_FAKE_MONOTONIC", "1"),
             ("FAKETIME_TIMESTAMP_FILE", &path),
             ("FAKETIME_NO_CACHE", "1"),
