@@ -2,6 +2,7 @@
 #![expect(clippy::doc_markdown, reason = "these comments are what --help prints")]
 
 mod generate;
+mod help;
 #[cfg(test)]
 mod reference;
 
@@ -41,11 +42,11 @@ struct Cli {
 
 const EXAMPLES: &str = "\
 Examples:
-  replicamq serve                                   # start a standalone broker: JMS on 61616, STOMP on 61613
+  replicamq serve                                   # start a standalone broker
   replicamq send /queue/orders 'first order'        # send a message
   replicamq receive /queue/orders                   # receive it
   replicamq serve --config /etc/replicamq/node.toml # start a cluster node
-  replicamq status --node 127.0.0.1:8161            # show the master and the state of each replica
+  replicamq status --node 127.0.0.1:8161            # show the master and its replicas
 
 For help on a command, add --help: replicamq send --help";
 
@@ -138,7 +139,9 @@ pub(crate) struct ServeArgs {
 
 /// Reads the command line and does what it says.
 pub(crate) fn dispatch() -> anyhow::Result<ExitCode> {
-    let matches = parse()?;
+    let Some(matches) = parse()? else {
+        return Ok(ExitCode::SUCCESS);
+    };
     let cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     let (_, matches) = matches.subcommand().expect("clap requires one");
     match cli.command {
@@ -189,14 +192,25 @@ pub(crate) fn dispatch() -> anyhow::Result<ExitCode> {
 }
 
 /// The first pass finds the saved context, and the second has its options as defaults.
-fn parse() -> anyhow::Result<ArgMatches> {
+/// Returns `None` after it has printed help.
+fn parse() -> anyhow::Result<Option<ArgMatches>> {
     let parse = |command: clap::Command| {
         let matches = command.try_get_matches();
         matches.unwrap_or_else(|error| without_secrets(error).exit())
     };
-    let command = with_free_text(Cli::command());
+    let command = help::grouped(with_free_text(Cli::command()));
+    if let Some(serve) = command.find_subcommand("serve")
+        && std::env::args_os().skip(1).eq(["serve", "-h"])
+    {
+        let summary = help::serve_summary(serve).render_help().to_string();
+        summary
+            .lines()
+            .try_for_each(terminal::line)
+            .map_err(terminal::Output)?;
+        return Ok(None);
+    }
     let given = parse(command.clone());
-    Ok(parse(with_context(command, &given)?))
+    Ok(Some(parse(with_context(command, &given)?)))
 }
 
 /// Lets a secret, a selector or a search text start with `-`, in the options of all subcommands.
