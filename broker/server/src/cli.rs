@@ -34,11 +34,17 @@ use crate::{
 
 /// A replicated message broker that keeps its messages when a node fails.
 #[derive(Debug, Parser)]
-#[command(name = "replicamq", version, arg_required_else_help = true, after_help = EXAMPLES)]
+#[command(name = "replicamq", version = VERSION, arg_required_else_help = true, after_help = EXAMPLES)]
 struct Cli {
     #[command(subcommand)]
     command: Command,
 }
+
+/// `deploy/dist` supplies a version that includes the commit.
+const VERSION: &str = match option_env!("REPLICAMQ_BUILD_VERSION") {
+    Some(version) => version,
+    None => env!("CARGO_PKG_VERSION"),
+};
 
 const EXAMPLES: &str = "\
 Examples:
