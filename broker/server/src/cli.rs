@@ -204,7 +204,7 @@ fn parse() -> anyhow::Result<Option<ArgMatches>> {
         let matches = command.try_get_matches();
         matches.unwrap_or_else(|error| without_secrets(error).exit())
     };
-    let command = help::grouped(with_free_text(Cli::command()));
+    let command = help::grouped(with_free_text(Cli::command())).mut_subcommands(help::with_aliases);
     if let Some(serve) = command.find_subcommand("serve")
         && std::env::args_os().skip(1).eq(["serve", "-h"])
     {
@@ -347,6 +347,7 @@ mod tests {
             ("status --security-token", "security_token"),
             ("queue browse a --user admin --password", "password"),
             ("send /queue/a --login shop --passcode", "passcode"),
+            ("send /queue/a --user shop --password", "passcode"),
             ("queue browse a --selector", "selector"),
             ("connection list --search", "search"),
         ] {

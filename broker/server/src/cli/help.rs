@@ -55,6 +55,21 @@ pub(super) fn grouped(cli: Command) -> Command {
     cli.help_template(lines.join("\n"))
 }
 
+/// Lists a command's aliases in its `--help`, above the examples.
+pub(super) fn with_aliases(command: Command) -> Command {
+    let mut lines = Vec::new();
+    for option in command.get_arguments() {
+        let name = option.get_long().unwrap_or_default();
+        let aliases = option.get_aliases().unwrap_or_default().into_iter();
+        lines.extend(aliases.map(|alias| format!("      --{alias:15}Same as --{name}\n")));
+    }
+    if lines.is_empty() {
+        return command;
+    }
+    let examples = command.get_after_help().cloned().unwrap_or_default();
+    command.after_long_help(format!("Aliases:\n{}\n{examples}", lines.concat()))
+}
+
 /// `serve` with only its most common options, for display.
 pub(super) fn serve_summary(serve: &Command) -> Command {
     let options = SERVE_SUMMARY.iter().filter_map(|(id, help)| {

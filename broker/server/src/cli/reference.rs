@@ -37,7 +37,7 @@ const SHARED_OPTIONS: &[SharedOptions] = &[
     SharedOptions {
         heading: "Client connection options",
         command: "send",
-        flags: "broker config context login passcode passcode-file client-id heart-beat connect-timeout tls-ca tls-certificate tls-key",
+        flags: "broker config context user password password-file client-id heart-beat connect-timeout tls-ca tls-certificate tls-key",
     },
     SharedOptions {
         heading: "ZooKeeper options",

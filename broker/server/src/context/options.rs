@@ -170,6 +170,15 @@ pub(super) fn check(options: &Options) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// An option's name in a context, which holds one login for admin commands and one for client commands.
+fn saved_name(argument: &Arg) -> Option<&str> {
+    match argument.get_id().as_str() {
+        id @ ("login" | "passcode") => Some(id),
+        "passcode_file" => Some("passcode-file"),
+        _ => argument.get_long(),
+    }
+}
+
 /// Gives the subcommand that `matches` selects the options of its context as defaults.
 pub(crate) fn with_context(mut command: Command, matches: &ArgMatches) -> anyhow::Result<Command> {
     // A command such as `user` declares the options for all its subcommands.
@@ -186,7 +195,7 @@ pub(crate) fn with_context(mut command: Command, matches: &ArgMatches) -> anyhow
         .get_arguments()
         .filter_map(|one| {
             Some((
-                one.get_long()?.to_owned(),
+                saved_name(one)?.to_owned(),
                 matches.value_source(one.get_id().as_str()),
             ))
         })
@@ -231,7 +240,7 @@ pub(crate) fn with_context(mut command: Command, matches: &ArgMatches) -> anyhow
         if argument.get_long().is_some_and(ignores_variable) {
             argument = argument.env(None);
         }
-        match argument.get_long().and_then(|flag| options.remove(flag)) {
+        match saved_name(&argument).and_then(|flag| options.remove(flag)) {
             // clap takes only static defaults.
             Some(value) => argument.default_value(&*value.leak()),
             None => argument,

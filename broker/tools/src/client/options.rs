@@ -33,12 +33,18 @@ pub struct ClientOptions {
     _context: ContextArg,
 
     /// User name
-    #[arg(long, value_name = "NAME", help_heading = "Connection")]
+    #[arg(
+        long = "user",
+        alias = "login",
+        value_name = "NAME",
+        help_heading = "Connection"
+    )]
     pub login: Option<String>,
 
     /// Password
     #[arg(
-        long,
+        long = "password",
+        alias = "passcode",
         env = "REPLICAMQ_PASSCODE",
         hide_env_values = true,
         value_name = "SECRET",
@@ -48,7 +54,8 @@ pub struct ClientOptions {
 
     /// A file that holds the password
     #[arg(
-        long,
+        long = "password-file",
+        alias = "passcode-file",
         value_name = "FILE",
         conflicts_with = "passcode",
         help_heading = "Connection"
@@ -101,7 +108,7 @@ pub struct ClientOptions {
 }
 
 impl ClientOptions {
-    /// Fills in the options that `--config` and `--passcode-file` stand for. A command calls this first.
+    /// Fills in the options that `--config` and `--password-file` stand for. A command calls this first.
     pub(crate) async fn resolve(&mut self) -> anyhow::Result<()> {
         if let Some(path) = &self.passcode_file {
             self.passcode = Some(config::read_secret_file(path)?.reveal().to_owned());
