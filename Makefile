@@ -77,11 +77,11 @@ test test-long test-compiled test-jms-py test-jms-py-long test-stomp test-jms-cl
 # The default depends on the core count, so the suites choose, and together cover both forms on any machine.
 test-stomp test-stores-py test-jms-sql test-site: export REPLICAMQ_IO_THREADS ?= 0
 test-admin test-admin-long test-network test-protocols test-memory test-site-long: export REPLICAMQ_IO_THREADS ?= 2
-bench instructions nemesis soak figures-failover figures-mass-events: BIN = $(RELEASE_BIN)
+bench instructions nemesis soak figures-failover figures-history figures-mass-events: BIN = $(RELEASE_BIN)
 test-install: REPLICAMQ_BIN = $(DIST_BIN)
 demo cluster-up bench: DEPS = $(or $(filter shared postgres mariadb,$(patsubst journal,postgres,$(LOCAL_STORE))),demo)
 demo-network demo-standby: DEPS = demo
-test-kubernetes soak test-jms figures-stores figures-kubernetes figures-failover figures-mass-events figures-budget: DEPS = tests
+test-kubernetes soak test-jms figures-stores figures-kubernetes figures-failover figures-history figures-mass-events figures-budget: DEPS = tests
 benchmarks figures-jms figures-protocols: DEPS = figures
 check: DEPS = lint
 instructions: DEPS = instructions
@@ -530,6 +530,10 @@ figures-failover: deps build ## the recovery times of 2,000 clients, and a Sprin
 .PHONY: figures-mass-events
 figures-mass-events: deps build ## the cost of up to a million redeliveries, due jobs or expiries at once (BENCH="--postgres --only schedule")
 	@$(PYTHON) tests/benchmarks/mass_events $(BENCH)
+
+.PHONY: figures-history
+figures-history: deps build ## the cost of history and tracing, and the time of a look-up (BENCH="--entries 100000")
+	@$(PYTHON) tests/benchmarks/history $(BENCH)
 
 .PHONY: figures-protocols
 figures-protocols: deps dist ## the AMQP and MQTT figures of docs/benchmarks.md, against RabbitMQ, Mosquitto and ActiveMQ (five minutes)
