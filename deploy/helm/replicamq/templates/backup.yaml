@@ -39,6 +39,10 @@ spec:
   schedule: {{ quote $settings.schedule }}
   timeZone: {{ quote $settings.timeZone }}
   concurrencyPolicy: Forbid
+  {{- if .Values.restore.claim }}
+  # A new backup could displace the one that is being restored.
+  suspend: true
+  {{- end }}
   jobTemplate:
     spec:
       activeDeadlineSeconds: {{ int $settings.deadlineSeconds }}
@@ -52,8 +56,11 @@ metadata:
   {{- include "replicamq.metadata" (list . "-backup" "backup") | nindent 2 }}
   annotations:
     helm.sh/resource-policy: keep
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
+    kustomize.toolkit.fluxcd.io/prune: disabled
 spec:
   {{- (include "replicamq.claim" $settings | fromYamlArray | first).spec | toYaml | nindent 2 }}
+{{- if ne .Values.restore.claim (print (include "replicamq.fullname" .) "-backup") }}
 ---
 # Most storage classes bind a claim only when a pod uses it, so `helm --wait` would otherwise wait for the first backup.
 # A Job's pod cannot change, so its checksum is part of the name.
@@ -65,5 +72,6 @@ metadata:
 spec:
   template:
     {{- $pod | nindent 4 }}
+{{- end }}
 {{- end }}
 {{- end }}
