@@ -12,6 +12,8 @@ image:
   tag: ""  # the chart's appVersion
   pullPolicy: IfNotPresent
 imagePullSecrets: []
+# Replaces docker.io in the names of all images, such as registry.example.com/hub.
+imageMirror: ""
 
 # Replaces RELEASE-replicamq in the names of all objects. Pod names are node names, so it cannot change later.
 fullnameOverride: ""
@@ -158,7 +160,7 @@ zookeeper:
   # 1, 3 or 5. It cannot change later.
   replicaCount: 3
   image:
-    repository: zookeeper
+    repository: docker.io/library/zookeeper
     tag: "3.9.4"
     pullPolicy: IfNotPresent
   jvmFlags: -XX:+UseSerialGC -XX:TieredStopAtLevel=1
@@ -180,8 +182,8 @@ zookeeper:
 proxy:
   replicaCount: 2
   image:
-    repository: haproxy
-    tag: "3.2"
+    repository: docker.io/library/haproxy
+    tag: "3.2.19"
     pullPolicy: IfNotPresent
   # For each pod. A connection takes two open files, and 32 KiB of buffers while it is busy.
   maxConnections: 8000

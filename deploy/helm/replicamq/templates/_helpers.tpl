@@ -88,7 +88,9 @@ The enabled connectors, as a YAML array. Brokers and the proxy accept clients on
 {{/* (list $ IMAGE-VALUES): the fields that every container has. */}}
 {{- define "replicamq.container" -}}
 {{- $image := last . -}}
-image: {{ printf "%s:%v" $image.repository ($image.tag | default (first .).Chart.AppVersion) | quote }}
+{{- $registry := (first .).Values.imageMirror | default "docker.io" | trimSuffix "/" -}}
+{{- $repository := regexReplaceAllLiteral "^docker\\.io/" $image.repository (print $registry "/") -}}
+image: {{ printf "%s:%v" $repository ($image.tag | default (first .).Chart.AppVersion) | quote }}
 imagePullPolicy: {{ $image.pullPolicy }}
 terminationMessagePolicy: FallbackToLogsOnError
 securityContext:
