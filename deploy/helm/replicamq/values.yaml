@@ -21,6 +21,10 @@ clusterDomain: cluster.local
 # Set this if the pods' primary addresses are IPv6.
 ipv6: false
 
+# Added to every object and pod. Volume claims take `persistence.labels` instead.
+commonLabels: {}
+commonAnnotations: {}
+
 auth:
   # A Secret to use instead of the generated FULLNAME-auth. Its keys are token, admin-password, monitor-password, test-password,
   # zk-password (replicated mode), and user-NAME for each user below who has no Secret of their own.
@@ -102,6 +106,7 @@ tls:
 persistence:
   size: 20Gi
   storageClass: ""  # the cluster's default
+  labels: {}
 
 # The memory limit sets connection_bytes_max (1/4), memory_bytes_max and mqtt_retained_bytes_max (1/8 each), unless `config` does.
 resources:
@@ -120,6 +125,8 @@ priorityClassName: ""
 affinity: {}
 podAnnotations: {}
 podLabels: {}
+serviceAccountName: ""  # an existing account
+initContainers: []
 extraEnv: []
 extraVolumes: []
 extraVolumeMounts: []
@@ -167,6 +174,7 @@ zookeeper:
   persistence:
     size: 2Gi
     storageClass: ""
+    labels: {}
   # The heap is half of the memory limit.
   resources:
     requests: {cpu: 50m, memory: 384Mi}
@@ -237,6 +245,9 @@ tools:
   resources:
     requests: {cpu: 10m, memory: 32Mi}
     limits: {memory: 256Mi}
+  # For example, to keep a service mesh's sidecar out of the Jobs.
+  podAnnotations: {}
+  podLabels: {}
 
 networkPolicy:
   enabled: true

@@ -25,13 +25,24 @@ app.kubernetes.io/managed-by: {{ $.Release.Service }}
 helm.sh/chart: {{ printf "%s-%s" $.Chart.Name $.Chart.Version | replace "+" "_" }}
 {{- end }}
 
-{{/* (list $ NAME-SUFFIX COMPONENT) */}}
+{{/* (list $ NAME-SUFFIX COMPONENT [ANNOTATIONS]) */}}
 {{- define "replicamq.metadata" -}}
 {{- $ := first . -}}
+{{- $labels := include "replicamq.labels" (list $ (index . 2)) | fromYaml -}}
 name: {{ include "replicamq.fullname" $ }}{{ index . 1 }}
 namespace: {{ $.Release.Namespace | quote }}
+{{ include "replicamq.withCommon" (list $ $labels (slice . 3 | first)) }}
+{{- end }}
+
+{{/* (list $ LABELS ANNOTATIONS): both fields, with the common entries that they do not set themselves. */}}
+{{- define "replicamq.withCommon" -}}
+{{- $values := (first .).Values -}}
 labels:
-  {{- include "replicamq.labels" (list $ (last .)) | nindent 2 }}
+  {{- merge (dict) (index . 1) ($values.commonLabels | default dict) | toYaml | nindent 2 }}
+{{- with merge (dict) (last . | default dict) ($values.commonAnnotations | default dict) }}
+annotations:
+  {{- toYaml . | nindent 2 }}
+{{- end }}
 {{- end }}
 
 {{- define "replicamq.brokerCount" -}}
@@ -122,12 +133,16 @@ imagePullSecrets: {{ toJson . }}
 {{- end }}
 {{- end }}
 
-{{/* (list $ COMPONENT CHECKSUM COMPONENT-VALUES): the metadata of a pod that restarts when the checksum changes. */}}
+{{/* (list $ COMPONENT CHECKSUM COMPONENT-VALUES): the metadata of a pod, which restarts if it has a checksum that changes. */}}
 {{- define "replicamq.podMetadata" -}}
-labels:
-  {{- merge (include "replicamq.selector" (slice . 0 2) | fromYaml) ((last .).podLabels | default dict) | toYaml | nindent 2 }}
-annotations:
-  {{- merge (dict "checksum/config" (index . 2)) ((last .).podAnnotations | default dict) | toYaml | nindent 2 }}
+{{- $labels := merge (include "replicamq.selector" (slice . 0 2) | fromYaml) ((last .).podLabels | default dict) -}}
+{{- $annotations := deepCopy ((last .).podAnnotations | default dict) -}}
+{{- with index . 2 }}{{ $_ := set $annotations "checksum/config" . }}{{ end -}}
+{{- if has (index . 1) (list "broker" "zookeeper" "hook") -}}
+{{- /* `data` is a local volume only with mode=sql, where it holds no messages. */ -}}
+{{- $_ := merge $annotations (dict "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes" "tmp,data") -}}
+{{- end -}}
+{{- include "replicamq.withCommon" (list (first .) $labels $annotations) -}}
 {{- end }}
 
 {{/* (list $ COMPONENT COMPONENT-VALUES): spreads a component's pods over nodes and zones. */}}
@@ -158,6 +173,9 @@ topologySpreadConstraints:
   kind: PersistentVolumeClaim
   metadata:
     name: data
+    {{- with .labels }}
+    labels: {{ toJson . }}
+    {{- end }}
   spec:
     accessModes: [ReadWriteOnce]
     {{- with .storageClass }}

@@ -1,12 +1,11 @@
 {{/* Fragments for the Jobs and the controller. */}}
 
-{{/* (list EVENTS WEIGHT) */}}
+{{/* (list EVENTS WEIGHT): a hook's annotations. */}}
 {{- define "replicamq.hook" -}}
-annotations:
-  helm.sh/hook: {{ first . }}
-  helm.sh/hook-weight: {{ last . | quote }}
-  helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
-  helm.sh/hook-output-log-policy: hook-failed
+helm.sh/hook: {{ first . }}
+helm.sh/hook-weight: {{ last . | quote }}
+helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+helm.sh/hook-output-log-policy: hook-failed
 {{- end }}
 
 {{/* (list $ METADATA RULES): a ServiceAccount with its Role. */}}
@@ -51,8 +50,7 @@ activeDeadlineSeconds: {{ int .Values.tools.timeoutSeconds }}
 ttlSecondsAfterFinished: 3600
 template:
   metadata:
-    labels:
-      {{- include "replicamq.selector" (list . "hook") | nindent 6 }}
+    {{- include "replicamq.podMetadata" (list . "hook" "" .Values.tools) | nindent 4 }}
   spec:
     {{- include "replicamq.toolPod" . | nindent 4 }}
     restartPolicy: Never

@@ -2,8 +2,7 @@
 {{- define "replicamq.backupPod" -}}
 {{- $ := first . -}}
 metadata:
-  labels:
-    {{- include "replicamq.selector" (list $ "backup") | nindent 4 }}
+  {{- include "replicamq.podMetadata" (list $ "backup" "" $.Values.tools) | nindent 2 }}
 spec:
   {{- include "replicamq.toolPod" $ | nindent 2 }}
   automountServiceAccountToken: false
@@ -24,6 +23,12 @@ spec:
     - name: backups
       persistentVolumeClaim:
         claimName: {{ $.Values.backup.existingClaim | default (print (include "replicamq.fullname" $) "-backup") | quote }}
+{{- end }}
+
+{{- define "replicamq.neverDelete" -}}
+helm.sh/resource-policy: keep
+argocd.argoproj.io/sync-options: Prune=false,Delete=false
+kustomize.toolkit.fluxcd.io/prune: disabled
 {{- end }}
 
 {{- $settings := .Values.backup }}
@@ -53,11 +58,7 @@ spec:
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
-  {{- include "replicamq.metadata" (list . "-backup" "backup") | nindent 2 }}
-  annotations:
-    helm.sh/resource-policy: keep
-    argocd.argoproj.io/sync-options: Prune=false,Delete=false
-    kustomize.toolkit.fluxcd.io/prune: disabled
+  {{- include "replicamq.metadata" (list . "-backup" "backup" (include "replicamq.neverDelete" . | fromYaml)) | nindent 2 }}
 spec:
   {{- (include "replicamq.claim" $settings | fromYamlArray | first).spec | toYaml | nindent 2 }}
 {{- if ne .Values.restore.claim (print (include "replicamq.fullname" .) "-backup") }}

@@ -11,9 +11,7 @@ data:
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  {{- include "replicamq.metadata" (list . "" "broker") | nindent 2 }}
-  annotations:
-    replicamq/mode: {{ .Values.mode }}
+  {{- include "replicamq.metadata" (list . "" "broker" (dict "replicamq/mode" .Values.mode)) | nindent 2 }}
 spec:
   replicas: {{ include "replicamq.brokerCount" . }}
   serviceName: {{ $name }}-headless
@@ -41,9 +39,17 @@ spec:
       # Full names resolve in one query, without the search domains.
       dnsConfig:
         options: [{name: ndots, value: "3"}]
-      {{- if .Values.restore.claim }}
+      {{- with .Values.serviceAccountName }}
+      serviceAccountName: {{ quote . }}
+      {{- end }}
+      {{- if or .Values.initContainers .Values.restore.claim }}
       initContainers:
+        {{- range .Values.initContainers }}
+        - {{ toJson . }}
+        {{- end }}
+        {{- if .Values.restore.claim }}
         {{- include "replicamq.restoreContainer" . | nindent 8 }}
+        {{- end }}
       {{- end }}
       containers:
         - name: broker

@@ -33,8 +33,7 @@ spec:
       {{- include "replicamq.selector" (list . "rollout") | nindent 6 }}
   template:
     metadata:
-      labels:
-        {{- include "replicamq.selector" (list . "rollout") | nindent 8 }}
+      {{- include "replicamq.podMetadata" (list . "rollout" "" .Values.tools) | nindent 6 }}
     spec:
       {{- include "replicamq.toolPod" . | nindent 6 }}
       serviceAccountName: {{ $name }}-rollout

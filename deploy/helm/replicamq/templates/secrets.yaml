@@ -21,6 +21,9 @@ The Secrets are not part of the release, so they outlive it like the volume clai
         args:
           # Not app.kubernetes.io/instance, with which Argo CD would prune the Secrets.
           - --label=replicamq/release={{ $.Release.Name }}
+          {{- range $key, $value := omit ($.Values.commonLabels | default dict) "app.kubernetes.io/instance" }}
+          - {{ printf "--label=%s=%s" $key $value | quote }}
+          {{- end }}
           {{- range last . }}
           - {{ printf "--random=%s-auth/%s" $name . | quote }}
           {{- end }}
@@ -41,15 +44,14 @@ The Secrets are not part of the release, so they outlive it like the volume clai
 {{- $rules := include "replicamq.secretRules" . }}
 
 {{- if or $keys (include "replicamq.generatesCertificate" .) }}
-{{- $metadata := include "replicamq.metadata" (list . "-secrets" "hook") }}
 {{- $events := "pre-install,pre-upgrade" }}
-{{ include "replicamq.account" (list . (print $metadata "\n" (include "replicamq.hook" (list $events -2))) $rules) }}
+{{- $metadata := include "replicamq.metadata" (list . "-secrets" "hook" (include "replicamq.hook" (list $events -2) | fromYaml)) }}
+{{ include "replicamq.account" (list . $metadata $rules) }}
 ---
 apiVersion: batch/v1
 kind: Job
 metadata:
-  {{- $metadata | nindent 2 }}
-  {{- include "replicamq.hook" (list $events -1) | nindent 2 }}
+  {{- include "replicamq.metadata" (list . "-secrets" "hook" (include "replicamq.hook" (list $events -1) | fromYaml)) | nindent 2 }}
 spec:
   {{- include "replicamq.secretJob" (list . "-secrets" $keys) | nindent 2 }}
 {{- end }}

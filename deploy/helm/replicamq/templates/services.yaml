@@ -5,8 +5,7 @@
 apiVersion: v1
 kind: Service
 metadata:
-  {{- include "replicamq.metadata" (list . "" "clients") | nindent 2 }}
-  annotations: {{ toJson .Values.service.annotations }}
+  {{- include "replicamq.metadata" (list . "" "clients" .Values.service.annotations) | nindent 2 }}
 spec:
   selector:
     {{- include "replicamq.selector" (list . $entrance) | nindent 4 }}
@@ -20,8 +19,7 @@ spec:
 apiVersion: v1
 kind: Service
 metadata:
-  {{- include "replicamq.metadata" (list $ "-external" "clients") | nindent 2 }}
-  annotations: {{ toJson .annotations }}
+  {{- include "replicamq.metadata" (list $ "-external" "clients" .annotations) | nindent 2 }}
 spec:
   type: {{ .type }}
   externalTrafficPolicy: {{ .externalTrafficPolicy }}

@@ -4,8 +4,7 @@
 apiVersion: v1
 kind: Service
 metadata:
-  {{- include "replicamq.metadata" (list $ "-site" "site") | nindent 2 }}
-  annotations: {{ .annotations | default dict | toJson }}
+  {{- include "replicamq.metadata" (list $ "-site" "site" .annotations) | nindent 2 }}
 spec:
   type: {{ .type }}
   {{- with .loadBalancerClass }}

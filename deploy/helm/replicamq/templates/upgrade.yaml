@@ -6,8 +6,7 @@
 apiVersion: v1
 kind: Secret
 metadata:
-  {{- include "replicamq.metadata" (list . "-config-next" "hook") | nindent 2 }}
-  {{- include "replicamq.hook" (list $steps.prepare -2) | nindent 2 }}
+  {{- include "replicamq.metadata" (list . "-config-next" "hook" (include "replicamq.hook" (list $steps.prepare -2) | fromYaml)) | nindent 2 }}
 data:
   {{- include "replicamq.configData" . | nindent 2 }}
 {{- range $step, $events := $steps }}
@@ -16,8 +15,7 @@ data:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  {{- include "replicamq.metadata" (list $ (print "-" $step) "hook") | nindent 2 }}
-  {{- include "replicamq.hook" (list $events 0) | nindent 2 }}
+  {{- include "replicamq.metadata" (list $ (print "-" $step) "hook" (include "replicamq.hook" (list $events 0) | fromYaml)) | nindent 2 }}
 spec:
   {{- include "replicamq.job" $ | nindent 2 }}
       {{- if $isLast }}

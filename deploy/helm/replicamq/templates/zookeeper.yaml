@@ -50,9 +50,7 @@ spec:
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  {{- include "replicamq.metadata" (list . "-zookeeper" "zookeeper") | nindent 2 }}
-  annotations:
-    replicamq/servers: {{ quote $values.replicaCount }}
+  {{- include "replicamq.metadata" (list . "-zookeeper" "zookeeper" (dict "replicamq/servers" (toString $values.replicaCount))) | nindent 2 }}
 spec:
   replicas: {{ $values.replicaCount }}
   serviceName: {{ $name }}

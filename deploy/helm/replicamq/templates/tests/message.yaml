@@ -9,11 +9,10 @@
 apiVersion: v1
 kind: Pod
 metadata:
-  {{- include "replicamq.metadata" (list . "-test" "test") | nindent 2 }}
-  annotations:
-    helm.sh/hook: test
-    # The pod stays until the next test, because `helm test --logs` reads it after it has ended.
-    helm.sh/hook-delete-policy: before-hook-creation
+  {{- /* The pod stays until the next test, because `helm test --logs` reads it after it has ended. */}}
+  {{- $hook := dict "helm.sh/hook" "test" "helm.sh/hook-delete-policy" "before-hook-creation" }}
+  {{- $pod := include "replicamq.podMetadata" (list . "test" "" .Values.tools) | fromYaml }}
+  {{- merge $pod (include "replicamq.metadata" (list . "-test" "test" $hook) | fromYaml) | toYaml | nindent 2 }}
 spec:
   {{- include "replicamq.toolPod" . | nindent 2 }}
   automountServiceAccountToken: false
