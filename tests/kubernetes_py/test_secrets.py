@@ -1,6 +1,11 @@
 """Generated secrets are created once, however the chart is applied."""
 
+import json
+
+import pytest
+
 from support.kubernetes.messaging import receive, send
+from support.kubernetes.programs import CommandError
 from support.kubernetes.release import SMALL
 from support.kubernetes.waiting import until
 
@@ -51,4 +56,39 @@ def test_applying_the_rendered_chart_again_changes_nothing(release):
     apply_rendered(release)
     assert generated(release) == original
     assert release.containers(SERVERS) == containers
+    assert receive(release, "orders") == "kept"
+
+
+def test_another_zookeeper_password_is_refused_until_the_ensemble_is_replaced(release):
+    kubectl = release.namespace.kubectl
+    release.install(SMALL)
+    send(release, "orders", "kept")
+    containers = release.containers(SERVERS)
+    for patch in ({"data": {"zk-password": None}}, {"stringData": {"zk-password": "another"}}):
+        kubectl("patch", "secret", f"{release.fullname}-auth", "--patch", json.dumps(patch))
+        with pytest.raises(CommandError, match="zk-password is missing, or"):
+            release.upgrade()
+        assert generated(release)["auth"].get("zk-password") in (None, "another")
+    assert release.containers(SERVERS) == containers
+
+    release.uninstall()
+    kubectl("delete", "pvc", "--selector=app.kubernetes.io/component=zookeeper")
+    release.install()
+    assert receive(release, "orders") == "kept"
+
+
+def test_another_ca_is_refused_except_during_maintenance(release):
+    kubectl = release.namespace.kubectl
+    release.install(SMALL)
+    first = [f"--from-literal={key}={value}" for key, value in generated(release)["tls"].items()]
+    kubectl("create", "secret", "generic", "company-tls", *first)
+    release.upgrade({"tls": {"existingSecret": "company-tls"}})
+    send(release, "orders", "kept")
+
+    kubectl("delete", "secret", f"{release.fullname}-tls", f"{release.fullname}-ca")
+    with pytest.raises(CommandError, match="do not trust the CA"):
+        release.upgrade({"tls": {"existingSecret": ""}})
+    release.upgrade({"maintenance": True}, wait=False)
+    kubectl("delete", "pod", "--selector=app.kubernetes.io/component=broker")
+    release.upgrade({"maintenance": False})
     assert receive(release, "orders") == "kept"

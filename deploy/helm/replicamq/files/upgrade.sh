@@ -64,7 +64,22 @@ apply_definitions() {
     fi
 }
 
+refuse() {
+    echo "$1 No pod was changed. See \"Passwords and certificates\" in kubernetes-operations.md." >&2
+    exit 1
+}
+
+# Only a definite rejection counts, so that an upgrade can repair a cluster that does not answer.
+check_credentials() {
+    if is_replicated && [[ ! -s $REPLICAMQ_ZK_PASSWORD_FILE || $(replicamq cluster nodes 2>&1) == *"denies access"* ]]; then
+        refuse "The key zk-password is missing, or is not the password of the running cluster."
+    elif ((BROKER_COUNT > 1)) && [[ $(replicamq check live 2>&1) =~ UnknownIssuer|BadSignature ]]; then
+        refuse "The new ca.crt does not verify the running brokers."
+    fi
+}
+
 prepare() {
+    check_credentials
     # cert-manager may not have issued the first certificate yet.
     if [[ -e $REPLICAMQ_TLS_CERTIFICATE ]]; then
         check_configuration

@@ -88,6 +88,16 @@
 {{- if and .Values.maintenance (gt (dig "spec" "replicas" 0 $brokers | int) (include "replicamq.brokerCount" . | int)) -}}
   {{- fail "replicaCount cannot shrink during maintenance" -}}
 {{- end -}}
+{{- $next := include "replicamq.tlsSecret" . -}}
+{{- range dig "spec" "template" "spec" "volumes" list $brokers -}}
+  {{- if and (eq .name "tls") (ne .secret.secretName $next) (gt (int $brokers.spec.replicas) 1) (not $.Values.maintenance) -}}
+    {{- $trusted := lookup "v1" "Secret" $.Release.Namespace .secret.secretName | dig "data" "ca.crt" "" | b64dec -}}
+    {{- $needed := lookup "v1" "Secret" $.Release.Namespace $next | dig "data" "ca.crt" "" | b64dec | trim -}}
+    {{- if not (and $needed (contains $needed $trusted)) -}}
+      {{- fail (printf "the running brokers do not trust the CA of %s: upgrade with maintenance=true, delete the broker pods, and upgrade without it" $next) -}}
+    {{- end -}}
+  {{- end -}}
+{{- end -}}
 {{- $wanted := toString .Values.zookeeper.replicaCount -}}
 {{- $ensemble := lookup "apps/v1" "StatefulSet" .Release.Namespace (print $name "-zookeeper") -}}
 {{- $servers := dig "metadata" "annotations" "replicamq/servers" $wanted $ensemble -}}
