@@ -23,6 +23,8 @@ export PROPTEST_RNG_SEED ?= 1
 export PATH := $(CACHE)/tools/bin:$(PATH)
 CARGO := deploy/with-rocksdb cargo
 PYTHON := $(CACHE)/venv/bin/python
+# The system's Python may be too old.
+LOCAL_CLUSTER = $(wildcard $(PYTHON)) deploy/local-cluster
 PYTEST = $(PYTHON) -m pytest $(if $(MARKED),-m '$(MARKED)')
 CARGO_DENY := 0.19.0
 DENY := $(CACHE)/cargo-deny-$(CARGO_DENY)/bin/cargo-deny
@@ -110,15 +112,15 @@ demo-standby: deps $(DEMO_BUILD) ## attach a standby site, switch over under loa
 
 .PHONY: cluster-up
 cluster-up: deps $(DEMO_BUILD) ## start a local cluster of three in CLUSTER (.demo), or two brokers on a STORE
-	@deploy/local-cluster $(STORE_FLAG) start $(CLUSTER)
+	@$(LOCAL_CLUSTER) $(STORE_FLAG) start $(CLUSTER)
 
 .PHONY: cluster-status
 cluster-status: ## show the local cluster's status
-	@deploy/local-cluster status $(CLUSTER)
+	@$(LOCAL_CLUSTER) status $(CLUSTER)
 
 .PHONY: cluster-down
 cluster-down: ## stop the local cluster; its data stays in CLUSTER
-	@deploy/local-cluster stop $(CLUSTER)
+	@$(LOCAL_CLUSTER) stop $(CLUSTER)
 
 .PHONY: check
 check: deps lint ## lint and the fast tests
@@ -476,7 +478,7 @@ compose-network-down: ## stop the two groups and remove their volumes
 
 .PHONY: bench
 bench: deps build ## measure throughput and latency against the local cluster (BENCH="--producers 8 …")
-	@deploy/local-cluster $(STORE_FLAG) start $(CLUSTER)
+	@$(LOCAL_CLUSTER) $(STORE_FLAG) start $(CLUSTER)
 	. $(CLUSTER)/cluster.env
 	$(REPLICAMQ_BIN) bench --broker "$$BROKER_URI" $(BENCH)
 	echo "The cluster is still running: 'make clean' stops and removes it"
@@ -570,6 +572,6 @@ package: $(if $(BINARY),,dist) site ## build a .deb and a tarball in PACKAGES (d
 
 .PHONY: clean
 clean: ## stop the local clusters and remove them (the build in the cache stays: `cargo clean` removes that)
-	@if [ -f $(CLUSTER)/cluster.env ]; then deploy/local-cluster stop $(CLUSTER); fi
-	for group in $(CLUSTER)-{network,standby}/{west,east}; do if [ -f $$group/cluster.env ]; then deploy/local-cluster stop $$group; fi; done
+	@if [ -f $(CLUSTER)/cluster.env ]; then $(LOCAL_CLUSTER) stop $(CLUSTER); fi
+	for group in $(CLUSTER)-{network,standby}/{west,east}; do if [ -f $$group/cluster.env ]; then $(LOCAL_CLUSTER) stop $$group; fi; done
 	rm -rf $(CLUSTER) $(if $(CLUSTER),$(CLUSTER)-network $(CLUSTER)-standby)
