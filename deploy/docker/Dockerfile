@@ -7,10 +7,10 @@ FROM debian:bookworm-slim AS runtime
 RUN apt-get update \
  && apt-get install -y --no-install-recommends ca-certificates \
  && rm -rf /var/lib/apt/lists/* /var/cache/apt/*.bin /var/cache/apt/archives/*.deb
-# A fixed id, so that a volume keeps its owner from image to image.
+# A fixed id, so that a volume keeps its owner from image to image. Platforms that assign their own ids use group 0.
 RUN groupadd --system --gid 10001 replicamq \
  && useradd --system --uid 10001 --gid replicamq --home-dir /var/lib/replicamq --shell /usr/sbin/nologin replicamq \
- && install -d -o replicamq -g replicamq -m 0700 /var/lib/replicamq
+ && install -d -o replicamq -g root -m 0770 /var/lib/replicamq
 ENV REPLICAMQ_DIRECTORY=/var/lib/replicamq \
     REPLICAMQ_OPENWIRE=tcp://0.0.0.0:61616 \
     REPLICAMQ_STOMP=tcp://0.0.0.0:61613 \
