@@ -25,8 +25,6 @@ from support.kubernetes.programs import CACHE, run
 LAYERS = CACHE / "image-layers"
 MIRROR = os.environ.get("DEBIAN_MIRROR", "http://deb.debian.org/debian")
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
-# Kubernetes does not use these.
-IGNORED = ("EXPOSE", "HEALTHCHECK")
 
 
 class Instruction(NamedTuple):
@@ -113,6 +111,15 @@ def first_stage(dockerfile: Path) -> list[Instruction]:
     return [Instruction(*line.split(maxsplit=1)) for line in stage.splitlines() if line.strip()]
 
 
+def health_check(argument: str) -> dict[str, Any]:
+    options, command = argument.split("CMD ", 1)
+    is_list = command.startswith('["')
+    check: dict[str, Any] = {"Test": ["CMD", *json.loads(command)] if is_list else ["CMD-SHELL", command]}
+    for name, value in (option.split("=") for option in options.split()):
+        check[name.title().replace("-", "")] = int(value[:-1]) * 10**9 if value.endswith("s") else int(value)
+    return check
+
+
 def configure(image: Image, instruction: Instruction) -> None:
     """Applies an instruction that changes no file."""
     name, argument = instruction
@@ -125,7 +132,11 @@ def configure(image: Image, instruction: Instruction) -> None:
         image.settings.setdefault("Volumes", {}).update({path: {} for path in argument.split()})
     elif field := {"USER": "User", "WORKDIR": "WorkingDir", "STOPSIGNAL": "StopSignal"}.get(name):
         image.settings[field] = argument
-    elif name not in IGNORED:
+    elif name == "EXPOSE":
+        image.settings.setdefault("ExposedPorts", {}).update({f"{port}/tcp": {} for port in argument.split()})
+    elif name == "HEALTHCHECK":
+        image.settings["Healthcheck"] = health_check(argument)
+    else:
         raise ValueError(f"the instruction {name} is not implemented")
 
 
@@ -145,6 +156,9 @@ def run_inside(root: Path, image: Image, command: str) -> None:
     enter = 'umask 022 && mount --rbind /dev "$0/dev" && mount -t proc proc "$0/proc" && exec chroot "$0" "$@"'
     shell = ["/usr/bin/env", "-i", *assignments(proxies | image.variables), "sh", "-c", command]
     run("unshare", "--mount", "--pid", "--fork", "--kill-child", "sh", "-c", enter, root, *shell)
+    # These describe the build machine, and a container runtime supplies its own.
+    for name in ("hostname", "hosts", "resolv.conf"):
+        (root / "etc" / name).write_text("")
 
 
 def build(tag: str, base: Image, dockerfile: Path, context: Path) -> Image:
