@@ -54,7 +54,7 @@ help: ## list the targets
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{ printf "  %-20s %s\n", $$1, $$2 }'
 
 .PHONY: deps
-deps: ## install missing packages (DEPS=build, demo, shared, postgres, mariadb, mysql, kubernetes, lint, tests, figures, instructions, pgo, python or all)
+deps: ## install missing packages (DEPS=build, demo, shared, postgres, mariadb, mysql, kubernetes, lint, tests, figures, instructions, pgo, release, python or all)
 	@echo "Checking dependencies"
 	deploy/deps $(DEPS)
 
@@ -88,6 +88,7 @@ benchmarks figures-jms figures-protocols: DEPS = figures
 check: DEPS = lint
 instructions: DEPS = instructions
 pgo: DEPS = pgo
+release: DEPS = release
 
 .PHONY: dist
 dist: $(filter pgo,$(MAKECMDGOALS)) ## build the self-contained binary that ships, with link-time optimization and any profile from `make pgo` (PGO=require or off)
@@ -569,6 +570,15 @@ PACKAGES ?= dist
 .PHONY: package
 package: $(if $(BINARY),,dist) site ## build a .deb and a tarball in PACKAGES (dist); BINARY=file packages a binary that is already built
 	@deploy/package/build $(or $(BINARY),$(DIST_BIN)) $(PACKAGES) "$(SITE)"
+
+.PHONY: release
+release: deps site $(DENY) ## build and verify the packages, image, chart, SBOM and checksums in PACKAGES (needs root; ADVISORY_DB=directory)
+	@[ "$$(id -u)" -eq 0 ] || { echo "The image's layers need root." >&2; exit 1; }
+	[ -z "$$(git status --porcelain)" ] || { echo "A release needs a checkout without changes." >&2; exit 1; }
+	deploy/package/advisories $(DENY) | tee $(CARGO_TARGET_DIR)/advisories.txt
+	[ "$$(deploy/dist status)" = current ] || $(MAKE) pgo
+	$(MAKE) dist PGO=require
+	deploy/package/release $(DIST_BIN) $(PACKAGES) "$(SITE)" $(CARGO_TARGET_DIR)/advisories.txt
 
 .PHONY: clean
 clean: ## stop the local clusters and remove them (the build in the cache stays: `cargo clean` removes that)
