@@ -27,7 +27,7 @@ from support.services.issuers import Issuer
 
 SECRET = "a-token-for-tests"
 TOKEN = f'security_token = "{SECRET}"\n'
-MANUAL = Path(__file__).parents[2] / "docs/definitions-storage.md"
+MANUAL = Path(__file__).parents[2] / "docs/definitions.md"
 
 
 def prepend(node, text):
