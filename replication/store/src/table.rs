@@ -6,6 +6,7 @@
 pub(crate) mod compaction;
 mod garbage;
 pub(crate) mod offline;
+mod stall;
 
 use std::path::{Path, PathBuf};
 
@@ -136,6 +137,7 @@ impl Table {
         let db = DB::open_cf_descriptors(settings, path, families).map_err(sort)?;
         let mut unlogged = WriteOptions::default();
         unlogged.disable_wal(true);
+        unlogged.set_no_slowdown(true);
         let path = path.to_owned();
         Ok(Self { db, path, unlogged })
     }
@@ -188,8 +190,7 @@ impl Table {
     pub(crate) fn mark_salvaged(&self) -> Result<(), FatalError> {
         let mut changes = WriteBatch::new();
         changes.put_cf(self.meta(), SALVAGED_KEY, []);
-        self.db
-            .write_opt(changes, &self.unlogged)
+        self.write_when_possible(&changes)
             .map_err(|error| self.fatal("write to", error))?;
         self.flush(true)
     }
@@ -223,8 +224,7 @@ impl Table {
     pub(crate) fn store_voters(&self, voters: &VoterSet) -> Result<(), FatalError> {
         let mut changes = WriteBatch::new();
         self.put_voters(&mut changes, voters);
-        self.db
-            .write_opt(changes, &self.unlogged)
+        self.write_when_possible(&changes)
             .map_err(|error| self.fatal("write to", error))?;
         self.flush(true)
     }
@@ -254,8 +254,7 @@ impl Table {
         let meta = self.meta();
         changes.put_cf(meta, APPLIED_KEY, encode_position(floor.applied));
         changes.put_cf(meta, HISTORY_KEY, encode_history(&floor.history));
-        self.db
-            .write_opt(changes, &self.unlogged)
+        self.write_when_possible(&changes)
             .map_err(|error| self.fatal("write to", error))
     }
 
