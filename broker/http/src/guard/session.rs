@@ -126,8 +126,8 @@ impl Sessions {
         let signature = self.mac(&payload).chain_update(fingerprint).finalize();
         let signature = BASE64.encode(signature.into_bytes());
         let proof = BASE64.encode(self.mac(&payload).finalize().into_bytes());
-        let (user, from) = (claims.user.as_str(), visit.source.address);
-        tracing::info!(target: "audit", user, %from, action = "login", "opened a console session");
+        self.system
+            .audit_session(&claims.user, visit.source.address);
         visit.peer.admit();
         Ok(header_value(
             &self.cookie(format!("{payload}.{proof}.{signature}"), visit),

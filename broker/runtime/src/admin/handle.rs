@@ -179,6 +179,12 @@ impl AdminHandle {
         }
     }
 
+    /// Writes the audit line for a new console session.
+    #[doc(hidden)]
+    pub fn audit_session(&self, user: &str, from: std::net::SocketAddr) {
+        tracing::info!(target: "audit", user, %from, action = "login", "opened a console session");
+    }
+
     /// The identity for which this handle acts.
     pub fn caller(&self) -> &Caller {
         &self.caller
