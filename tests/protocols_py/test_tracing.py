@@ -83,7 +83,7 @@ def test_a_silent_collector_costs_only_spans(start_broker):
         with Bulk(node.stomp) as client:
             client.send([f"/queue/q\ntraceparent:{SAMPLED}"] * 40_000)
         assert metric(node, "messages") == 40_000
-        until("the log reports the dropped spans", lambda: "dropped a Span" in node.log())
+        until("the broker notices", lambda: "recording fewer spans" in node.log())
         node.stop()
 
 

@@ -66,8 +66,8 @@ impl Broker {
     }
 
     #[doc(hidden)]
-    pub fn take_spans(&mut self) -> Vec<crate::Span> {
-        self.spans.take()
+    pub fn take_spans(&mut self, is_stalled: bool) -> Vec<crate::Span> {
+        self.spans.take(is_stalled)
     }
 
     /// The batch just taken became this entry of the log.

@@ -13,6 +13,8 @@ use crate::{Delivery, DeliveryId, Disposition, Primitive};
 
 /// Further spans are dropped.
 const SPANS_MAX: usize = 32_768;
+/// While the collector does not answer, further spans would only cost time before they are dropped.
+const STALLED_SPANS_MAX: usize = 32;
 const TEXT_BYTES_MAX: usize = 512;
 /// The length of version 00. Later versions append to it.
 const PARENT_BYTES: usize = 55;
@@ -59,11 +61,17 @@ pub(crate) struct Spans {
     storing: VecDeque<(u64, Span)>,
     delivering: BTreeMap<DeliveryId, (Key<Subscription>, Span)>,
     finished: Vec<Span>,
+    is_stalled: bool,
 }
 
 impl Spans {
     fn begin(&self, stage: SpanStage, message: &Message, now_ms: u64) -> Option<Span> {
-        if self.storing.len() + self.finished.len() >= SPANS_MAX {
+        let limit = if self.is_stalled {
+            STALLED_SPANS_MAX
+        } else {
+            SPANS_MAX
+        };
+        if self.storing.len() + self.finished.len() >= limit {
             return None;
         }
         // The second name is that of an AMQP message annotation.
@@ -155,7 +163,8 @@ impl Spans {
         }));
     }
 
-    pub(crate) fn take(&mut self) -> Vec<Span> {
+    pub(crate) fn take(&mut self, is_stalled: bool) -> Vec<Span> {
+        self.is_stalled = is_stalled;
         std::mem::take(&mut self.finished)
     }
 }

@@ -101,9 +101,9 @@ impl Node {
     }
 
     #[doc(hidden)]
-    pub fn take_spans(&mut self) -> Vec<replicamq_core::Span> {
+    pub fn take_spans(&mut self, is_stalled: bool) -> Vec<replicamq_core::Span> {
         let mut spans = Vec::new();
-        self.with_broker(|broker, _| spans = broker.take_spans());
+        self.with_broker(|broker, _| spans = broker.take_spans(is_stalled));
         spans
     }
 

@@ -1,8 +1,9 @@
 //! Exports the core's spans over OTLP/HTTP on other threads. The node loop never waits for them.
 
 use std::path::Path;
-use std::sync::OnceLock;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::mpsc::{SyncSender, sync_channel};
+use std::sync::{Arc, OnceLock};
 use std::thread::JoinHandle;
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -19,6 +20,7 @@ use opentelemetry_sdk::trace::{
 };
 use replicamq_config::Config;
 use replicamq_core::{Address, Disposition, Span, SpanStage};
+use replicamq_transport::clock;
 
 use crate::base::http_client;
 
@@ -27,10 +29,16 @@ const TICKS_MAX: usize = 4;
 /// The SDK's default is too small for one large transaction.
 const QUEUE_SPANS: usize = 16_384;
 const DEFAULT_TIMEOUT_MS: u64 = 10_000;
+const STALL_MS: u64 = 1_000;
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
-pub(crate) struct Exporter(Option<(SyncSender<Vec<Span>>, JoinHandle<()>)>);
+pub(crate) struct Exporter {
+    thread: Option<(SyncSender<Vec<Span>>, JoinHandle<()>)>,
+    /// When the collector counts as stalled, unless it accepts a request first.
+    stalls_at_ms: Arc<AtomicU64>,
+    was_stalled: bool,
+}
 
 impl Exporter {
     /// Invalid `OTEL_` variables only turn tracing off, because the platform may have set them.
@@ -40,9 +48,14 @@ impl Exporter {
             .otlp_endpoint
             .as_ref()
             .filter(|_| !is("SDK_DISABLED", "true") && !is("TRACES_EXPORTER", "none"));
+        let stalls_at_ms = Arc::new(AtomicU64::new(u64::MAX));
+        let client = Client {
+            agent: OnceLock::new(),
+            stalls_at_ms: Arc::clone(&stalls_at_ms),
+        };
         let started = endpoint.map(|endpoint| {
             let (provider, (sender, receiver)) = (
-                provider(endpoint, config)?,
+                provider(endpoint, config, client)?,
                 sync_channel::<Vec<Span>>(TICKS_MAX),
             );
             let export = move || {
@@ -59,15 +72,29 @@ impl Exporter {
                 .context("start a thread")?;
             anyhow::Ok((sender, thread))
         });
-        Self(started.and_then(|it| {
+        let thread = started.and_then(|it| {
             it.inspect_err(|error| tracing::warn!("tracing is off: {error:#}"))
                 .ok()
-        }))
+        });
+        Self {
+            thread,
+            stalls_at_ms,
+            was_stalled: false,
+        }
+    }
+
+    pub(crate) fn is_stalled(&mut self) -> bool {
+        let is_stalled = self.stalls_at_ms.load(Relaxed) <= clock::monotonic_ms();
+        if is_stalled && !self.was_stalled {
+            tracing::warn!("recording fewer spans until the collector accepts them");
+        }
+        self.was_stalled = is_stalled;
+        is_stalled
     }
 
     /// Drops the spans if the exporting thread is behind.
     pub(crate) fn export(&self, spans: Vec<Span>) {
-        if let Some((sender, _)) = self.0.as_ref().filter(|_| !spans.is_empty()) {
+        if let Some((sender, _)) = self.thread.as_ref().filter(|_| !spans.is_empty()) {
             drop(sender.try_send(spans));
         }
     }
@@ -75,7 +102,7 @@ impl Exporter {
 
 impl Drop for Exporter {
     fn drop(&mut self) {
-        if let Some((sender, thread)) = self.0.take() {
+        if let Some((sender, thread)) = self.thread.take() {
             drop(sender);
             drop(thread.join());
         }
@@ -93,7 +120,7 @@ fn exporter_variable(name: &str) -> Option<String> {
         .or_else(|| variable(&format!("EXPORTER_OTLP_{name}")))
 }
 
-fn provider(endpoint: &str, config: &Config) -> anyhow::Result<SdkTracerProvider> {
+fn provider(endpoint: &str, config: &Config, client: Client) -> anyhow::Result<SdkTracerProvider> {
     if endpoint.is_empty() && exporter_variable("PROTOCOL").is_some_and(|it| it == "grpc") {
         anyhow::bail!("OTLP over gRPC is not supported: set otlp_endpoint to the HTTP port");
     }
@@ -101,7 +128,7 @@ fn provider(endpoint: &str, config: &Config) -> anyhow::Result<SdkTracerProvider
         .with_http()
         .with_protocol(Protocol::HttpBinary)
         .with_endpoint(endpoint)
-        .with_http_client(Client::default())
+        .with_http_client(client)
         .build()?;
     let mut batches = BatchConfigBuilder::default();
     if variable("BSP_MAX_QUEUE_SIZE").is_none() {
@@ -192,13 +219,18 @@ fn record(tracer: &SdkTracer, span: Span) {
 }
 
 /// Blocks the SDK's own thread. The SDK's default client would add a second HTTP stack to the binary.
-#[derive(Debug, Default)]
-struct Client(OnceLock<anyhow::Result<ureq::Agent>>);
+#[derive(Debug)]
+struct Client {
+    agent: OnceLock<anyhow::Result<ureq::Agent>>,
+    stalls_at_ms: Arc<AtomicU64>,
+}
 
 #[tonic::async_trait]
 impl HttpClient for Client {
     async fn send_bytes(&self, request: Request<Bytes>) -> Result<Response<Bytes>, HttpError> {
-        let agent = self.0.get_or_init(|| {
+        self.stalls_at_ms
+            .fetch_min(clock::monotonic_ms() + STALL_MS, Relaxed);
+        let agent = self.agent.get_or_init(|| {
             let timeout_ms = exporter_variable("TIMEOUT")
                 .and_then(|it| it.parse().ok())
                 .unwrap_or(DEFAULT_TIMEOUT_MS);
@@ -211,6 +243,9 @@ impl HttpClient for Client {
         });
         let agent = agent.as_ref().map_err(|error| format!("{error:#}"))?;
         let (head, mut body) = agent.run(request.map(Vec::from))?.into_parts();
+        if head.status.is_success() {
+            self.stalls_at_ms.store(u64::MAX, Relaxed);
+        }
         Ok(Response::from_parts(head, body.read_to_vec()?.into()))
     }
 }
