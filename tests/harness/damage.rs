@@ -126,6 +126,12 @@ pub fn rot_middle(directory: &Path, part: u64, parts: u64) -> Hurt {
     let end = end.expect("the directory is ours to hurt") as u64;
     let first = first_record(&path);
     let offset = first + (end - first) * part / parts;
+    // A zero may be padding, which holds no data and has no checksum.
+    let after = bytes
+        .iter()
+        .zip(0..)
+        .find(|&(byte, at)| at >= offset && *byte != 0);
+    let (_, offset) = after.expect("the byte at `end` is not zero");
     rot(&path, offset);
     let within = Some(first..=offset);
     Hurt { path, within }
