@@ -260,11 +260,17 @@ impl Authenticator {
 
     fn refuse_disabled(&self, user: &str, from: Option<IpAddr>) -> Result<(), LoginError> {
         self.sources().0.admit(user).map_err(|reason| {
-self.throttle.count(&LoginError::Denied);
-let from = from.map(tracing::field::display);
-tracing::warn!(target: "audit", user, from, action = "login", "denied a login: {reason}");
-LoginError::Denied
-})
+            self.throttle.count(&LoginError::Denied);
+            let from = from.map(tracing::field::display);
+            tracing::warn!(
+                target: "audit",
+                user,
+                from,
+                action = "login",
+                "denied a login: {reason}"
+            );
+            LoginError::Denied
+        })
     }
 
     /// Refuses empty credentials and throttled clients.
