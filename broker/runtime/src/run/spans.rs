@@ -60,10 +60,13 @@ impl Exporter {
             );
             let export = move || {
                 let tracer = provider.tracer("replicamq");
-                receiver
-                    .into_iter()
-                    .flatten()
-                    .for_each(|span| record(&tracer, span));
+                // The SDK gets copies. Holding the node thread's small allocations while the collector is down
+                // would fragment that thread's heap, and slow every message.
+                for spans in receiver {
+                    for span in &spans {
+                        record(&tracer, span);
+                    }
+                }
                 drop(provider.shutdown_with_timeout(SHUTDOWN_TIMEOUT));
             };
             let thread = std::thread::Builder::new()
@@ -175,8 +178,8 @@ impl Extractor for Headers<'_> {
     }
 }
 
-fn record(tracer: &SdkTracer, span: Span) {
-    let parent = TraceContextPropagator::new().extract(&Headers(&span));
+fn record(tracer: &SdkTracer, span: &Span) {
+    let parent = TraceContextPropagator::new().extract(&Headers(span));
     if !parent.has_active_span() {
         return;
     }
@@ -196,17 +199,17 @@ fn record(tracer: &SdkTracer, span: Span) {
     let name =
         Address::parse(&span.destination, usize::MAX).map_or(&*span.destination, |it| it.name);
     let attributes = [
-        ("messaging.system", "replicamq".to_owned()),
-        ("messaging.operation.name", operation.to_owned()),
-        ("messaging.destination.name", name.to_owned()),
-        ("messaging.message.id", span.message_id),
-        ("messaging.client.id", span.client_id),
-        ("messaging.replicamq.outcome", outcome.to_owned()),
+        ("messaging.system", "replicamq"),
+        ("messaging.operation.name", operation),
+        ("messaging.destination.name", name),
+        ("messaging.message.id", &span.message_id),
+        ("messaging.client.id", &span.client_id),
+        ("messaging.replicamq.outcome", outcome),
     ];
     let attributes = attributes
         .into_iter()
         .filter(|(_, value)| !value.is_empty())
-        .map(|(key, value)| KeyValue::new(key, value));
+        .map(|(key, value)| KeyValue::new(key, value.to_owned()));
     let time = |ms| UNIX_EPOCH + Duration::from_millis(ms);
     let mut recorded = SpanBuilder::from_name(format!("{name} {operation}"))
         .with_start_time(time(span.start_ms))
