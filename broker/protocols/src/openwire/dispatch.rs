@@ -101,6 +101,18 @@ pub(super) struct Forward<'a> {
     pub(super) message: &'a store::Message,
 }
 
+/// Splits a list of served queues into OpenWire strings. An empty list has one part.
+fn split_list(mut list: &str) -> Vec<Option<StoredBrokerId<'_>>> {
+    const PART_BYTES: usize = 32_000;
+    let mut parts = Vec::new();
+    while parts.is_empty() || !list.is_empty() {
+        let (part, rest) = list.split_at(list.floor_char_boundary(PART_BYTES));
+        parts.push(Some(StoredBrokerId(part)));
+        list = rest;
+    }
+    parts
+}
+
 impl Forward<'_> {
     /// Whether the message travels in its own format: see [`native`].
     fn is_native(&self) -> bool {
@@ -396,8 +408,8 @@ impl Stored<'_> {
         }
         if writer.speaks(3, u8::MAX) {
             let served = self.forward.and_then(Forward::served_queues);
-            let served = served.map(|list| [Some(StoredBrokerId(list))]);
-            writer.array(served.as_ref().map(|it| &it[..]));
+            let served = served.map(split_list);
+            writer.array(served.as_deref());
             writer.long(in_ms.cast_signed());
             writer.long(out_ms.cast_signed());
         }

@@ -10,9 +10,6 @@ use crate::state::duplicate::digest;
 
 const HASH_DIGITS: usize = 16;
 
-/// A longer list would not fit into an OpenWire string, and becomes [`ALL_QUEUES`].
-const QUEUES_MAX: usize = 2_000;
-
 type Hash = [u8; HASH_DIGITS];
 
 fn hash(queue: Address<'_>) -> Hash {
@@ -34,11 +31,24 @@ pub(crate) fn extend<'a>(message: &mut Message, queues: impl Iterator<Item = Add
     let Some(earlier) = listed(message) else {
         return;
     };
-    let mut hashes: Vec<Hash> = queues.take(QUEUES_MAX + 1).map(hash).collect();
+    let mut hashes: Vec<Hash> = queues.map(hash).collect();
     hashes.extend_from_slice(earlier);
     hashes.sort_unstable();
     hashes.dedup();
-    let list = str::from_utf8(hashes.as_flattened()).ok();
-    let list = list.filter(|_| hashes.len() <= QUEUES_MAX);
-    set_served_queues(message, list.unwrap_or(ALL_QUEUES));
+    // Another broker can send any text, whose characters the sorting may tear apart.
+    let list = str::from_utf8(hashes.as_flattened()).unwrap_or(ALL_QUEUES);
+    set_served_queues(message, list);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_malformed_list_stands_for_all_queues() {
+        let mut message = Message::default();
+        set_served_queues(&mut message, &"€".repeat(6));
+        extend(&mut message, std::iter::empty());
+        assert_eq!(listed(&message), None);
+    }
 }

@@ -63,7 +63,8 @@ impl Session {
         let destination = sent.destination.as_ref().map(Destination::exact_address);
         let is_native = numbers.is_some() && sent.received_by_df_bridge;
         let send_id = sent.message_id.as_ref().and_then(MessageId::send_id);
-        let served = path_of(sent.cluster.take()).pop();
+        let parts = path_of(sent.cluster.take());
+        let served = (!parts.is_empty()).then(|| parts.concat());
         let (mut message, _) = self.stored(sent).map_err(Exception::from)?;
         if is_native {
             native::unpack(&mut message).map_err(|error| Exception::from(Unfit::from(error)))?;
