@@ -16,6 +16,10 @@ pub(crate) const MARKS: Description = (
     "the number of acknowledgement gaps of a durable subscription",
     "new messages wait: let the subscriber finish its oldest message",
 );
+pub(crate) const COPIES: Description = (
+    "the number of copies of a forwarded message that are checked for duplicates",
+    "further destinations can get it twice: keep each forwarding rule on one broker",
+);
 pub(crate) const GROUPS: Description = (
     "the number of message groups",
     "idle groups can move to other consumers: close groups, or use fewer",

@@ -21,6 +21,7 @@ use crate::state::duplicate::digest;
 use crate::state::network::served;
 use crate::state::outbox::Safe;
 use crate::state::queue::feed::Feed;
+use crate::state::reached;
 use crate::state::transaction::Target;
 use crate::util::slab::Key;
 
@@ -38,6 +39,8 @@ pub(in crate::broker) struct BridgedCopies {
     /// New keys for the duplicate windows.
     stored: Vec<u128>,
     volatile: Vec<u128>,
+    /// Some destinations were not checked.
+    is_partial: bool,
 }
 
 impl BridgedCopies {
@@ -124,7 +127,7 @@ impl Broker {
         }
         let identity = self.copy_identity(message);
         let arrival = format!("{identity}\0{}", self.address(arrived_at));
-        for target in targets.take(DESTINATIONS_MAX) {
+        for target in targets.by_ref().take(DESTINATIONS_MAX) {
             let keys = [&identity, &arrival].map(|key| digest(self.address(target), key));
             let [is_known, came_this_way] = keys.map(|key| self.duplicates.contains(key));
             // A second arrival by the same way is a new send, such as a dead letter that is retried.
@@ -142,6 +145,7 @@ impl Broker {
                     .filter(|key| !self.duplicates.contains(*key)),
             );
         }
+        copies.is_partial = targets.any(|it| self.is_bridged(connection, it));
         copies
     }
 
@@ -164,6 +168,9 @@ impl Broker {
     /// Records the keys in the batch that publishes the message. A dropped copy is confirmed only when the
     /// other one is committed.
     pub(in crate::broker) fn remember_copies(&mut self, copies: BridgedCopies) -> Safe {
+        if copies.is_partial {
+            self.reached.note(reached::COPIES, self.now_ms);
+        }
         let must_wait = !copies.duplicates.is_empty() || !copies.stored.is_empty();
         for target in copies.duplicates {
             self.count_discards(DiscardReason::Duplicate, 1, target);

@@ -95,3 +95,25 @@ fn a_copy_that_is_sent_again_arrives_again() {
     net.run();
     assert_eq!(net.brokers[1].bodies_of(C), ["a", "a"]);
 }
+
+#[test]
+fn copies_beyond_the_duplicate_check_arrive_and_are_reported() {
+    let mut net = Net::new(2);
+    net.join(0, 1);
+    let queues = || (0..1_001).map(|it| format!("Consumer.{it}.VirtualTopic.t"));
+    for queue in queues() {
+        net.brokers[1].send(A, &queue, "first");
+    }
+    net.consume(1, TOPIC);
+    net.produce(0, TOPIC, &["second"]);
+    let receiver = &net.brokers[1].broker;
+    assert_eq!(
+        receiver
+            .destinations()
+            .iter()
+            .filter(|it| it.depth == 2)
+            .count(),
+        queues().count()
+    );
+    assert!(receiver.reached.list()[0].limit.contains("copies"));
+}
