@@ -20,6 +20,10 @@ pub(crate) const COPIES: Description = (
     "the number of copies of a forwarded message that are checked for duplicates",
     "further destinations can get it twice: keep each forwarding rule on one broker",
 );
+pub(crate) const PRIORITIES: Description = (
+    "the number of messages that higher priorities have overtaken in a durable subscription",
+    "the oldest messages are delivered in between: let the subscriber catch up",
+);
 pub(crate) const GROUPS: Description = (
     "the number of message groups",
     "idle groups can move to other consumers: close groups, or use fewer",

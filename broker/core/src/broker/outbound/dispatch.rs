@@ -351,7 +351,9 @@ impl Broker {
         let is_delay_full =
             self.feeds[key].failed.is_full(self.limits.failed_max) && !self.can_park(key);
         let feed = &mut self.feeds[key];
-        feed.weigh_marks(self.limits.durable_marks_max);
+        if feed.weigh_marks(self.limits.durable_marks_max) {
+            self.reached.note(reached::PRIORITIES, self.now_ms);
+        }
         if feed.waits_for_marks(self.limits.durable_marks_max) {
             self.reached.note(reached::MARKS, self.now_ms);
             return Next::Wait;

@@ -386,9 +386,33 @@ fn too_much_ahead_of_what_waits_lets_the_oldest_come_first() {
     });
     listen(&mut harness, Some("s"), None);
     harness.unsubscribe(B, 1);
-    publish(&mut harness, &["4a", "9a", "4b", "9b", "4c", "9c", "0a"]);
+    publish(&mut harness, &["4", "9"].repeat(201));
     listen(&mut harness, Some("s"), None);
-    let all = take(&mut harness, 99);
-    assert_eq!(all[..3], ["9a", "9b", "4a"]);
-    assert_eq!((all.len(), &*all[6]), (7, "0a"));
+    let all = take(&mut harness, usize::MAX);
+    assert_eq!(
+        (all.len(), all.iter().position(|it| it == "4")),
+        (402, Some(200))
+    );
+    assert!(
+        harness
+            .broker
+            .reached
+            .list()
+            .iter()
+            .any(|it| it.limit.contains("overtaken"))
+    );
+}
+
+#[test]
+fn a_deep_durable_backlog_keeps_its_priorities() {
+    let mut harness = listening(Limits {
+        policies: policies(true),
+        ..Limits::default()
+    });
+    let count = harness.limits.durable_marks_max + 2;
+    listen(&mut harness, Some("s"), None);
+    harness.unsubscribe(B, 1);
+    publish(&mut harness, &["4", "9"].repeat(count));
+    listen(&mut harness, Some("s"), None);
+    assert!(take(&mut harness, usize::MAX).concat() == "9".repeat(count) + &"4".repeat(count));
 }

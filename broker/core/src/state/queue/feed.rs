@@ -34,6 +34,9 @@ use crate::util::slab::Key;
 /// Expired messages that are taken out at a time: each may become a dead letter, and all of them one batch.
 const EXPIRED_BYTES_MAX: usize = 8 << 20;
 
+/// With priorities, every run of urgent messages in a backlog leaves a mark, although the subscriber is healthy.
+const PRIORITIZED_MARKS_FACTOR: usize = 100;
+
 /// Messages below may have been delivered. A message is delivered only below
 /// the committed mark, so that a new master knows what may be a repetition.
 #[derive(Debug, Clone, Copy)]
@@ -277,17 +280,26 @@ impl Feed {
     fn is_full_of_marks(&self, marks_max: usize) -> bool {
         match &self.owner {
             Owner::Queue(_) | Owner::Shared(_) => false,
-            Owner::Durable(durable) => durable.marks.len() >= marks_max,
+            Owner::Durable(durable) => {
+                let factor = if self.is_prioritized() {
+                    PRIORITIZED_MARKS_FACTOR
+                } else {
+                    1
+                };
+                durable.marks.len() >= marks_max.saturating_mul(factor)
+            }
         }
     }
 
-    /// Where too much is acknowledged ahead of what waits because others are more urgent, the oldest
-    /// comes first from now on.
-    pub(crate) fn weigh_marks(&mut self, marks_max: usize) {
-        if self.is_prioritized() && matches!(self.owner, Owner::Durable(_)) {
-            let is_full = self.is_full_of_marks(marks_max);
-            self.views.keep_order(is_full);
+    /// Suspends the priorities of a durable subscription while it has too many marks, since only finishing its
+    /// oldest messages removes them. Returns whether they are suspended.
+    pub(crate) fn weigh_marks(&mut self, marks_max: usize) -> bool {
+        if !self.is_prioritized() || !matches!(self.owner, Owner::Durable(_)) {
+            return false;
         }
+        let is_full = self.is_full_of_marks(marks_max);
+        self.views.keep_order(is_full);
+        is_full
     }
 
     /// The one that alone gets messages, if some want that: it keeps this until it goes, or one
