@@ -6,6 +6,7 @@ mod acknowledge;
 mod advisory;
 mod archive;
 mod body;
+mod bounds;
 mod branch;
 mod browse;
 mod burst;

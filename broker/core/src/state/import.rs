@@ -11,7 +11,7 @@ use crate::message::survey::{Encoding, Survey};
 use crate::state::batch::BatchEncoder;
 
 /// The size of all progress records, which every new master loads.
-const RECORDS_BYTES_MAX: usize = 128 << 20;
+const RECORDS_BYTES_MAX: usize = if cfg!(test) { 1 << 20 } else { 128 << 20 };
 
 /// A record without keys is deleted this long after its last change.
 const RETENTION_MS: u64 = 90 * 86_400_000;

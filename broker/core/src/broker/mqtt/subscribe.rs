@@ -23,7 +23,7 @@ use crate::util::slab::Key;
 
 /// The levels of one filter, as in Mosquitto, and of all filters. Each takes up to 400 bytes in the index.
 const FILTER_LEVELS_MAX: usize = 200;
-const LEVELS_MAX: usize = 4_000_000;
+const LEVELS_MAX: usize = if cfg!(test) { 100_000 } else { 4_000_000 };
 
 fn levels(pattern: &str) -> usize {
     pattern.split('.').count()

@@ -14,7 +14,7 @@ use crate::state::network::Remote;
 use crate::util::slab::Key;
 
 /// Beyond this many known brokers, a new one replaces the oldest that is disconnected and idle.
-const PEERS_MAX: usize = 10_000;
+const PEERS_MAX: usize = if cfg!(test) { 20 } else { 10_000 };
 
 impl Broker {
     /// Finds or creates the record of a new bridge's remote broker, and updates it.

@@ -197,3 +197,17 @@ fn duplicate_key(link: &Link, message: &Message) -> Option<String> {
     let timestamp = message.timestamp_ms;
     (!id.is_empty()).then(|| format!("\0{route}\0{origin}\0{timestamp}\0{id}"))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_shortened_path_keeps_every_broker() {
+        let mut path = vec!["origin".to_owned()];
+        path.extend((0..PATH_MAX).map(|it| (it % 2).to_string()));
+        shorten(&mut path);
+        assert_eq!(path.len(), PATH_MAX);
+        assert_eq!(path[..3], ["origin", "1", "0"]);
+    }
+}

@@ -499,3 +499,50 @@ proptest! {
         prop_assert_eq!(&world.harness.refusals, &[]);
     }
 }
+
+#[test]
+fn an_import_beyond_a_bound_is_refused_as_a_whole() {
+    let mut harness = Harness::connected(Limits::default());
+    let keyed = |count, width: usize| {
+        with_entries(
+            &queue(),
+            (0..count)
+                .map(|it| entry("q", &format!("{it:width$}")))
+                .collect(),
+        )
+    };
+    let named = |source| ImportRequest {
+        source,
+        ..request(&queue(), None, "a")
+    };
+    for (oversized, reason) in [
+        (keyed(10_001, 1), "entries"),
+        (keyed(8_193, 512), "unreleased keys"),
+        (named("s".repeat(4_097)), "needs a name"),
+    ] {
+        let text = refusal(&mut harness, oversized);
+        assert!(text.contains(reason), "{text}");
+    }
+    assert_eq!(harness.stored(b'm'), 0);
+    let accepted = (0..300)
+        .take_while(|it| import(&mut harness, named(format!("{it:4000}"))).is_ok())
+        .count();
+    assert!(refusal(&mut harness, named("new".to_owned())).contains("progress records"));
+    assert_eq!(harness.stored(b'm'), accepted);
+}
+
+#[test]
+fn uploads_are_bounded_in_size_and_number() {
+    let mut harness = Harness::connected(Limits::default());
+    let mut upload = |upload, offset, chunks: usize| {
+        let part = ImportBodyRequest {
+            upload,
+            offset,
+            data: vec![0; chunks * CHUNK_BYTES].into(),
+            ..ImportBodyRequest::default()
+        };
+        ask(&mut harness, Request::ImportBody(part)).is_ok()
+    };
+    assert!(!upload(1, 0, 17) && !upload(1, 1 << 30, 1));
+    assert_eq!((1..300).take_while(|it| upload(*it, 0, 0)).count(), 256);
+}

@@ -297,3 +297,21 @@ fn check(steps: &[(u8, u8)]) {
         history::Totals::default()
     );
 }
+
+#[test]
+fn the_oldest_segments_go_when_there_are_too_many() {
+    let mut harness = Harness::connected(recording());
+    for queue in (0..2_501).map(|it| it.to_string()) {
+        harness.send(A, &queue, "x");
+        harness.operate(&Operation {
+            queue,
+            ..operation(Action::Delete)
+        });
+        harness.run();
+    }
+    pass(&mut harness, 2_000);
+    let kept = entries(&harness);
+    assert_eq!((kept.len(), &*kept[0].1.message.destination), (2_500, "1"));
+    pass(&mut harness, 2 * DAY_MS);
+    assert!(entries(&harness).is_empty());
+}

@@ -475,3 +475,29 @@ fn spilled_large_bodies_are_kept_until_a_new_master_deletes_them() {
     assert_eq!(harness.lost(DiscardReason::RolledBack), 0);
     harness.assert_no_spill();
 }
+
+#[test]
+fn a_spill_of_many_steps_is_delivered_dropped_or_released_completely() {
+    const COUNT: u32 = 52_000;
+    let spilled = || {
+        let mut harness = subscribed(
+            Limits {
+                volatile_queue_bytes_max: 2_000,
+                ..Limits::default()
+            },
+            T,
+            plain,
+        );
+        harness.transact(T, 0..COUNT);
+        harness
+    };
+    let (mut reading, mut stalled, mut leaving) = (spilled(), spilled(), spilled());
+    assert!(reading.read_all(A) == first_and(1..COUNT));
+    stalled.idle(40);
+    assert!(stalled.read_all(A) == first_and(COUNT - 1_000..COUNT));
+    leaving.unsubscribe(A, 1);
+    for harness in [&mut reading, &mut stalled, &mut leaving] {
+        harness.idle(10);
+        harness.assert_no_spill();
+    }
+}

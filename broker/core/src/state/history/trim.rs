@@ -10,7 +10,7 @@ use crate::policy::Policies;
 use crate::state::batch::BatchEncoder;
 
 /// Bounds the memory of all summaries.
-const SEGMENTS_MAX: usize = 200_000;
+const SEGMENTS_MAX: usize = if cfg!(test) { 2_500 } else { 200_000 };
 /// The destinations that one call examines, and the segments that it deletes to free space.
 const STEP_MAX: usize = 2_000;
 

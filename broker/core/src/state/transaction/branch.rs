@@ -157,3 +157,21 @@ pub struct BranchStatus {
     /// What an operator made of it: whether that was a commit.
     pub decided: Option<bool>,
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_oldest_abandoned_branch_is_forgotten_at_the_limit() {
+        let xid = |number: usize| Xid::new(1, &number.to_be_bytes(), b"").unwrap();
+        let mut abandoned = Abandoned::default();
+        for number in 0..=ABANDONED_MAX {
+            abandoned.insert(&xid(number), Outcome::RolledBack);
+        }
+        assert_eq!(
+            [0, 1, ABANDONED_MAX].map(|it| abandoned.get(&xid(it)).is_some()),
+            [false, true, true]
+        );
+    }
+}

@@ -56,3 +56,40 @@ fn filters_and_wills_are_bounded() {
         [Refusal::WrongKind { .. }, Refusal::LimitReached { .. }]
     ));
 }
+
+#[test]
+fn the_levels_and_bytes_of_all_filters_are_bounded() {
+    for (count, tail, limit) in [
+        (501, ".a".repeat(199), "levels"),
+        (2_049, "a".repeat(32_764), "long topic names"),
+    ] {
+        let mut harness = started(Limits {
+            compatibility: crate::Compatibility::ActiveMq,
+            ..Limits::default()
+        });
+        harness.open(B, "b", CLEAN);
+        for number in 0..count {
+            harness.listen(B, &format!("{number:04}{tail}"), at(1));
+        }
+        harness.assert_reached(limit);
+    }
+}
+
+#[test]
+fn more_wills_than_one_tick_handles_are_all_published() {
+    let mut harness = started(Limits::default());
+    for number in 10..2_011 {
+        harness.open(
+            ConnectionId(number),
+            &number.to_string(),
+            with_will(persistent(), 5),
+        );
+        harness.leave(ConnectionId(number));
+    }
+    harness.open(B, "b", CLEAN);
+    harness.listen(B, "wills", at(1));
+    harness.idle(4);
+    assert!(harness.deliveries.is_empty());
+    harness.idle(3);
+    assert_eq!(harness.texts().len(), 2_001);
+}

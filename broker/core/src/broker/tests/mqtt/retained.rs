@@ -184,3 +184,23 @@ fn a_store_above_the_limit_keeps_every_retained_message() {
     harness.listen(B, ">", at(1));
     assert_eq!(harness.texts(), ["a", "B", "c"]);
 }
+
+#[test]
+fn matching_and_expiry_continue_beyond_one_page_of_topics() {
+    let mut harness = started(Limits::default());
+    for number in 0..20_001 {
+        harness.publish(
+            A,
+            Message {
+                expires_ms: 10_000,
+                ..retained(&format!("{number}.other"), "x")
+            },
+        );
+    }
+    harness.publish(A, retained("z.wanted", "last"));
+    harness.open(B, "b", CLEAN);
+    harness.listen(B, "*.wanted", at(1));
+    harness.idle(20);
+    assert_eq!(harness.texts(), ["last"]);
+    assert_eq!(harness.stored(b'R'), 1);
+}

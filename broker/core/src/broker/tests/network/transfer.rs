@@ -232,3 +232,20 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn a_broker_beyond_the_limit_replaces_only_an_idle_one() {
+    let mut net = Net::new(23);
+    for other in 1..=20 {
+        net.join(0, other);
+    }
+    net.cut(0);
+    net.join(0, 21);
+    net.consume(21, "q");
+    net.join(0, 22);
+    net.produce(0, "q", &["a"]);
+    assert_eq!(net.brokers[21].bodies(), ["a"]);
+    let own = &net.brokers[0].broker;
+    assert_eq!(own.network_status().peers.len(), 20);
+    assert_eq!(own.reached.list()[0].limit, "the number of remote brokers");
+}
