@@ -99,3 +99,17 @@ def test_explain_knows_the_stored_groups_of_a_token(start_broker):
         define(node, 'identity_sources = ["token"]\n[[user]]\nname = "corp:ann"\ngroups = ["stored"]')
         for user, *flags in (["corp:ann", "--group", "shop"], [issuer.token(groups="shop")]):
             assert node.command_json("explain", user, "write", "/queue/q", *flags)["groups"] == ["shop", "stored"]
+
+
+def test_tables_with_one_url_keep_their_own_keys_and_groups(start_broker):
+    with Issuer("east") as east, Issuer("west") as west:
+        west_table = west.table(url=east.url, keys_url=f"{west.url}/keys")
+        tables = east.table(groups="orders") + west_table + east.table(name="robots", audience="batch")
+        node = start_broker(COMMON + rules("orders") + tables)
+        assert log_in(node, None, east.token(aud="batch")) == "robots:ann"
+        west.keys = [new_key()]
+        for name, token in {"east": east.token(), "west": west.token(iss=east.url, iat=int(time.time()))}.items():
+            assert log_in(node, None, token) == f"{name}:ann"
+            assert is_member(node, "orders", None, token) == (name == "east")
+        for token in (east.token(new_key()), west.token(iss=east.url, aud="batch")):
+            assert INVALID in log_in(node, None, token)

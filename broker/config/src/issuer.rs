@@ -129,6 +129,8 @@ pub struct Issuer {
     pub console: Option<ConsoleClient>,
     /// The `typ` that an access token must have in its header or claims.
     pub token_type: Option<String>,
+    /// Another table has the same URL.
+    shares_url: bool,
 }
 
 /// Where an issuer's JSON Web Key Set is.
@@ -159,6 +161,24 @@ pub struct ConsoleClient {
 impl Issuer {
     /// The most issuers in a configuration.
     pub const COUNT_MAX: usize = 64;
+
+    /// Identifies the table in logins and between nodes: its URL, and its name if the URL is ambiguous.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn id(&self) -> String {
+        if self.shares_url {
+            format!("{}#{}", self.url, self.name)
+        } else {
+            self.url.clone()
+        }
+    }
+
+    /// An id with a name stays valid after the other tables with its URL were removed.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_id(&self, id: &str) -> bool {
+        id == self.url && !self.shares_url || id.rsplit_once('#') == Some((&self.url, &self.name))
+    }
 
     /// Whether `url` uses HTTPS, or HTTP to a loopback address, and has no credentials.
     pub fn is_protected_url(url: &str) -> bool {
@@ -194,13 +214,10 @@ pub(super) fn resolve(
     let mut issuers: Vec<Issuer> = Vec::new();
     for (index, table) in tables.iter().enumerate() {
         let issuer = table.issuer(variables).and_then(|new| {
-            if issuers
-                .iter()
-                .any(|it| it.name == new.name || it.url == new.url)
-            {
+            if issuers.iter().any(|it| it.name == new.name) {
                 problem(
-                    "repeats the name or the url of another",
-                    "use one table, with several values in audience",
+                    "repeats the name of another",
+                    "give each table its own name",
                 )
             } else if index == Issuer::COUNT_MAX {
                 problem("is one too many", &format!("use at most {index} issuers"))
@@ -215,6 +232,13 @@ pub(super) fn resolve(
             )
             .cure(&remedy)
         })?);
+    }
+    for issuer in &mut issuers {
+        issuer.shares_url = tables
+            .iter()
+            .filter(|it| it.url.as_ref() == Some(&issuer.url))
+            .count()
+            > 1;
     }
     Ok(issuers)
 }
@@ -259,6 +283,7 @@ impl Table {
             URL_REFRESH
         };
         Ok(Issuer {
+            shares_url: false,
             keys: self.keys(&url, variables)?,
             name,
             url,

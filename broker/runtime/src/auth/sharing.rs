@@ -61,7 +61,7 @@ impl Authenticator {
             .config
             .issuers
             .iter()
-            .filter(|it| issuers.contains(&it.url));
+            .filter(|it| issuers.contains(&it.id()));
         Logins {
             next,
             verified: verified
@@ -73,7 +73,7 @@ impl Authenticator {
                 .map(|(client, (), end_ms)| (client, end_ms.saturating_sub(now_ms)))
                 .collect(),
             keys: wanted
-                .filter_map(|it| Some((it.url.clone(), self.keys.document(it)?)))
+                .filter_map(|it| Some((it.id(), self.keys.document(it)?)))
                 .collect(),
         }
     }
@@ -88,7 +88,7 @@ impl Authenticator {
                 .renew(client, (), monotonic_ms().saturating_add(left_ms));
         }
         for issuer in &self.sources().0.config.issuers {
-            if let Some(document) = logins.keys.remove(&issuer.url) {
+            if let Some(document) = logins.keys.remove(&issuer.id()) {
                 self.keys.adopt(issuer, document);
             }
         }

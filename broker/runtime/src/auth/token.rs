@@ -42,7 +42,7 @@ const EXPIRY_CHECK_MS: u64 = 60_000;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct TokenLogin {
-    /// The issuer's URL.
+    /// The issuer's id, which is usually its URL.
     pub issuer: String,
     /// The user name, without the issuer's prefix.
     pub subject: String,
@@ -52,9 +52,18 @@ pub struct TokenLogin {
     pub expires_ms: u64,
 }
 
+/// How well an issuer's table fits a token, from best to worst.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Fit {
+    Accepted,
+    OtherClaims,
+    NoKeys,
+    OtherKey,
+}
+
 impl Sources {
-    fn issuer(&self, url: &str) -> Option<&Issuer> {
-        self.config.issuers.iter().find(|issuer| issuer.url == url)
+    fn issuer(&self, id: &str) -> Option<&Issuer> {
+        self.config.issuers.iter().find(|issuer| issuer.has_id(id))
     }
 
     fn configured_issuers(&self) -> &[Issuer] {
@@ -148,7 +157,7 @@ impl Authenticator {
             .issuers
             .iter()
             .filter(|it| self.keys.is_missing(it));
-        missing.map(|it| it.url.clone()).collect()
+        missing.map(Issuer::id).collect()
     }
 
     /// Returns when a grant needs [`Self::recheck`]: after a reload, or when its token ends it.
@@ -162,10 +171,10 @@ impl Authenticator {
 
     /// Like [`Self::reloaded_since`], but also returns when `close_at_expiry` ends the login with `token`.
     pub(crate) async fn reloaded_or_expired(&self, generation: u64, token: Option<&TokenLogin>) {
-        let closes = |url| {
+        let closes = |id| {
             self.sources()
                 .0
-                .issuer(url)
+                .issuer(id)
                 .is_some_and(|it| it.close_at_expiry)
         };
         let expiry = async {
@@ -218,7 +227,7 @@ impl Authenticator {
     ) -> Result<(Principal, TokenLogin), LoginError> {
         let (sources, _) = self.sources();
         let token = Unverified::parse(token).map_err(|it| self.reject(&it, None, from))?;
-        let Some(issuer) = sources.issuer(token.issuer()) else {
+        let Some(issuer) = self.issuer_of(&token, &sources.config.issuers).await else {
             let reason = if sources.disabled_issuers.is_empty() {
                 "the token's iss claim is not the url of an [[issuer]]"
             } else {
@@ -234,6 +243,43 @@ impl Authenticator {
         verify
             .await
             .map_err(|it| self.reject_token(&it, Some(issuer), from, Some(&token)))
+    }
+
+    /// The first table with the token's URL that accepts it, or else the one that best explains the refusal.
+    async fn issuer_of<'a>(
+        &self,
+        token: &Unverified<'_>,
+        issuers: &'a [Issuer],
+    ) -> Option<&'a Issuer> {
+        let candidates: Vec<&Issuer> = issuers
+            .iter()
+            .filter(|it| it.url == token.issuer())
+            .collect();
+        if candidates.len() < 2 {
+            return candidates.first().copied();
+        }
+        let rank = |issuer: &&Issuer| match token.verify(
+            issuer,
+            Audience::Broker,
+            &self.keys.cached(issuer),
+            unix_ms(),
+        ) {
+            Ok(claims) if claims.login(issuer).is_ok() => Fit::Accepted,
+            Err(Rejection::NoKeys) => Fit::NoKeys,
+            Err(Rejection::Signature) => Fit::OtherKey,
+            Ok(_) | Err(_) => Fit::OtherClaims,
+        };
+        if let Some(issuer) = candidates.iter().find(|it| rank(it) == Fit::Accepted) {
+            return Some(issuer);
+        }
+        // Any of them may have a new key.
+        for issuer in &candidates {
+            drop(self.verify_token(token, issuer, Audience::Broker).await);
+            if rank(issuer) == Fit::Accepted {
+                return Some(issuer);
+            }
+        }
+        candidates.into_iter().min_by_key(rank)
     }
 
     async fn verify_token(

@@ -371,7 +371,7 @@ impl Claims {
             tracing::warn!(issuer = issuer.name, subject, "{text}");
         }
         Ok(TokenLogin {
-            issuer: issuer.url.clone(),
+            issuer: issuer.id(),
             subject: subject.to_owned(),
             groups: self.groups(issuer),
             expires_ms: self.expires_ms()?,
