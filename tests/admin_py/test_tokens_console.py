@@ -17,6 +17,8 @@ from support.services.issuers import Issuer, issuer_table
 from werkzeug.serving import make_server
 
 MANY_GROUPS = [f"department-{number}" for number in range(300)]
+# Only UserInfo gives these users a group. It answers for the wrong one in the second case.
+USER_INFO_SUBJECTS = {"cy": "cy", "dee": "cy"}
 
 
 @pytest.fixture(scope="module")
@@ -29,6 +31,8 @@ def provider():
     @app.after_request
     def record(response):
         requests[flask.request.path] = flask.request.values.to_dict()
+        if flask.request.path == "/userinfo" and (subject := USER_INFO_SUBJECTS.get(response.json["sub"])):
+            response = flask.jsonify(sub=subject, groups=["operators"])
         # Its pages would load a style sheet from the internet.
         response.headers["Content-Security-Policy"] = "default-src 'none'"
         return response
@@ -86,7 +90,12 @@ def test_a_user_logs_in_and_out(page, node, provider):
 
 @pytest.mark.parametrize(
     ("changed", "user", "error"),
-    [("state", "ann", "another tab"), ("nonce", "ann", "not valid"), ("nothing", "bo", "role")],
+    [
+        ("state", "ann", "another tab"),
+        ("nonce", "ann", "not valid"),
+        ("nothing", "bo", "role"),
+        ("nothing", "dee", "role"),
+    ],
 )
 def test_a_foreign_response_or_a_user_without_a_role_gets_no_session(page, node, changed, user, error):
     page.goto(page.url.replace(f"&{changed}=", f"&{changed}=x"))
@@ -134,3 +143,8 @@ def test_a_short_session_ends_and_another_account_can_be_chosen(page, node, prov
     finally:
         node.configuration.write_text(usual)
         node.reload()
+
+
+def test_groups_may_come_from_user_info(page):
+    authorize(page, "cy")
+    expect(page.locator(".user")).to_have_text("corp:cy operator role")

@@ -14,7 +14,7 @@ use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 
 use super::TokenLogin;
-use super::jwt::{Audience, Rejection, Unverified};
+use super::jwt::{Audience, Claims, Rejection, Unverified};
 use super::provider::{self, Metadata};
 use crate::auth::expiring::Expiring;
 use crate::auth::{Authenticator, LoginError};
@@ -93,6 +93,24 @@ impl CodeFlow {
             exchange(issuer, &client, &metadata, &code)
         })
         .await
+    }
+
+    /// `None` if the provider has no such endpoint, or fails. The user may have a role without it.
+    async fn user_info(&self, issuer: &Issuer, access_token: String) -> Option<Claims> {
+        let metadata = self.metadata(issuer).await.ok()?;
+        let url = metadata
+            .endpoint(issuer, "userinfo_endpoint")
+            .ok()?
+            .to_owned();
+        let fetched = self
+            .request(issuer, move |issuer| {
+                provider::user_info(issuer, &url, &access_token)
+            })
+            .await;
+        if let Err(error) = &fetched {
+            tracing::warn!(issuer = issuer.name, "cannot read UserInfo: {error:#}");
+        }
+        fetched.ok().map(Claims)
     }
 }
 
@@ -192,6 +210,12 @@ impl Authenticator {
                 && access.text("sub") == claims.text("sub")
             {
                 login.groups = access.groups(issuer);
+            }
+            if login.groups.is_empty()
+                && let Some(info) = self.code_flow.user_info(issuer, tokens.access).await
+                && info.text("sub") == claims.text("sub")
+            {
+                login.groups = info.groups(issuer);
             }
             self.sources().0.token_holder(&login).await?;
             Ok(login)

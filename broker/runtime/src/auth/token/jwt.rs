@@ -264,7 +264,7 @@ impl<'a> Unverified<'a> {
 }
 
 /// The payload of a token.
-pub(super) struct Claims(Value);
+pub(super) struct Claims(pub(super) Value);
 
 impl Claims {
     /// A name that starts with a slash is a JSON Pointer.

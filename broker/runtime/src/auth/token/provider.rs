@@ -111,6 +111,14 @@ fn get(issuer: &Issuer, url: &str) -> anyhow::Result<String> {
     body(request.call()).with_context(|| format!("GET {url}"))
 }
 
+pub(super) fn user_info(issuer: &Issuer, url: &str, access_token: &str) -> anyhow::Result<Value> {
+    let request = agent(issuer, url)?
+        .get(url)
+        .header("authorization", format!("Bearer {access_token}"));
+    let text = body(request.call()).with_context(|| format!("GET {url}"))?;
+    serde_json::from_str(&text).with_context(|| format!("parse {url}"))
+}
+
 pub(super) fn post(
     issuer: &Issuer,
     url: &str,
