@@ -24,7 +24,7 @@ USER_INFO_SUBJECTS = {"cy": "cy", "dee": "cy"}
 @pytest.fixture(scope="module")
 def provider():
     """The provider ignores PKCE, so `requests` has the last parameters for each path."""
-    users = [oidc_provider_mock.User(sub="ann", claims={"groups": [*MANY_GROUPS, "operators"]})]
+    users = [oidc_provider_mock.User(sub="ann", claims={"name": "<Ann>", "groups": [*MANY_GROUPS, "operators"]})]
     app = oidc_provider_mock.app(require_client_registration=True, require_nonce=True, user_claims=users)
     requests = {}
 
@@ -78,7 +78,7 @@ def authorize(page, user):
 def test_a_user_logs_in_and_out(page, node, provider):
     authorize(page, "ann")
     expect(page).to_have_url(f"{node.url}/admin/topics")
-    expect(page.locator("body")).to_contain_text("corp:ann")
+    expect(page.locator("body")).to_contain_text("corp:ann (<Ann>)")
     asked, redeemed = provider.requests["/oauth2/authorize"], provider.requests["/oauth2/token"]
     assert asked["code_challenge_method"] == "S256"
     assert asked["code_challenge"] == create_s256_code_challenge(redeemed["code_verifier"])

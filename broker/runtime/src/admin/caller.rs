@@ -7,6 +7,7 @@ use std::sync::Arc;
 use replicamq_config::Roles;
 use replicamq_core::Principal;
 
+use super::guard::ADMIN;
 use crate::auth::TokenLogin;
 
 /// A level of access to the admin port. Each role includes the ones before it.
@@ -96,6 +97,18 @@ impl Caller {
     /// Whether the caller has this role or a higher one.
     pub fn has(&self, role: Role) -> bool {
         self.role >= Some(role)
+    }
+
+    /// The user name, followed by the identity provider's display name, or by a note that it is not an account.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn label(&self) -> String {
+        let name = &self.principal.name;
+        match self.token.as_ref().and_then(|it| it.display_name.as_ref()) {
+            Some(display_name) => format!("{name} ({display_name})"),
+            None if self.principal.is_system && name == ADMIN => format!("{name} (built-in)"),
+            None => name.clone(),
+        }
     }
 
     /// The address for the audit log and for forwarding.

@@ -50,6 +50,9 @@ pub struct TokenLogin {
     pub groups: Vec<String>,
     /// Since the Unix epoch.
     pub expires_ms: u64,
+    /// The name that the provider shows for a console user. It identifies nobody.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub display_name: Option<String>,
 }
 
 /// How well an issuer's table fits a token, from best to worst.

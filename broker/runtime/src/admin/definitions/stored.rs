@@ -125,7 +125,7 @@ impl AdminHandle {
             replaces: expected_version,
             feature_after_0_3,
             document,
-            user: shortened(self.caller.principal.name.clone()),
+            user: shortened(self.caller.label()),
             summary: shortened(summary),
         };
         self.request(Request::PutDefinitions(Box::new(new))).await?;

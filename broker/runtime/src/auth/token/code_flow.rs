@@ -198,6 +198,7 @@ impl Authenticator {
                 ));
             }
             let mut login = claims.login(issuer)?;
+            login.display_name = claims.display_name().filter(|it| *it != login.subject);
             if let Some(session) = client.session {
                 login.expires_ms = unix_ms() + session.as_secs() * 1_000;
             }

@@ -375,7 +375,15 @@ impl Claims {
             subject: subject.to_owned(),
             groups: self.groups(issuer),
             expires_ms: self.expires_ms()?,
+            display_name: None,
         })
+    }
+
+    pub(super) fn display_name(&self) -> Option<String> {
+        let mut names = ["preferred_username", "name"]
+            .into_iter()
+            .filter_map(|it| self.text(it));
+        names.find(|it| is_name(it)).map(|it| format!("{it:.64}"))
     }
 
     pub(super) fn groups(&self, issuer: &Issuer) -> Vec<String> {
