@@ -10,6 +10,7 @@ mod kinds;
 mod parse;
 #[cfg(test)]
 mod tests;
+mod unknown;
 
 use std::collections::{BTreeMap, BTreeSet};
 

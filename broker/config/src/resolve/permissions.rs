@@ -40,6 +40,17 @@ impl Config {
         if roles_are_for_clients && !has_rules && !self.admin_access.roles.is_empty() {
             warnings.push("there are roles, but no [[permission]] rules: every user, even a monitor, can send to and consume from every destination (add rules, or move the operators to admin_realm)".to_owned());
         }
+        let mut issuers = authentication.issuers.iter();
+        if !has_rules
+            && let Some(issuer) =
+                issuers.find(|it| !it.audience.is_empty() && it.required_claims.is_empty())
+        {
+            let remedy = "add [[permission]] rules, or set required_claims";
+            warnings.push(format!(
+                "every account of the issuer {} can use every destination: {remedy}",
+                issuer.name
+            ));
+        }
         let mut ports = self.clients.iter();
         let has_openwire = ports.any(|port| port.language == Language::OpenWire);
         let is_unreadable = |topic: &&str| !self.permissions.has_readers(topic);

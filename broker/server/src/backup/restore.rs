@@ -41,6 +41,8 @@ pub(crate) struct RestoreArgs {
     node: Option<String>,
 }
 
+const DEFINITIONS_NOTE: &str = "Any stored users, passwords and rules are those of the backup: repeat later changes, such as removing a user.";
+
 pub(crate) fn restore(args: &RestoreArgs) -> anyhow::Result<()> {
     let config = args.config.as_deref().map(load).transpose()?;
     let backup = Backup::open(&config::expanded(&args.backup)?)?;
@@ -68,6 +70,7 @@ pub(crate) fn restore(args: &RestoreArgs) -> anyhow::Result<()> {
 
     let heading = format!("Restored {} for node {node}.", directory.display());
     let mut lines = super::report(heading, &backup.manifest, &contents);
+    lines.push(DEFINITIONS_NOTE.to_owned());
     lines.push(next_step(config.as_ref()).to_owned());
     terminal::print(&lines)
 }

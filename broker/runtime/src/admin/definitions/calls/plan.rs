@@ -52,6 +52,7 @@ impl Proposal {
         }
         warnings.extend(definitions.source_warnings(&own.authentication));
         warnings.extend(after.permission_warnings());
+        warnings.extend(definitions.unknown_name_warnings(old, &after.authentication));
         if uses_files && *old != Definitions::default() {
             warnings.push("once definitions are stored, the users, roles, rules and policies in the nodes' own files are ignored".to_owned());
         }
