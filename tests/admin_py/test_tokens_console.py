@@ -1,5 +1,6 @@
 """The console's single sign-on in Chromium, against oidc-provider-mock."""
 
+import re
 import threading
 from types import SimpleNamespace
 from urllib.parse import urlencode
@@ -11,9 +12,11 @@ import flask
 import oidc_provider_mock
 from authlib.oauth2.rfc7636 import create_s256_code_challenge
 from cluster_handle import free_ports
+from support import ROOT
 from support.brokers.nodes import Standalone, until
 from support.clients import chromium
 from support.services.issuers import Issuer, issuer_table
+from support.services.nginx import run_nginx
 from werkzeug.serving import make_server
 
 MANY_GROUPS = [f"department-{number}" for number in range(300)]
@@ -148,3 +151,34 @@ def test_a_short_session_ends_and_another_account_can_be_chosen(page, node, prov
 def test_groups_may_come_from_user_info(page):
     authorize(page, "cy")
     expect(page.locator(".user")).to_have_text("corp:cy operator role")
+
+
+@pytest.mark.parametrize("has_console_url", [False, True])
+def test_the_console_works_below_a_path_prefix(start_broker, browser, provider, tmp_path, has_console_url):
+    (port,) = free_ports(1)
+    base, secret = f"http://127.0.0.1:{port}/mq", tmp_path / "secret"
+    client = provider.api.post("/oauth2/clients", json={"redirect_uris": [f"{base}/admin/sso/corp/callback"]}).json
+    secret.write_text(client["client_secret"])
+    table = issuer_table(name="corp", url=provider.url, client_id=client["client_id"], client_secret_file=secret)
+    node = start_broker('admin_groups = "operators"' + table + f'console_url = "{base}/"' * has_console_url)
+    location = re.search("(?s)```nginx(.*?)```", (ROOT / "docs/admin-access.md").read_text())[1]
+    server = f"server {{ listen 127.0.0.1:{port}; {location.replace('http://127.0.0.1:8161', node.url)} }}"
+    with run_nginx(tmp_path, port, server), browser.new_context() as context:
+        page = context.new_page()
+        page.goto(f"{base}/")
+        page.get_by_role("link", name="Log in with corp").click()
+        authorize(page, "ann")
+        expect(page).to_have_url(f"{base}/admin/")
+        for name in ("Queues", "Send", "Definitions", "Nodes"):
+            with page.expect_navigation():
+                page.get_by_role("link", name=name, exact=True).first.click()
+            assert set(re.findall(r'(?:href|src|action)="/(\w*)', page.content())) == {"mq"}
+        page.goto(f"{base}/admin/find?" + urlencode({"id": 'href="/x'}))
+        expect(page.locator("main [name=id]")).to_have_value('href="/x')
+        page.get_by_role("button", name="Log out").click()
+        expect(page).to_have_url(f"{base}/admin/login")
+
+
+@pytest.mark.parametrize("prefix", ["//elsewhere", '/"><b>', "mq", "/\\elsewhere"])
+def test_an_invalid_prefix_is_ignored(node, prefix):
+    assert 'action="/admin/login' in node.get("/admin/login", login=False, headers={"X-Forwarded-Prefix": prefix}).text

@@ -374,12 +374,15 @@ impl Table {
             .console_url
             .as_deref()
             .map(|text| match Url::parse(text) {
-                Ok(url) if matches!(url.scheme(), "http" | "https") && url.path() == "/" => {
-                    Ok(url.origin().ascii_serialization())
+                Ok(url)
+                    if matches!(url.scheme(), "http" | "https")
+                        && !url.path().trim_end_matches('/').ends_with("/admin") =>
+                {
+                    Ok(url.origin().ascii_serialization() + url.path().trim_end_matches('/'))
                 }
                 _ => problem(
                     "has an invalid console_url",
-                    "use the form https://mq.example.com, without a path",
+                    "use the form https://mq.example.com, without /admin/",
                 ),
             });
         let mut scopes = names(self.scopes.as_ref(), &["profile", "email"]);

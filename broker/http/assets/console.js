@@ -7,7 +7,7 @@ const REFRESH_TIMEOUT_MS = 8000;
 const SEARCH_DELAY_MS = 200;
 // In Base64 and form encoding, a file of this size stays within the server's limit for a form.
 const FILE_BYTES_MAX = 4 << 20;
-const LOGIN = "/admin/login";
+const LOGIN = new URL("../login", document.currentScript.src).pathname;
 
 const root = document.documentElement;
 const byId = (id) => document.getElementById(id);

@@ -25,6 +25,7 @@ mod overview;
 mod page;
 mod pending;
 mod policy;
+mod prefix;
 mod prompt;
 mod send;
 mod sites;
@@ -69,6 +70,7 @@ pub(crate) fn routes() -> Router<App> {
         .route("/admin/logout", post(login::logout))
         .route("/admin/", any(serve))
         .route("/admin/{*page}", any(serve))
+        .layer(axum::middleware::from_fn(prefix::apply))
         .merge(assets::routes())
 }
 

@@ -148,7 +148,8 @@ pub(super) async fn begin(
     let redirect = async {
         let (issuer, client) = registration(&app, &name)?;
         let scheme = if visit.is_secure { "https" } else { "http" };
-        let requested = Host::of(&request).map(|host| format!("{scheme}://{}", host.0));
+        let prefix = super::prefix::of(&request.headers);
+        let requested = Host::of(&request).map(|host| format!("{scheme}://{}{prefix}", host.0));
         let origin = client.origin.clone().or(requested);
         let origin =
             origin.ok_or_else(|| HttpError::bad_request("the request has no Host header"))?;
