@@ -231,3 +231,13 @@ def test_a_restarted_activemq_gets_the_collected_messages_and_applies_selectors(
         apache.send(queue, [colour.encode()], colour=colour)
     assert ours.consumer(queue, selector="colour = 'blue'").bodies(1) == [b"blue"]
     assert apache.consumer(queue).bodies(1) == [b"red"]
+
+
+@pytest.mark.parametrize("duplex", [False, pytest.param(True, marks=pytest.mark.long)])
+def test_a_subscription_that_was_offline_before_the_bridge_is_synchronized(network, topic, duplex):
+    ours, apache = network.broker("ours"), network.activemq("apache").start()
+    durable = Durable(apache, topic)
+    ours.dial(apache, duplex=duplex, sync_durable_subs=True, dynamically_included_destinations=["topic://>"]).start()
+    settle(ours, apache)
+    ours.send(topic, numbered(20))
+    assert durable.attach().bodies(20) == numbered(20)

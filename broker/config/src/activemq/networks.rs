@@ -16,7 +16,7 @@ const TEXTS: [(&str, &str); 3] = [
     ("password", "password"),
 ];
 
-const FLAGS: [(&str, &str); 8] = [
+const FLAGS: [(&str, &str); 9] = [
     ("bridgeTempDestinations", "bridge_temp_destinations"),
     (
         "conduitNetworkQueueSubscriptions",
@@ -30,6 +30,7 @@ const FLAGS: [(&str, &str); 8] = [
     ("duplex", "duplex"),
     ("dynamicOnly", "dynamic_only"),
     ("staticBridge", "static_bridge"),
+    ("syncDurableSubs", "sync_durable_subs"),
     (
         "suppressDuplicateQueueSubscriptions",
         "suppress_duplicate_queue_subscriptions",
@@ -58,7 +59,7 @@ const LISTS: [(&str, &str); 3] = [
 const TUNING: &str = "advisoryAckPercentage advisoryPrefetchSize alwaysSyncSend checkDuplicateMessagesOnDuplex \
     dispatchAsync gcDestinationViews gcSweepTime objectName useBrokerNameAsIdSees useBrokerNamesAsIdSeed";
 
-const FIXED: [(&str, bool, &str); 4] = [
+const FIXED: [(&str, bool, &str); 3] = [
     (
         "advisoryForFailedForward",
         false,
@@ -68,11 +69,6 @@ const FIXED: [(&str, bool, &str); 4] = [
         "suppressDuplicateTopicSubscriptions",
         true,
         "a topic subscriber is always served over its shortest route only",
-    ),
-    (
-        "syncDurableSubs",
-        false,
-        "durable subscriptions are always synchronized with ReplicaMQ, and never with ActiveMQ",
     ),
     (
         "useCompression",

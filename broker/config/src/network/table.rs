@@ -72,6 +72,8 @@ settings! {
     conduit_network_queue_subscriptions: bool, "false", "conduitNetworkQueueSubscriptions";
     /// Serve a queue consumer that can be reached by several routes over the shortest only
     suppress_duplicate_queue_subscriptions: bool, "false", "suppressDuplicateQueueSubscriptions";
+    /// Ask ActiveMQ for its offline durable subscriptions to the dynamically included destinations
+    sync_durable_subs: bool, "false", "syncDurableSubs";
     /// Forward only `statically_included_destinations`, and ignore remote consumers
     static_bridge: bool, "false", "staticBridge";
     /// Forward messages for temporary destinations, as request and reply need
@@ -157,6 +159,9 @@ impl Table {
             suppress_duplicate_queue_subscriptions: self
                 .suppress_duplicate_queue_subscriptions
                 .unwrap_or(usual.suppress_duplicate_queue_subscriptions),
+            sync_durable_subscriptions: self
+                .sync_durable_subs
+                .unwrap_or(usual.sync_durable_subscriptions),
             static_bridge: self.static_bridge.unwrap_or(usual.static_bridge),
             temporary_destinations: self
                 .bridge_temp_destinations

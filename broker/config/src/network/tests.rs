@@ -166,13 +166,14 @@ fn a_block_admits_only_its_own_addresses() {
 
 #[test]
 fn each_setting_reaches_its_option() {
-    let settings = "name = 'n'\nduplex = 'true'\nnetwork_ttl = -1\nconsumer_ttl = '3'\ndynamic_only = true
+    let settings = "name = 'n'\nduplex = 'true'\nnetwork_ttl = -1\nconsumer_ttl = '3'\ndynamic_only = true\nsync_durable_subs = true
         consumer_priority_base = -9\nconduit_network_queue_subscriptions = true
         prefetch = 7\ndecrease_network_consumer_priority = true\nconduit_subscriptions = false
         suppress_duplicate_queue_subscriptions = true\nstatic_bridge = true\nbridge_temp_destinations = false
         dynamically_included_destinations = 'queue://a.>, /topic/b'
         statically_included_destinations = ['topic://c']\nexcluded_destinations = ['/queue/d']";
     let expected = BridgeOptions {
+        sync_durable_subscriptions: true,
         name: "n".to_owned(),
         duplex: true,
         message_ttl: None,

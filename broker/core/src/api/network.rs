@@ -36,6 +36,8 @@ pub struct BridgeOptions {
     pub conduit_network_queue_subscriptions: bool,
     /// A queue consumer that can be reached by several routes is served by the shortest only.
     pub suppress_duplicate_queue_subscriptions: bool,
+    /// Asks ActiveMQ for its offline durable subscriptions to the included destinations.
+    pub sync_durable_subscriptions: bool,
     /// Only `static_destinations` are forwarded.
     pub static_bridge: bool,
     pub temporary_destinations: bool,
@@ -62,6 +64,7 @@ impl Default for BridgeOptions {
             conduit_subscriptions: true,
             conduit_network_queue_subscriptions: false,
             suppress_duplicate_queue_subscriptions: false,
+            sync_durable_subscriptions: false,
             static_bridge: false,
             temporary_destinations: true,
             included_destinations: Vec::new(),

@@ -67,6 +67,8 @@ pub(super) struct Bridging {
     advisories_sent: i64,
     advisories_unacknowledged: i32,
     client_ids: ClientIds,
+    /// ActiveMQ's durable subscriptions, if it lists them before the bridge is open.
+    early_demand: Vec<Command>,
 }
 
 impl Bridging {
@@ -85,6 +87,7 @@ impl Bridging {
             advisories_sent: 0,
             advisories_unacknowledged: 0,
             client_ids: ClientIds::default(),
+            early_demand: Vec::new(),
         }
     }
 
@@ -147,7 +150,14 @@ impl Session {
                 let reason = reason(error.exception.as_deref());
                 return Err(Fault::RemoteBroker { reason }.into());
             }
-            Structure::BrokerSubscriptionInfo(_) if !bridging.bridge.remote.is_replicamq => {}
+            Structure::BrokerSubscriptionInfo(list) if !bridging.bridge.remote.is_replicamq => {
+                let demand = demand::listed(list, bridging);
+                if is_open {
+                    out.commands.extend(demand);
+                } else {
+                    bridging.early_demand = demand;
+                }
+            }
             command if !is_open => return self.follow_opening(bridging, command, out),
             Structure::Message(message) if !demand::is_advisory(&message) => {
                 return self.receive_forwarded(bridging, message, out);

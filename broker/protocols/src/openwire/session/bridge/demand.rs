@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::BytesMut;
+use replicamq_core::Command;
 use replicamq_core::network::{Bridge, BridgeCommand, Demand, DemandId};
 
 use super::{Bridging, for_core, path_of};
@@ -15,6 +16,7 @@ use crate::openwire::{
 use crate::session::Outputs;
 
 const ADVISORIES: &str = "ActiveMQ.Advisory.";
+const BRIDGE_SUBSCRIPTION_PREFIX: &str = "NC-DS_";
 
 /// ActiveMQ's window for advisories, of which three quarters are acknowledged at a time.
 const PREFETCH: i32 = 1_000;
@@ -248,22 +250,7 @@ pub(super) fn is_advisory(message: &Message) -> bool {
 /// The change of demand that an advisory reports, if any.
 pub(super) fn change(advisory: Message, client_ids: &mut ClientIds) -> Option<BridgeCommand> {
     Some(match *advisory.data_structure? {
-        Structure::ConsumerInfo(info) if !info.browser => {
-            let client_id = client_ids.of(&info);
-            let origins = info.network_consumer_path.into_iter().flatten().flatten();
-            BridgeCommand::Added(Demand {
-                id: match info.subscription_name {
-                    Some(name) => durable(client_id, name),
-                    None => DemandId::Consumer(info.consumer_id?.to_string()),
-                },
-                origin: origins.map(|id| id.to_string()).next(),
-                destination: info.destination?.exact_address(),
-                selector: info.selector.filter(|text| !text.trim().is_empty()),
-                priority: info.priority,
-                is_retroactive: info.retroactive,
-                path: path_of(info.broker_path),
-            })
-        }
+        Structure::ConsumerInfo(info) if !info.browser => consumer_demand(info, client_ids)?,
         Structure::RemoveInfo(RemoveInfo {
             object_id: Some(ObjectId::Consumer(id)),
             ..
@@ -300,6 +287,44 @@ pub(super) fn change(advisory: Message, client_ids: &mut ClientIds) -> Option<Br
         }
         _ => return None,
     })
+}
+
+fn consumer_demand(info: ConsumerInfo, client_ids: &ClientIds) -> Option<BridgeCommand> {
+    let client_id = client_ids.of(&info);
+    let origins = info.network_consumer_path.into_iter().flatten().flatten();
+    Some(BridgeCommand::Added(Demand {
+        id: match info.subscription_name {
+            Some(name) => durable(client_id, name),
+            None => DemandId::Consumer(info.consumer_id?.to_string()),
+        },
+        origin: origins.map(|id| id.to_string()).next(),
+        destination: info.destination?.exact_address(),
+        selector: info.selector.filter(|text| !text.trim().is_empty()),
+        priority: info.priority,
+        is_retroactive: info.retroactive,
+        path: path_of(info.broker_path),
+    }))
+}
+
+/// The demand in ActiveMQ's list of durable subscriptions. Those of its own bridges have no path, and could loop.
+pub(super) fn listed(list: BrokerSubscriptionInfo, bridging: &Bridging) -> Vec<Command> {
+    let options = &bridging.bridge.options;
+    if !options.sync_durable_subscriptions
+        || options.dynamic_only
+        || options.static_bridge
+        || !bridging.bridge.forwards()
+    {
+        return Vec::new();
+    }
+    let all = list.subscription_infos.into_iter().flatten().flatten();
+    all.filter(|it| {
+        it.subscription_name
+            .as_ref()
+            .is_some_and(|name| !name.starts_with(BRIDGE_SUBSCRIPTION_PREFIX))
+    })
+    .filter_map(|it| consumer_demand(it, &bridging.client_ids))
+    .map(for_core)
+    .collect()
 }
 
 fn durable(client_id: Option<String>, name: String) -> DemandId {

@@ -272,6 +272,7 @@ impl Session {
             };
             session.say(&producer, write);
             if !bridging.bridge.options.static_bridge {
+                session.later.append(&mut bridging.early_demand);
                 session.ask_for_demand(bridging, write);
             }
         });

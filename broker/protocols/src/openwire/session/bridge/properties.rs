@@ -91,7 +91,7 @@ pub(crate) fn options(text: &str, is_duplex: bool) -> BridgeOptions {
     options
 }
 
-fn flags(options: &mut BridgeOptions) -> [(&'static str, &mut bool); 8] {
+fn flags(options: &mut BridgeOptions) -> [(&'static str, &mut bool); 9] {
     [
         ("duplex", &mut options.duplex),
         ("dynamicOnly", &mut options.dynamic_only),
@@ -108,6 +108,7 @@ fn flags(options: &mut BridgeOptions) -> [(&'static str, &mut bool); 8] {
             "suppressDuplicateQueueSubscriptions",
             &mut options.suppress_duplicate_queue_subscriptions,
         ),
+        ("syncDurableSubs", &mut options.sync_durable_subscriptions),
         ("staticBridge", &mut options.static_bridge),
         (
             "bridgeTempDestinations",
