@@ -250,6 +250,7 @@ impl Broker {
         reply.extend(totals.fields());
         reply.extend(usage(MEMORY, used as u64, limit as u64));
         reply.extend(usage(STORE, self.flow.stored_bytes, limits.store_bytes_max));
+        reply.extend(usage(TEMP, self.temp_usage(), limits.temp_bytes_max));
         for name in ["openwire", "ssl", "stomp", "stomp+ssl"] {
             let mut connectors = limits.identity.iter().flat_map(|own| &own.connectors);
             let url = connectors.find_map(|(each, url)| (*each == name).then(|| url.clone()));
@@ -310,6 +311,7 @@ impl Broker {
 
 const MEMORY: [&str; 3] = ["memoryUsage", "memoryLimit", "memoryPercentUsage"];
 const STORE: [&str; 3] = ["storeUsage", "storeLimit", "storePercentUsage"];
+const TEMP: [&str; 3] = ["tempUsage", "tempLimit", "tempPercentUsage"];
 
 /// A limit of 0 means that there is none.
 fn usage(

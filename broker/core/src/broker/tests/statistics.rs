@@ -100,6 +100,10 @@ fn a_pattern_gets_one_reply_for_each_match() {
     // Four sends and three replies.
     assert_eq!(field(&broker, "enqueueCount"), Some(Primitive::Long(7)));
     assert_eq!(field(&broker, "openwire"), text(b"tcp://a:61616"));
+    assert_eq!(
+        field(&broker, "tempUsage"),
+        Some(Primitive::Long(harness.broker.temp_usage().cast_signed()))
+    );
     let subscription = ask(&mut harness, "Subscription").remove(0);
     assert_eq!(field(&subscription, "destinationName"), text(b"replies"));
 }
