@@ -33,10 +33,14 @@ def java(client: Client = JAKARTA) -> list[str]:
 
 
 def documented_urls(page: str, scheme: str, nodes: Sequence[SiteNode]) -> list[str]:
-    """The `failover:` URLs in a file, with their options but with the addresses of `nodes`."""
+    return printed_urls((ROOT / page).read_text(), scheme, nodes)
+
+
+def printed_urls(text: str, scheme: str, nodes: Sequence[SiteNode]) -> list[str]:
+    """The `failover:` URLs in a text, with their options but with the addresses of `nodes`."""
     ports = [node.address("amqp" if scheme == "amqp" else "openwire")[1] for node in nodes]
-    found = re.findall(rf"failover:\({scheme}://[^?)]*(\?[^,)]*)?\)(\?[\w.&=]*)?", (ROOT / page).read_text())
-    assert found, f"{page} has no {scheme} URL"
+    found = re.findall(rf"failover:\({scheme}://[^?)]*(\?[^,)]*)?\)(\?[\w.&=]*)?", text)
+    assert found, f"no {scheme} URL in {text[:200]!r}"
     return [
         f"failover:({','.join(f'{scheme}://127.0.0.1:{port}{inner}' for port in ports)}){outer}"
         for inner, outer in found
