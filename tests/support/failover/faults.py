@@ -2,7 +2,7 @@
 
 import os
 import subprocess
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from unittest import mock
@@ -35,11 +35,11 @@ def restart_with_clock(node: SiteNode, offset: str) -> None:
 
 
 @contextmanager
-def dropped_packets(*nodes: SiteNode) -> Iterator[None]:
+def dropped_packets(*nodes: SiteNode, other_ports: Sequence[int] = ()) -> Iterator[None]:
     """Drops all packets of the nodes' client ports. The caller must be in a `network_namespace`."""
     links = subprocess.check_output(["ip", "-brief", "link", "show", "up"], text=True).splitlines()
     assert len(links) == 1, "the firewall may only be changed in a namespace that has nothing but loopback"
-    ports = [port for node in nodes for _, port in node.client_addresses()]
+    ports = [port for node in nodes for _, port in node.client_addresses()] + list(other_ports)
     with ExitStack() as stack:
         for rule in (f"INPUT -p tcp --{end} {port} -j DROP".split() for port in ports for end in ("dport", "sport")):
             subprocess.run(["iptables", "-w", "-A", *rule], check=True)

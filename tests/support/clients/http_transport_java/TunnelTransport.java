@@ -18,6 +18,7 @@ import org.apache.activemq.transport.TransportThreadSupport;
 import org.apache.activemq.util.ClassLoadingAwareObjectInputStream;
 import org.apache.activemq.util.ServiceStopper;
 import org.apache.activemq.wireformat.WireFormat;
+import org.apache.http.client.config.RequestConfig;
 import org.apache.http.client.methods.CloseableHttpResponse;
 import org.apache.http.client.methods.RequestBuilder;
 import org.apache.http.entity.ByteArrayEntity;
@@ -32,8 +33,8 @@ public final class TunnelTransport extends TransportThreadSupport {
     private final String url;
     private final String id = UUID.randomUUID().toString();
     // As in ActiveMQ's client, each direction has its own connections and cookies.
-    private final CloseableHttpClient sender = HttpClients.createSystem();
-    private final CloseableHttpClient receiver = HttpClients.createSystem();
+    private final CloseableHttpClient sender = newClient();
+    private final CloseableHttpClient receiver = newClient();
     private boolean useCompression;
     private volatile int received;
 
@@ -132,6 +133,12 @@ public final class TunnelTransport extends TransportThreadSupport {
                 onException(new IOException(error.toString(), error));
             }
         }
+    }
+
+    /** Like ActiveMQ's, it has a read timeout but no connect timeout. */
+    private static CloseableHttpClient newClient() {
+        RequestConfig timeouts = RequestConfig.custom().setSocketTimeout(90_000).build();
+        return HttpClients.custom().useSystemProperties().setDefaultRequestConfig(timeouts).build();
     }
 
     private byte[] call(CloseableHttpClient client, RequestBuilder request) throws IOException {
