@@ -5,6 +5,7 @@ import json
 import os
 import signal
 import ssl
+import subprocess
 import uuid
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
@@ -20,6 +21,7 @@ from support.kubernetes.waiting import until
 # Names a namespace whose release is installed once and then kept, for running one drill repeatedly.
 KEPT_NAMESPACE = "REPLICAMQ_DRILL_NAMESPACE"
 ADMIN_PORT = 8161
+PROXY_PROBE_PORT = 8404
 ZOOKEEPER_SERVERS = 3
 
 
@@ -109,6 +111,23 @@ class Cluster:
                 with suppress(ProcessLookupError):
                     signal.pidfd_send_signal(process, signal.SIGCONT)
                 os.close(process)
+
+    @contextmanager
+    def silent(self, *names: str) -> Iterator[None]:
+        """Drops the pods' packets. A proxy stays in its Service, as on a dead node, because its probes pass."""
+        with ExitStack() as stack:
+            for name in names:
+                # The descriptor outlives a container that its liveness probe restarts.
+                descriptor = os.open(f"/proc/{self.namespace.pid(name)}/ns/net", os.O_RDONLY)
+                stack.callback(os.close, descriptor)
+                network = f"/proc/{os.getpid()}/fd/{descriptor}"
+                assert not os.path.samefile(network, f"/proc/{os.getppid()}/ns/net")
+                iptables = ["nsenter", f"--net={network}", "iptables", "-w"]
+                for chain in ("INPUT", "OUTPUT"):
+                    rule = f"{chain} -p tcp -m multiport ! --ports {PROXY_PROBE_PORT} -j DROP".split()
+                    subprocess.run([*iptables, "-A", *rule], check=True)
+                    stack.callback(subprocess.run, [*iptables, "-D", *rule], check=True)
+            yield
 
     @contextmanager
     def not_replaced(self, name: str) -> Iterator[None]:
