@@ -146,6 +146,10 @@ keys! {
         tls_certificate: PathBuf, "REPLICAMQ_TLS_CERTIFICATE", "FILE";
         /// PEM file with the unencrypted private key for tls_certificate
         tls_key: PathBuf, "REPLICAMQ_TLS_KEY", "FILE";
+        /// PEM file with a second server certificate, for clients that ask for one of its host names (SNI)
+        tls_sni_certificate: PathBuf, "REPLICAMQ_TLS_SNI_CERTIFICATE", "FILE";
+        /// PEM file with the unencrypted private key for tls_sni_certificate
+        tls_sni_key: PathBuf, "REPLICAMQ_TLS_SNI_KEY", "FILE";
         /// PEM file with the CA certificates used to verify client certificates
         tls_client_ca: PathBuf, "REPLICAMQ_TLS_CLIENT_CA", "FILE";
         /// PEM or DER file with the revocation lists of the CAs that sign client certificates

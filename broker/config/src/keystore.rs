@@ -14,6 +14,9 @@ pub struct KeyStores {
     /// The file with the revocation lists for client certificates.
     #[doc(hidden)]
     pub revocations: Option<PathBuf>,
+    /// The PEM certificate and key for clients that ask for one of that certificate's names.
+    #[doc(hidden)]
+    pub sni_identity: Option<(PathBuf, PathBuf)>,
 }
 
 /// The passwords of one store, and the entry to use.

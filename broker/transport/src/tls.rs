@@ -18,6 +18,7 @@ mod offer;
 mod revocation;
 #[doc(hidden)]
 pub mod service;
+mod sni;
 mod trust_store;
 
 use std::io;

@@ -247,6 +247,7 @@ impl Resolver {
             clients: self.tls_clients()?,
             stores: KeyStores {
                 revocations: self.keys.tls_client_crl.clone(),
+                sni_identity: self.sni_identity()?,
                 ..self.key_stores()?
             },
         }))

@@ -1,5 +1,7 @@
 //! Resolves the keys for Java key stores and trust stores.
 
+use std::path::PathBuf;
+
 use super::Resolver;
 use crate::keystore::{KeyStores, StoreAccess};
 use crate::network::{NetworkConnector, Peers};
@@ -21,7 +23,18 @@ impl Resolver {
             identity: self.keys.tls_keystore.is_some().then_some(identity),
             trust: self.keys.tls_truststore.is_some().then_some(trust),
             revocations: None,
+            sni_identity: None,
         })
+    }
+
+    pub(super) fn sni_identity(&self) -> Result<Option<(PathBuf, PathBuf)>, Refusal> {
+        let key = match (&self.keys.tls_sni_certificate, &self.keys.tls_sni_key) {
+            (Some(_), None) => "tls_sni_certificate",
+            (None, Some(_)) => "tls_sni_key",
+            (certificate, key) => return Ok(certificate.clone().zip(key.clone())),
+        };
+        let problem = "only one of tls_sni_certificate and tls_sni_key is set";
+        Err(self.refuse(key, problem.to_owned()).cure("set both"))
     }
 
     fn check_store_keys(&self) -> Result<(), Refusal> {

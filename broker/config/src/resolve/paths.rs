@@ -38,6 +38,8 @@ fn path_keys(keys: &mut Keys) -> Vec<(&'static str, &mut Option<PathBuf>)> {
         ("admin_tls_ca", &mut keys.admin_tls_ca),
         ("tls_certificate", &mut keys.tls_certificate),
         ("tls_key", &mut keys.tls_key),
+        ("tls_sni_certificate", &mut keys.tls_sni_certificate),
+        ("tls_sni_key", &mut keys.tls_sni_key),
         ("tls_client_ca", &mut keys.tls_client_ca),
         ("tls_keystore", &mut keys.tls_keystore),
         (

@@ -25,6 +25,9 @@ impl Expiries {
         let mut all = Vec::new();
         if let Some(tls) = &config.tls {
             all.push(("server", of_identity(tls.clone())?));
+            if let Some(files) = super::sni::files(tls) {
+                all.push(("sni", of_identity(files)?));
+            }
             if let (Some(clients), None) = (&tls.clients, &tls.stores.trust) {
                 all.push(("client_ca", of_authorities(&clients.ca)?));
             }

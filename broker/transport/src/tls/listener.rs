@@ -9,6 +9,7 @@ use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::rustls::server::{self, WantsServerCert};
+use tokio_rustls::rustls::sign::CertifiedKey;
 use tokio_rustls::rustls::{ConfigBuilder, Error, ServerConfig};
 use tokio_rustls::server::TlsStream;
 use tokio_rustls::{LazyConfigAcceptor, TlsAcceptor};
@@ -18,7 +19,7 @@ use x509_cert::time::Time;
 
 use super::files::{Pem, Role, Unusable};
 use super::trust_store::ClientVerifier;
-use super::{Offer, keystore, revocation};
+use super::{Offer, keystore, revocation, sni};
 use crate::clock;
 use crate::renewed::Renewed;
 use replicamq_config::{Loaded, Refusal, Tls, TlsClients, Transport};
@@ -113,7 +114,11 @@ pub fn check(loaded: &Loaded) -> Result<Option<String>, Refusal> {
         Some(_) => "tls_truststore",
         None => "tls_client_ca",
     };
-    check_files(loaded, tls, [certificate, key, authorities])
+    let sni_keys = ["tls_sni_certificate", "tls_sni_key", authorities];
+    let sni_warning = sni::files(tls)
+        .map(|it| check_files(loaded, &it, sni_keys))
+        .transpose()?;
+    Ok(check_files(loaded, tls, [certificate, key, authorities])?.or(sni_warning.flatten()))
 }
 
 /// Like [`check`], for files that these keys name: the certificate, its private key and the CAs.
@@ -149,6 +154,13 @@ impl Acceptor {
         let paths = paths
             .chain(authorities)
             .chain(&files.stores.revocations)
+            .chain(
+                files
+                    .stores
+                    .sni_identity
+                    .iter()
+                    .flat_map(|(certificate, key)| [certificate, key]),
+            )
             .cloned()
             .collect();
         let read = move || read(&files, offer);
@@ -237,6 +249,15 @@ fn read(files: &Tls, offer: Offer) -> Result<Acceptors, Unusable> {
         )?;
         let config = builder.with_single_cert(certificates.clone(), key.clone_key());
         let mut config = config.map_err(|error| mismatched(files, &error))?;
+        if let Some(files) = sni::files(files) {
+            let (chain, key) = keystore::identity(&files.certificate, &files.key, None)?;
+            let named = CertifiedKey::from_der(chain, key, config.crypto_provider());
+            let named = Arc::new(named.map_err(|error| mismatched(&files, &error))?);
+            config.cert_resolver = Arc::new(sni::ByName {
+                named,
+                default: config.cert_resolver,
+            });
+        }
         config.alpn_protocols = protocols.iter().map(|name| name.to_vec()).collect();
         // Clients that read and write on two threads, such as stomp.py, can lose their first frame while a ticket arrives.
         config.send_tls13_tickets = 0;
