@@ -47,7 +47,8 @@ VARIANTS = {
     "existing": {
         "zookeeper": {"external": ENSEMBLE},
         "auth": {"existingSecret": "logins", "users": [{"name": "app", "existingSecret": "app"}]},
-        "tls": {"existingSecret": "certificate"},
+        "tls": {"existingSecret": "certificate", "publicSecret": "public"},
+        "ingress": {"host": "mq.example.com", "className": "nginx"},
         "backup": ON | {"existingClaim": "backups"},
         "fixedUserIds": False,
         "ipv6": True,

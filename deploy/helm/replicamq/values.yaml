@@ -92,6 +92,8 @@ externalService:
 tls:
   # A Secret with tls.crt, tls.key and ca.crt to use instead.
   existingSecret: ""
+  # A Secret with tls.crt and tls.key, such as one from an ACME issuer, for the clients that ask for one of its host names.
+  publicSecret: ""
   # Further DNS names and IP addresses for the certificate.
   extraHosts: []
   certManager:
@@ -101,6 +103,14 @@ tls:
     issuerRef: {}
     duration: 8760h
     renewBefore: 2160h
+
+# An Ingress for the console and the HTTP APIs, if `host` is set. The controller must use HTTPS towards the Service.
+ingress:
+  host: ""
+  className: ""
+  # The certificate that the controller presents. If empty, tls.publicSecret or the controller's default.
+  tlsSecret: ""
+  annotations: {}
 
 # Each broker's volume claim, which outlives the release. Kubernetes does not allow an upgrade to change these values.
 persistence:

@@ -25,6 +25,10 @@ admin: https://{{ $any }}:8161
 admin_tls_ca: /run/replicamq/tls/ca.crt
 tls_certificate: /run/replicamq/tls/tls.crt
 tls_key: /run/replicamq/tls/tls.key
+{{- if .Values.tls.publicSecret }}
+tls_sni_certificate: /run/replicamq/public-tls/tls.crt
+tls_sni_key: /run/replicamq/public-tls/tls.key
+{{- end }}
 security_token_file: /run/replicamq/auth/token
 definitions_file: /etc/replicamq/definitions.toml
 {{- range $protocol := list "openwire" "stomp" "amqp" "mqtt" "xmpp" "ws_notification" }}
@@ -132,6 +136,7 @@ definitions:
 {{- end }}
 {{- $others := dict "zookeeper-tls" $zookeeper.tlsSecret "zookeeper-sasl" $zookeeper.saslSecret "sql" $.Values.sql.existingSecret "sql-tls" $.Values.sql.caSecret }}
 {{- $_ := set $others "site" $.Values.site.existingSecret }}
+{{- $_ = set $others "public-tls" $.Values.tls.publicSecret }}
 {{- range $.Values.auth.users }}
 {{- with .existingSecret }}{{ $_ := set $others (print "users-" (sha256sum . | trunc 8)) . }}{{ end }}
 {{- end }}
