@@ -92,3 +92,15 @@ def test_another_ca_is_refused_except_during_maintenance(release):
     kubectl("delete", "pod", "--selector=app.kubernetes.io/component=broker")
     release.upgrade({"maintenance": False})
     assert receive(release, "orders") == "kept"
+
+
+def test_the_token_changes_in_three_upgrades(release):
+    release.install(SMALL)
+    send(release, "orders", "kept")
+    with pytest.raises(CommandError, match="do not accept the new token"):
+        release.upgrade({"auth": {"tokenKey": "token-2"}})
+    for first, second in (("token", "token-2"), ("token-2", "token"), ("token-2", "")):
+        release.upgrade({"auth": {"tokenKey": first, "secondaryTokenKey": second}})
+    assert receive(release, "orders") == "kept"
+    with pytest.raises(CommandError, match="do not accept the new token"):
+        release.upgrade({"auth": {"tokenKey": "token"}})

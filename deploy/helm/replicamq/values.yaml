@@ -29,6 +29,9 @@ auth:
   # A Secret to use instead of the generated FULLNAME-auth. Its keys are token, admin-password, monitor-password, test-password,
   # zk-password (replicated mode), and user-NAME for each user below who has no Secret of their own.
   existingSecret: ""
+  # The Secret's key with the security token, and a second key whose token is accepted too. See "Passwords and certificates" in the manual.
+  tokenKey: token
+  secondaryTokenKey: ""
   # Messaging users. Each gets a generated password, unless `existingSecret` and `key` (default: password) name one.
   users:
     - name: app

@@ -75,6 +75,8 @@ check_credentials() {
         refuse "The key zk-password is missing, or is not the password of the running cluster."
     elif ((BROKER_COUNT > 1)) && [[ $(replicamq check live 2>&1) =~ UnknownIssuer|BadSignature ]]; then
         refuse "The new ca.crt does not verify the running brokers."
+    elif ((BROKER_COUNT > 1)) && [[ $(replicamq user list 2>&1 >/dev/null) == *"not accept this security token"* ]]; then
+        refuse "The running brokers do not accept the new token."
     fi
 }
 

@@ -29,7 +29,10 @@ tls_key: /run/replicamq/tls/tls.key
 tls_sni_certificate: /run/replicamq/public-tls/tls.crt
 tls_sni_key: /run/replicamq/public-tls/tls.key
 {{- end }}
-security_token_file: /run/replicamq/auth/token
+security_token_file: /run/replicamq/auth/{{ .Values.auth.tokenKey | default "token" }}
+{{- with .Values.auth.secondaryTokenKey }}
+secondary_token_file: /run/replicamq/auth/{{ . }}
+{{- end }}
 definitions_file: /etc/replicamq/definitions.toml
 {{- range $protocol := list "openwire" "stomp" "amqp" "mqtt" "xmpp" "ws_notification" }}
 {{- $uris := list }}

@@ -207,6 +207,6 @@ resources: {{ toJson .Values.tools.resources }}
   projected:
     defaultMode: 288  # 0440
     sources:
-      - secret: {name: {{ include "replicamq.authSecret" . | quote }}, items: [{key: token, path: token}]}
+      - secret: {name: {{ include "replicamq.authSecret" . | quote }}, items: [{key: {{ .Values.auth.tokenKey | default "token" | quote }}, path: token}]}
       - secret: {name: {{ include "replicamq.tlsSecret" . | quote }}, items: [{key: ca.crt, path: ca.crt}]}
 {{- end }}

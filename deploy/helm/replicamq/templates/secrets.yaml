@@ -38,7 +38,7 @@ The Secrets are not part of the release, so they outlive it like the volume clai
 
 {{- $keys := list }}
 {{- if not .Values.auth.existingSecret }}
-{{- $keys = list "token" "zk-password" "admin-password" "monitor-password" "test-password" }}
+{{- $keys = list (.Values.auth.tokenKey | default "token") .Values.auth.secondaryTokenKey "zk-password" "admin-password" "monitor-password" "test-password" | compact | uniq }}
 {{- /* An existing cluster could not read its znodes with a new password. */}}
 {{- if lookup "apps/v1" "StatefulSet" .Release.Namespace (include "replicamq.fullname" .) }}{{ $keys = without $keys "zk-password" }}{{ end }}
 {{- range .Values.auth.users }}{{ if not .existingSecret }}{{ $keys = append $keys (print "user-" .name) }}{{ end }}{{ end }}
