@@ -67,7 +67,16 @@ def test_listed_peers_exclude_others_but_not_the_pods_of_the_release():
     objects = render(VALUES)
     for target in ("broker", "proxy"):
         assert admitted(objects, target, 61613) == {"client", "broker", "proxy", "test"}
-        assert admitted(objects, target, 8161) == {"prometheus", "broker", "proxy", "rollout", "hook", "backup", "test"}
+        assert admitted(objects, target, 8161) == {
+            "prometheus",
+            "broker",
+            "proxy",
+            "rollout",
+            "passwords",
+            "hook",
+            "backup",
+            "test",
+        }
 
 
 def test_cert_manager_fills_the_secret_that_the_brokers_mount():

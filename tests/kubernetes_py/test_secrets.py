@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from support.kubernetes.messaging import receive, send
+from support.kubernetes.messaging import await_service, receive, send
 from support.kubernetes.programs import CommandError
 from support.kubernetes.release import SMALL
 from support.kubernetes.waiting import until
@@ -104,3 +104,12 @@ def test_the_token_changes_in_three_upgrades(release):
     assert receive(release, "orders") == "kept"
     with pytest.raises(CommandError, match="do not accept the new token"):
         release.upgrade({"auth": {"tokenKey": "token"}})
+
+
+def test_a_changed_password_applies_without_an_upgrade(release):
+    release.install({"mode": "standalone"})
+    old, patch = release.login(), json.dumps({"stringData": {"user-app": "another"}})
+    release.namespace.kubectl("patch", "secret", f"{release.fullname}-auth", "--patch", patch)
+    await_service(release)
+    send(release, "orders", "both work", old)
+    assert receive(release, "orders") == "both work"

@@ -32,6 +32,10 @@ auth:
   # The Secret's key with the security token, and a second key whose token is accepted too. See "Passwords and certificates" in the manual.
   tokenKey: token
   secondaryTokenKey: ""
+  # Applies a password that changes in its Secret, without an upgrade. The previous one stays valid during the overlap.
+  rotation:
+    enabled: true
+    overlapSeconds: 3600
   # Messaging users. Each gets a generated password, unless `existingSecret` and `key` (default: password) name one.
   users:
     - name: app

@@ -203,7 +203,7 @@ password_file = /run/replicamq/auth/user-{{ .name }}
 
 {{/* The data of the configuration Secret. Definitions and activemq.xml may contain passwords. */}}
 {{- define "replicamq.configData" -}}
-{{ (.Files.Glob "files/{configure,serve,upgrade}.sh").AsSecrets }}
+{{ (.Files.Glob "files/{configure,passwords,serve,upgrade}.sh").AsSecrets }}
 members: {{ include "replicamq.members" . | b64enc }}
 monitor-user: {{ b64enc "monitor" }}
 users: {{ include "replicamq.users" . | b64enc }}

@@ -23,7 +23,7 @@ spec:
 {{- define "replicamq.publicIngress" -}}
 - ports: [{port: 8161}]
   {{- with .Values.networkPolicy.adminFrom }}
-  from: {{ include "replicamq.peer" (list $ "broker" "proxy" "rollout" "hook" "backup" "test") | fromJson | append . | toJson }}
+  from: {{ include "replicamq.peer" (list $ "broker" "proxy" "rollout" "passwords" "hook" "backup" "test") | fromJson | append . | toJson }}
   {{- end }}
 {{- /* A rule without ports would open all of them. */}}
 {{- with include "replicamq.connectors" . | fromYamlArray }}
