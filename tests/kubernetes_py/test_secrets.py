@@ -113,3 +113,16 @@ def test_a_changed_password_applies_without_an_upgrade(release):
     await_service(release)
     send(release, "orders", "both work", old)
     assert receive(release, "orders") == "both work"
+
+
+def test_a_standalone_release_keeps_its_secrets_and_messages_as_a_cluster(release):
+    release.install({"mode": "standalone"})
+    login = release.login()
+    send(release, "orders", "kept")
+    with pytest.raises(CommandError, match="uninstall the release"):
+        release.upgrade(SMALL | {"mode": "replicated"})
+    release.uninstall()
+    release.install()
+    release.make_master(f"{release.fullname}-1")
+    await_service(release, login)
+    assert receive(release, "orders", login) == "kept"

@@ -84,6 +84,9 @@
 {{- $name := include "replicamq.fullname" . -}}
 {{- $brokers := lookup "apps/v1" "StatefulSet" .Release.Namespace $name -}}
 {{- $mode := dig "metadata" "annotations" "replicamq/mode" .Values.mode $brokers -}}
+{{- if and (eq $mode "standalone") (eq .Values.mode "replicated") -}}
+  {{- fail "mode cannot change from standalone in an upgrade: uninstall the release and install it again, which keeps its messages and Secrets" -}}
+{{- end -}}
 {{- if ne $mode .Values.mode }}{{ fail (printf "mode cannot change from %s: install a new release, and move the messages" $mode) }}{{ end -}}
 {{- if and .Values.maintenance (gt (dig "spec" "replicas" 0 $brokers | int) (include "replicamq.brokerCount" . | int)) -}}
   {{- fail "replicaCount cannot shrink during maintenance" -}}
