@@ -8,11 +8,11 @@ from pathlib import Path
 from cluster_handle import binary, clean_environment, free_ports, wait_for_port
 
 
-def serve(folder: Path) -> tuple[subprocess.Popen, int, float]:
+def serve(folder: Path, *flags: str) -> tuple[subprocess.Popen, int, float]:
     """The broker, the port where it takes clients of every protocol, and the seconds from its start until it does."""
     clients, admin = free_ports(2)
     command = [str(binary()), "serve", "--directory", str(folder), "--stomp", f"127.0.0.1:{clients}"]
-    command += ["--openwire", "none", "--admin", f"127.0.0.1:{admin}"]
+    command += ["--openwire", "none", "--admin", f"127.0.0.1:{admin}", *flags]
     began = time.monotonic()
     process = subprocess.Popen(command, env=clean_environment(), stderr=subprocess.DEVNULL)
     wait_for_port(clients, process)

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from benchmarks import standalone
+from benchmarks.comparison import peers
 from benchmarks.comparison.counters import family
 from benchmarks.comparison.generators import compile_program
 from benchmarks.comparison.plan import BACKLOG, Load
@@ -74,9 +75,17 @@ class Contenders:
                 return self.cluster(folder, stack, "")
             case ["io-threads", count]:
                 return self.cluster(folder, stack, f"io_threads = {count}\n")
+            case ["single"]:
+                return self.single(folder, stack)
+            case ["single", count]:
+                return self.single(folder, stack, f"--io-threads={count}")
+            case _ if name in peers.VERSIONS:
+                servers = peers.Servers(folder, stack)
+                ports = {("own", False): getattr(servers, name)()}
+                return Contender(ports, [it.pid for it in servers.processes], name, peers.VERSIONS[name])
             case ["floor", nodes]:
                 return self.floor(folder, stack, int(nodes))
-        starts = {"single": self.single, "activemq": self.activemq, "rabbitmq": self.rabbitmq, "nats": self.nats}
+        starts = {"activemq": self.activemq, "rabbitmq": self.rabbitmq, "nats": self.nats}
         return starts[name](folder, stack)
 
     def cluster(self, folder: Path, stack: ExitStack, settings: str) -> Contender:
@@ -100,16 +109,16 @@ class Contenders:
         configuration = tomllib.loads(node.with_suffix(".toml").read_text())
         ports = {
             (client, uri.startswith("ssl")): int(uri.rsplit(":", 1)[1])
-            for client, key in (("lean", "stomp"), ("jms", "openwire"))
+            for client, key in (("lean", "stomp"), ("jms", "openwire"), ("own", "openwire"))
             for uri in configuration[key].split(",")
         }
         master = int(node.with_suffix(".pid").read_text())
         return Contender(ports, sorted(cluster.pids(), key=lambda pid: pid != master))
 
-    def single(self, folder: Path, stack: ExitStack) -> Contender:
-        process, port, _ = standalone.serve(folder)
+    def single(self, folder: Path, stack: ExitStack, *flags: str) -> Contender:
+        process, port, _ = standalone.serve(folder, *flags)
         stack.callback(standalone.stop, process)
-        return Contender({("lean", False): port, ("jms", False): port}, [process.pid])
+        return Contender({(client, False): port for client in ("lean", "jms", "own")}, [process.pid])
 
     def floor(self, folder: Path, stack: ExitStack, nodes: int) -> Contender:
         folder.mkdir(exist_ok=True)

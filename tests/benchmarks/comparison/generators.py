@@ -1,8 +1,9 @@
-"""Runs the two load generators: load/queue.c, and Bench.java with ActiveMQ's JMS client."""
+"""Runs the load generators: load/queue.c, Bench.java with ActiveMQ's JMS client, and load/peers."""
 
 import json
 import subprocess
-from dataclasses import asdict, dataclass
+from collections.abc import Callable
+from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from subprocess import PIPE
 
@@ -26,8 +27,8 @@ class Report:
     per_second: float
     messages: int
     client_us: float
-    p50_us: int
-    latencies_us: list[int]
+    p50_us: int = 0
+    latencies_us: list[int] = field(default_factory=list)
 
 
 def compile_program(name: str, folder: Path, *libraries: str) -> Path:
@@ -53,26 +54,23 @@ class Lean:
         return Report(**json.loads(done.stdout))
 
 
-class Jms:
-    """One JVM for all runs, started by the first."""
+class Jvm:
+    """One JVM for all runs, started by the first. `prepare` compiles the program and returns its command."""
 
-    def __init__(self, trust_store: Path, password: str) -> None:
-        self.command = ["java", "-Xms1g", "-Xmx1g", "-cp", CLASS_PATH, f"-Djavax.net.ssl.trustStore={trust_store}"]
-        self.command += [f"-Djavax.net.ssl.trustStorePassword={password}"]
-        self.command += ["-Djdk.tls.client.cipherSuites=TLS_AES_128_GCM_SHA256", "replicamq.bench.Bench"]
+    def __init__(self, prepare: Callable[[], list[str]]) -> None:
+        self.prepare = prepare
         self.process: subprocess.Popen[str] | None = None
 
-    def run(self, port: int, tls: bool, load: Load, timing: Timing) -> Report:
+    def run(self, port: int, tls: bool, load: Load, timing: Timing, **more: object) -> Report:
         if not self.process:
-            compile_sources()
-            self.process = subprocess.Popen(self.command, stdin=PIPE, stdout=PIPE, text=True)
+            self.process = subprocess.Popen(self.prepare(), stdin=PIPE, stdout=PIPE, text=True)
         assert self.process.stdin and self.process.stdout
         broker = f"{'ssl' if tls else 'tcp'}://127.0.0.1:{port}"
-        print(*words(load, timing, broker=broker), file=self.process.stdin, flush=True)
+        print(*words(load, timing, broker=broker, **more), file=self.process.stdin, flush=True)
         answer = self.process.stdout.readline()
         if not answer:
             self.stop()
-            raise NotReached("the JMS client failed")
+            raise NotReached("the Java client failed")
         return Report(**json.loads(answer))
 
     def pids(self) -> list[int]:
@@ -83,3 +81,15 @@ class Jms:
             self.process.kill()
             self.process.wait()
             self.process = None
+
+
+class Jms(Jvm):
+    def __init__(self, trust_store: Path, password: str) -> None:
+        super().__init__(self.compiled)
+        self.command = ["java", "-Xms1g", "-Xmx1g", "-cp", CLASS_PATH, f"-Djavax.net.ssl.trustStore={trust_store}"]
+        self.command += [f"-Djavax.net.ssl.trustStorePassword={password}"]
+        self.command += ["-Djdk.tls.client.cipherSuites=TLS_AES_128_GCM_SHA256", "replicamq.bench.Bench"]
+
+    def compiled(self) -> list[str]:
+        compile_sources()
+        return self.command

@@ -5,15 +5,15 @@ import time
 from contextlib import ExitStack
 from dataclasses import dataclass, replace
 
-from benchmarks.comparison import counters
+from benchmarks.comparison import counters, peers
 from benchmarks.comparison.contenders import PASSWORD, Contenders
-from benchmarks.comparison.generators import Jms, Lean, Report, Timing
+from benchmarks.comparison.generators import Jms, Jvm, Lean, Report, Timing
 from benchmarks.comparison.plan import EIGHT, Load, Series, Side, rotated
 from benchmarks.comparison.results import Measured, Run, percentiles
 from cluster_handle import NotReached
 
 RUN_WARM_UP_SHARE = 0.2
-# The most discarded runs that ActiveMQ gets, before its first load and before each load.
+# The most discarded runs that a JVM gets, before its first load and before each load.
 FIRST_JIT_RUNS_MAX, JIT_RUNS_MAX = 20, 4
 JIT_QUIET_CORES = 0.05
 QUIET_SECONDS = 0.04
@@ -34,6 +34,7 @@ class Bench:
     def __init__(self, contenders: Contenders, effort: Effort) -> None:
         self.contenders, self.effort = contenders, effort
         self.lean, self.jms = Lean(contenders.folder), Jms(contenders.store, PASSWORD)
+        self.own = Jvm(peers.client_command)
         self.warm: set[Side] = set()
 
     def generate(self, side: Side, load: Load, timing: Timing) -> Report:
@@ -42,13 +43,15 @@ class Bench:
         try:
             if side.client == "jms":
                 return self.jms.run(port, side.tls, load, timing)
+            if side.client == "own":
+                return self.own.run(port, side.tls, load, timing, protocol=contender.protocol)
             return self.lean.run(contender.protocol, port, side.tls, load, timing)
         except NotReached as failure:
             raise NotReached(f"{side.key}: {failure}") from None
 
     def settle(self) -> None:
         """Waits for deferred work, such as compaction and unsynced writes, which would slow down the next broker."""
-        pids = [pid for contender in self.contenders.running.values() for pid in contender.pids] + self.jms.pids()
+        pids = [pid for one in self.contenders.running.values() for pid in one.pids] + self.jms.pids() + self.own.pids()
         deadline = time.monotonic() + SETTLE_SECONDS_MAX
         while time.monotonic() < deadline:
             before = counters.cpu_ns(pids)
@@ -65,20 +68,24 @@ class Bench:
         return {name: round(ns / 1e9 / IDLE_SECONDS, 4) for name, ns in used.items()}
 
     def warm_up_jvms(self, side: Side, load: Load, runs_max: int) -> None:
-        """Repeats a load until the JIT compilers of ActiveMQ and of the client have little left to do."""
+        """Repeats a load until the JIT compilers of the broker and of the client have little left to do."""
 
         def compiling_ns() -> int:
-            pids = self.contenders.get(side.broker).pids + self.jms.pids()
+            pids = self.contenders.get(side.broker).pids + self.jms.pids() + self.own.pids()
             return sum(counters.thread_cpu_ns(pid, counters.JIT_THREADS).total() for pid in pids)
 
+        # Several JVMs on few cores take longer to compile.
+        seconds = self.effort.seconds * (
+            len(self.contenders.get(side.broker).pids) if side.broker in peers.VERSIONS else 1
+        )
         for _ in range(runs_max):
             before = compiling_ns()
-            self.generate(side, load, Timing(0, self.effort.seconds))
-            if compiling_ns() - before < JIT_QUIET_CORES * self.effort.seconds * 1e9:
+            self.generate(side, load, Timing(0, seconds))
+            if compiling_ns() - before < JIT_QUIET_CORES * seconds * 1e9:
                 return
 
     def warm_up(self, side: Side, load: Load) -> None:
-        if side.broker == "activemq":
+        if side.broker == "activemq" or side.client == "own":
             if not any(one.broker == side.broker for one in self.warm):
                 self.warm_up_jvms(side, EIGHT, FIRST_JIT_RUNS_MAX)
             if not load.count:

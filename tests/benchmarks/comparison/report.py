@@ -23,6 +23,9 @@ NAMES = {
     "cluster": "ReplicaMQ, 3 nodes",
     "single": "ReplicaMQ, 1 node",
     "activemq": "ActiveMQ, 1 node",
+    "activemq6": "ActiveMQ 6, 1 node",
+    "artemis": "Artemis, 2 nodes",
+    "kafka": "Kafka, 3 nodes",
     "nats": "NATS, 3 nodes",
     "rabbitmq": "RabbitMQ, 3 nodes",
 }
@@ -34,6 +37,9 @@ DURABILITY = {
         "KahaDB, 512 MiB of heap",
         "Synced to disk on the only node, unless a consumer has already acknowledged it",
     ),
+    "activemq6": ("KahaDB, 1 GiB of heap", "Synced to disk, unless a consumer has already acknowledged it"),
+    "artemis": ("Replicated pair, 1 GiB of heap each", "Synced to disk on the primary, and received by the backup"),
+    "kafka": ("3 replicas, `acks=all`, 1 GiB of heap each", "Written on three nodes, but **not synced**"),
     "nats": (
         "JetStream work queue, file storage, 3 replicas",
         "Written on two of three nodes, but **not synced**: a power failure can lose it",
@@ -124,7 +130,7 @@ def method(results: Results) -> Iterator[str]:
     yield (
         "- Messages are persistent, with random 1 KiB bodies, unless stated otherwise. Producers and as many\n"
         "  consumers share one queue, each on its own connection. Consumers acknowledge every message.\n"
-        "- Both sides of a ratio have the same client. Against ActiveMQ it is ActiveMQ's JMS client. Against NATS and\n"
+        "- Against ActiveMQ 5, both sides of a ratio have ActiveMQ's JMS client. Against NATS and\n"
         "  RabbitMQ it is a lean C program that speaks STOMP and the NATS protocol. Both check the message counts.\n"
         "- Clients connect to the master, or to the leader of the queue.\n"
         f"- Turns under each load: {' or '.join(map(str, turns))}, in rotating order. A run is"
@@ -135,6 +141,25 @@ def method(results: Results) -> Iterator[str]:
         "- A figure is the median of the turns. A ratio is the median of the ratios within each turn, with their\n"
         "  range, so it can differ from the quotient of two figures."
     )
+
+
+def peers(results: Results) -> Iterator[str]:
+    if not (rows := rows_of(results, "peers")):
+        return
+    titles = ["3 nodes", "3 nodes, threads", "1 node, threads", "Artemis", "Kafka", "ActiveMQ 6"]
+    keys = dict(zip(titles, (side.key for side in plan.PEERS), strict=True))
+    pairs = [("3 nodes", "Artemis"), ("3 nodes", "Kafka"), ("1 node, threads", "ActiveMQ 6")]
+    yield "### Artemis, Kafka and ActiveMQ 6"
+    yield (
+        "Each broker has its own Java client with default settings; ReplicaMQ has ActiveMQ 6's. Producers wait for\n"
+        "each send or batch. A JMS batch is a transaction. Kafka has a partition for each producer, no transactions\n"
+        'and no offset commits. "Threads" is `io_threads = 2`. The tables show messages a second, and their ratios.'
+    )
+    yield table(
+        ["Load", *keys], ([one.label, *(number(runs.median(key)) for key in keys.values())] for one, runs in rows)
+    )
+    cells = ([one.label, *(str(runs.ratio(keys[a], keys[b])) for a, b in pairs)] for one, runs in rows)
+    yield table(["Load", *map(" / ".join, pairs)], cells)
 
 
 def targets(results: Results) -> Iterator[str]:
@@ -289,5 +314,5 @@ def threads(results: Results) -> Iterator[str]:
 
 
 def region(results: Results) -> str:
-    sections = (targets, floor, latency, sizes, tls, backlog, costs, threads, method)
+    sections = (peers, targets, floor, latency, sizes, tls, backlog, costs, threads, method)
     return "\n\n".join(block for section in sections for block in section(results))
