@@ -15,12 +15,19 @@ LONG_ROUNDS = 15
 FAULTS = [(victims, is_frozen) for victims in ("", "east", "west", "east west") for is_frozen in (False, True)]
 
 
+def in_sync(status):
+    """Under continuous load, a replica may always be a few entries behind."""
+    roles = [it["role"] for it in status["members"] if it["connected"] and it["is_in_sync"]]
+    return sorted(roles) == ["master", "replica", "replica"]
+
+
 def inject(east, west, link, victims, is_frozen):
     if is_frozen:
         link.freeze(outbound=False)
         depth = west.depth("static")
         until("messages are in doubt", lambda: west.depth("static") > depth + 5 and east.peer(west)["unconfirmed"])
-    dead = {group: group.cluster.complete()["master"] for group in (east, west) if group.name in victims}
+    groups = [group for group in (east, west) if group.name in victims]
+    dead = {group: group.cluster.until("every replica is in sync", in_sync)["master"] for group in groups}
     for group, node in dead.items():
         group.cluster.kill(node)
     if is_frozen or not dead:
