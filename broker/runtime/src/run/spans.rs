@@ -38,6 +38,7 @@ pub(crate) struct Exporter {
     /// When the collector counts as stalled, unless it accepts a request first.
     stalls_at_ms: Arc<AtomicU64>,
     was_stalled: bool,
+    next_probe_ms: u64,
 }
 
 impl Exporter {
@@ -83,10 +84,11 @@ impl Exporter {
             thread,
             stalls_at_ms,
             was_stalled: false,
+            next_probe_ms: 0,
         }
     }
 
-    pub(crate) fn is_stalled(&mut self) -> bool {
+    fn is_stalled(&mut self) -> bool {
         let is_stalled = self.stalls_at_ms.load(Relaxed) <= clock::monotonic_ms();
         if is_stalled && !self.was_stalled {
             tracing::warn!("recording fewer spans until the collector accepts them");
@@ -95,8 +97,18 @@ impl Exporter {
         is_stalled
     }
 
-    /// Drops the spans if the exporting thread is behind.
-    pub(crate) fn export(&self, spans: Vec<Span>) {
+    /// Exports the spans that `take` returns when told whether the collector is stalled. Drops them if the
+    /// exporting thread is behind.
+    pub(crate) fn export(&mut self, take: impl FnOnce(bool) -> Vec<Span>) {
+        let is_stalled = self.is_stalled();
+        // The core records nothing while its few spans wait. They only serve to notice the collector's return.
+        if is_stalled {
+            if clock::monotonic_ms() < self.next_probe_ms {
+                return;
+            }
+            self.next_probe_ms = clock::monotonic_ms() + STALL_MS;
+        }
+        let spans = take(is_stalled);
         if let Some((sender, _)) = self.thread.as_ref().filter(|_| !spans.is_empty()) {
             drop(sender.try_send(spans));
         }

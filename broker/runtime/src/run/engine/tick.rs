@@ -43,8 +43,8 @@ impl Engine {
         self.observe_conditions();
         self.tend_site();
         self.tend_disk();
-        let spans = self.node.take_spans(self.spans.is_stalled());
-        self.spans.export(spans);
+        self.spans
+            .export(|is_stalled| self.node.take_spans(is_stalled));
         self.client_audit.summarize(clock::monotonic_ms());
         self.discards
             .update(self.node.removed(), clock::monotonic_ms());
