@@ -392,7 +392,10 @@ impl Quorum {
 
     fn received(&mut self, from: NodeId, message: Message, effects: &mut Vec<Effect>) {
         match message {
-            Message::Ask => self.asked(from, effects),
+            Message::Ask => {
+                self.surrender_lease_to(&from);
+                self.asked(from, effects);
+            }
             Message::AskAnswer(answer) => self.ask_answered(from, answer, effects),
             Message::Promise { epoch } => self.promise_wanted(from, epoch, effects),
             Message::PromiseAnswer(answer) => self.promise_answered(from, &answer, effects),
@@ -604,6 +607,7 @@ impl Quorum {
             },
         };
         self.lease_ends_ms = match &self.state {
+            State::Master(_) if self.has_surrendered_lease() => 0,
             State::Master(master) => self
                 .heard_until(master, self.config.limits.lease_ms)
                 .min(self.lease_limit_ms),

@@ -21,6 +21,8 @@ pub(crate) struct Leaving {
     until_ms: u64,
     /// The successor has everything, and knows that it is to stand.
     told: bool,
+    /// The successor has this master's pre-vote, so it can be elected at any moment.
+    may_be_replaced: bool,
 }
 
 /// Why a master stays. Nothing was changed.
@@ -61,6 +63,7 @@ impl Quorum {
                 to: successor.clone(),
                 until_ms,
                 told: false,
+                may_be_replaced: false,
             });
         }
         effects.push(Effect::Note(format!(
@@ -199,6 +202,24 @@ impl Quorum {
                 .is_some_and(|leaving| leaving.told && leaving.to == *node),
             State::Electing(_) | State::Candidate(_) | State::Replica(_) => false,
         }
+    }
+
+    /// Called on a pre-vote request. The successor does not wait for the lease to expire, so it ends here.
+    pub(crate) fn surrender_lease_to(&mut self, node: &NodeId) {
+        if self.is_successor(node)
+            && let State::Master(master) = &mut self.state
+            && let Some(leaving) = master.leaving.as_mut().filter(|it| !it.may_be_replaced)
+        {
+            leaving.may_be_replaced = true;
+            // If the handover is abandoned, earlier heartbeats must not restore the lease.
+            leaving.until_ms = leaving
+                .until_ms
+                .max(self.now_ms + self.config.limits.lease_ms);
+        }
+    }
+
+    pub(crate) fn has_surrendered_lease(&self) -> bool {
+        matches!(&self.state, State::Master(master) if master.leaving.as_ref().is_some_and(|it| it.may_be_replaced))
     }
 
     /// Our master wants us in its place.

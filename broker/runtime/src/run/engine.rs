@@ -504,9 +504,11 @@ impl Engine {
             QuorumEffect::Role(role) => self.role_changed(&role),
             QuorumEffect::Committed { .. } => {}
             QuorumEffect::Lease { held } => {
+                let is_retiring =
+                    self.node.broker().is_none() || self.node.quorum().has_called_successor();
                 if self.seat.is_some() && !held {
                     tracing::warn!("the lease has lapsed; client requests are paused");
-                } else if self.is_standalone() || (!held && self.node.broker().is_none()) {
+                } else if self.is_standalone() || (!held && is_retiring) {
                     tracing::debug!(held, "lease changed");
                 } else if held && self.site.is_configured() {
                     tracing::info!("quorum established");

@@ -64,6 +64,20 @@ fn a_level_successor_is_told_at_once_and_is_the_only_one_who_may_stand() {
 }
 
 #[test]
+fn the_lease_ends_with_the_pre_vote_and_returns_if_the_handover_fails() {
+    for (asked_ms, resumed_ms) in [(100, 1_200), (1_000, 1_500)] {
+        let mut node = serving();
+        transfer(&mut node, Some("c")).unwrap();
+        for now_ms in (100..2_000).step_by(100) {
+            step(&mut node, copy_of("c", now_ms), now_ms);
+            is_willing(&mut node, if now_ms < asked_ms { "a" } else { "c" }, now_ms);
+            let is_surrendered = (asked_ms..resumed_ms).contains(&now_ms);
+            assert_eq!(node.lease_held(now_ms), !is_surrendered, "{now_ms}");
+        }
+    }
+}
+
+#[test]
 fn a_successor_is_told_only_once_it_has_everything() {
     let mut node = serving();
     let mut effects = Vec::new();
