@@ -240,6 +240,9 @@ fn read(files: &Tls, offer: Offer) -> Result<Acceptors, Unusable> {
     let trusted = files.clients.as_ref().zip(files.stores.trust.as_ref());
     let trusted = trusted.map(|(clients, access)| keystore::trusted(&clients.ca, access));
     let trusted = trusted.transpose()?;
+    let named = sni::files(files)
+        .map(|it| certified_key(&it, offer))
+        .transpose()?;
     let with = |clients: Option<&TlsClients>, protocols: &[&[u8]]| {
         let builder = asking(
             clients,
@@ -249,10 +252,7 @@ fn read(files: &Tls, offer: Offer) -> Result<Acceptors, Unusable> {
         )?;
         let config = builder.with_single_cert(certificates.clone(), key.clone_key());
         let mut config = config.map_err(|error| mismatched(files, &error))?;
-        if let Some(files) = sni::files(files) {
-            let (chain, key) = keystore::identity(&files.certificate, &files.key, None)?;
-            let named = CertifiedKey::from_der(chain, key, config.crypto_provider());
-            let named = Arc::new(named.map_err(|error| mismatched(&files, &error))?);
+        if let Some(named) = named.clone() {
             config.cert_resolver = Arc::new(sni::ByName {
                 named,
                 default: config.cert_resolver,
@@ -271,6 +271,13 @@ fn read(files: &Tls, offer: Offer) -> Result<Acceptors, Unusable> {
         admin: with(None, &[b"h2", b"http/1.1"])?,
         certificate: Age::of(files, certificates.first()),
     })
+}
+
+fn certified_key(files: &Tls, offer: Offer) -> Result<Arc<CertifiedKey>, Unusable> {
+    let (chain, key) = keystore::identity(&files.certificate, &files.key, None)?;
+    CertifiedKey::from_der(chain, key, offer.builder().crypto_provider())
+        .map(Arc::new)
+        .map_err(|error| mismatched(files, &error))
 }
 
 /// Asks clients for certificates, if they are to be asked. `trusted` is the content of a trust store.
