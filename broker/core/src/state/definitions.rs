@@ -142,6 +142,15 @@ mod tests {
         assert!(!all.is_current(0, 3) && !all.is_current(1, 3) && all.is_current(1, 4));
     }
 
+    #[test]
+    fn only_the_oldest_version_goes_at_the_limit() {
+        let (mut all, mut encoder) = (Definitions::default(), BatchEncoder::default());
+        for batch in 0..21 {
+            all.put(Revision::default(), Bytes::new(), batch, &mut encoder);
+        }
+        assert!(all.revisions.keys().copied().eq(2..=21));
+    }
+
     proptest! {
         #[test]
         fn any_revision_is_restored_or_is_damage(version in 0..3u64, value: Vec<u8>) {

@@ -110,3 +110,27 @@ impl Imports {
             .retain(|_, upload| now_ms.abs_diff(upload.used_ms) < UPLOAD_TIMEOUT_MS);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn more_expired_records_than_one_batch_deletes_go_with_the_next() {
+        let mut imports = Imports::default();
+        for number in 0..=PRUNED_MAX as u64 {
+            imports.restore((
+                number,
+                imports.progress(&number.to_string(), &Target::default()),
+            ));
+        }
+        for (round, left) in [(1, 1), (2, 0)] {
+            imports.prune(
+                RETENTION_MS + round * PRUNE_INTERVAL_MS,
+                &mut BatchEncoder::default(),
+            );
+            assert_eq!(imports.records.len(), left);
+        }
+        assert_eq!(imports.bytes, 0);
+    }
+}

@@ -232,3 +232,20 @@ fn may_continue(session: &Session, state: &wire::MqttSessionState) -> bool {
             rights.may_act_for(&owner_name(&owner.name, owner.is_system))
         })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_subscription_identifier_that_mqtt_cannot_encode_is_invalid() {
+        let states = [268_435_455, 268_435_456].map(|identifier| wire::MqttSessionState {
+            subscriptions: vec![wire::MqttFilter {
+                identifier,
+                ..wire::MqttFilter::default()
+            }],
+            ..wire::MqttSessionState::default()
+        });
+        assert_eq!(states.each_ref().map(is_valid), [true, false]);
+    }
+}

@@ -1,12 +1,17 @@
 //! Work just beyond a fixed bound is refused, or finished in further steps.
 
-use replicamq_proto::store::v1::Message;
+mod lists;
+
+use replicamq_proto::store::v1::{BodyType, Message};
 
 use super::harness::*;
 use super::inspect::begin;
 use super::operate::operation;
 use crate::admin::{Failure, Request};
-use crate::{Action, Command, ConnectionId, Limits, Refusal, Settings, TransactionId, history};
+use crate::{
+    Action, Command, ConnectionId, DestinationKind, EvictionStrategy, Limits, Operation, Pattern,
+    Policies, Refusal, Rule, Settings, SlowConsumer, TransactionId, history,
+};
 
 impl Harness {
     /// Exactly one refusal has happened, and `status` shows its limit.
@@ -142,6 +147,7 @@ fn more_blocked_producers_than_one_step_admits_all_continue() {
         harness.send(id, "q", &text);
     }
     assert_eq!(harness.waiting.len(), 150);
+    assert_eq!(harness.broker.waiting().len(), 100);
     harness.operate(&operation(Action::Delete));
     harness.idle(1);
     prefetch_all(&mut harness);
@@ -277,4 +283,98 @@ fn spans_beyond_their_bound_are_dropped_and_their_messages_kept() {
             (bound, bound + 1)
         );
     }
+}
+
+#[test]
+fn selector_terms_that_are_too_long_to_index_still_match() {
+    let mut harness = Harness::connected(Limits::default());
+    for length in 500..525 {
+        let selector = format!("a = '{}'", "x".repeat(length));
+        harness.subscribe_with(B, length as u64, "/topic/t", |it| {
+            it.selector = Some(selector)
+        });
+    }
+    for length in [511, 512] {
+        harness.send_with(
+            A,
+            with_header(message("/topic/t", ""), "a", &"x".repeat(length)),
+            |_| {},
+        );
+    }
+    harness.run();
+    assert!(
+        harness
+            .delivered()
+            .iter()
+            .map(|it| it.subscription.0)
+            .eq([511, 512])
+    );
+}
+
+#[test]
+fn a_large_excess_is_evicted_in_steps_down_to_the_pending_limit_and_no_further() {
+    for strategy in [EvictionStrategy::Oldest, EvictionStrategy::LowestPriority] {
+        let mut harness = Harness::connected(limited(&Settings {
+            pending_messages_max: Some(1_001),
+            pending_eviction: Some(strategy),
+            ..Settings::default()
+        }));
+        harness.subscribe_with(B, 1, "/topic/t", |it| it.credit = 1);
+        harness.begin(A, 1);
+        for text in numbered(2_100) {
+            harness.send_with(A, message("/topic/t", &text), |it| {
+                it.transaction = Some(TransactionId(1))
+            });
+        }
+        harness.commit_transaction(A, 1);
+        harness.idle(25);
+        assert_eq!(drain(&mut harness)[1..], numbered(2_100)[1_099..]);
+    }
+}
+
+#[test]
+fn a_stalled_consumer_is_aborted_once_the_delivery_is_among_its_oldest_thousand() {
+    let rule = Rule {
+        kind: DestinationKind::Queue,
+        pattern: Pattern::parse("q.strict").unwrap(),
+        settings: Settings {
+            abort_slow_after_ms: Some(1_000),
+            abort_slow_when: Some(SlowConsumer::Stalled),
+            ..Settings::default()
+        },
+    };
+    let mut harness = Harness::connected(Limits {
+        policies: Policies::new(vec![rule]),
+        ..Limits::default()
+    });
+    harness.subscribe_with(B, 1, "q.*", |it| it.credit = 2_000);
+    fill(&mut harness, "q.lenient", 1_000);
+    fill(&mut harness, "q.strict", 1);
+    harness.idle(5);
+    assert_eq!(harness.refusals, []);
+    let oldest = harness.delivered().remove(0);
+    harness.accept(&oldest);
+    harness.idle(5);
+    assert_eq!((harness.refusals.len(), harness.stored(b'm')), (1, 1_000));
+}
+
+#[test]
+fn more_bodies_than_are_collected_at_a_commit_go_with_the_next_tick() {
+    let mut harness = Harness::connected(Limits::default());
+    let mut large = message(&numbered(20).join(","), &"x".repeat(300_000));
+    large.set_body_type(BodyType::Bytes);
+    for _ in 0..65 {
+        harness.send_with(A, large.clone(), |_| {});
+        harness.run();
+    }
+    for queue in numbered(20) {
+        assert_eq!(harness.stored(b'b'), 65);
+        harness.operate(&Operation {
+            queue,
+            ..operation(Action::Delete)
+        });
+        harness.run();
+    }
+    harness.idle(2);
+    assert_eq!(harness.stored(b'b'), 0);
 }

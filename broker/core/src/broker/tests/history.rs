@@ -6,6 +6,7 @@ use proptest::prelude::*;
 use prost::Message as _;
 
 use super::harness::{A, B, D, Harness, limited, message};
+use super::inspect::ask;
 use super::operate::operation;
 use crate::admin::{Failure, Request, Response};
 use crate::history::{self, Change, ENTRY_KIND, Entry, Replay};
@@ -163,6 +164,53 @@ fn subscriptions_share_a_large_body_until_it_is_trimmed() {
     assert_eq!([b't', b'h', b'b'].map(|it| harness.stored(it)), [0, 3, 1]);
     pass(&mut harness, DAY_MS);
     assert_eq!([b'h', b'b', b'r'].map(|it| harness.stored(it)), [0; 3]);
+}
+
+#[test]
+fn a_look_up_continues_beyond_one_page_of_matches() {
+    let mut harness = Harness::connected(recording());
+    harness.connect(D, Some("d"));
+    for number in 0..201 {
+        harness.subscribe_with(D, number, "/topic/t", |it| {
+            it.durable = Some(number.to_string())
+        });
+    }
+    harness.send(A, "/topic/t", "x");
+    harness.run();
+    let id = harness.deliveries[0].message.id.clone();
+    for delivery in harness.delivered() {
+        harness.accept(&delivery);
+    }
+    harness.run();
+    let (mut next, mut pages) = (Some(0), Vec::new());
+    while let Some(from) = next {
+        let request = Request::History(history::Request::LookUp {
+            id: id.clone(),
+            from,
+        });
+        let Ok(Response::History(page)) = ask(&mut harness, request) else {
+            panic!("no page")
+        };
+        pages.push(page.positions.len());
+        next = page.next;
+    }
+    assert_eq!(pages, [200, 1]);
+}
+
+#[test]
+fn an_entry_that_is_too_large_to_replay_is_refused_and_kept() {
+    let mut harness = Harness::connected(recording());
+    harness.send(A, "/queue/q", &"x".repeat(24 << 20));
+    harness.operate(&operation(Action::Delete));
+    harness.run();
+    let token = change(&mut harness, replay(1));
+    harness.run();
+    let Ok(Response::History(page)) = &harness.answered[&token] else {
+        panic!("no page")
+    };
+    assert!(page.refusal.as_ref().unwrap().contains("too large"));
+    assert_eq!(harness.depth("q"), 0);
+    assert_eq!(entries(&harness)[0].1.message.body.len(), 24 << 20);
 }
 
 /// A queue with the empty name, and two durable subscriptions.

@@ -1,5 +1,6 @@
 //! Networks of brokers: which messages cross a bridge.
 
+mod bounds;
 mod copies;
 pub(super) mod net;
 mod random;

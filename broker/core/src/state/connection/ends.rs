@@ -93,3 +93,17 @@ fn is_id_comparable(message: &Message) -> bool {
         && message.id.is_ascii()
         && header(message, DEAD_LETTER_COPY).is_none()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_id_that_a_client_cannot_return_is_not_compared() {
+        let messages = [32_766, 32_767].map(|length| Message {
+            id: "i".repeat(length),
+            ..Message::default()
+        });
+        assert_eq!(messages.each_ref().map(is_id_comparable), [true, false]);
+    }
+}

@@ -197,4 +197,20 @@ mod tests {
         let oldest = ids.holders.values().map(|it| it.job.sequence).min();
         assert_eq!(oldest, Some(5_000 - RESERVED_MIN as u64));
     }
+
+    #[test]
+    fn a_deep_prefetch_reserves_a_bounded_number_of_ids() {
+        let mut ids = SharedIds::default();
+        for sequence in 0..12_000 {
+            deliver(&mut ids, 1, sequence);
+        }
+        ids.sweep(|_, delivery| {
+            if delivery.0 < 3_000 {
+                Use::Outstanding
+            } else {
+                Use::Abandoned
+            }
+        });
+        assert_eq!(ids.holders.len(), 3_000 + RESERVED_MAX);
+    }
 }

@@ -156,6 +156,53 @@ fn a_cluster_with_an_older_node_stages_no_copies() {
 }
 
 #[test]
+fn beside_an_older_node_copies_beyond_one_batch_are_refused_together() {
+    let mut harness = with_sessions(
+        Limits {
+            transaction_bytes_max: 1 << 30,
+            ..Limits::default()
+        },
+        225,
+    );
+    harness.broker.set_cluster_format(format::RELEASE_0_2);
+    harness.publish(A, bulky("1"));
+    assert!(
+        harness
+            .refusals
+            .pop()
+            .unwrap()
+            .to_string()
+            .contains("this many recipients")
+    );
+    assert_all_receive(&mut harness, 225, &[]);
+}
+
+#[test]
+fn more_fan_outs_than_are_tracked_stay_in_order_and_delay_other_sends() {
+    let mut harness = with_sessions(
+        Limits {
+            fan_out_bytes: 0,
+            ..Limits::default()
+        },
+        5,
+    );
+    let texts = ["1", "2", "3", "4", "5", "6", "7", "8", "9"];
+    let clients = || (10..).map(ConnectionId).zip(texts);
+    for (id, text) in clients() {
+        let mut open = with_will(CLEAN, 0);
+        open.will.as_mut().unwrap().message = publication(TOPIC, text, 1);
+        harness.open(id, &format!("will{text}"), open);
+    }
+    for (id, _) in clients() {
+        harness.step(id, Command::Disconnect);
+    }
+    let receipt = harness.send(A, "unrelated", "x");
+    assert!(harness.waiting.contains_key(&A));
+    assert_all_receive(&mut harness, 5, &texts);
+    assert!(harness.has_receipt(receipt));
+}
+
+#[test]
 fn copies_beyond_the_size_of_a_transaction_are_refused_together() {
     let limits = Limits {
         transaction_sent_bytes_max: 50 << 20,

@@ -93,3 +93,35 @@ fn more_wills_than_one_tick_handles_are_all_published() {
     harness.idle(3);
     assert_eq!(harness.texts().len(), 2_001);
 }
+
+#[test]
+fn client_ids_that_differ_only_beyond_the_label_get_separate_queues() {
+    let mut harness = started(Limits::default());
+    for (connection, topic) in [(B, "b"), (C, "c")] {
+        harness.open(
+            connection,
+            &format!("{}{topic}", "ü".repeat(100)),
+            persistent(),
+        );
+        harness.listen(connection, topic, at(1));
+        harness.publish(A, publication(topic, topic, 1));
+    }
+    assert_eq!([B, C].map(|it| harness.bodies_of(it)), [["b"], ["c"]]);
+}
+
+#[test]
+fn evicting_topics_with_long_names_loses_no_message() {
+    let mut harness = started(Limits {
+        compatibility: crate::Compatibility::ActiveMq,
+        ..Limits::default()
+    });
+    harness.open(B, "b", persistent());
+    harness.listen(B, "*", at(1));
+    for number in 0..260 {
+        harness.publish(A, publication(&format!("{number:01025}"), "x", 1));
+    }
+    harness.idle(2);
+    let all = harness.broker.destinations();
+    assert_eq!(all.iter().filter(|it| it.name.len() > 1_024).count(), 256);
+    assert_eq!(harness.texts().len(), 260);
+}

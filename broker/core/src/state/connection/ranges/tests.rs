@@ -194,6 +194,15 @@ fn a_repeated_refusal_is_recognized_among_others() {
 }
 
 #[test]
+fn a_refusal_beyond_those_remembered_counts_as_repeated() {
+    let mut ranges = Ranges::default();
+    assert_eq!(
+        (0..1_000).position(|it| ranges.refuse(DeliveryId(it))),
+        Some(256)
+    );
+}
+
+#[test]
 fn a_failed_batch_in_priority_order_still_yields_dead_letters() {
     let mut consumer = Consumer::new(CURRENT, &[4, 4, 9, 4]);
     consumer.commit(&[4]);
