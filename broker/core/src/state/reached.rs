@@ -32,6 +32,10 @@ pub(crate) const GROUP_BACKLOG: Description = (
     "the backlog of message groups with busy owners",
     "other consumers wait: find the slow owner with `replicamq queue show`",
 );
+pub(crate) const REQUESTS: Description = (
+    "the number of pending administrative requests",
+    "send fewer requests at once",
+);
 pub(crate) const OVERDUE: Description = (
     "the number of full destinations with due scheduled messages",
     "all schedules wait: consume or purge those destinations",

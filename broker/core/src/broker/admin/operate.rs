@@ -64,10 +64,13 @@ impl Broker {
         let token = operation.token;
         match self.begin_operation(operation, effects) {
             Ok(operating) => self.admin.operations.push(operating),
-            Err(refusal) => effects.push(Effect::Operated {
-                token,
-                outcome: Err(refusal),
-            }),
+            Err(refusal) => {
+                self.reached.note_refusal(&refusal, now_ms);
+                effects.push(Effect::Operated {
+                    token,
+                    outcome: Err(refusal),
+                });
+            }
         }
         self.outbox.urge();
         self.operate_on(effects);

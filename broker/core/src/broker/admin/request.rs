@@ -17,6 +17,7 @@ use crate::api::effect::{Effect, LoadRequest};
 use crate::broker::{Broker, LoadFor};
 use crate::history::Request as HistoryRequest;
 use crate::state::outbox::Safe;
+use crate::state::reached;
 use read::Read;
 
 /// Requests that may be pending at a time.
@@ -58,7 +59,12 @@ impl Broker {
         match self.begin_request(token, request, effects) {
             Ok(step) if is_immediate => self.take_step(token, step, effects),
             Ok(step) => self.after_commit(token, step, effects),
-            Err(failure) => effects.push(answered(token, Err(failure))),
+            Err(failure) => {
+                if let Failure::Refused(refusal) = &failure {
+                    self.reached.note_refusal(refusal, now_ms);
+                }
+                effects.push(answered(token, Err(failure)));
+            }
         }
         self.evict_destinations();
         self.wake_starved(effects);
@@ -76,6 +82,7 @@ impl Broker {
     ) -> Result<Step, Failure> {
         if self.admin.requests.committing.len() + self.admin.requests.loading.len() >= REQUESTS_MAX
         {
+            self.reached.note(reached::REQUESTS, self.now_ms);
             return Err(Failure::Busy);
         }
         let count = match request {

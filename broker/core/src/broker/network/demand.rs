@@ -133,6 +133,7 @@ impl Broker {
         (destination, refusal): (&str, &Refusal),
         effects: &mut Vec<Effect>,
     ) {
+        self.reached.note_refusal(refusal, self.now_ms);
         if let Some(link) = self.network.links.get_mut(&key)
             && is_news(&mut link.logged_ms, self.now_ms)
         {

@@ -529,6 +529,7 @@ fn an_import_beyond_a_bound_is_refused_as_a_whole() {
         .count();
     assert!(refusal(&mut harness, named("new".to_owned())).contains("progress records"));
     assert_eq!(harness.stored(b'm'), accepted);
+    assert_eq!(harness.broker.reached.list().len(), 3);
 }
 
 #[test]

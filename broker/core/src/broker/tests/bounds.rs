@@ -102,6 +102,7 @@ fn further_operations_and_requests_are_refused_while_the_others_finish() {
     assert_eq!(harness.answered.pop_last().unwrap().1, Err(Failure::Busy));
     assert_eq!(harness.operated.values().flatten().count(), 16);
     assert_eq!(harness.answered.values().flatten().count(), 1_000);
+    assert_eq!(harness.broker.reached.list().len(), 2);
 }
 
 #[test]

@@ -63,3 +63,25 @@ fn more_blocked_destinations_than_are_shown_all_continue() {
     net.tick(2_000);
     assert_eq!(net.brokers[1].bodies().len(), 21);
 }
+
+#[test]
+fn a_remote_consumer_beyond_the_limit_is_reported_and_its_messages_stay() {
+    let limits = Limits {
+        subscriptions_max: 2,
+        ..Limits::default()
+    };
+    let mut net = Net::of(vec![limits, Limits::default()]);
+    net.join(0, 1);
+    for (number, queue) in (1..).zip(["a", "b", "c"]) {
+        net.brokers[1].subscribe(B, number, queue);
+        net.run();
+        net.produce(0, queue, &[queue]);
+    }
+    assert_eq!(net.brokers[1].bodies(), ["a", "b"]);
+    assert_eq!(net.brokers[0].depth("c"), 1);
+    assert!(
+        net.brokers[0].broker.reached.list()[0]
+            .limit
+            .contains("remote consumers")
+    );
+}
