@@ -51,7 +51,7 @@ impl Announcer {
         socket.set_multicast_ttl_v4(self.group.time_to_live)?;
         match &self.group.interface {
             Some(Interface::Address(address)) => socket.set_multicast_if_v4(address)?,
-            Some(Interface::Name(name)) => socket.bind_device(Some(name.as_bytes()))?,
+            Some(Interface::Name(name)) => platform::bind_interface(&socket, name)?,
             None => {}
         }
         let endpoint = self.endpoint.clone();

@@ -30,6 +30,10 @@ pub fn interface_index(socket: &Socket, name: &str) -> io::Result<u32> {
     Ok(rustix::net::netdevice::name_to_index(socket, name)?)
 }
 
+pub fn bind_interface(socket: &Socket, name: &str) -> io::Result<()> {
+    socket.bind_device(Some(name.as_bytes()))
+}
+
 /// Refers to one process, even after its id is reused.
 #[derive(Debug)]
 pub struct ProcessHandle(OwnedFd);

@@ -26,8 +26,16 @@ pub fn receive_only_joined_groups(_: &Socket) -> io::Result<()> {
 }
 
 pub fn interface_index(_: &Socket, name: &str) -> io::Result<u32> {
+    Err(needs_address(name))
+}
+
+pub fn bind_interface(_: &Socket, name: &str) -> io::Result<()> {
+    Err(needs_address(name))
+}
+
+fn needs_address(name: &str) -> io::Error {
     let advice = format!("on this system, give the address of the interface {name}");
-    Err(io::Error::new(io::ErrorKind::Unsupported, advice))
+    io::Error::new(io::ErrorKind::Unsupported, advice)
 }
 
 /// A process id, which the system may reuse after the process has exited.
