@@ -505,7 +505,7 @@ benchmarks: deps dist ## compare with ActiveMQ, Artemis, Kafka, RabbitMQ and NAT
 	@REPLICAMQ_BIN=$(DIST_BIN) $(PYTHON) tests/benchmarks/run $(BENCH)
 
 .PHONY: figures
-figures: deps dist ## the figures of docs/benchmarks.md for failover, memory, catch-up and queue depth
+figures: deps dist ## measure failover, memory, catch-up and queue depth
 	@REPLICAMQ_BIN=$(DIST_BIN) $(PYTHON) tests/benchmarks/figures $(CLUSTER)-figures
 
 .PHONY: figures-jms
@@ -513,15 +513,15 @@ figures-jms: deps dist ## print the JMS throughput tables of `make benchmarks`
 	@REPLICAMQ_BIN=$(DIST_BIN) $(PYTHON) tests/jms/figures
 
 .PHONY: figures-network
-figures-network: deps dist ## the figures of docs/benchmarks.md for networks of brokers (needs the package activemq)
+figures-network: deps dist ## measure networks of brokers (needs the package activemq)
 	@REPLICAMQ_BIN=$(DIST_BIN) $(PYTHON) tests/benchmarks/network
 
 .PHONY: figures-stores
-figures-stores: deps dist ## the figures of docs/benchmarks.md for the shared-directory and SQL stores, against ActiveMQ's JDBC store
+figures-stores: deps dist ## measure the shared-directory and SQL stores, against ActiveMQ's JDBC store
 	@REPLICAMQ_BIN=$(DIST_BIN) $(PYTHON) tests/benchmarks/stores
 
 .PHONY: figures-kubernetes
-figures-kubernetes: deps dist ## the failover times of docs/benchmarks.md for the Helm chart (needs root)
+figures-kubernetes: deps dist ## measure the failover times of the Helm chart (needs root)
 	@deploy/deps kubernetes
 	REPLICAMQ_BIN=$(DIST_BIN) $(PYTHON) tests/benchmarks/kubernetes
 
@@ -539,7 +539,7 @@ figures-history: deps build ## the cost of history and tracing, and the time of 
 	@$(PYTHON) tests/benchmarks/history $(BENCH)
 
 .PHONY: figures-protocols
-figures-protocols: deps dist ## the AMQP and MQTT figures of docs/benchmarks.md, against RabbitMQ, Mosquitto and ActiveMQ (five minutes)
+figures-protocols: deps dist ## measure AMQP and MQTT against RabbitMQ, Mosquitto and ActiveMQ (five minutes)
 	@REPLICAMQ_BIN=$(DIST_BIN) $(PYTHON) tests/benchmarks/protocols
 
 .PHONY: figures-budget

@@ -1,4 +1,8 @@
-"""Runs the cases and prints their Markdown tables."""
+"""Runs the cases and prints their Markdown tables.
+
+Forty clients each send and then receive 15 MiB at once, for which they need about 6 GiB of memory. A figure is the
+kernel's high-water mark of the broker's resident memory. A case fails at 512 MiB, and a refusal at 1 s of CPU time.
+"""
 
 import argparse
 import importlib

@@ -230,8 +230,7 @@ def latency(results: Results) -> Iterator[str]:
 def sizes(results: Results) -> Iterator[str]:
     if rows := size_rows(results):
         yield "### Message sizes"
-        yield "One producer waits for each confirmation. The tables show messages a second, and their ratios."
-        yield table(["Body", *SIDE_TITLES], ([size_label(one.load.size), *medians(runs)] for one, runs in rows))
+        yield "One producer waits for each confirmation. The table shows ratios, and the chart messages a second."
         yield table(["Body", *RATIO_TITLES], ([size_label(one.load.size), *ratios(runs)] for one, runs in rows))
         yield "![Messages a second by body size](benchmarks/sizes.svg)"
 
