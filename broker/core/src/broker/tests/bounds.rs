@@ -292,7 +292,7 @@ fn selector_terms_that_are_too_long_to_index_still_match() {
     for length in 500..525 {
         let selector = format!("a = '{}'", "x".repeat(length));
         harness.subscribe_with(B, length as u64, "/topic/t", |it| {
-            it.selector = Some(selector)
+            it.selector = Some(selector);
         });
     }
     for length in [511, 512] {
@@ -324,7 +324,7 @@ fn a_large_excess_is_evicted_in_steps_down_to_the_pending_limit_and_no_further()
         harness.begin(A, 1);
         for text in numbered(2_100) {
             harness.send_with(A, message("/topic/t", &text), |it| {
-                it.transaction = Some(TransactionId(1))
+                it.transaction = Some(TransactionId(1));
             });
         }
         harness.commit_transaction(A, 1);

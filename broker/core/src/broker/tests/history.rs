@@ -172,7 +172,7 @@ fn a_look_up_continues_beyond_one_page_of_matches() {
     harness.connect(D, Some("d"));
     for number in 0..201 {
         harness.subscribe_with(D, number, "/topic/t", |it| {
-            it.durable = Some(number.to_string())
+            it.durable = Some(number.to_string());
         });
     }
     harness.send(A, "/topic/t", "x");

@@ -20,7 +20,7 @@ fn searches_and_exports_reach_the_last_of_many_queues_and_subscriptions() {
         let name = format!("{number:04}");
         harness.subscribe(B, number, &name);
         harness.subscribe_with(D, number, &format!("/topic/{name}"), |it| {
-            it.durable = Some(name)
+            it.durable = Some(name);
         });
     }
     fill(&mut harness, "/queue/2002", 1);
