@@ -179,6 +179,21 @@ fn a_slow_master_is_replaced_once_within_fifteen_seconds() {
     });
 }
 
+/// In the first run the successor wins within the old lease. In the second, its claim is seen before it asks for votes.
+#[test]
+fn a_master_that_hands_over_does_not_compete_with_its_successor() {
+    for (seed, slowness) in [
+        (4, Slowness::MasterLink(400)),
+        (8, Slowness::MasterDisk(1_000)),
+    ] {
+        assert_eq!(
+            slow::drill(seed, slowness).elections.len(),
+            1,
+            "{slowness:?}"
+        );
+    }
+}
+
 #[test]
 fn a_master_stays_unless_another_node_is_much_faster() {
     use Slowness::{AllDisks, MasterDisk, MasterLink};

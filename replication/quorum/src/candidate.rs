@@ -60,6 +60,14 @@ impl Electing {
         answer.is_some_and(|(_, answer)| answer.unwilling.is_none())
     }
 
+    /// Whether all have answered, and no request for votes is due from the claimant of a newer epoch.
+    /// Its claim can be seen before that request arrives, and another claim would depose it.
+    fn is_settled(&self, others: &[NodeId], claimant: Option<&NodeId>) -> bool {
+        let is_done = |node| self.answers.contains_key(node) || self.lost.as_ref() == Some(node);
+        let answer = claimant.and_then(|node| self.answers.get(node));
+        others.iter().all(is_done) && answer.is_none_or(|(_, it)| it.unwilling.is_none())
+    }
+
     /// In the place of a master that leaves.
     pub(crate) fn designated(now_ms: u64, master: NodeId) -> Self {
         Self {
@@ -300,10 +308,9 @@ impl Quorum {
         if self.now_ms < enough_ms + deference_ms && !designated {
             return;
         }
-        let all_answered = others
-            .iter()
-            .all(|n| electing.answers.contains_key(n) || electing.lost.as_ref() == Some(n));
-        let settled = all_answered || designated;
+        let claimant = self.known.1.as_ref();
+        let claimant = claimant.filter(|_| self.promised < self.known.0);
+        let settled = designated || electing.is_settled(&others, claimant);
         if !settled && self.now_ms < enough_ms + self.config.limits.settle_ms {
             return;
         }
