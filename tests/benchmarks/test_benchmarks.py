@@ -119,3 +119,11 @@ def test_a_duplicate_delivery_fails_the_run(lean, fake_broker):
 
     with pytest.raises(NotReached, match="arrived twice"):
         lean.run("stomp", fake_broker(2, deliver_twice), False, plan.Load(), Timing(0, 5))
+
+
+@pytest.mark.parametrize(("jit_cores", "is_named"), [(0.02, False), (0.9, True)])
+def test_the_page_names_a_broker_that_was_still_compiling(jit_cores, is_named):
+    series = measured({side.key: [100] for side in plan.PEERS})
+    series.runs["kafka/own"][0]["jit_cores"] = jit_cores
+    text = report.region(Results("a machine", {"p50": 1, "p99": 2}, series={"peers/1": series}))
+    assert ("too low: `kafka/own` in `peers/1`." in text) == is_named

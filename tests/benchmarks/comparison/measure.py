@@ -2,6 +2,7 @@
 
 import os
 import time
+from collections import Counter
 from contextlib import ExitStack
 from dataclasses import dataclass, replace
 
@@ -13,8 +14,10 @@ from benchmarks.comparison.results import Measured, Run, percentiles
 from cluster_handle import NotReached
 
 RUN_WARM_UP_SHARE = 0.2
-# The most discarded runs that a JVM gets, before its first load and before each load.
-FIRST_JIT_RUNS_MAX, JIT_RUNS_MAX = 20, 4
+# A broker's first load may warm up this many times as long as the later ones.
+FIRST_WARM_UP_FACTOR = 4
+# In typical runs. Each round reconnects, and short rounds would mostly compile the code for that.
+WARM_UP_ROUND_LENGTH = 5
 JIT_QUIET_CORES = 0.05
 QUIET_SECONDS = 0.04
 QUIET_CORES = 0.2
@@ -28,6 +31,8 @@ class Effort:
     seconds: float
     backlog: int
     commit: str
+    # The longest warm-up before a load, for each of a broker's JVMs.
+    warm_up_seconds: float
 
 
 class Bench:
@@ -67,29 +72,32 @@ class Bench:
         used = {name: counters.cpu_ns(one.pids) - before[name] for name, one in self.contenders.running.items()}
         return {name: round(ns / 1e9 / IDLE_SECONDS, 4) for name, ns in used.items()}
 
-    def warm_up_jvms(self, side: Side, load: Load, runs_max: int) -> None:
+    def compiling_ns(self, side: Side) -> Counter[str]:
+        """The CPU time of each JIT compiler thread in the broker and the clients."""
+        pids = self.contenders.get(side.broker).pids + self.jms.pids() + self.own.pids()
+        return sum((counters.thread_cpu_ns(pid, counters.JIT_THREADS) for pid in pids), Counter())
+
+    def generate_with_jit_cores(self, side: Side, load: Load, timing: Timing) -> tuple[Report, float]:
+        before, began = self.compiling_ns(side), time.monotonic_ns()
+        report = self.generate(side, load, timing)
+        return report, (self.compiling_ns(side) - before).total() / (time.monotonic_ns() - began)
+
+    def warm_up_jvms(self, side: Side, load: Load, factor: int = 1) -> None:
         """Repeats a load until the JIT compilers of the broker and of the client have little left to do."""
-
-        def compiling_ns() -> int:
-            pids = self.contenders.get(side.broker).pids + self.jms.pids() + self.own.pids()
-            return sum(counters.thread_cpu_ns(pid, counters.JIT_THREADS).total() for pid in pids)
-
-        # Several JVMs on few cores take longer to compile.
-        seconds = self.effort.seconds * (
-            len(self.contenders.get(side.broker).pids) if side.broker in peers.VERSIONS else 1
-        )
-        for _ in range(runs_max):
-            before = compiling_ns()
-            self.generate(side, load, Timing(0, seconds))
-            if compiling_ns() - before < JIT_QUIET_CORES * seconds * 1e9:
+        jvms = len(self.contenders.get(side.broker).pids) if side.broker in peers.VERSIONS else 1
+        deadline = time.monotonic() + self.effort.warm_up_seconds * jvms * factor
+        timing = Timing(0, WARM_UP_ROUND_LENGTH * self.effort.seconds)
+        while time.monotonic() < deadline:
+            if self.generate_with_jit_cores(side, load, timing)[1] < JIT_QUIET_CORES:
                 return
 
     def warm_up(self, side: Side, load: Load) -> None:
         if side.broker == "activemq" or side.client == "own":
             if not any(one.broker == side.broker for one in self.warm):
-                self.warm_up_jvms(side, EIGHT, FIRST_JIT_RUNS_MAX)
+                # More producers would take the cores away from the compilers.
+                self.warm_up_jvms(side, Load(), FIRST_WARM_UP_FACTOR)
             if not load.count:
-                self.warm_up_jvms(side, load, JIT_RUNS_MAX * (2 if side.tls else 1))
+                self.warm_up_jvms(side, load)
         elif side not in self.warm and not side.broker.startswith("floor"):
             self.generate(side, EIGHT, Timing(0, self.effort.seconds / 2))
         self.warm.add(side)
@@ -104,7 +112,8 @@ class Bench:
             calls = {name: stack.enter_context(counters.system_calls(group)) for name, group in traced.items()}
             before = {name: counters.activity(group) for name, group in groups.items()}
             threads, cpu_ns = counters.thread_cpu_ns(pids[0], counters.NODE_THREAD), counters.cpu_ns(pids)
-            report = self.generate(side, load, Timing(RUN_WARM_UP_SHARE * self.effort.seconds, seconds))
+            timing = Timing(RUN_WARM_UP_SHARE * self.effort.seconds, seconds)
+            report, jit_cores = self.generate_with_jit_cores(side, load, timing)
             self.settle()
         if not report.per_second:
             raise NotReached(f"{side.key}: no message arrived in {seconds} s")
@@ -117,6 +126,7 @@ class Bench:
                 (counters.thread_cpu_ns(pids[0], counters.NODE_THREAD) - threads).values(), default=0
             )
         run = {"per_second": report.per_second, "p50_us": report.p50_us, "client_us": report.client_us}
+        run["jit_cores"] = round(jit_cores, 3)
         return run | {key: round(total / report.messages, 3) for key, total in totals.items()}, report.latencies_us
 
     def fill(self, side: Side, load: Load) -> None:

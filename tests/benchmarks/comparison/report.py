@@ -19,6 +19,7 @@ from benchmarks.comparison.plan import (
 )
 from benchmarks.comparison.results import PERCENTILES, Measured, Results
 
+JIT_BUSY_CORES = 0.2
 NAMES = {
     "cluster": "ReplicaMQ, 3 nodes",
     "single": "ReplicaMQ, 1 node",
@@ -105,6 +106,13 @@ def medians(measured: Measured, figure: str = "per_second") -> list[str]:
     return [number(measured.median(side.key, figure)) if side.key in measured.runs else "" for side in JMS + LEAN]
 
 
+def still_compiling(results: Results) -> Iterator[str]:
+    for key, measured in results.series.items():
+        recorded = (side for side, runs in measured.runs.items() if "jit_cores" in runs[0])
+        if busy := [f"`{side}`" for side in recorded if measured.median(side, "jit_cores") > JIT_BUSY_CORES]:
+            yield f"{', '.join(busy)} in `{key}`"
+
+
 def method(results: Results) -> Iterator[str]:
     every = results.series.values()
     parts_by_commit: dict[str, list[str]] = {}
@@ -141,6 +149,11 @@ def method(results: Results) -> Iterator[str]:
         "- A figure is the median of the turns. A ratio is the median of the ratios within each turn, with their\n"
         "  range, so it can differ from the quotient of two figures."
     )
+    if cold := list(still_compiling(results)):
+        yield (
+            f"**Not fully warmed up:** JIT compilers used more than {JIT_BUSY_CORES:g} cores during these runs,\n"
+            f"so their figures are too low: {'; '.join(cold)}."
+        )
 
 
 def peers(results: Results) -> Iterator[str]:
