@@ -29,10 +29,14 @@ def make_package(folder, revision):
 
 
 @pytest.fixture(scope="module")
-def packages(tmp_path_factory):
-    """Two revisions of the .deb, and the tarball."""
+def base_image():
     require_docker()
     subprocess.run([ROOT / "deploy/docker/base-image"], check=True)
+
+
+@pytest.fixture(scope="module")
+def packages(tmp_path_factory):
+    """Two revisions of the .deb, and the tarball."""
     folder = tmp_path_factory.mktemp("packages")
     folder.chmod(0o755)
     make_package(folder, "1")
@@ -75,6 +79,7 @@ def test_both_packages_have_the_licenses_and_the_chart(packages, tmp_path):
         )
 
 
+@pytest.mark.usefixtures("base_image")
 def test_upgrade_removal_and_purge_keep_the_messages(packages):
     (port,) = free_ports(1)
     with machine(packages, f"--publish=127.0.0.1:{port}:61613", DEBIAN, "sleep", "infinity") as run:
@@ -103,6 +108,7 @@ def test_upgrade_removal_and_purge_keep_the_messages(packages):
         client.disconnect()
 
 
+@pytest.mark.usefixtures("base_image")
 def test_the_tarball_runs_for_an_ordinary_user(packages):
     with machine(packages, "--network=none", DEBIAN, "sleep", "infinity") as run:
         run(
@@ -116,6 +122,7 @@ def test_the_tarball_runs_for_an_ordinary_user(packages):
         assert "Stopped" in run("su - mq -c 'replicamq stop'")
 
 
+@pytest.mark.usefixtures("base_image")
 def test_man_and_the_shells_find_their_files(packages):
     load = ". /usr/share/bash-completion/bash_completion; __load_completion replicamq"
     completions = {
@@ -139,6 +146,7 @@ def test_man_and_the_shells_find_their_files(packages):
                 assert expected[shell] in run(command), shell
 
 
+@pytest.mark.usefixtures("base_image")
 def test_systemd_runs_the_standalone_broker_until_the_package_is_removed(packages):
     show = "systemctl show --value replicamq@standalone -p "
     ready = f"replicamq check ready --wait 1m {CONFIG}"
@@ -157,6 +165,7 @@ def test_systemd_runs_the_standalone_broker_until_the_package_is_removed(package
         assert run("replicamq receive /queue/q --count 1") == "kept"
 
 
+@pytest.mark.usefixtures("base_image")
 def test_systemd_runs_the_nodes_of_cluster_init(packages):
     with systemd_machine(packages) as run:
         run(INSTALL.format(1))
