@@ -72,6 +72,17 @@ def test_the_drill_kills_but_does_not_suspend_the_holder_of_a_directory(replicam
     assert cluster.complete()["master"] != before["master"]
 
 
+@pytest.mark.parametrize("cluster", ["shared"], indirect=True)
+def test_the_drill_holds_a_message_through_a_kill_but_lets_a_handover_drain(replicamq, cluster):
+    def redelivered(signal):
+        done = drill(replicamq, cluster, signal, rounds=1)
+        assert done.returncode == 0, done.stdout + done.stderr
+        return json.loads(done.stdout.splitlines()[-1])["redelivered"]
+
+    assert redelivered("terminate") == 0
+    assert redelivered("kill") > 0
+
+
 def test_a_cluster_keeps_its_store(root, environment, tmp_path):
     def local_cluster(*arguments):
         command = [root / "deploy/local-cluster", *arguments]

@@ -16,7 +16,7 @@ def test_two_rounds_restore_the_roles_and_lose_nothing(new_pair, nodes):
     *rows, summary = map(json.loads, pair.west.run(*DRILL, "--json").splitlines())
     assert [(row["old_primary"], row["new_primary"]) for row in rows] == [("east", "west"), ("west", "east")]
     assert summary["sent"] == summary["acknowledged"] == summary["received"] > 0
-    assert [summary[name] for name in ("lost", "duplicated", "reordered", "unknown")] == [0] * 4
+    assert [summary[name] for name in ("lost", "duplicated", "reordered", "unknown", "redelivered")] == [0] * 5
     pair.east.wait(role="primary", generation=generation + 2)
 
 

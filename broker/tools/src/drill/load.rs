@@ -33,6 +33,9 @@ pub(super) struct LoadPlan {
     pub(super) pairs: usize,
     pub(super) in_flight: usize,
     pub(super) size: usize,
+    /// Whether each consumer keeps its latest message unacknowledged. In a planned handover,
+    /// the master would wait for that message until the drain's deadline.
+    pub(super) holds_latest: bool,
     /// Makes this drill's queues and ids its own.
     pub(super) run: String,
 }
@@ -294,7 +297,7 @@ struct Consumer {
     plan: Rc<LoadPlan>,
     board: Board,
     session: Session,
-    /// The latest delivery and its sequence number. While messages are sent it is
+    /// The latest delivery and its sequence number. With `holds_latest`, it is
     /// acknowledged only after the next one has come, so that a master always dies with
     /// a delivery of which nobody has said anything: that one must come again.
     held: Option<(Frame, u64)>,
@@ -309,8 +312,8 @@ impl Consumer {
         loop {
             let now = *gate.borrow_and_update();
             match now {
-                Gate::Send => {}
-                Gate::Pause => self.acknowledge_held(),
+                Gate::Send if self.plan.holds_latest => {}
+                Gate::Send | Gate::Pause => self.acknowledge_held(),
                 Gate::End => break,
             }
             let unknown = self.acknowledging.len() + usize::from(self.held.is_some());
@@ -391,6 +394,7 @@ mod tests {
             pairs: 2,
             in_flight: 1,
             size: 100,
+            holds_latest: true,
             run: "1f".to_owned(),
         };
         let message = plan.message(1, 77);

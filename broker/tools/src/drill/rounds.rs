@@ -65,6 +65,7 @@ pub(super) async fn run(args: KillMasterArgs) -> anyhow::Result<()> {
         pairs: args.pairs.get() as usize,
         in_flight: args.in_flight.get(),
         size: args.size as usize,
+        holds_latest: args.signal != Fault::Terminate,
         run: format!("{:08x}", rand::random::<u32>()),
     };
     let load = Load::start(plan).await.context("start the load")?;

@@ -134,6 +134,7 @@ impl SwitchoverArgs {
             pairs: self.pairs.get() as usize,
             in_flight: self.in_flight.get(),
             size: self.size as usize,
+            holds_latest: false,
             run: format!("{:08x}", rand::random::<u32>()),
         })
     }
