@@ -110,7 +110,7 @@ struct Cursor {
 #[serde(default, deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 struct Located {
-    /// queue, durable or scheduled.
+    /// queue, durable, scheduled or history.
     kind: String,
     /// The name of the queue or subscription, or the id of the scheduled message.
     name: String,

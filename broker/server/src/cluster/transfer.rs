@@ -23,9 +23,9 @@ const LOOK_EVERY: Duration = Duration::from_millis(20);
 
 /// Move the master role to another node, for example before restarting the master's machine.
 ///
-/// The master stops accepting messages, waits until the other node has caught up, and hands over. No messages are lost,
-/// and clients with a failover: URI pause for a fraction of a second. If the other node does not take over within a
-/// second, the master resumes. A master that receives SIGTERM hands over in the same way.
+/// The master lets consumers finish their messages, waits until the other node has caught up, and hands over. No
+/// persistent message is lost, and producers with a failover: URI pause for a fraction of a second. If the other node
+/// does not take over within a second, the master resumes. A master that receives SIGTERM hands over in the same way.
 ///
 /// With a shared directory or a SQL database, stop the master instead: a standby then takes over.
 #[derive(Debug, Args)]
