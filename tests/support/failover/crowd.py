@@ -62,6 +62,8 @@ class Client:
 
 async def main(ports: str, ca: str, *users: str) -> None:
     context = ssl.create_default_context(cafile=ca)
+    # Some systems prefer P-384, which makes OpenSSL 3.0 spend several times the broker's CPU time on a handshake.
+    context.set_ecdh_curve("prime256v1")
     async with asyncio.TaskGroup() as tasks:
         for user in users:
             tasks.create_task(Client(user).run(list(map(int, ports.split(","))), context))
