@@ -5,11 +5,13 @@ import socket
 import threading
 import time
 from contextlib import suppress
+from types import SimpleNamespace
 
 import pytest
 
 from benchmarks.comparison import page, plan, report
 from benchmarks.comparison.generators import Lean, Timing
+from benchmarks.comparison.measure import Bench, Effort
 from benchmarks.comparison.results import Measured, Ratio, Results, percentiles
 from cluster_handle import NotReached
 from support import ROOT
@@ -127,3 +129,15 @@ def test_the_page_names_a_broker_that_was_still_compiling(jit_cores, is_named):
     series.runs["kafka/own"][0]["jit_cores"] = jit_cores
     text = report.region(Results("a machine", {"p50": 1, "p99": 2}, series={"peers/1": series}))
     assert ("too low: `kafka/own` in `peers/1`." in text) == is_named
+
+
+@pytest.mark.parametrize(
+    ("part", "jit_cores", "kept"),
+    [("peers", [0.6, 0.1, 0.0], 0.1), ("peers", [0.6, 0.5, 0.4, 0.0], 0.4), ("backlog", [0.6, 0.0], 0.6)],
+)
+def test_a_run_with_busy_compilers_is_repeated_up_to_a_limit(tmp_path, part, jit_cores, kept):
+    bench = Bench(SimpleNamespace(folder=tmp_path, store=tmp_path), Effort(1, 1, 1, "abc", 1, attempts=3))
+    runs = iter(jit_cores)
+    bench.run = lambda *_: ({"jit_cores": next(runs)}, [])
+    series = next(one for one in plan.PLAN if one.part == part)
+    assert bench.run_warm(series, series.sides[0]) == ({"jit_cores": kept}, [])

@@ -2,7 +2,7 @@
 
 import os
 import time
-from collections import Counter
+from collections import Counter, defaultdict
 from contextlib import ExitStack
 from dataclasses import dataclass, replace
 
@@ -10,7 +10,7 @@ from benchmarks.comparison import counters, peers
 from benchmarks.comparison.contenders import PASSWORD, Contenders
 from benchmarks.comparison.generators import Jms, Jvm, Lean, Report, Timing
 from benchmarks.comparison.plan import EIGHT, Load, Series, Side, rotated
-from benchmarks.comparison.results import Measured, Run, percentiles
+from benchmarks.comparison.results import JIT_BUSY_CORES, Measured, Run, percentiles
 from cluster_handle import NotReached
 
 RUN_WARM_UP_SHARE = 0.2
@@ -33,14 +33,23 @@ class Effort:
     commit: str
     # The longest warm-up before a load, for each of a broker's JVMs.
     warm_up_seconds: float
+    attempts: int
 
 
 class Bench:
     def __init__(self, contenders: Contenders, effort: Effort) -> None:
         self.contenders, self.effort = contenders, effort
         self.lean, self.jms = Lean(contenders.folder), Jms(contenders.store, PASSWORD)
-        self.own = Jvm(peers.client_command)
+        # One JVM for each protocol, because loading one client library invalidates code compiled for another.
+        self.own: dict[str, Jvm] = defaultdict(lambda: Jvm(peers.client_command))
         self.warm: set[Side] = set()
+
+    def client_pids(self) -> list[int]:
+        return [pid for client in (self.jms, *self.own.values()) for pid in client.pids()]
+
+    def stop_clients(self) -> None:
+        for client in (self.jms, *self.own.values()):
+            client.stop()
 
     def generate(self, side: Side, load: Load, timing: Timing) -> Report:
         contender = self.contenders.get(side.broker)
@@ -49,14 +58,14 @@ class Bench:
             if side.client == "jms":
                 return self.jms.run(port, side.tls, load, timing)
             if side.client == "own":
-                return self.own.run(port, side.tls, load, timing, protocol=contender.protocol)
+                return self.own[contender.protocol].run(port, side.tls, load, timing, protocol=contender.protocol)
             return self.lean.run(contender.protocol, port, side.tls, load, timing)
         except NotReached as failure:
             raise NotReached(f"{side.key}: {failure}") from None
 
     def settle(self) -> None:
         """Waits for deferred work, such as compaction and unsynced writes, which would slow down the next broker."""
-        pids = [pid for one in self.contenders.running.values() for pid in one.pids] + self.jms.pids() + self.own.pids()
+        pids = [pid for one in self.contenders.running.values() for pid in one.pids] + self.client_pids()
         deadline = time.monotonic() + SETTLE_SECONDS_MAX
         while time.monotonic() < deadline:
             before = counters.cpu_ns(pids)
@@ -74,7 +83,7 @@ class Bench:
 
     def compiling_ns(self, side: Side) -> Counter[str]:
         """The CPU time of each JIT compiler thread in the broker and the clients."""
-        pids = self.contenders.get(side.broker).pids + self.jms.pids() + self.own.pids()
+        pids = self.contenders.get(side.broker).pids + self.client_pids()
         return sum((counters.thread_cpu_ns(pid, counters.JIT_THREADS) for pid in pids), Counter())
 
     def generate_with_jit_cores(self, side: Side, load: Load, timing: Timing) -> tuple[Report, float]:
@@ -129,6 +138,14 @@ class Bench:
         run["jit_cores"] = round(jit_cores, 3)
         return run | {key: round(total / report.messages, 3) for key, total in totals.items()}, report.latencies_us
 
+    def run_warm(self, series: Series, side: Side) -> tuple[Run, list[int]]:
+        """Repeats a run during which the JIT compilers were busy, unless it drained a backlog."""
+        for _ in range(1 if series.load.count else self.effort.attempts):
+            run, latencies = self.run(series, side, self.load_of(series, side))
+            if run["jit_cores"] <= JIT_BUSY_CORES:
+                break
+        return run, latencies
+
     def fill(self, side: Side, load: Load) -> None:
         filling = replace(load, producers=1, consumers=0, count=self.effort.backlog)
         filling = replace(filling, mode="TRANSACTED") if side.client == "jms" else replace(filling, window=200)
@@ -153,7 +170,7 @@ class Bench:
         samples: dict[str, list[int]] = {side.key: [] for side in series.sides}
         for turn in range(self.effort.turns):
             for side in rotated(series.sides, turn, self.effort.turns):
-                run, latencies = self.run(series, side, self.load_of(series, side))
+                run, latencies = self.run_warm(series, side)
                 runs[side.key].append(run)
                 samples[side.key] += latencies
         latency = {key: percentiles(sends) | {"sends": len(sends)} for key, sends in samples.items() if sends}

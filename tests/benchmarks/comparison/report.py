@@ -17,9 +17,8 @@ from benchmarks.comparison.plan import (
     Series,
     Side,
 )
-from benchmarks.comparison.results import PERCENTILES, Measured, Results
+from benchmarks.comparison.results import JIT_BUSY_CORES, PERCENTILES, Measured, Results
 
-JIT_BUSY_CORES = 0.2
 NAMES = {
     "cluster": "ReplicaMQ, 3 nodes",
     "single": "ReplicaMQ, 1 node",
@@ -143,9 +142,9 @@ def method(results: Results) -> Iterator[str]:
         "- Clients connect to the master, or to the leader of the queue.\n"
         f"- Turns under each load: {' or '.join(map(str, turns))}, in rotating order. A run is"
         f" measured for {' to '.join(dict.fromkeys(f'{one:g}' for one in (seconds[0], seconds[-1])))} s.\n"
-        "  Discarded runs warm up every broker. For ActiveMQ and its client they repeat before each load, up to a\n"
-        "  limit, until the JIT compilers are nearly idle. Each run also starts with an unmeasured warm-up.\n"
-        "  The next run waits until the brokers are quiet and the disk has written everything.\n"
+        "  Discarded runs warm up every broker. For Java brokers and clients they repeat before each load, up to a\n"
+        "  limit, until the JIT compilers are nearly idle. A run in which they were busy is repeated, also up to a\n"
+        "  limit. The next run waits until the brokers are quiet and the disk has written everything.\n"
         "- A figure is the median of the turns. A ratio is the median of the ratios within each turn, with their\n"
         "  range, so it can differ from the quotient of two figures."
     )
@@ -270,7 +269,7 @@ def backlog(results: Results) -> Iterator[str]:
             f"Each broker holds {measured.backlog:,} messages of {size_label(series.load.size)}"
             f" ({measured.backlog * series.load.size / 2**20:,.0f} MiB), and one consumer receives an equal share of"
             " them in each turn.\nReplicaMQ caches 64 MiB of messages; ActiveMQ's heap and RabbitMQ's write-ahead log"
-            " hold 512 MiB.\nThe files stay in the operating system's page cache."
+            " hold 512 MiB.\nThe benchmark does not clear the page cache."
             " The tables show messages a second, and their ratios."
         )
         yield table(SIDE_TITLES, [medians(measured)])

@@ -8,6 +8,7 @@ from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
 Run = dict[str, float]
+JIT_BUSY_CORES = 0.2
 PERCENTILES = {"p50": 500, "p99": 990, "p99.9": 999}
 
 
