@@ -12,7 +12,8 @@ public class MBeanProxies {
         var login = Map.of(JMXConnector.CREDENTIALS, new String[] {"admin", "admin"});
         var server = JMXConnectorFactory.connect(url, login).getMBeanServerConnection();
         for (ObjectName name : server.queryNames(new ObjectName("org.apache.activemq:*"), null)) {
-            var view = Class.forName(server.getMBeanInfo(name).getClassName() + "MBean");
+            // An inactive durable subscription has the interface of an active one.
+            var view = Class.forName(server.getMBeanInfo(name).getClassName().replace("Inactive", "") + "MBean");
             if (server.isInstanceOf(name, view.getName())) {
                 System.out.println(view.getSimpleName() + ".instance");
             }
