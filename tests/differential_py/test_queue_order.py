@@ -2,6 +2,7 @@
 
 import time
 
+from installation import ActiveMQ
 from support.activemq.xml_file import policies
 from support.brokers.nodes import WAIT_SECONDS
 from variation import scenario
@@ -63,9 +64,11 @@ def test_consumers_before_dispatch(broker, value, expected):
     for body in "12":
         client.send("/queue/q", body)
     client.subscribe("/queue/q", id="a")
-    client.inbox.wait(2, 0.2 if value == "2" else WAIT_SECONDS)
+    early = client.inbox.wait(2, 0.2 if value == "2" else WAIT_SECONDS)
+    assert len(early) == (0 if value == "2" else 2)
     client.subscribe("/queue/q", id="b")
-    assert receivers(client, 2) == expected
+    # ActiveMQ can start dispatching before the consumer that it waited for is ready.
+    assert receivers(client, 2) in ({expected, "aa"} if isinstance(broker, ActiveMQ) else {expected})
 
 
 @scenario("policyEntry timeBeforeDispatchStarts", outcomes={"200": 0.15, "1500": 1.4})

@@ -123,10 +123,16 @@ def test_the_session_is_the_client_id_or_a_generated_id(broker, version):
     assert named == "me"
 
 
-def test_heartbeats_are_not_early(broker):
+# If the client offers no heartbeats, ActiveMQ sometimes sends its first one at once.
+@pytest.mark.parametrize(
+    ("install", "offered"),
+    [("on_replicamq", 0), ("on_replicamq", 60000), pytest.param("on_activemq", 60000, marks=pytest.mark.long)],
+    indirect=["install"],
+)
+def test_heartbeats_are_not_early(broker, offered):
     broker.serve()
     started = time.monotonic()
-    bare, _ = stomp(broker, "accept-version:1.2\nheart-beat:0,1000\n")
+    bare, _ = stomp(broker, f"accept-version:1.2\nheart-beat:{offered},1000\n")
     # The first newline ends CONNECTED.
     assert [bare.socket.recv(1) for _ in range(2)] == [b"\n"] * 2
     assert time.monotonic() - started > 0.95
