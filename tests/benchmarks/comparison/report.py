@@ -144,7 +144,8 @@ def method(results: Results) -> Iterator[str]:
         f" measured for {' to '.join(dict.fromkeys(f'{one:g}' for one in (seconds[0], seconds[-1])))} s.\n"
         "  Discarded runs warm up every broker. For Java brokers and clients they repeat before each load, up to a\n"
         "  limit, until the JIT compilers are nearly idle. A run in which they were busy is repeated, also up to a\n"
-        "  limit. The next run waits until the brokers are quiet and the disk has written everything.\n"
+        "  limit. Each run starts with an unmeasured warm-up.\n"
+        "  The next run waits until the brokers are quiet and the disk has written everything.\n"
         "- A figure is the median of the turns. A ratio is the median of the ratios within each turn, with their\n"
         "  range, so it can differ from the quotient of two figures."
     )
