@@ -92,6 +92,31 @@ def test_a_cluster_runs_from_the_generated_files(zookeeper, shell, tmp_path):
     assert "replicated" in received.splitlines()
 
 
+@pytest.mark.parametrize("secured_by", [None, "{node}.toml", "definitions.toml"])
+def test_the_first_master_hands_over_only_to_a_node_with_logins(zookeeper, shell, tmp_path, secured_by):
+    etc = tmp_path / "etc"
+    output = shell.run(*INIT, *["127.0.0.1"] * 3, "--config-directory", etc, "--data-directory", tmp_path / "data")
+    for node in ("broker-2", "broker-3") if secured_by else ():
+        file = tmp_path / "out" / node / secured_by.format(node=node)
+        file.write_text(f'{file.read_text()}\n[[user]]\nname = "shop"\npassword = "secret"\n')
+    for node in ("broker-1", "broker-2", "broker-3"):
+        file = tmp_path / "out" / node / f"{node}.toml"
+        file.write_text(file.read_text().replace(str(etc), str(file.parent)))
+        shell.run("start", "--config", file)
+
+    def logs():
+        return "".join(path.read_text() for path in shell.state.glob("*.log"))
+
+    until("every node has the definitions", lambda: logs().count("enforcing version 1 of the definitions") == 3)
+    send = ("send", "/queue/a", "x", "--broker", re.search(r"failover:\S+", output)[0])
+    if secured_by:
+        shell.run(*send, "--login", "shop", "--passcode", "secret")
+        assert "password" in shell.run(*send, status=1)
+    else:
+        shell.run(*send)
+        assert "lacks the logins" not in logs()
+
+
 @pytest.mark.long
 def test_nodes_of_a_later_run_can_be_added(zookeeper, shell, tmp_path):
     etc = tmp_path / "etc"

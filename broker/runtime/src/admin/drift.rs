@@ -70,8 +70,8 @@ pub(super) fn digest(effective: &Effective, users: UsersSummary) -> AccessDigest
         user_count: users.count,
         rules: of(&RULES, basis.id().as_bytes()),
         policies: of(&["policy"], [basis.id(), quotas].concat().as_bytes()),
-        requires_login: Some(config.authentication.is_required()),
-        has_rules: Some(!config.permissions.is_empty()),
+        requires_login: Some(effective.protection.requires_login),
+        has_rules: Some(effective.protection.has_rules),
         definitions: Some(basis.id().to_owned()),
         definitions_version: basis.version(),
     }
@@ -97,8 +97,14 @@ fn is_more_open(node: &AccessDigest, other: &AccessDigest) -> bool {
 }
 
 /// Whether a new master must leave its clients to another node. Stored definitions are the same on every master.
-pub(crate) fn must_yield(own: &AccessDigest, other: &AccessDigest) -> bool {
-    own.definitions_version == 0 && is_more_open(own, other)
+pub(crate) fn must_yield(own: &Effective, other: &AccessDigest) -> bool {
+    // The master's advertised digest may not reflect the definitions that it has just loaded.
+    let enforced = AccessDigest {
+        requires_login: Some(own.protection.requires_login),
+        has_rules: Some(own.protection.has_rules),
+        ..AccessDigest::default()
+    };
+    own.basis.version() == 0 && is_more_open(&enforced, other)
 }
 
 fn remedy(

@@ -144,12 +144,30 @@ impl Basis {
     }
 }
 
+/// Whether clients are subject to logins and to permission rules.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Protection {
+    pub(crate) requires_login: bool,
+    pub(crate) has_rules: bool,
+}
+
+impl Protection {
+    pub(super) fn of(config: &Config) -> Self {
+        Self {
+            requires_login: config.authentication.is_required(),
+            has_rules: !config.permissions.is_empty(),
+        }
+    }
+}
+
 /// A node's own configuration, and the result of applying a basis to it.
 #[derive(Debug, Clone)]
 pub(crate) struct Effective {
     pub(crate) own: Arc<Config>,
     pub(crate) basis: Basis,
     pub(crate) config: Arc<Config>,
+    /// What the node would enforce as master. It differs from `config` while the node waits for definitions and admits nobody.
+    pub(crate) protection: Protection,
 }
 
 impl Effective {
@@ -167,7 +185,15 @@ impl Effective {
                 .disabled_issuers
                 .clone_from(&own.authentication.issuers);
         }
-        Ok((Self { own, basis, config }, sources))
+        let first = matches!(basis, Basis::Pending).then(|| files::first_protection(&own));
+        let protection = first.flatten().unwrap_or_else(|| Protection::of(&config));
+        let effective = Self {
+            own,
+            basis,
+            config,
+            protection,
+        };
+        Ok((effective, sources))
     }
 
     /// Warnings about the node's own settings that the definitions replace, disable or need.

@@ -3,6 +3,7 @@
 use anyhow::Context;
 use replicamq_config::{Config, Definitions};
 
+use super::basis::Protection;
 use super::passwords;
 use crate::auth::definitions_of;
 
@@ -51,9 +52,6 @@ fn hashed(mut definitions: Definitions, last: Option<&Definitions>) -> anyhow::R
 }
 
 /// Reads `definitions_file`. An unchanged password keeps its hash from `last`. It blocks.
-///
-/// A file that says nothing about the access of clients is combined with the node's own files, because ignoring those would open a
-/// broker that its operator has secured.
 pub(super) fn read_first(
     own: &Config,
     last: Option<&Definitions>,
@@ -62,11 +60,7 @@ pub(super) fn read_first(
         return Ok(None);
     };
     let mut first = Definitions::read(path)?;
-    let is_open = !first.requires_login() && own.with_definitions(&first)?.permissions.is_empty();
-    if is_open
-        && !first.waives_login()
-        && (own.authentication.is_required() || !replaced_keys(own).is_empty())
-    {
+    if needs_own_files(own, &first)? {
         let (mut both, roles) = (own.clone(), first.roles());
         both.admin_access.roles.admin.extend(roles.admin);
         both.admin_access.roles.operator.extend(roles.operator);
@@ -77,4 +71,23 @@ pub(super) fn read_first(
     hashed(first, last)
         .map(Some)
         .with_context(|| path.display().to_string())
+}
+
+/// A file that says nothing about the access of clients is combined with the node's own files, because ignoring those would open a
+/// broker that its operator has secured.
+fn needs_own_files(own: &Config, first: &Definitions) -> anyhow::Result<bool> {
+    let is_open = !first.requires_login() && own.with_definitions(first)?.permissions.is_empty();
+    Ok(is_open
+        && !first.waives_login()
+        && (own.authentication.is_required() || !replaced_keys(own).is_empty()))
+}
+
+/// The protection that [`read_first`] would give, or `None` without a usable file. It blocks, but hashes no password.
+pub(super) fn first_protection(own: &Config) -> Option<Protection> {
+    let first = Definitions::read(own.definitions_file.as_ref()?).ok()?;
+    Some(if needs_own_files(own, &first).ok()? {
+        Protection::of(own)
+    } else {
+        Protection::of(&own.with_definitions(&first).ok()?)
+    })
 }

@@ -93,7 +93,7 @@ impl Engine {
     }
 
     fn more_secure_members(&self) -> impl Iterator<Item = NodeId> {
-        let own = self.reloads.digest.borrow().clone();
+        let own = self.reloads.effective.borrow().clone();
         let others = self
             .node
             .quorum()
@@ -101,9 +101,9 @@ impl Engine {
             .filter(|node| *node != self.board.node());
         others
             .filter(move |node| {
-                own.as_ref()
-                    .zip(self.board.access_of(node))
-                    .is_some_and(|(own, other)| drift::must_yield(own, other))
+                self.board
+                    .access_of(node)
+                    .is_some_and(|other| drift::must_yield(&own, other))
             })
             .cloned()
     }
