@@ -72,6 +72,8 @@ def test_each_order_is_archived_once(project, new_cluster, stack, tmp_path, vari
         event()
         cluster.start()
     until("all are archived", lambda: cluster.depth("/queue/orders") == cluster.depth("/queue/invoices") == 0)
+    # Without a pool, a route that sends outside its consumer's transaction connects for each message.
+    assert metric(cluster.serving(), "connections_opened_total") < ORDERS / 4
     assert cluster.depth("/queue/archive") == 2 * ORDERS
     with connect(cluster.serving(), None, issuer.token()) as client:
         client.subscribe("/queue/archive")

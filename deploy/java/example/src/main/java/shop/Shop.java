@@ -28,7 +28,11 @@ public class Shop {
     @Bean(initMethod = "start")
     CamelContext camel(ConnectionFactory connections) throws Exception {
         var camel = new DefaultCamelContext();
-        camel.addComponent("jms", JmsComponent.jmsComponentTransacted(ConnectionFactoryUnwrapper.unwrapCaching(connections)));
+        var jms = JmsComponent.jmsComponent(ConnectionFactoryUnwrapper.unwrapCaching(connections));
+        jms.setTransacted(true);
+        // Send in the consumer's transaction.
+        jms.setLazyCreateTransactionManager(false);
+        camel.addComponent("jms", jms);
         RouteBuilder.addRoutes(camel, route -> route.from("jms:invoices?cacheLevelName=CACHE_CONSUMER").to("jms:archive"));
         return camel;
     }
