@@ -486,7 +486,8 @@ fn families(options: &Options) -> Vec<ColumnFamilyDescriptor> {
         if let Some(budget) = options.budget {
             family.set_target_file_size_base(budget.table_bytes());
             family.set_max_bytes_for_level_base(budget.level_base_bytes());
-            family.set_max_compaction_bytes(budget.compaction_bytes());
+            // RocksDB widens a compaction to twice this size.
+            family.set_max_compaction_bytes(budget.compaction_bytes() / 2);
         }
         family.add_compact_on_deletion_collector_factory(DELETION_WINDOW, DELETION_WINDOW / 2, 0.5);
         family
