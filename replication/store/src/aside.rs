@@ -66,6 +66,10 @@ pub(crate) fn pinned_bytes(directory: &Path) -> io::Result<u64> {
     Ok(shared.map(|(_, bytes, _)| bytes).sum())
 }
 
+pub(crate) fn total_bytes(directory: &Path) -> io::Result<u64> {
+    Ok(list(directory)?.iter().map(|(_, file)| file.len()).sum())
+}
+
 /// What would be free if the directory went: a file that has a name elsewhere would stay.
 fn own_bytes(directory: &Path) -> io::Result<u64> {
     let mut files = Files::new();

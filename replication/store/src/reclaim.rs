@@ -41,10 +41,10 @@ impl Reclaimer {
     pub(crate) fn new(table: Arc<Table>, progress: Arc<Progress>, directory: PathBuf) -> Self {
         Self {
             collector: Collector::new(&table),
+            is_paused: table.opened_paused,
             table,
             progress,
             directory,
-            is_paused: false,
             attempted: None,
             next_attempt: pace::now(),
         }

@@ -21,7 +21,7 @@ use rocksdb::{
 
 use crate::merged::Merged;
 use crate::pending::Pending;
-use crate::{CheckpointError, FatalError, Load, Options};
+use crate::{CheckpointError, FatalError, Load, Options, files};
 
 const META: &str = "meta";
 const APPLIED_KEY: &[u8] = b"applied";
@@ -58,6 +58,8 @@ pub(crate) struct Table {
     db: DB,
     path: PathBuf,
     unlogged: WriteOptions,
+    /// Automatic compactions are off until the reclaimer finds space for them.
+    pub(crate) opened_paused: bool,
 }
 
 /// Why a store does not open.
@@ -133,13 +135,30 @@ impl Table {
         settings: &rocksdb::Options,
         options: &Options,
     ) -> Result<Self, TableError> {
-        let families = families(options);
+        Self::open_with_free_space(path, settings, options, files::available_bytes(path))
+    }
+
+    fn open_with_free_space(
+        path: &Path,
+        settings: &rocksdb::Options,
+        options: &Options,
+        free_bytes: Option<u64>,
+    ) -> Result<Self, TableError> {
+        let space = options.budget.zip(free_bytes);
+        let opened_paused =
+            space.is_some_and(|(budget, free)| compaction::may_not_fit(path, budget, free));
+        let families = families(options, opened_paused);
         let db = DB::open_cf_descriptors(settings, path, families).map_err(sort)?;
         let mut unlogged = WriteOptions::default();
         unlogged.disable_wal(true);
         unlogged.set_no_slowdown(true);
         let path = path.to_owned();
-        Ok(Self { db, path, unlogged })
+        Ok(Self {
+            db,
+            path,
+            unlogged,
+            opened_paused,
+        })
     }
 
     /// What the store in this directory holds, without changing it.
@@ -426,7 +445,7 @@ impl Table {
 }
 
 fn open_to_read(path: &Path) -> Result<DB, TableError> {
-    let families = families(&Options::new(path, ""));
+    let families = families(&Options::new(path, ""), false);
     DB::open_cf_descriptors_read_only(&quiet_settings(), path, families, false).map_err(sort)
 }
 
@@ -469,7 +488,7 @@ fn settings() -> rocksdb::Options {
     options
 }
 
-fn families(options: &Options) -> Vec<ColumnFamilyDescriptor> {
+fn families(options: &Options, is_paused: bool) -> Vec<ColumnFamilyDescriptor> {
     let cache = Cache::new_lru_cache(options.block_cache_bytes);
     let mut blocks = BlockBasedOptions::default();
     blocks.set_block_cache(&cache);
@@ -478,6 +497,7 @@ fn families(options: &Options) -> Vec<ColumnFamilyDescriptor> {
     let family = |write_buffer_bytes: usize| {
         let mut family = rocksdb::Options::default();
         family.set_block_based_table_factory(&blocks);
+        family.set_disable_auto_compactions(is_paused);
         family.set_compression_type(DBCompressionType::Lz4);
         family.set_write_buffer_size(write_buffer_bytes);
         family.set_max_write_buffer_number(WRITE_BUFFERS_MAX);
