@@ -231,11 +231,17 @@ impl Follower {
         false
     }
 
+    /// Stops after one batch, so that the log's capacity and the free space are checked for each. An install rarely
+    /// admits received data, and must take all of it to keep up.
     fn drain_inbox(&mut self, context: &mut Context<'_>) {
+        let (before, is_installing) = (
+            self.proposals.len(),
+            self.proposed().install_cursor.is_some(),
+        );
         let error = loop {
             match self.propose_received(context) {
-                Ok(true) => {}
-                Ok(false) => return,
+                Ok(true) if is_installing || self.proposals.len() == before => {}
+                Ok(_) => return,
                 Err(error) => break error,
             }
         };

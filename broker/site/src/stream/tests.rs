@@ -263,6 +263,21 @@ fn a_silent_standby_is_sent_one_window() {
 }
 
 #[test]
+fn a_standby_that_regains_space_writes_one_batch_at_a_time() {
+    let mut pair = synced(6);
+    pair.standby.has_space = false;
+    pair.write_many(50);
+    pair.run(500);
+    let before = pair.standby.log.len();
+    pair.standby.has_space = true;
+    for batches in 1..=2 {
+        pair.standby.poll(pair.now_ms, true);
+        assert_eq!(pair.standby.log.len(), before + batches);
+    }
+    pair.sync();
+}
+
+#[test]
 fn both_sites_report_the_lag_of_a_full_standby() {
     let mut pair = synced(6);
     pair.standby.has_space = false;
