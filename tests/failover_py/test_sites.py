@@ -1,6 +1,7 @@
 """A site that may be stale, empty or less secure does not take over unasked."""
 
 import random
+import shutil
 import socket
 from contextlib import closing
 
@@ -81,6 +82,21 @@ def test_a_switchover_refuses_a_site_that_differs(new_pair, stack, tmp_path, dif
     else:
         pair.east.run("site", "switchover", "--force")
         assert pair.west.is_serving()
+
+
+@pytest.mark.parametrize("asked", ["east", "west"])
+def test_a_switchover_succeeds_right_after_the_difference_is_corrected(new_pair, tmp_path, asked):
+    pair = new_pair(round_trip=0.4)
+    for site in pair.sites:
+        add_user(tmp_path / f"{site.name}.users", site.name, "secret")
+        site.configure(users_file=tmp_path / f"{site.name}.users")
+    pair.start()
+    here, there = pair.sites if asked == "east" else reversed(pair.sites)
+    await_problem(here.master(), "sites_differ")
+    shutil.copy(tmp_path / f"{here.name}.users", tmp_path / f"{there.name}.users")
+    there.run("reload")
+    pair.switchover(at=here)
+    assert pair.west.is_serving()
 
 
 def test_a_rehearsed_promotion_is_taken_back_without_the_link(new_pair):

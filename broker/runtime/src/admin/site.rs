@@ -1,5 +1,6 @@
 //! The status of a site, and the requests that change its role.
 
+use std::task::Poll;
 use std::time::Duration;
 
 use replicamq_proto::admin::v1::{self as wire, SiteAction};
@@ -17,6 +18,9 @@ const FORWARD_TIMEOUT: Duration = Duration::from_secs(25);
 /// How long after its arrival a request may still wait for the client ports. Shorter than [`FORWARD_TIMEOUT`].
 const OPEN_TIMEOUT: Duration = Duration::from_secs(20);
 const OPEN_POLL_INTERVAL: Duration = Duration::from_millis(10);
+
+/// A switchover waits this long for a difference to go, because each site checks its files and reports with a delay.
+const DIFFERENCE_GRACE: Duration = Duration::from_secs(2);
 
 const NO_SITE: &str = "this broker has no second site: see `replicamq site init --help`";
 
@@ -159,6 +163,7 @@ impl AdminHandle {
             return Err(AdminError::Refused(NO_SITE.to_owned()));
         }
         let deadline = Instant::now() + OPEN_TIMEOUT;
+        let refuse_at = Instant::now() + DIFFERENCE_GRACE;
         let begin = move |engine: &mut dyn NodeLoop| {
             engine.require_leader()?;
             let status = engine.site_status();
@@ -172,16 +177,26 @@ impl AdminHandle {
             let begins_switchover = matches!(request, Some(Request::Switchover { .. }))
                 && status.phase == Phase::Streaming;
             if begins_switchover && call != Call::ForceSwitchover && !found.is_empty() {
+                if Instant::now() < refuse_at {
+                    return Ok(Poll::Pending);
+                }
                 return Err(AdminError::Refused(format!(
                     "the standby site cannot replace the primary: {}. Correct that, or use `replicamq site switchover --force`",
                     found.join("; ")
                 )));
             }
-            Ok(request.map(|request| engine.site_request(request)))
+            Ok(Poll::Ready(
+                request.map(|request| engine.site_request(request)),
+            ))
         };
-        let outcome = match self.on_node(begin).await? {
-            Some(pending) => pending.await.map_err(|_| interrupted())?.map_err(refused)?,
-            None => Outcome::Unchanged,
+        let outcome = loop {
+            match self.on_node(begin.clone()).await? {
+                Poll::Pending => sleep(OPEN_POLL_INTERVAL).await,
+                Poll::Ready(Some(answer)) => {
+                    break answer.await.map_err(|_| interrupted())?.map_err(refused)?;
+                }
+                Poll::Ready(None) => break Outcome::Unchanged,
+            }
         };
         while Instant::now() < deadline && self.own_site().await.as_ref().is_some_and(is_opening) {
             sleep(OPEN_POLL_INTERVAL).await;

@@ -28,6 +28,7 @@ impl Engine {
             } else if let Some(seat) = &mut self.seat {
                 seat.advertise_access(digest);
             }
+            self.update_site_profile();
         }
     }
 }
