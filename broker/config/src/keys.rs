@@ -186,7 +186,7 @@ keys! {
         anonymous_group: String, "REPLICAMQ_ANONYMOUS_GROUP", "GROUP";
         /// When anonymous_access also admits a client whose credentials identify no user: never, no_password (it sent only a name) or always [default: never]
         anonymous_fallback: AnonymousFallback, "REPLICAMQ_ANONYMOUS_FALLBACK", "WHEN";
-        /// Whether clients must log in; true without a source of users admits nobody, except through anonymous_access: true or false [default: true with a source of users]
+        /// Whether clients must log in; true without a source of users rejects all clients, except through anonymous_access: true or false [default: true with a source of users]
         client_login: bool, "REPLICAMQ_CLIENT_LOGIN", "BOOL";
         /// File of the first definitions (users, rules and policies), which the master enforces and stores if the store has none
         definitions_file: PathBuf, "REPLICAMQ_DEFINITIONS_FILE", "FILE";

@@ -166,7 +166,7 @@ pub(crate) struct Effective {
     pub(crate) own: Arc<Config>,
     pub(crate) basis: Basis,
     pub(crate) config: Arc<Config>,
-    /// What the node would enforce as master. It differs from `config` while the node waits for definitions and admits nobody.
+    /// What the node would enforce as master. It differs from `config` while the node waits for definitions and rejects all clients.
     pub(crate) protection: Protection,
 }
 
