@@ -6,6 +6,7 @@
 pub(crate) mod compaction;
 mod garbage;
 pub(crate) mod offline;
+mod options;
 mod stall;
 
 use std::path::{Path, PathBuf};
@@ -15,10 +16,10 @@ use replicamq_log::Floor;
 use replicamq_quorum::{Entry, Epoch, EpochHistory, EpochStart, Position, Sequence, VoterSet};
 use rocksdb::checkpoint::Checkpoint;
 use rocksdb::{
-    BlockBasedOptions, Cache, ColumnFamily, ColumnFamilyDescriptor, DB, DBCompressionType,
-    ErrorKind, FlushOptions, LogLevel, ReadOptions, ReadTier, WriteBatch, WriteOptions,
+    ColumnFamily, DB, ErrorKind, FlushOptions, ReadOptions, ReadTier, WriteBatch, WriteOptions,
 };
 
+use self::options::{families, quiet_settings, settings, unkept};
 use crate::merged::Merged;
 use crate::pending::Pending;
 use crate::{CheckpointError, FatalError, Load, Options, files};
@@ -34,21 +35,6 @@ const FORMAT_KEY: &[u8] = b"format";
 pub(crate) const FORMAT: u32 = 2;
 /// The position and the batch of the last applied voter set.
 const VOTERS_KEY: &[u8] = b"voters";
-
-/// Write buffers a column family may fill while others are flushed.
-const WRITE_BUFFERS_MAX: i32 = 3;
-const BLOCK_BYTES: usize = 16 << 10;
-const FILE_BYTES: u64 = 16 << 20;
-const LEVEL_BASE_BYTES: u64 = 64 << 20;
-/// Table files kept open: each costs a descriptor and a little memory.
-const OPEN_FILES_MAX: i32 = 256;
-/// Flushes and compactions sync as they go, so that the log's syncs do not
-/// wait behind a burst.
-const SYNC_BYTES: u64 = 1 << 20;
-const READ_AHEAD_BYTES: usize = 256 << 10;
-/// A file in which half of so many neighbouring keys are deletions is compacted
-/// soon: a queue's consumed front must not be skipped key by key.
-const DELETION_WINDOW: usize = 4096;
 
 /// So many tables there never are: the most that RocksDB takes for a number.
 const NEVER: &str = "2147483647";
@@ -447,78 +433,6 @@ impl Table {
 fn open_to_read(path: &Path) -> Result<DB, TableError> {
     let families = families(&Options::new(path, ""), false);
     DB::open_cf_descriptors_read_only(&quiet_settings(), path, families, false).map_err(sort)
-}
-
-/// For whoever has no use for RocksDB's own log.
-fn quiet_settings() -> rocksdb::Options {
-    let mut settings = settings();
-    settings.set_info_logger(rocksdb::InfoLogger::new_callback_logger(
-        LogLevel::Fatal,
-        |_, _| {},
-    ));
-    settings
-}
-
-/// For whoever reads everything once, and wants it checked.
-fn unkept() -> ReadOptions {
-    let mut options = ReadOptions::default();
-    options.fill_cache(false);
-    options.set_verify_checksums(true);
-    options.set_readahead_size(READ_AHEAD_BYTES);
-    options
-}
-
-fn settings() -> rocksdb::Options {
-    let mut options = rocksdb::Options::default();
-    options.set_atomic_flush(true);
-    options.set_paranoid_checks(true);
-    options.set_max_background_jobs(2);
-    options.set_max_open_files(OPEN_FILES_MAX);
-    options.set_table_cache_num_shard_bits(2);
-    options.set_skip_stats_update_on_db_open(true);
-    options.set_bytes_per_sync(SYNC_BYTES);
-    options.set_compaction_readahead_size(READ_AHEAD_BYTES);
-    options.set_keep_log_file_num(2);
-    options.set_max_log_file_size(1 << 20);
-    options.set_log_level(LogLevel::Warn);
-    options.set_stats_dump_period_sec(0);
-    options.set_stats_persist_period_sec(0);
-    options.set_max_manifest_file_size(4 << 20);
-    options.set_manifest_preallocation_size(64 << 10);
-    options
-}
-
-fn families(options: &Options, is_paused: bool) -> Vec<ColumnFamilyDescriptor> {
-    let cache = Cache::new_lru_cache(options.block_cache_bytes);
-    let mut blocks = BlockBasedOptions::default();
-    blocks.set_block_cache(&cache);
-    blocks.set_block_size(BLOCK_BYTES);
-    blocks.set_cache_index_and_filter_blocks(true);
-    let family = |write_buffer_bytes: usize| {
-        let mut family = rocksdb::Options::default();
-        family.set_block_based_table_factory(&blocks);
-        family.set_disable_auto_compactions(is_paused);
-        family.set_compression_type(DBCompressionType::Lz4);
-        family.set_write_buffer_size(write_buffer_bytes);
-        family.set_max_write_buffer_number(WRITE_BUFFERS_MAX);
-        family.set_target_file_size_base(FILE_BYTES);
-        family.set_max_bytes_for_level_base(LEVEL_BASE_BYTES);
-        if let Some(budget) = options.budget {
-            family.set_target_file_size_base(budget.table_bytes());
-            family.set_max_bytes_for_level_base(budget.level_base_bytes());
-            // RocksDB widens a compaction to twice this size.
-            family.set_max_compaction_bytes(budget.compaction_bytes() / 2);
-        }
-        family.add_compact_on_deletion_collector_factory(DELETION_WINDOW, DELETION_WINDOW / 2, 0.5);
-        family
-    };
-    vec![
-        ColumnFamilyDescriptor::new(
-            rocksdb::DEFAULT_COLUMN_FAMILY_NAME,
-            family(options.write_buffer_bytes),
-        ),
-        ColumnFamilyDescriptor::new(META, family(options.write_buffer_bytes)),
-    ]
 }
 
 fn floor(db: &DB, meta: &ColumnFamily, options: &ReadOptions) -> Result<Floor, TableError> {
