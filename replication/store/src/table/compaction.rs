@@ -46,8 +46,10 @@ impl CompactionEstimate {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::mpsc;
+
     use replicamq_log::Floor;
-    use rocksdb::{WaitForCompactOptions, WriteBatch};
+    use rocksdb::{InfoLogger, LogLevel, WaitForCompactOptions, WriteBatch};
 
     use super::*;
     use crate::Options;
@@ -85,5 +87,72 @@ mod tests {
                 .unwrap()
         });
         assert_eq!(uncompacted, [5, 5, 0].map(Some));
+    }
+
+    /// The input size in an event of RocksDB's log, if that event starts a compaction below level 0.
+    fn limited_input_bytes(event: &str) -> Option<u64> {
+        if !event.contains("compaction_started") || event.contains("files_L0") {
+            return None;
+        }
+        let (_, rest) = event.split_once(r#""input_data_size": "#)?;
+        rest.split([',', '}']).next()?.parse().ok()
+    }
+
+    /// Flushes 1 KiB of incompressible data for each key.
+    fn flush_keys(table: &Table, keys: impl Iterator<Item = u32>) {
+        let mut changes = WriteBatch::new();
+        for key in keys {
+            let value: Vec<u8> = rand::random_iter().take(1024).collect();
+            changes.put(key.to_be_bytes(), value);
+        }
+        table.write(changes, &Floor::default()).unwrap();
+        table.flush(true).unwrap();
+    }
+
+    /// RocksDB adds all tables within the key range of the next level's table to a compaction, if they fit its limit.
+    #[test]
+    fn a_widened_compaction_stays_within_the_budget() {
+        const GAP_END: u32 = 10_000;
+        let budget = DiskBudget::of_volume(16 << 20).unwrap();
+        for burst_kib in [800, 1200, 1600] {
+            let directory = tempfile::tempdir().unwrap();
+            let path = directory.path().join("store");
+            let options = Options {
+                budget: Some(budget),
+                ..Options::new(directory.path(), "node")
+            };
+            let (sender, inputs) = mpsc::channel();
+            let logger = InfoLogger::new_callback_logger(LogLevel::Info, move |_, event| {
+                if let Some(bytes) = limited_input_bytes(event) {
+                    sender.send(bytes).unwrap();
+                }
+            });
+            let mut settings = settings();
+            settings.create_if_missing(true);
+            settings.create_missing_column_families(true);
+            settings.set_log_level(LogLevel::Info);
+            settings.set_info_logger(logger);
+            let table = Table::open_with(&path, &settings, &options).ok().unwrap();
+
+            // The first table of the last level spans a gap, which a burst then fills.
+            table.set_compacting(false).unwrap();
+            for start in [0, 1000] {
+                flush_keys(&table, (GAP_END + start..).take(1000).chain([0]));
+            }
+            table.compact();
+            for first in 1..=4 {
+                flush_keys(&table, (first..=burst_kib).step_by(4));
+            }
+            table.set_compacting(true).unwrap();
+            table
+                .db
+                .wait_for_compact(&WaitForCompactOptions::default())
+                .unwrap();
+            let largest = inputs.try_iter().max().expect("no compaction was logged");
+            assert!(
+                largest <= budget.compaction_bytes(),
+                "{largest} bytes after a burst of {burst_kib} KiB"
+            );
+        }
     }
 }
