@@ -166,7 +166,8 @@ pub(crate) struct Effective {
     pub(crate) own: Arc<Config>,
     pub(crate) basis: Basis,
     pub(crate) config: Arc<Config>,
-    /// What the node would enforce as master. It differs from `config` while the node waits for definitions and rejects all clients.
+    /// The protection that the node would enforce as master. It differs from `config` while the node waits for
+    /// definitions and rejects all clients.
     pub(crate) protection: Protection,
 }
 
