@@ -576,6 +576,8 @@ release: deps site $(DENY) ## build and verify the packages, image, chart, SBOM 
 	@[ "$$(id -u)" -eq 0 ] || { echo "The image's layers need root." >&2; exit 1; }
 	[ -z "$$(git status --porcelain)" ] || { echo "A release needs a checkout without changes." >&2; exit 1; }
 	deploy/package/advisories $(DENY) | tee $(CARGO_TARGET_DIR)/advisories.txt
+	deploy/package/maintainer >/dev/null
+	deploy/package/destination $(PACKAGES) $(CARGO_TARGET_DIR)/advisories.txt >/dev/null
 	[ "$$(deploy/dist status)" = current ] || $(MAKE) pgo
 	$(MAKE) dist PGO=require
 	deploy/package/release $(DIST_BIN) $(PACKAGES) "$(SITE)" $(CARGO_TARGET_DIR)/advisories.txt
