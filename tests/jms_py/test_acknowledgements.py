@@ -135,19 +135,42 @@ def test_range_reordered_by_redelivery_spares_other_members(scenario, stays):
     assert_nothing_lost(scenario, stays)
 
 
+def expire_in_stopped_client(scenario):
+    scenario.worker.call("stop")
+    before = scenario.worker.call("dispatches")
+    # On a busy machine, the shorter lifetimes end in the broker.
+    lifetime_ms = 100
+    while scenario.worker.call("dispatches") == before:
+        lifetime_ms *= 2
+        scenario.producer.call("send", scenario.address, 99, 0, 4, lifetime_ms)
+        time.sleep((lifetime_ms + 1) / 1000)
+
+
+@pytest.mark.parametrize("batch", [1, 3])
+def test_rollback_that_the_client_skips_during_an_expiry_loses_nothing(scenario, batch):
+    worker = scenario.start_worker("TRANSACTED")
+    scenario.send(batch)
+    worker.receive(batch)
+    expire_in_stopped_client(scenario)
+    worker.call("abandon-during-expiry")
+    worker.batch = []
+    scenario.send()
+    assert worker.receive() == [batch], "the client is expected to skip the redelivery"
+    worker.finish()
+    assert worker.finished == []
+    scenario.finish_everything()
+    assert numbers(worker.finished) == list(range(batch + 1))
+    assert (worker.call("errors"), worker.call("interruptions")) == ("0", "0")
+    assert scenario.remaining() == []
+
+
 @pytest.mark.parametrize("prefetched", [1, 9])
 def test_range_that_ends_at_an_expired_message_spares_the_prefetch(scenario, prefetched):
     worker = scenario.start_worker("CLIENT")
     scenario.send(1 + prefetched)
     worker.receive()
     worker.await_prefetched(prefetched)
-    worker.call("stop")
-    # A message must expire in the client. On a busy machine, the shorter lifetimes end in the broker.
-    lifetime_ms = 100
-    while int(worker.call("dispatches")) == 1 + prefetched:
-        lifetime_ms *= 2
-        scenario.producer.call("send", scenario.address, 99, 0, 4, lifetime_ms)
-        time.sleep((lifetime_ms + 1) / 1000)
+    expire_in_stopped_client(scenario)
     worker.call("finish-during-expiry")
     assert set(scenario.remaining()) >= set(range(1, 1 + prefetched))
 

@@ -14,6 +14,7 @@ mod life;
 mod redelivery;
 mod remove;
 mod replay;
+mod rollback;
 mod send;
 mod transact;
 mod transactions;
@@ -313,7 +314,7 @@ impl Session {
         let commands = &mut out.commands;
         match command {
             Structure::Message(message) => self.send(message, out),
-            Structure::MessageAck(ack) => self.acknowledge(ack, out),
+            Structure::MessageAck(ack) => self.acknowledge(&ack, out),
             Structure::MessagePull(pull) => {
                 self.pull(&pull, now_ms, commands);
                 Ok(())

@@ -21,6 +21,7 @@ import org.apache.activemq.ActiveMQConnection;
 import org.apache.activemq.ActiveMQMessageConsumer;
 import org.apache.activemq.ActiveMQSession;
 import org.apache.activemq.command.ActiveMQDestination;
+import org.apache.activemq.command.TransactionInfo;
 import org.apache.activemq.thread.Scheduler;
 
 /**
@@ -83,6 +84,7 @@ public final class RemoteSession {
             // A busy listener holds the buffer's lock, and its messages wait in the session instead.
             case "prefetched" -> consumer.getMessageListener() == null ? consumer.getMessageSize() : 0;
             case "dispatches" -> trace.dispatches.get();
+            case "errors" -> trace.errors.get();
             case "interruptions" -> trace.interruptions.get();
             default -> {
                 perform(operation, arguments);
@@ -101,6 +103,7 @@ public final class RemoteSession {
             case "round-trip" -> session.createTemporaryQueue();
             case "stop" -> connection.stop();
             case "finish-during-expiry" -> finishDuringExpiry();
+            case "abandon-during-expiry" -> abandonDuringExpiry();
             case "close" -> close();
             default -> throw new IllegalArgumentException(operation);
         }
@@ -197,6 +200,31 @@ public final class RemoteSession {
             finish();
         } finally {
             finished.complete(null);
+        }
+    }
+
+    /** Rolls back, and starts the connection so that a message that arrived expired begins the next transaction meanwhile. */
+    private void abandonDuringExpiry() throws JMSException {
+        CompletableFuture<Void> begun = new CompletableFuture<>();
+        CompletableFuture<Void> abandoned = new CompletableFuture<>();
+        trace.afterTransactionStep = step -> {
+            if (step.getType() == TransactionInfo.BEGIN) {
+                begun.complete(null);
+                abandoned.join();
+                return;
+            }
+            try {
+                connection.start();
+            } catch (JMSException exception) {
+                begun.completeExceptionally(exception);
+            }
+            begun.orTimeout(TIMEOUT_SECONDS, TimeUnit.SECONDS).join();
+        };
+        try {
+            abandon();
+        } finally {
+            trace.afterTransactionStep = step -> { };
+            abandoned.complete(null);
         }
     }
 

@@ -14,6 +14,7 @@ import org.apache.activemq.command.ConnectionError;
 import org.apache.activemq.command.MessageAck;
 import org.apache.activemq.command.MessageDispatch;
 import org.apache.activemq.command.MessageId;
+import org.apache.activemq.command.TransactionInfo;
 import org.apache.activemq.transport.Transport;
 import org.apache.activemq.transport.TransportFilter;
 
@@ -30,6 +31,9 @@ final class Trace extends TransportFilter {
     private final Map<String, String> labels = new ConcurrentHashMap<>();
     /** Runs on the thread that has just sent the acknowledgement. */
     volatile Consumer<MessageAck> afterAcknowledgement = ack -> { };
+    /** Runs on the thread that has just begun a transaction, or received the response to its end. */
+    volatile Consumer<TransactionInfo> afterTransactionStep = step -> { };
+    final AtomicInteger errors = new AtomicInteger();
     final AtomicInteger dispatches = new AtomicInteger();
     final AtomicInteger interruptions = new AtomicInteger();
 
@@ -65,6 +69,7 @@ final class Trace extends TransportFilter {
                     + " redeliveries=" + dispatch.getRedeliveryCounter() + " as " + id.getProducerId() + ":" + id.getProducerSequenceId());
         } else if (command instanceof ConnectionError error) {
             log(name, "connection error: " + error.getException());
+            errors.incrementAndGet();
         }
         super.onCommand(command);
     }
@@ -82,6 +87,20 @@ final class Trace extends TransportFilter {
             afterAcknowledgement.accept(ack);
         } else {
             super.oneway(command);
+            afterSending(command);
+        }
+    }
+
+    @Override
+    public Object request(Object command) throws IOException {
+        Object response = super.request(command);
+        afterSending(command);
+        return response;
+    }
+
+    private void afterSending(Object command) {
+        if (command instanceof TransactionInfo step) {
+            afterTransactionStep.accept(step);
         }
     }
 

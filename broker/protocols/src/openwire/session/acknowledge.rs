@@ -7,8 +7,8 @@ use replicamq_core::{
 
 use super::consumers::Kind;
 use super::redelivery::has_replaced_producer;
-use super::{Failure, Fault, Session, delivery_id, wanted};
-use crate::openwire::{MessageAck, MessageId};
+use super::{Answer, Failure, Fault, Session, delivery_id, rollback, wanted};
+use crate::openwire::{MessageAck, MessageId, TransactionId};
 use crate::session::Outputs;
 
 /// The application has them, and they are still to be acknowledged.
@@ -33,18 +33,18 @@ pub(super) fn is_final(ack: &MessageAck) -> bool {
 impl Session {
     pub(super) fn acknowledge(
         &mut self,
-        ack: MessageAck,
+        ack: &MessageAck,
         out: &mut Outputs,
     ) -> Result<(), Failure> {
         let consumer = ack.consumer_id.as_ref();
         let Some(subscription) = consumer.and_then(|id| self.consumers.find(id)) else {
-            return self.acknowledge_late(&ack, out);
+            return self.acknowledge_late(ack, out);
         };
         let field = "MessageAck.lastMessageId";
         let last_id = ack.last_message_id.as_ref();
         let last_id = last_id.ok_or(Fault::Missing { field })?;
         let last = delivery_id(last_id.broker_sequence_id);
-        let kind = self.classify(subscription, &ack);
+        let kind = self.classify(subscription, ack);
         let disposition = match ack.ack_type {
             POISON => Disposition::Poisoned,
             EXPIRED => Disposition::Expired,
@@ -70,7 +70,7 @@ impl Session {
         let is_stale = self.consumers.had_before(subscription, last);
         let purpose = match ack.ack_type {
             REDELIVERED => Purpose::LocalRedelivery,
-            POISON if self.redelivery.note_rejection(&ack) => Purpose::Duplicate,
+            POISON if self.redelivery.note_rejection(ack) => Purpose::Duplicate,
             _ => Purpose::Settle,
         };
         let absent = if kind != Kind::Copies {
@@ -98,14 +98,46 @@ impl Session {
                 .filter(|count| *count > 0 && !is_one),
             absent,
             disposition,
-            cause: ack.poison_cause.map(|cause| cause.to_string()),
+            cause: ack.poison_cause.as_ref().map(ToString::to_string),
             transaction: self.transaction_of(ack.transaction_id.as_ref())?,
             receipt: self.answer_to(ack.base),
         }));
+        out.commands.extend(self.check_rollback(subscription, ack));
         if purpose == Purpose::Duplicate && !is_stale {
             self.repeat_pull(subscription, &mut out.commands);
         }
         Ok(())
+    }
+
+    /// The command that fails the acknowledgement's transaction, if the client may have skipped a redelivery.
+    fn check_rollback(
+        &mut self,
+        subscription: SubscriptionId,
+        ack: &MessageAck,
+    ) -> Option<Command> {
+        let announces = self.redelivery.traits.announces_redeliveries;
+        let consumer = self.consumers.get_mut(subscription);
+        let consumer = consumer.filter(|_| self.redelivery.is_java)?;
+        match (ack.ack_type, &ack.transaction_id) {
+            (REDELIVERED, _) => consumer.rollback.note_redelivery(),
+            (EXPIRED, _) if !announces => {
+                let session = consumer.id.session_id;
+                self.consumers.note_expiry(session);
+            }
+            (STANDARD, Some(id @ TransactionId::Local(_))) if consumer.kind != Kind::Copies => {
+                let first = delivery_id(ack.first_message_id.as_ref()?.broker_sequence_id);
+                let transaction = self.transactions.get(id)?;
+                let must_fail = consumer.rollback.acknowledge(first, transaction, announces);
+                return must_fail.then(|| Command::Spoil {
+                    transaction,
+                    reason: rollback::REASON.to_owned(),
+                    // Only the commit reports it: an error on the connection would end other sessions' work.
+                    receipt: Some(self.owed.push(Answer::Regardless(None))),
+                });
+            }
+            _ => {}
+        }
+        None
     }
 
     fn details(&self, last: &MessageId, kind: Kind, purpose: Purpose) -> Details {

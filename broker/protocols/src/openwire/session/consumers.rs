@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use replicamq_core::{Command, DeliveryId, Receipt, SubscriptionId};
 
+use super::rollback::RollbackCheck;
 use crate::openwire::ConsumerId;
 
 /// So much is written to a subscriber of a topic before the core hears of it: to fan out to hundreds of them takes
@@ -24,6 +25,7 @@ pub(super) struct Consumer {
     /// connection broke.
     pub(super) first: Option<DeliveryId>,
     pub(super) kind: Kind,
+    pub(super) rollback: RollbackCheck,
     /// If it gets copies of what is published to a topic.
     copies: Option<Copies>,
 }
@@ -94,6 +96,18 @@ impl Consumers {
         self.by_id.get_mut(&id)
     }
 
+    /// Records an expiry for all consumers of a session, because they share its transaction.
+    pub(super) fn note_expiry(&mut self, session: i64) {
+        for (_, id) in self
+            .by_name
+            .range((session, i64::MIN)..=(session, i64::MAX))
+        {
+            if let Some(consumer) = self.by_id.get_mut(id) {
+                consumer.rollback.note_expiry();
+            }
+        }
+    }
+
     /// Whether its client got this before the connection broke.
     pub(super) fn had_before(&self, id: SubscriptionId, delivery: DeliveryId) -> bool {
         let first = self.by_id.get(&id).and_then(|consumer| consumer.first);
@@ -116,6 +130,7 @@ impl Consumers {
             pull: Pull::Answered,
             first: None,
             kind,
+            rollback: RollbackCheck::default(),
             copies,
         };
         self.by_id.insert(subscription, consumer);

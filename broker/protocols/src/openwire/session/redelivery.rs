@@ -28,7 +28,7 @@ const RESET_AFTER_MS: u64 = 1_000;
 pub(super) struct Redelivery {
     version: u8,
     /// Other clients build the application's message id from the producer id.
-    is_java: bool,
+    pub(super) is_java: bool,
     is_fault_tolerant: bool,
     has_rejected: bool,
     pub(super) traits: jms::Traits,

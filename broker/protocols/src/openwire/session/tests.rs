@@ -10,6 +10,7 @@ mod failover;
 mod large;
 mod liveness;
 mod replay;
+mod rollback;
 mod send;
 mod transact;
 

@@ -50,7 +50,7 @@ fn a_short_announced_duration_does_not_shorten_the_tolerated_silence() {
 }
 
 /// The greeting of a client library with this name and version.
-fn greeting(name: &str, version: &str) -> WireFormatInfo {
+pub(super) fn greeting(name: &str, version: &str) -> WireFormatInfo {
     let mut properties = BytesMut::new();
     properties.put_u32(2);
     for (key, value) in [("ProviderName", name), ("ProviderVersion", version)] {
