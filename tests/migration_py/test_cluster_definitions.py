@@ -71,3 +71,17 @@ def test_a_new_node_needs_no_files(tmp_path):
         transferred = first.command("cluster", "transfer", "n2")
         assert transferred.returncode == 0, transferred.stderr
         assert admitted(serving(new), "stays", "leaves") == ["stays"]
+
+
+def test_a_new_replica_accepts_logins_as_soon_as_it_is_ready(tmp_path):
+    first = first_definitions(tmp_path, ROLES + users("stays"))
+    with Resizable(tmp_path) as cluster:
+        serving(join(cluster, "n1", first), join(cluster, "n2", first))
+        late = join(cluster, "n3", first)
+        # The definitions arrive within about 100 ms, so a single start could miss the gap.
+        for _ in range(8):
+            until("the late node is ready", lambda: late.get("/health/ready", login=False).status == 200)
+            assert operators(late, "stays") == ["stays"]
+            late.kill()
+            (late.folder / "data/definitions-copy.toml").unlink(missing_ok=True)
+            late.join()

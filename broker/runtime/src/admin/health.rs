@@ -9,6 +9,7 @@ use replicamq_transport::clock;
 use tokio::time::timeout;
 
 use super::AdminHandle;
+use super::definitions::Basis;
 
 /// Less than the time that `replicamq check` waits.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(4);
@@ -16,7 +17,9 @@ const STATUS_TIMEOUT: Duration = Duration::from_secs(4);
 impl AdminHandle {
     /// Never waits, and reveals no names. The fields about stopping are not set.
     pub fn local_health(&self) -> wire::HealthResponse {
-        self.monitor().vitals().health(clock::monotonic_ms())
+        let lacks_definitions = matches!(self.effective().basis, Basis::Pending);
+        let vitals = self.monitor().vitals();
+        vitals.health(clock::monotonic_ms(), lacks_definitions)
     }
 
     /// A caller without a role gets only [`Self::local_health`].

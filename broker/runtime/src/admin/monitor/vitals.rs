@@ -14,6 +14,10 @@ const FRESH_MS: u64 = 3_000;
 /// The node's thread counts as stuck after this time without a report.
 const STUCK_MS: u64 = 10_000;
 
+/// How long missing definitions delay a replica's readiness. Replication works without them, so an unreachable admin
+/// port on the master must not block a rolling restart.
+const DEFINITIONS_WAIT_MS: u64 = 10_000;
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Readiness {
     /// There is no node loop.
@@ -36,6 +40,8 @@ pub(crate) struct Vitals {
     readiness: Readiness,
     /// On the monotonic clock.
     reported_ms: u64,
+    /// When the node was first an in-sync replica.
+    replica_since_ms: Option<u64>,
     site_role: Option<replicamq_site::Role>,
 }
 
@@ -44,6 +50,7 @@ impl Vitals {
         Self {
             readiness: Readiness::Starting,
             reported_ms: now_ms,
+            replica_since_ms: None,
             site_role: None,
         }
     }
@@ -51,6 +58,9 @@ impl Vitals {
     pub(crate) fn report(&mut self, readiness: Readiness, now_ms: u64) {
         self.readiness = readiness;
         self.reported_ms = now_ms;
+        if readiness == Readiness::Replica {
+            self.replica_since_ms.get_or_insert(now_ms);
+        }
     }
 
     pub(crate) fn set_site_role(&mut self, role: Option<replicamq_site::Role>) {
@@ -65,8 +75,11 @@ impl Vitals {
     }
 
     /// The reason is a constant, because callers without a login see it.
-    pub(crate) fn health(&self, now_ms: u64) -> wire::HealthResponse {
+    pub(crate) fn health(&self, now_ms: u64, lacks_definitions: bool) -> wire::HealthResponse {
         let age_ms = now_ms.saturating_sub(self.reported_ms);
+        let is_new_replica = self
+            .replica_since_ms
+            .is_some_and(|since_ms| now_ms < since_ms + DEFINITIONS_WAIT_MS);
         let reason = match self.readiness {
             _ if age_ms >= FRESH_MS => "the node's thread is not responding",
             Readiness::Starting => {
@@ -77,6 +90,9 @@ impl Vitals {
             Readiness::NoMaster => "there is no master",
             Readiness::Recovering => "the node is loading the broker's state",
             Readiness::CatchingUp => "the node is catching up with the master",
+            Readiness::Replica if lacks_definitions && is_new_replica => {
+                "the node is fetching the definitions from the master"
+            }
             Readiness::Replica | Readiness::Master | Readiness::StandbyMaster => "",
         };
         wire::HealthResponse {
@@ -96,7 +112,7 @@ mod tests {
     use super::*;
 
     fn checks(vitals: &Vitals, now_ms: u64) -> [bool; 3] {
-        let health = vitals.health(now_ms);
+        let health = vitals.health(now_ms, false);
         [health.is_live, health.is_ready, health.is_master]
     }
 
@@ -115,6 +131,19 @@ mod tests {
         let mut vitals = Vitals::new(0);
         vitals.pulse(60_000);
         assert_eq!(checks(&vitals, 60_500), [true, false, false]);
-        assert!(!vitals.health(60_000 + STUCK_MS).is_live);
+        assert!(!vitals.health(60_000 + STUCK_MS, false).is_live);
+    }
+
+    #[test]
+    fn missing_definitions_delay_a_replica_for_a_limited_time() {
+        let mut vitals = Vitals::new(0);
+        let mut is_ready = |now_ms, lacks_definitions| {
+            vitals.report(Readiness::Replica, now_ms);
+            vitals.health(now_ms, lacks_definitions).is_ready
+        };
+        assert!(!is_ready(60_000, true));
+        assert!(is_ready(60_000, false));
+        assert!(!is_ready(60_000 + DEFINITIONS_WAIT_MS - 1, true));
+        assert!(is_ready(60_000 + DEFINITIONS_WAIT_MS, true));
     }
 }
