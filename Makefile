@@ -58,6 +58,14 @@ deps: ## install missing packages (DEPS=build, demo, shared, postgres, mariadb, 
 	@echo "Checking dependencies"
 	deploy/deps $(DEPS)
 
+.PHONY: claim-build-directory
+claim-build-directory: ## make cargo recompile the workspace's crates if another checkout built them last
+	@deploy/claim-build-directory $(CARGO_TARGET_DIR)
+
+# Every target that compiles the workspace is listed here, or depends on one that is.
+build build-dev build-demo build-tests dist pgo check clippy docs reference test-doc test-rust-api: claim-build-directory
+sim sim-resize sim-jms sim-history sim-network sim-sites disk model bench-core bench-codec bench-embedded: claim-build-directory
+
 .PHONY: build
 build: ## build the optimized binary
 	@$(CARGO) build --release --locked --package replicamq-server
