@@ -38,7 +38,7 @@ def checkouts(tmp_path):
     (tmp_path / "dependency/src/lib.rs").touch()
     folders = tmp_path / "first", tmp_path / "second"
     for folder in folders:
-        (folder / "deploy").mkdir(parents=True)
+        shutil.copytree(ROOT / "deploy/make", folder / "deploy/make")
         for name in ("Makefile", "rust-toolchain.toml", "deploy/claim-build-directory"):
             shutil.copy(ROOT / name, folder / name)
         (folder / "deploy/with-rocksdb").symlink_to(shutil.which("env"))

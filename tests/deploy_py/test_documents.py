@@ -14,6 +14,7 @@ import time
 import pytest
 
 from conftest import ROOT, tracked
+from support import makefiles
 
 DOCUMENTS = tracked("*.md")
 BLOCK = re.compile(r"^```sh run( serve)?\n(.*?)^```$", re.MULTILINE | re.DOTALL)
@@ -99,7 +100,7 @@ def test_links_to_sections_lead_to_headings(name):
 def test_what_a_document_names_exists(name):
     """Make targets and paths in backticks."""
     text = (ROOT / name).read_text()
-    targets = set(re.findall(r"^([a-z-]+):", (ROOT / "Makefile").read_text(), re.MULTILINE))
+    targets = set(re.findall(r"^([a-z-]+):", makefiles(), re.MULTILINE))
     for target in re.findall(r"`make ([a-z-]+)", text):
         assert target in targets, f"make {target}"
     for path in re.findall(r"`((?:deploy|docs|tests|broker|replication|proto)/[\w./@-]+)`", text):

@@ -8,6 +8,7 @@ import sys
 import pytest
 
 from conftest import ROOT, tracked
+from support import makefiles
 
 
 def first_line(name):
@@ -37,8 +38,8 @@ def test_python_parses_and_says_what_it_is(name):
 
 
 def test_make_lists_every_target():
-    text = (ROOT / "Makefile").read_text()
-    shown = subprocess.run(["make", "-C", ROOT, "help"], capture_output=True, text=True, check=True).stdout
+    text = makefiles()
+    shown = subprocess.run(["make", "-C", ROOT, "help", "help-all"], capture_output=True, text=True, check=True).stdout
     for target in [line.removeprefix(".PHONY: ") for line in text.splitlines() if line.startswith(".PHONY: ")]:
         assert target in shown.split()
 

@@ -11,7 +11,7 @@ from cluster_handle import lane_ports
 from plans import long_plan, short_plan
 from schedule import Lane, Suite, next_suite, run
 from summary import summary
-from support import ROOT
+from support import ROOT, makefiles
 
 
 @pytest.fixture(autouse=True)
@@ -114,7 +114,7 @@ def test_the_cpu_time_includes_detached_servers(tmp_path):
 
 
 def test_every_long_target_is_a_suite_and_every_suite_has_a_target():
-    targets = set(re.findall(r"^([a-z-]+):", (ROOT / "Makefile").read_text(), re.MULTILINE))
+    targets = set(re.findall(r"^([a-z-]+):", makefiles(), re.MULTILINE))
     used = {re.search(r" ([a-z][a-z-]+)", suite.command)[1] for suite in short_plan([]) + long_plan(1)}
     assert {name for name in targets if re.fullmatch("test-.+-long", name)} <= used <= targets
 
@@ -122,7 +122,7 @@ def test_every_long_target_is_a_suite_and_every_suite_has_a_target():
 def test_a_long_suite_runs_every_folder_that_has_long_tests():
     pattern = re.compile(r"mark\.(long|matrix)|long_except")
     marked = {path.parent.name for path in ROOT.glob("tests/*_py/*.py") if pattern.search(path.read_text())}
-    assert marked <= set(re.findall(r"tests/(\w+) .*--long", (ROOT / "Makefile").read_text()))
+    assert marked <= set(re.findall(r"tests/(\w+) .*--long", makefiles()))
 
 
 class Checkout:

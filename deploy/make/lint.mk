@@ -1,0 +1,43 @@
+##@ Lints
+
+# Every target of this file that compiles the workspace is listed here, or depends on one that does.
+check clippy docs test-rust-api: claim-build-directory
+
+check: DEPS = lint
+
+.PHONY: check
+check: deps lint ## lint and the fast tests
+	$(CARGO) test --locked --workspace --lib --bins --test tidy
+
+.PHONY: test-rust-api
+test-rust-api: ## rustdoc's lints, and the public Rust items of every release
+	$(PYTEST) tests/deploy_py/test_released_rust.py
+
+.PHONY: lint
+lint: lint-quick clippy ## rustfmt, ruff, mypy, shellcheck and clippy
+
+.PHONY: lint-quick
+lint-quick: ## rustfmt, ruff, mypy and shellcheck
+	cargo fmt --all --check
+	$(PYTHON) tests/lint/run.py
+
+.PHONY: clippy
+clippy: ## clippy, warnings denied
+	$(CARGO) clippy --locked --workspace --all-targets -- -D warnings
+	$(CARGO) clippy --locked --package replicamq --no-default-features -- -D warnings
+
+.PHONY: docs
+docs: ## the crates' documentation, warnings denied
+	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --locked --workspace --no-deps
+
+$(DENY):
+	@deploy/rust-tool $(@D:/bin=) cargo-deny $(CARGO_DENY)
+
+.PHONY: deny
+deny: $(DENY) ## licences, sources, bans and, where the advisory database can be fetched, advisories
+	@if $(DENY) fetch db; then
+	    $(DENY) --locked check
+	else
+	    echo "NOT CHECKED: advisories. Their database could not be fetched from here; bans, licences and sources are checked."
+	    $(DENY) --locked check bans licenses sources
+	fi
