@@ -12,7 +12,7 @@ deps: ## install missing packages (DEPS=build, demo, shared, postgres, mariadb, 
 
 .PHONY: claim-build-directory
 claim-build-directory: ## make cargo recompile the workspace's crates if another checkout built them last
-	@deploy/claim-build-directory $(CARGO_TARGET_DIR)
+	@deploy/build/claim-build-directory $(CARGO_TARGET_DIR)
 
 .PHONY: build
 build: ## build the optimized binary

@@ -31,7 +31,7 @@ docs: ## the crates' documentation, warnings denied
 	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --locked --workspace --no-deps
 
 $(DENY):
-	@deploy/rust-tool $(@D:/bin=) cargo-deny $(CARGO_DENY)
+	@deploy/build/rust-tool $(@D:/bin=) cargo-deny $(CARGO_DENY)
 
 .PHONY: deny
 deny: $(DENY) ## licences, sources, bans and, where the advisory database can be fetched, advisories

@@ -3,7 +3,7 @@
 release: DEPS = release
 
 $(MDBOOK_ROOT)/bin/mdbook:
-	@deploy/rust-tool $(MDBOOK_ROOT) mdbook $(MDBOOK_VERSION) --no-default-features --features search
+	@deploy/build/rust-tool $(MDBOOK_ROOT) mdbook $(MDBOOK_VERSION) --no-default-features --features search
 
 SITE := $(CARGO_TARGET_DIR)/site
 .PHONY: site

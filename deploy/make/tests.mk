@@ -31,7 +31,7 @@ test-lanes: ## tests of the runner behind `make test`
 	$(PYTEST) tests/lanes
 
 $(NEXTEST):
-	@deploy/rust-tool $(@D:/bin=) cargo-nextest $(CARGO_NEXTEST)
+	@deploy/build/rust-tool $(@D:/bin=) cargo-nextest $(CARGO_NEXTEST)
 
 # With these lists, nextest runs the tests without waiting for cargo's lock.
 TEST_LISTS := $(CARGO_TARGET_DIR)/test-lists

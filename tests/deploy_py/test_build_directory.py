@@ -38,8 +38,9 @@ def checkouts(tmp_path):
     (tmp_path / "dependency/src/lib.rs").touch()
     folders = tmp_path / "first", tmp_path / "second"
     for folder in folders:
-        shutil.copytree(ROOT / "deploy/make", folder / "deploy/make")
-        for name in ("Makefile", "rust-toolchain.toml", "deploy/claim-build-directory"):
+        for name in ("deploy/make", "deploy/build"):
+            shutil.copytree(ROOT / name, folder / name)
+        for name in ("Makefile", "rust-toolchain.toml"):
             shutil.copy(ROOT / name, folder / name)
         (folder / "deploy/with-rocksdb").symlink_to(shutil.which("env"))
         (folder / "Cargo.toml").write_text(MANIFEST.format(name="replicamq-server") + SERVER)

@@ -1,4 +1,4 @@
-"""deploy/download keeps either all files of a group or none."""
+"""deploy/build/download keeps either all files of a group or none."""
 
 import hashlib
 import re
@@ -17,7 +17,7 @@ def test_a_missing_or_changed_file_leaves_no_directory(tmp_path, content, error)
     if content:
         second.write_bytes(content)
     listed.write_text("".join(f"jars {hashlib.sha256(b'jar').hexdigest()} {it.as_uri()}\n" for it in (first, second)))
-    command = [sys.executable, ROOT / "deploy/download", "jars", target, "--list", listed]
+    command = [sys.executable, ROOT / "deploy/build/download", "jars", target, "--list", listed]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     assert (done.returncode, error in done.stderr) == (bool(error), True), done.stderr
     assert sorted(tmp_path.glob("*/**/*")) == ([] if error else [target / "a.jar", target / "b.jar"])

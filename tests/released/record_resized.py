@@ -15,7 +15,7 @@ import tempfile
 from pathlib import Path
 
 TESTS = Path(__file__).resolve().parents[1]
-sys.path[:0] = [str(TESTS), str(TESTS.parent / "deploy")]
+sys.path[:0] = [str(TESTS), str(TESTS.parent / "deploy"), str(TESTS.parent / "deploy/python")]
 
 from released.record import pack, use_neutral_host_name  # noqa: E402
 from support.brokers.resizable import Resizable  # noqa: E402

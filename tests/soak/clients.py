@@ -31,7 +31,7 @@ class Clients:
 
     def __enter__(self) -> Self:
         (self.folder / "clients").mkdir()
-        environment = os.environ | {"PYTHONPATH": f"{ROOT}/tests:{ROOT}/deploy"}
+        environment = os.environ | {"PYTHONPATH": f"{ROOT}/tests:{ROOT}/deploy:{ROOT}/deploy/python"}
         for name, command in self.commands.items():
             with self.log_of(name).open("a") as log:
                 self.processes[name] = subprocess.Popen(

@@ -17,7 +17,7 @@ PORT_SECONDS = 90
 # Starts are measured with it.
 PORT_POLL_SECONDS = 0.005
 POLL_SECONDS = 0.02
-SCRIPT = Path(__file__).resolve().parent / "local-cluster"
+SCRIPT = Path(__file__).resolve().parents[1] / "local-cluster"
 # Ports that free_ports has returned, whose servers may not listen yet.
 HANDED_OUT_PORTS: set[int] = set()
 
