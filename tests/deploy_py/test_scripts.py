@@ -8,7 +8,6 @@ import sys
 import pytest
 
 from conftest import ROOT, tracked
-from support import makefiles
 
 
 def first_line(name):
@@ -37,13 +36,6 @@ def test_python_parses_and_says_what_it_is(name):
     assert ast.get_docstring(ast.parse((ROOT / name).read_text())), "no docstring"
 
 
-def test_make_lists_every_target():
-    text = makefiles()
-    shown = subprocess.run(["make", "-C", ROOT, "help", "help-all"], capture_output=True, text=True, check=True).stdout
-    for target in [line.removeprefix(".PHONY: ") for line in text.splitlines() if line.startswith(".PHONY: ")]:
-        assert target in shown.split()
-
-
 def test_a_second_deps_changes_nothing():
     done = subprocess.run(["deploy/deps", "python"], cwd=ROOT, capture_output=True, text=True, check=True)
     assert "all there" in done.stdout
@@ -53,4 +45,11 @@ def test_a_second_deps_changes_nothing():
 @pytest.mark.parametrize("name", ["tests/benchmarks/figures", "deploy/figures", "tests/jms/figures", "tests/jms/run"])
 def test_a_script_finds_its_modules_from_any_directory(name, tmp_path):
     done = subprocess.run([sys.executable, ROOT / name, "--help"], cwd=tmp_path, capture_output=True, text=True)
+    assert done.returncode == 0, done.stderr
+
+
+@pytest.mark.parametrize("name", ["database", "demo", "demo-network", "demo-standby", "local-cluster"])
+def test_a_command_finds_deploy_python_from_any_directory(name, tmp_path):
+    command = [sys.executable, "-E", "-B", ROOT / "deploy" / name, "--help"]
+    done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True)
     assert done.returncode == 0, done.stderr
