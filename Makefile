@@ -35,8 +35,8 @@ CARGO_FUZZ := 0.13.2
 MDBOOK_VERSION := 0.5.2
 MDBOOK_ROOT := $(CACHE)/mdbook-$(MDBOOK_VERSION)
 MDBOOK := $(MDBOOK_ROOT)/bin/mdbook
-# The commits of 0.1.0, 0.2.0 and 0.3.0.
-RELEASES := d6f3901 42e3e3e e175c1c
+# The commits of 0.1.0, 0.2.0, 0.3.0 and 0.4.0.
+RELEASES := d6f3901 42e3e3e e175c1c 234f197
 
 # Where `demo KEEP=1` and `cluster-up` put their cluster.
 CLUSTER ?= .demo

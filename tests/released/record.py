@@ -33,6 +33,8 @@ from released.support import PARTS, Broker, run_java, version, xid
 
 # More than the 1,024 slots for recent duplicate keys: older keys then exist only in a page.
 FILLER_KEYS = 1_030
+# By default, a standalone broker of 0.4.0 or later flushes RocksDB in order to delete all but one log segment.
+KEEP_LOG = {"REPLICAMQ_LOG_RETENTION_BYTES": "256MiB"}
 
 
 def record_queues(broker: Broker, part: str) -> None:
@@ -137,12 +139,13 @@ def record(binary: Path, directory: Path, part: str) -> None:
     has_format_6 = version(subprocess.check_output([binary, "--version"], text=True)) >= format_6.FIRST_RELEASE
     tables = set(directory.rglob("*.sst"))
     if has_format_6:
-        broker = Broker(binary, directory, {"REPLICAMQ_COMPATIBILITY": "activemq", "TZ": format_6.TIME_ZONE})
+        dialect = {"REPLICAMQ_COMPATIBILITY": "activemq", "TZ": format_6.TIME_ZONE}
+        broker = Broker(binary, directory, KEEP_LOG | dialect)
         try:
             format_6.record_activemq_dialect(broker, part)
         finally:
             broker.kill()
-    broker = Broker(binary, directory)
+    broker = Broker(binary, directory, KEEP_LOG)
     try:
         record_queues(broker, part)
         record_failures(broker, part)
