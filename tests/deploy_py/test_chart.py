@@ -14,6 +14,7 @@ import yaml
 from support.brokers import doors
 from support.kubernetes.programs import CHART, CommandError, run
 from support.kubernetes.rendering import find, helm, parse, pods, render
+from support.matrix import long_except
 from support.services.prometheus import installed
 
 METADATA = yaml.safe_load((CHART / "Chart.yaml").read_text())
@@ -73,6 +74,7 @@ VARIANTS = {
     },
 }
 each_variant = pytest.mark.parametrize("variant", VARIANTS)
+one_variant = pytest.mark.parametrize("variant", long_except(VARIANTS, "everything"))
 
 
 @functools.cache
@@ -88,7 +90,7 @@ def validate_all(objects, version):
     assert len({(each["kind"], each["metadata"]["name"]) for each in objects}) == len(objects)
 
 
-@each_variant
+@one_variant
 def test_helm_lints_the_chart(variant):
     helm("lint", "--strict", CHART, "--values=-", stdin=json.dumps(VARIANTS[variant]))
 
@@ -97,7 +99,7 @@ def test_the_chart_has_the_version_of_the_broker(replicamq):
     assert METADATA["appVersion"] in replicamq("--version").stdout.split()
 
 
-@each_variant
+@one_variant
 @pytest.mark.parametrize(
     "version", [OLDEST_KUBERNETES, pytest.param(kubernetes_validate.latest_version(), marks=pytest.mark.long)]
 )
@@ -138,7 +140,7 @@ def test_pods_meet_the_restricted_level(variant):
             assert not any("hostPort" in port for port in container.get("ports", []))
 
 
-@pytest.mark.parametrize("variant", ["default", "everything"])
+@pytest.mark.parametrize("variant", long_except(["default", "everything"], "everything"))
 def test_an_upgrade_from_the_packaged_chart_renders_the_same_objects(variant, tmp_path):
     helm("package", CHART, "--destination", tmp_path)
     [package] = tmp_path.iterdir()

@@ -19,7 +19,13 @@ from support import makefiles
 DOCUMENTS = tracked("*.md")
 BLOCK = re.compile(r"^```sh run( serve)?\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 BLOCKS = [
-    pytest.param(match[2], bool(match[1]), id=f"{name}:{text[: match.start()].count(chr(10)) + 1}")
+    pytest.param(
+        match[2],
+        bool(match[1]),
+        id=f"{name}:{text[: match.start()].count(chr(10)) + 1}",
+        # These repeat the first cluster drill of docs/getting-started.md, or run it on another store.
+        marks=[pytest.mark.long] if name == "docs/clustering.md" or "STORE=" in match[2] else [],
+    )
     for name in DOCUMENTS
     for text in [(ROOT / name).read_text()]
     for match in BLOCK.finditer(text)

@@ -13,7 +13,7 @@ UNQUOTED = "#!/usr/bin/env bash\nrm $1\n"
 @pytest.mark.parametrize(
     ("name", "text", "failures"),
     [
-        ("tool.py", UNTYPED, ["mypy"]),
+        pytest.param("tool.py", UNTYPED, ["mypy"], marks=pytest.mark.long),
         ("tool", "#!/usr/bin/env python3\n" + UNTYPED, ["mypy"]),
         ("test_tool.py", UNTYPED, []),
         ("test_tool.py", "import os\n", ["ruff check"]),
@@ -28,6 +28,7 @@ def test_a_new_file_is_checked_and_an_exempt_one_is_not(tmp_path, name, text, fa
     assert lint(tmp_path, {name}) == []
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("untyped", ["first", "second"])
 def test_scripts_that_share_a_name_are_all_checked(tmp_path, capfd, untyped):
     subprocess.run(["git", "init", "-q", tmp_path], check=True)

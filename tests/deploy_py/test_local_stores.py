@@ -72,6 +72,7 @@ def test_the_drill_kills_but_does_not_suspend_the_holder_of_a_directory(replicam
     assert cluster.complete()["master"] != before["master"]
 
 
+@long
 @pytest.mark.parametrize("cluster", ["shared"], indirect=True)
 def test_the_drill_holds_a_message_through_a_kill_but_lets_a_handover_drain(replicamq, cluster):
     def redelivered(signal):

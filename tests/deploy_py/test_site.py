@@ -50,6 +50,7 @@ def test_links_and_anchors_resolve_inside_the_site(site):
     assert broken == []
 
 
+@pytest.mark.long
 def test_a_search_finds_a_page_offline(site):
     with chromium.launch() as browser:
         page = browser.new_page(offline=True)
@@ -68,6 +69,7 @@ def test_a_search_finds_a_page_offline(site):
         assert [url for url in requests if not url.startswith(site.as_uri())] == []
 
 
+@pytest.mark.long
 def test_a_second_build_replaces_the_first_with_the_same_bytes(site):
     def contents():
         return {path: path.read_bytes() for path in site.rglob("*") if path.is_file()}

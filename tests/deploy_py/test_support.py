@@ -98,6 +98,7 @@ def test_a_junit_skip_fails_only_when_everything_must_be_tested(reports, monkeyp
     assert not Results("jms").junit(launch)
 
 
+@pytest.mark.long
 def test_concurrent_users_compile_once_and_a_failure_leaves_no_classes(tmp_path, capfd):
     source = tmp_path / "Sample.java"
     source.write_text("class Sample {}")
