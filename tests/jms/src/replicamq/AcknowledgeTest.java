@@ -74,6 +74,7 @@ class AcknowledgeTest extends BrokerTest {
     @ParameterizedTest
     @ValueSource(ints = {Session.AUTO_ACKNOWLEDGE, Session.DUPS_OK_ACKNOWLEDGE})
     @Tag("bulk")
+    @Tag("long")
     void thousands_at_a_time(int mode) throws JMSException {
         Connection connection = connect("jms.optimizeAcknowledge=true", "jms.optimizeAcknowledgeTimeOut=0");
         List<MessageConsumer> consumers = new ArrayList<>();

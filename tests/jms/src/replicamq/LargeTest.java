@@ -47,6 +47,7 @@ class LargeTest extends BrokerTest {
     }
 
     @Test
+    @Tag("long")
     void a_message_of_100_mib() throws JMSException {
         Session session = session();
         byte[] body = random(100 * MIB);
@@ -121,6 +122,7 @@ class LargeTest extends BrokerTest {
     /** ActiveMQ, as configured here, runs out of heap. */
     @Test
     @Tag("replicamq")
+    @Tag("long")
     void a_transaction_of_256_mib() throws JMSException {
         Session session = transacted(connect());
         MessageProducer producer = session.createProducer(queue);

@@ -102,6 +102,7 @@ class RefusalTest extends BrokerTest {
     @ParameterizedTest
     @ValueSource(strings = {"BROKER", "failover:(BROKER)"})
     @Tag("bulk")
+    @Tag("long")
     void a_message_that_is_too_large(String address) throws JMSException {
         Session session = session(connectTo(address.replace("BROKER", BROKER)));
         MessageProducer producer = session.createProducer(queue);
