@@ -3,31 +3,85 @@
 # Every target of this file that compiles the workspace is listed here, or depends on one that does.
 build-tests test-doc: claim-build-directory
 
-test test-long test-compiled test-jms-py test-jms-py-long test-stomp test-jms-cluster test-jms-sql test-memory test-admin test-admin-long test-tokens-long test-kubernetes test-network test-network-long test-failover test-failover-long test-site test-site-long test-stores-py test-stores-long test-protocols test-protocols-long test-jca test-jca-long test-migration test-migration-long test-xml test-xml-long test-jms test-scripts test-manual test-soak-long test-upgrade: BIN = $(DEV_BIN)
+BROKER_SUITES := test-compiled test-first-tier test-jms test-jms-cluster test-jms-long test-jms-sql test-memory test-kubernetes test-upgrade
+BROKER_SUITES += test-scripts test-manual test-deploy-long test-stores-py test-stores-long test-tokens-long test-soak-long
+BROKER_SUITES += $(foreach name,admin failover jca jms-py migration network protocols site stomp xml,test-$(name) test-$(name)-long)
+test test-ci test-long $(BROKER_SUITES): BIN = $(DEV_BIN)
 # The default depends on the core count, so the suites choose, and together cover both forms on any machine.
-test-stomp test-stores-py test-jms-sql test-site: export REPLICAMQ_IO_THREADS ?= 0
-test-admin test-admin-long test-network test-protocols test-memory test-site-long: export REPLICAMQ_IO_THREADS ?= 2
+test-stomp test-stomp-long test-stores-py test-jms-sql test-site: export REPLICAMQ_IO_THREADS ?= 0
+test-admin test-admin-long test-jms-long test-network test-protocols test-memory test-site-long: export REPLICAMQ_IO_THREADS ?= 2
+test-first-tier: export REPLICAMQ_IO_THREADS ?= $(if $(filter jms protocols_py,$(FOLDER)),2,0)
 test-install: REPLICAMQ_BIN = $(DIST_BIN)
 test-kubernetes test-jms: DEPS = tests
 
+# Python keeps its bytecode outside the checkout, so that each process does not compile its modules again.
+unexport PYTHONDONTWRITEBYTECODE
+export PYTHONPYCACHEPREFIX := $(CACHE)/pycache
+# FIRST_TIER=only or omit divides a suite by tests/first-tier.txt.
+FIRST_TIER_FLAG = $(if $(FIRST_TIER),--first-tier=$(FIRST_TIER))
+PYTEST += $(FIRST_TIER_FLAG)
+
+RUNNER = $(PYTHON) tests/lanes/run $(CARGO_TARGET_DIR)
+RUNNER_OPTIONS = $(if $(LANES),--lanes $(LANES)) $(if $(SUITES),--suites $(SUITES))
+# Any suite or target beyond the first tier needs the packages of all tiers.
+BEYOND_FIRST_TIER = $(ALSO)$(filter-out first-% build-tests rust-unit rust-simulation rust-cluster-quick,$(SUITES))
+
+.PHONY: test
+test: $(if $(BEYOND_FIRST_TIER),prepare-tests,prepare-first-tier) ## the first tier of tests (SUITES="test-xml rust-unit": these suites of any tier; LANES=n: suites at once; ALSO=clippy: more targets)
+	@$(RUNNER) $(ALSO) $(RUNNER_OPTIONS)
+
+.PHONY: test-ci
+test-ci: prepare-tests ## the second tier, which .ci/run adds to `make test`: the lints, and every other feature with its real client
+	@$(RUNNER) $(ALSO) --ci $(RUNNER_OPTIONS)
+
+.PHONY: test-long
+test-long: prepare-tests ## the third tier: slow tests with a new seed; resumes an interrupted run (SUITES=test-upgrade: only these; LONG_SEED=n)
+	@$(RUNNER) --long $(if $(LONG_SEED),--seed $(LONG_SEED)) $(RUNNER_OPTIONS)
+
+.PHONY: test-long-status
+test-long-status: ## show the commit on which each long suite last passed
+	@$(or $(wildcard $(PYTHON)),python3) tests/lanes/report $(CARGO_TARGET_DIR) passes
+
+.PHONY: test-cpu
+test-cpu: ## compare the CPU time of the last `make test` and `make test-ci` together with the budget of .ci/run
+	@$(or $(wildcard $(PYTHON)),python3) tests/lanes/report $(CARGO_TARGET_DIR) cpu
+
+# The runner adds the CPU time of the steps in this file to its summary.
+PREPARATION := $(CARGO_TARGET_DIR)/test-preparation
+TIMED := tests/lanes/timed $(PREPARATION)
+timed-%:
+	@$(TIMED) $* $(MAKE) $*
+
 # RocksDB comes first, so that two downloads from conda-forge never compete for its package cache.
+.PHONY: prepare-build
+prepare-build: ## install the compiler's packages and RocksDB
+	@mkdir -p $(CARGO_TARGET_DIR)
+	rm -f $(PREPARATION)
+	$(TIMED) deps deploy/deps build
+	$(TIMED) rocksdb deploy/with-rocksdb true
+
+.PHONY: prepare-first-tier
+prepare-first-tier: prepare-build ## build the tests' binary, and meanwhile install what `make test` needs
+	@$(MAKE) --jobs timed-build-dev timed-first-tier-tools
+
 .PHONY: prepare-tests
-prepare-tests: ## build the tests' binary, and meanwhile install what the tests need (MEANWHILE="lint-quick deny": more targets)
-	@deploy/deps build
-	deploy/with-rocksdb true
-	$(MAKE) --jobs build-dev test-tools
+prepare-tests: prepare-build ## the same for all tiers (MEANWHILE="lint-quick deny": more targets)
+	@$(MAKE) --jobs timed-build-dev timed-test-tools
+
+.PHONY: first-tier-tools
+first-tier-tools: ## install the packages and tools of `make test`
+	@$(MAKE) --jobs=1 --silent deps DEPS=first-tier $(NEXTEST) $(MEANWHILE)
 
 .PHONY: test-tools
-test-tools: ## install the packages and tools of the tests
+test-tools: ## install the packages and tools of all tiers
 	@$(MAKE) --jobs=1 --silent deps DEPS=tests $(NEXTEST) $(MDBOOK) $(MEANWHILE)
 
-RUNNER_OPTIONS = $(if $(LANES),--lanes $(LANES)) $(if $(SUITES),--suites $(SUITES))
-.PHONY: test
-test: prepare-tests ## the full test suite (SUITES="test-xml rust-unit": only these; LANES=n: suites at once; ALSO=clippy: more targets to run in its idle time)
-	@$(PYTHON) tests/lanes/run $(CARGO_TARGET_DIR) $(ALSO) $(RUNNER_OPTIONS)
+.PHONY: test-first-tier
+test-first-tier: build-dev ## the entries of tests/first-tier.txt in one folder (FOLDER=stomp_py)
+	$(if $(filter jms,$(FOLDER)),$(PYTHON) tests/jms/run --against replicamq --rounds 2,$(PYTHON) -m pytest tests/$(FOLDER)) --first-tier=only
 
 .PHONY: test-lanes
-test-lanes: ## tests of the runner behind `make test`
+test-lanes: ## tests of the runner behind the three tiers
 	$(PYTEST) tests/lanes
 
 $(NEXTEST):
@@ -46,20 +100,16 @@ build-tests: $(NEXTEST) ## compile the Rust tests
 test-rust: test-compiled test-doc ## unit tests, the simulator and cluster tests with real processes
 
 .PHONY: test-compiled
-test-compiled: build-dev build-tests ## the Rust tests without the documentation's examples (SUITE=unit, simulation, cluster, cluster-long, nemesis or nemesis-long; ONLY=name)
+test-compiled: build-dev build-tests ## the Rust tests without the documentation's examples (SUITE=unit, features, simulation, cluster-quick, cluster, cluster-long, nemesis or nemesis-long; ONLY=name)
 	@reports=$(abspath $(or $(TEST_REPORTS),$(TEST_LISTS)))
 	printf 'store.dir = "%s"\n' "$$reports" >"$$reports/store.toml"
-	$(if $(filter cluster cluster-long,$(or $(SUITE),cluster)),$(PYTHON) tests/harness/with-zookeeper) \
+	$(if $(filter cluster-quick cluster cluster-long,$(or $(SUITE),cluster)),$(PYTHON) tests/harness/with-zookeeper) \
 	    $(NEXTEST) nextest run --config-file tests/nextest.toml --tool-config-file "make:$$reports/store.toml" --profile $(or $(SUITE),default) \
 	    --cargo-metadata $(TEST_LISTS)/cargo.json --binaries-metadata $(TEST_LISTS)/binaries.json $(ONLY)
 
 .PHONY: test-doc
 test-doc: ## the examples in the crates' documentation
 	$(CARGO) test --locked --workspace --doc
-
-.PHONY: test-long
-test-long: prepare-tests ## the slow tests, with a new seed; resumes an interrupted run (SUITES=test-upgrade: only these; LONG_SEED=n)
-	@$(PYTHON) tests/lanes/run $(CARGO_TARGET_DIR) --long $(if $(LONG_SEED),--seed $(LONG_SEED)) $(RUNNER_OPTIONS)
 
 .PHONY: test-drills
 test-drills: build-dev ## the simulator's failover drills, with many more seeds than in `make test`
@@ -75,7 +125,7 @@ test-upgrade: build-dev ## upgrade a running cluster from each earlier release, 
 
 .PHONY: test-install
 test-install: dist ## check the results of `make package`, `make install` and `cargo install --git`, and use the library by git URL
-	$(PYTEST) tests/install_py
+	$(PYTEST) tests/install_py --long
 
 .PHONY: test-soak-judge
 test-soak-judge: ## unit tests of the soak's verdict and ledger
@@ -83,6 +133,7 @@ test-soak-judge: ## unit tests of the soak's verdict and ledger
 
 .PHONY: test-soak-long
 test-soak-long: build-dev ## three minutes of the soak, which check only its ledger and the progress of its clients
+	$(PYTEST) tests/soak --long
 	$(PYTHON) tests/soak/run --minutes 3 --failover-seconds 20 --ledger-only
 
 .PHONY: test-clients
@@ -92,9 +143,17 @@ test-clients: test-stomp test-jms-cluster ## third-party clients in Python, Ruby
 test-stomp: build-dev ## the STOMP part of test-clients
 	$(PYTEST) tests/stomp_py
 
+.PHONY: test-stomp-long
+test-stomp-long: build-dev ## the same with the slow tests
+	$(PYTEST) tests/stomp_py --long
+
 .PHONY: test-jms-cluster
 test-jms-cluster: build-dev ## the JMS part of test-clients
-	REPLICAMQ_IO_THREADS=2 $(PYTHON) tests/jms/run --against replicamq
+	REPLICAMQ_IO_THREADS=2 $(PYTHON) tests/jms/run --against replicamq $(FIRST_TIER_FLAG)
+
+.PHONY: test-jms-long
+test-jms-long: build-dev ## the same with the slow tests and more master kills
+	$(PYTHON) tests/jms/run --against replicamq --long --rounds 10
 
 .PHONY: test-jms-py
 test-jms-py: build-dev ## JMS acknowledgements, transactions and competing consumers, with ActiveMQ's 5.x and 6.x clients
@@ -106,16 +165,16 @@ test-jms-py-long: build-dev ## the same with the slow tests and many more master
 
 .PHONY: test-memory
 test-memory: build-dev ## the same clients against one standalone broker with the memory store, without the tests that restart it
-	$(PYTEST) tests/stomp_py --store memory
-	$(PYTHON) tests/jms/run --against memory
+	$(PYTEST) tests/stomp_py --store memory --long
+	$(PYTHON) tests/jms/run --against memory --long
 
 .PHONY: test-admin
 test-admin: build-dev ## the console in a browser, the HTTP APIs, monitoring and access control
 	$(PYTEST) tests/admin_py
 
 .PHONY: test-admin-long
-test-admin-long: build-dev ## the slow tests that test-admin omits
-	$(PYTEST) tests/admin_py --long -m long --ignore tests/admin_py/test_tokens_kubernetes.py
+test-admin-long: build-dev ## the same with the slow tests
+	$(PYTEST) tests/admin_py --long --ignore tests/admin_py/test_tokens_kubernetes.py
 
 .PHONY: test-tokens-long
 test-tokens-long: build-dev ## logins with the service account tokens of a real Kubernetes API server
@@ -140,8 +199,8 @@ test-failover: build-dev ## handovers, logins, slow disks, wrong clocks, silent 
 	$(PYTEST) tests/failover_py
 
 .PHONY: test-failover-long
-test-failover-long: build-dev ## its slow tests, with Spring Boot and Camel
-	$(PYTEST) tests/failover_py --long -m long
+test-failover-long: build-dev ## the same with the slow tests, which use Spring Boot and Camel
+	$(PYTEST) tests/failover_py --long
 
 .PHONY: test-site
 test-site: build-dev ## a standby site: attaching, switchover, forced promotion, and a ledger over a delayed and lossy link
@@ -160,18 +219,17 @@ test-stores-py: build-dev ## the Python part of test-stores
 
 .PHONY: test-jms-sql
 test-jms-sql: build-dev ## the JMS part of test-stores
-	$(PYTHON) tests/jms/run --against postgres --only XaTest TimeTest DurableTest TransactionTest Drill --rounds 1
+	$(PYTHON) tests/jms/run --against postgres --long --only XaTest TimeTest DurableTest TransactionTest Drill --rounds 1
 
 .PHONY: test-stores-long
-test-stores-long: build-dev ## the same under many faults, the client suites against every store, and the stores in containers
+test-stores-long: build-dev ## the same under many faults, and the client suites against every store
 	deploy/deps mysql
 	if [ -x $(CACHE)/mysql/bin/mysqld ]; then MYSQL_SERVER=mysql $(CARGO) test --locked --workspace --test contract mysql; fi
 	$(PYTEST) tests/stores_py --long
 	for store in shared postgres mariadb journal $$(if [ -x $(CACHE)/mysql/bin/mysqld ]; then echo mysql; fi); do
-	    $(PYTHON) tests/jms/run --against $$store
+	    $(PYTHON) tests/jms/run --against $$store --long
 	done
-	for store in shared postgres mariadb; do $(PYTEST) tests/stomp_py --store $$store; done
-	$(PYTEST) tests/deploy_py -m long --long
+	for store in shared postgres mariadb; do $(PYTEST) tests/stomp_py --store $$store --long; done
 
 .PHONY: test-protocols
 test-protocols: build-dev ## AMQP, MQTT, XMPP and SOAP clients, the HTTP and UDP transports, and messages between all protocols
@@ -209,7 +267,7 @@ test-xml-long: build-dev ## the same scenarios on ActiveMQ too, which confirms t
 .PHONY: test-jms
 test-jms: deps $(if $(filter-out activemq,$(AGAINST)),build-dev) ## Java programs with ActiveMQ's own client, against ActiveMQ (AGAINST=replicamq, memory, shared, postgres, mariadb, mysql or journal: ours; ONLY=class: its tests; ROUNDS=n: kills)
 	@$(if $(filter mysql,$(AGAINST)),deploy/deps mysql)
-	$(PYTHON) tests/jms/run $(if $(AGAINST),--against $(AGAINST)) $(if $(ONLY),--only $(ONLY)) $(if $(ROUNDS),--rounds $(ROUNDS))
+	$(PYTHON) tests/jms/run --long $(if $(AGAINST),--against $(AGAINST)) $(if $(ONLY),--only $(ONLY)) $(if $(ROUNDS),--rounds $(ROUNDS))
 
 .PHONY: test-deploy
 test-deploy: test-scripts test-manual ## test-scripts and test-manual
@@ -223,5 +281,12 @@ test-scripts: build-dev ## scripts, systemd units, and the container cluster whe
 test-manual: build-dev ## the commands and links in the documents
 	$(PYTEST) tests/deploy_py/test_documents.py
 
+.PHONY: test-deploy-long
+test-deploy-long: build-dev ## test-deploy and test-lanes with the slow tests, which include the stores in containers
+	deploy/deps mysql
+	$(PYTEST) tests/deploy_py --long --ignore tests/deploy_py/test_released_rust.py
+	$(PYTEST) tests/benchmarks --long
+	$(PYTEST) tests/lanes --long
+
 # Compiling mdBook must not count toward a test's timeout.
-test-scripts test-install: $(MDBOOK)
+test-scripts test-deploy-long test-install: $(MDBOOK)

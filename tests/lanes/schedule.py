@@ -6,14 +6,18 @@ import signal
 import subprocess
 import sys
 import time
-from collections.abc import Generator
+from collections.abc import Callable, Generator
 from dataclasses import dataclass
 from enum import Enum
 from pathlib import Path
 
+from budgets import Part
+
 # Below Linux's ephemeral ports, so that a port stays free while its server is down.
 PORTS = range(12_000, 32_000)
 POLL_SECONDS = 0.1
+# The longest silence of a run. `timed` reads the same variable.
+PROGRESS_SECONDS = float(os.environ.get("PROGRESS_SECONDS", "60"))
 CPU_TIME = Path(__file__).resolve().with_name("cpu_time.py")
 # The time that an interrupted suite gets to stop its servers.
 CLEANUP_SECONDS = 30
@@ -39,6 +43,9 @@ class Suite:
     # Earlier suites that must pass first.
     needs: tuple[str, ...] = ()
     timeout: float = 3600
+    # Earlier suites that must end first if they are part of the run.
+    after: tuple[str, ...] = ()
+    part: Part = Part.OTHER
 
 
 @dataclass(frozen=True)
@@ -96,7 +103,7 @@ class Running:
 
 
 def next_suite(waiting: list[Suite], running: list[Suite], shared_lanes: int) -> Suite | None:
-    """The first waiting suite that has a free lane and needs no unfinished suite."""
+    """The first waiting suite that has a free lane and waits for no unfinished suite."""
     unfinished = {suite.name for suite in waiting + running}
     busy = [suite.lane for suite in running]
     is_free = {
@@ -104,16 +111,23 @@ def next_suite(waiting: list[Suite], running: list[Suite], shared_lanes: int) ->
         Lane.TIMING: Lane.TIMING not in busy and Lane.SHARED not in busy,
         Lane.SHARED: Lane.TIMING not in busy and busy.count(Lane.SHARED) < shared_lanes,
     }
-    return next((suite for suite in waiting if is_free[suite.lane] and unfinished.isdisjoint(suite.needs)), None)
+    ready = (suite for suite in waiting if unfinished.isdisjoint(suite.needs + suite.after))
+    return next((suite for suite in ready if is_free[suite.lane]), None)
 
 
-def run(suites: list[Suite], shared_lanes: int, folder: Path) -> Generator[Result, None, None]:
-    """Yields each suite's result when it ends. A failure cancels only the suites that need the failed one."""
+def run(
+    suites: list[Suite], shared_lanes: int, folder: Path, on_silence: Callable[[list[Suite]], None] = lambda _: None
+) -> Generator[Result, None, None]:
+    """Yields each suite's result when it ends. A failure cancels only the suites that need the failed one.
+
+    Calls `on_silence` with the running suites whenever none has ended for PROGRESS_SECONDS.
+    """
     size = len(PORTS) // (shared_lanes + 1)
     free_ports = [PORTS[lane * size :][:size] for lane in range(shared_lanes + 1)]
     waiting = list(suites)
     running: list[Running] = []
     failed: set[str] = set()
+    silent_since = time.monotonic()
     try:
         while waiting or running:
             while suite := next_suite(waiting, [each.suite for each in running], shared_lanes):
@@ -130,7 +144,11 @@ def run(suites: list[Suite], shared_lanes: int, folder: Path) -> Generator[Resul
                     free_ports.append(each.ports)
                     if result.failure:
                         failed.add(each.suite.name)
+                    silent_since = time.monotonic()
                     yield result
+            if time.monotonic() - silent_since >= PROGRESS_SECONDS:
+                silent_since = time.monotonic()
+                on_silence([each.suite for each in running])
     finally:
         for each in running:
             each.stop()

@@ -1,7 +1,7 @@
-"""The report at the end of `make test`, from the suites' logs and JUnit files."""
+"""The report at the end of a run, from the suites' logs and JUnit files."""
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 from xml.etree import ElementTree
@@ -60,7 +60,7 @@ def log_end(folder: Path, lines: int = LOG_LINES) -> list[str]:
     return log.read_text(errors="replace").splitlines()[-lines:] if log.exists() else []
 
 
-def summary(results: list[Result], folder: Path) -> Iterator[str]:
+def summary(results: list[Result], folder: Path, cpu_table: Iterable[str] = ()) -> Iterator[str]:
     """Failures come last, because a CI service may show only the end of the output."""
     found = [case for result in results for case in cases(folder / result.suite.name)]
     yield "\nSlowest tests:"
@@ -74,8 +74,8 @@ def summary(results: list[Result], folder: Path) -> Iterator[str]:
         yield "\nNOT RUN:"
         yield from (f"  {case.name}: {case.not_run}" for case in not_run)
     failed = sum(bool(case.failure) for case in found)
-    cpu = clock(sum(result.cpu_seconds for result in results)).strip()
-    yield f"\n{len(found) - failed - len(not_run)} tests passed, {failed} failed, {len(not_run)} not run; {cpu} CPU"
+    yield from cpu_table
+    yield f"\n{len(found) - failed - len(not_run)} tests passed, {failed} failed, {len(not_run)} not run"
     for result in results:
         if result.failure:
             own = folder / result.suite.name

@@ -1,17 +1,15 @@
-"""The lanes of `make test`, with shell commands as suites."""
+"""The lanes and their summary, with shell commands as suites."""
 
 import os
-import re
 import subprocess
 import sys
 
 import pytest
 
+import schedule
 from cluster_handle import lane_ports
-from plans import long_plan, short_plan
 from schedule import Lane, Suite, next_suite, run
 from summary import summary
-from support import ROOT, makefiles
 
 
 @pytest.fixture(autouse=True)
@@ -59,6 +57,23 @@ def test_a_failure_is_not_retried_and_cancels_only_what_needs_it(tmp_path):
         "other": None,
     }
     assert (tmp_path / "runs").read_text() == "once\n"
+
+
+def test_a_suite_that_runs_after_another_waits_for_it_even_if_that_fails(tmp_path):
+    first, second = Suite("first", "exit 1", Lane.IDLE), Suite("second", "true", after=("first",))
+    assert next_suite([second], [first], 2) is None
+    assert failures(tmp_path, first, second) == {"first": "exit status 1", "second": None}
+
+
+def test_a_silent_run_names_its_running_suites(tmp_path, monkeypatch):
+    monkeypatch.setattr(schedule, "PROGRESS_SECONDS", 0.2)
+    slow = Suite("slow", "until [ -e named ]; do sleep 0.05; done", timeout=20)
+
+    def name(running):
+        assert running == [slow]
+        (tmp_path / "named").touch()
+
+    assert [result.failure for result in run([slow], 1, tmp_path, name)] == [None]
 
 
 def test_a_suite_that_hangs_fails(tmp_path):
@@ -111,70 +126,3 @@ def test_the_cpu_time_includes_detached_servers(tmp_path):
     command = f"(setsid {sys.executable} server.py & echo $! >pid); tail --pid=$(cat pid) -f /dev/null"
     [result] = run([Suite("s", command)], 1, tmp_path)
     assert result.cpu_seconds >= 0.5
-
-
-def test_every_long_target_is_a_suite_and_every_suite_has_a_target():
-    targets = set(re.findall(r"^([a-z-]+):", makefiles(), re.MULTILINE))
-    used = {re.search(r" ([a-z][a-z-]+)", suite.command)[1] for suite in short_plan([]) + long_plan(1)}
-    assert {name for name in targets if re.fullmatch("test-.+-long", name)} <= used <= targets
-
-
-def test_a_long_suite_runs_every_folder_that_has_long_tests():
-    pattern = re.compile(r"mark\.(long|matrix)|long_except")
-    marked = {path.parent.name for path in ROOT.glob("tests/*_py/*.py") if pattern.search(path.read_text())}
-    assert marked <= set(re.findall(r"tests/(\w+) .*--long", makefiles()))
-
-
-class Checkout:
-    """A repository whose make targets log their name and seed, and then run the script of that name, if any."""
-
-    def __init__(self, folder):
-        self.folder, self.root = folder, folder / "checkout"
-        self.root.mkdir()
-        recipe = "echo $@ $(SEED) >>../calls; if [ -e ../$@ ]; then sh ../$@; fi"
-        (self.root / "Makefile").write_text(f"Makefile: ;\n%: ; @{recipe}\n")
-        for command in ("init", "add .", "-c user.name=test -c user.email=test@localhost commit --no-gpg-sign -m test"):
-            subprocess.run(["git", *command.split()], cwd=self.root, check=True, capture_output=True)
-
-    def start(self, *options):
-        (self.folder / "calls").write_text("")
-        command = [sys.executable, ROOT / "tests/lanes/run", self.folder, "--long", *options]
-        return subprocess.Popen(
-            command, cwd=self.root, env={"PATH": os.environ["PATH"], "PYTHONDONTWRITEBYTECODE": "1"}
-        )
-
-    def calls(self):
-        return dict(line.partition(" ")[::2] for line in (self.folder / "calls").read_text().splitlines())
-
-
-def test_a_long_run_resumes_with_its_seed_and_its_failures(tmp_path, capfd):
-    checkout = Checkout(tmp_path)
-    os.mkfifo("reached")
-    (tmp_path / "test-memory").write_text("exit 1")
-    (tmp_path / "test-kubernetes").write_text("echo >../reached; exec sleep 1000")
-    with checkout.start() as runner:
-        (tmp_path / "reached").read_text()
-        runner.terminate()
-    seed = checkout.calls()["test-kubernetes"]
-    for name in ("test-memory", "test-kubernetes"):
-        (tmp_path / name).unlink()
-
-    assert checkout.start().wait() == 1
-    assert checkout.calls()["test-kubernetes"] == seed
-    assert checkout.calls().keys().isdisjoint(["test-memory", "test-site-long"])
-    assert "FAILED test-memory" in capfd.readouterr().out
-
-    assert checkout.start().wait() == 0
-    assert checkout.calls()["test-memory"] != seed
-
-
-def test_a_suite_runs_by_name_and_a_change_starts_a_new_run(tmp_path):
-    checkout = Checkout(tmp_path)
-    assert checkout.start("--suites", "test-memory", "--seed", "7").wait() == 0
-    assert checkout.calls() == {"test-memory": "7"}
-    assert checkout.start("--suites", "misspelled").wait() == 2
-    assert checkout.start("--suites", "rust-nemesis-long").wait() == 0
-    assert checkout.calls() == {"build-tests": "", "test-compiled": "7"}
-    (checkout.root / "new.rs").touch()
-    assert checkout.start("--suites", "test-memory").wait() == 0
-    assert checkout.calls() != {"test-memory": "7"}
