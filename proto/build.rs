@@ -1,6 +1,7 @@
 //! Compiles the contracts with protox, so that nobody has to install protoc.
 
 use std::error::Error;
+use std::path::Path;
 
 use tonic_prost_build::Builder;
 
@@ -45,8 +46,34 @@ fn main() -> Result<(), Box<dyn Error>> {
             builder = with_json(builder);
         }
         builder.compile_fds(protox::compile(services, ["."])?)?;
+        let admin = Path::new(&std::env::var("OUT_DIR")?).join("replicamq.admin.v1.rs");
+        std::fs::write(&admin, share_unary_calls(&std::fs::read_to_string(&admin)?))?;
     }
     Ok(())
+}
+
+/// Points the generated client and server at `src/unary.rs`. tonic's `codec_path` cannot, because it keeps the types.
+fn share_unary_calls(generated: &str) -> String {
+    const CODEC: &str = "let codec = tonic_prost::ProstCodec::default();";
+    const CLIENT: &str = "self.inner.unary(req, path, codec)";
+    const SERVER: &str = "grpc.unary(method, req)";
+    assert!(
+        [CODEC, CLIENT, SERVER]
+            .iter()
+            .all(|text| generated.contains(text)),
+        "tonic generates different code: update share_unary_calls"
+    );
+    let mut methods = generated.split(CODEC);
+    let mut shared = methods.next().unwrap_or_default().to_owned();
+    for method in methods {
+        if method.contains(SERVER) {
+            shared += "let (codec, method) = crate::unary::serve(method);";
+        } else if !method.contains(CLIENT) {
+            shared += CODEC;
+        }
+        shared += &method.replace(CLIENT, "crate::unary::call(&mut self.inner, req, path)");
+    }
+    shared
 }
 
 /// `Eq` and `Hash` are public API here, but prost does not derive them for a message that contains a list of messages.

@@ -9,6 +9,8 @@ mod destination_status;
 pub mod reported;
 #[cfg(feature = "grpc")]
 mod site_status;
+#[cfg(feature = "grpc")]
+mod unary;
 
 /// Store operations and stored messages: what stays on disk.
 pub mod store {
