@@ -33,6 +33,7 @@ use std::sync::Arc;
 
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use replicamq_config::{AnonymousFallback, Authentication, Dn};
 use replicamq_core::Principal;
 use replicamq_panics::{Scope, contain, inherit};
@@ -193,14 +194,16 @@ impl Authenticator {
     }
 
     /// Verifies credentials. A failure is counted, and written to the audit log.
-    pub(crate) async fn authenticate(
-        &self,
-        credentials: &Credentials,
-    ) -> Result<Arc<Principal>, LoginError> {
-        Ok(self
-            .grant(credentials, AnonymousFallback::Never)
-            .await?
-            .principal)
+    pub(crate) fn authenticate<'a>(
+        &'a self,
+        credentials: &'a Credentials,
+    ) -> BoxFuture<'a, Result<Arc<Principal>, LoginError>> {
+        Box::pin(async move {
+            Ok(self
+                .grant(credentials, AnonymousFallback::Never)
+                .await?
+                .principal)
+        })
     }
 
     /// Whether a verified client certificate identifies a user.
@@ -211,9 +214,14 @@ impl Authenticator {
     }
 
     /// Like [`Self::authenticate`], for a client connection, which stays open and is subject to `anonymous_fallback`.
-    pub(crate) async fn login(&self, credentials: &Credentials) -> Result<Grant, LoginError> {
-        let fallback = self.sources().0.config.anonymous_fallback;
-        self.grant(credentials, fallback).await
+    pub(crate) fn login<'a>(
+        &'a self,
+        credentials: &'a Credentials,
+    ) -> BoxFuture<'a, Result<Grant, LoginError>> {
+        Box::pin(async move {
+            let fallback = self.sources().0.config.anonymous_fallback;
+            self.grant(credentials, fallback).await
+        })
     }
 
     async fn grant(
@@ -426,43 +434,48 @@ impl Authenticator {
     /// The grant under the present configuration, or the reason why it has ended.
     ///
     /// An LDAP outage ends no grant.
-    pub(crate) async fn recheck(&self, grant: &Grant) -> Result<Grant, &'static str> {
-        let (sources, generation) = self.sources();
-        sources.admit(&grant.principal.name)?;
-        let principal = match &grant.evidence {
-            Evidence::Anonymous if sources.config.anonymous => anonymous(&sources.config),
-            Evidence::Anonymous => return Err("anonymous access was turned off"),
-            Evidence::Certificate(subject) => {
-                let holder = sources.files.get().await.certificate_holder(subject);
-                let holder = holder.filter(|holder| holder.name == grant.principal.name);
-                holder.ok_or("the certificate does not identify this user")?
-            }
-            Evidence::Token(login) => {
-                sources
-                    .same_token_holder(login, &grant.principal.name)
-                    .await?
-            }
-            Evidence::File(fingerprint) => {
-                let (files, name) = (sources.files.get().await, &grant.principal.name);
-                let now = files.identity(name).ok_or("the user was removed")?;
-                // The fingerprint of a plain password is its digest, so a hash that replaces it is recognized.
-                let is_same = |it: &Fingerprint| {
-                    it == fingerprint || self.verified.contains(name, it, fingerprint)
-                };
-                if !files.passwords_of(name).iter().any(is_same) {
-                    return Err("the password was changed");
+    pub(crate) fn recheck<'a>(
+        &'a self,
+        grant: &'a Grant,
+    ) -> BoxFuture<'a, Result<Grant, &'static str>> {
+        Box::pin(async move {
+            let (sources, generation) = self.sources();
+            sources.admit(&grant.principal.name)?;
+            let principal = match &grant.evidence {
+                Evidence::Anonymous if sources.config.anonymous => anonymous(&sources.config),
+                Evidence::Anonymous => return Err("anonymous access was turned off"),
+                Evidence::Certificate(subject) => {
+                    let holder = sources.files.get().await.certificate_holder(subject);
+                    let holder = holder.filter(|holder| holder.name == grant.principal.name);
+                    holder.ok_or("the certificate does not identify this user")?
                 }
-                now.principal
-            }
-            Evidence::Directory(name, fingerprint) => match sources.identity(name).await {
-                Ok(now) => with_same_password(now, fingerprint)?,
-                Err(_) => (*grant.principal).clone(),
-            },
-        };
-        Ok(Grant {
-            principal: Arc::new(principal),
-            generation,
-            evidence: grant.evidence.clone(),
+                Evidence::Token(login) => {
+                    sources
+                        .same_token_holder(login, &grant.principal.name)
+                        .await?
+                }
+                Evidence::File(fingerprint) => {
+                    let (files, name) = (sources.files.get().await, &grant.principal.name);
+                    let now = files.identity(name).ok_or("the user was removed")?;
+                    // The fingerprint of a plain password is its digest, so a hash that replaces it is recognized.
+                    let is_same = |it: &Fingerprint| {
+                        it == fingerprint || self.verified.contains(name, it, fingerprint)
+                    };
+                    if !files.passwords_of(name).iter().any(is_same) {
+                        return Err("the password was changed");
+                    }
+                    now.principal
+                }
+                Evidence::Directory(name, fingerprint) => match sources.identity(name).await {
+                    Ok(now) => with_same_password(now, fingerprint)?,
+                    Err(_) => (*grant.principal).clone(),
+                },
+            };
+            Ok(Grant {
+                principal: Arc::new(principal),
+                generation,
+                evidence: grant.evidence.clone(),
+            })
         })
     }
 

@@ -2,6 +2,7 @@
 //!
 //! The first calls of the service have a `local` field and their own methods in `handle`, `query` and `operate`.
 
+use futures::future::BoxFuture;
 use replicamq_proto::admin::v1 as wire;
 
 use super::audit::Change;
@@ -97,24 +98,30 @@ macro_rules! methods {
         impl AdminHandle {$(
             /// The call of this name in `admin.proto`.
             pub async fn $name(&self, request: wire::$request) -> Result<wire::$response, AdminError> {
-                let change: &[Change] = &[$({
-                    let $one = &request;
-                    self.authorize(Role::$role, $action, $target)?
-                })?];
-                self.require_role()?;
-                let answer = match self.$own(&request).await {
-                    Err(AdminError::NotMaster(_)) if self.caller.via.is_some() => Err(AdminError::no_master()),
-                    Err(AdminError::NotMaster(master)) => match self.to_master_for(stringify!($name), &master, request).await {
-                        Ok((mut client, request)) => forwarded(client.$name(request).await),
-                        Err(error) => Err(error),
-                    },
-                    answer => answer,
-                };
-                let count = None::<fn(&wire::$response) -> u64>$(.or(Some(|$done| $count)))?;
-                if let ([change], Some(count)) = (change, count) {
-                    change.record(answer.as_ref().map(count));
+                // Every crate that awaits an `async fn` compiles it again, but not the boxed future behind it.
+                fn start(admin: &AdminHandle, request: wire::$request) -> BoxFuture<'_, Result<wire::$response, AdminError>> {
+                    Box::pin(async move {
+                        let change: &[Change] = &[$({
+                            let $one = &request;
+                            admin.authorize(Role::$role, $action, $target)?
+                        })?];
+                        admin.require_role()?;
+                        let answer = match admin.$own(&request).await {
+                            Err(AdminError::NotMaster(_)) if admin.caller.via.is_some() => Err(AdminError::no_master()),
+                            Err(AdminError::NotMaster(master)) => match admin.to_master_for(stringify!($name), &master, request).await {
+                                Ok((mut client, request)) => forwarded(client.$name(request).await),
+                                Err(error) => Err(error),
+                            },
+                            answer => answer,
+                        };
+                        let count = None::<fn(&wire::$response) -> u64>$(.or(Some(|$done| $count)))?;
+                        if let ([change], Some(count)) = (change, count) {
+                            change.record(answer.as_ref().map(count));
+                        }
+                        answer
+                    })
                 }
-                answer
+                start(self, request).await
             }
         )+}
     };

@@ -2,6 +2,7 @@
 
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
 
+use futures::future::BoxFuture;
 use replicamq_config::{Config, Roles, Secret};
 use replicamq_core::Principal;
 use replicamq_transport::clock;
@@ -140,48 +141,50 @@ impl Guard {
         }
     }
 
-    pub(super) async fn login(
-        &self,
-        user: &str,
-        password: &str,
+    pub(super) fn login<'a>(
+        &'a self,
+        user: &'a str,
+        password: &'a str,
         source: Source,
-    ) -> Result<Caller, LoginError> {
-        if self.authenticator.is_access_token(password) {
-            let verified = self
-                .authenticator
-                .log_in_with_token(password, Some(source.address.ip()));
-            let (_, login) = Box::pin(verified).await?;
-            return self
-                .resume_token(&login, source)
-                .await
-                .ok_or(LoginError::Denied);
-        }
-        if user == ADMIN {
-            self.check_throttle(source)?;
-            if self.is_built_in_password(password, source) {
-                self.authenticator
-                    .throttle()
-                    .succeeded(source.address.ip(), ADMIN);
-                return Ok(Caller::system(ADMIN, Some(source.address)));
+    ) -> BoxFuture<'a, Result<Caller, LoginError>> {
+        Box::pin(async move {
+            if self.authenticator.is_access_token(password) {
+                let verified = self
+                    .authenticator
+                    .log_in_with_token(password, Some(source.address.ip()));
+                let (_, login) = Box::pin(verified).await?;
+                return self
+                    .resume_token(&login, source)
+                    .await
+                    .ok_or(LoginError::Denied);
             }
-            if password == ADMIN && self.is_unconfigured() {
-                self.log_refusal(
-                    source,
-                    "the default password works only locally and without a proxy: add a user",
-                );
+            if user == ADMIN {
+                self.check_throttle(source)?;
+                if self.is_built_in_password(password, source) {
+                    self.authenticator
+                        .throttle()
+                        .succeeded(source.address.ip(), ADMIN);
+                    return Ok(Caller::system(ADMIN, Some(source.address)));
+                }
+                if password == ADMIN && self.is_unconfigured() {
+                    self.log_refusal(
+                        source,
+                        "the default password works only locally and without a proxy: add a user",
+                    );
+                }
             }
-        }
-        let credentials = Credentials {
-            is_operator: true,
-            user: user.to_owned(),
-            password: password.to_owned(),
-            certificate: None,
-            from: Some(source.address.ip()),
-        };
-        let operator = self.authenticator.log_in_operator(&credentials).await?;
-        self.caller(operator, source).ok_or_else(|| {
-            self.log_refusal(source, "denied a login: the console user has no role");
-            LoginError::Denied
+            let credentials = Credentials {
+                is_operator: true,
+                user: user.to_owned(),
+                password: password.to_owned(),
+                certificate: None,
+                from: Some(source.address.ip()),
+            };
+            let operator = self.authenticator.log_in_operator(&credentials).await?;
+            self.caller(operator, source).ok_or_else(|| {
+                self.log_refusal(source, "denied a login: the console user has no role");
+                LoginError::Denied
+            })
         })
     }
 
@@ -226,27 +229,36 @@ impl Guard {
         key.chain_update(secret.reveal()).finalize().into()
     }
 
-    pub(super) async fn resume(
+    pub(super) fn resume(
         &self,
         principal: Principal,
         source: Source,
-    ) -> Option<(Caller, [u8; 32])> {
-        if principal.is_system {
-            let generated = self.generated.get();
-            let may_log_in = self.has_token_login()
-                || self.is_unconfigured() && (source.is_local || generated.is_some());
-            let caller = Caller::system(ADMIN, Some(source.address));
-            return may_log_in.then(|| (caller, generated.copied().unwrap_or_default()));
-        }
-        let (operator, fingerprint) = self.authenticator.look_up_operator(&principal.name).await?;
-        Some((self.caller(operator, source)?, fingerprint))
+    ) -> BoxFuture<'_, Option<(Caller, [u8; 32])>> {
+        Box::pin(async move {
+            if principal.is_system {
+                let generated = self.generated.get();
+                let may_log_in = self.has_token_login()
+                    || self.is_unconfigured() && (source.is_local || generated.is_some());
+                let caller = Caller::system(ADMIN, Some(source.address));
+                return may_log_in.then(|| (caller, generated.copied().unwrap_or_default()));
+            }
+            let (operator, fingerprint) =
+                self.authenticator.look_up_operator(&principal.name).await?;
+            Some((self.caller(operator, source)?, fingerprint))
+        })
     }
 
-    pub(super) async fn resume_token(&self, login: &TokenLogin, source: Source) -> Option<Caller> {
-        let operator = self.authenticator.token_operator(login).await?;
-        Some(Caller {
-            token: Some(Arc::new(login.clone())),
-            ..self.caller(operator, source)?
+    pub(super) fn resume_token<'a>(
+        &'a self,
+        login: &'a TokenLogin,
+        source: Source,
+    ) -> BoxFuture<'a, Option<Caller>> {
+        Box::pin(async move {
+            let operator = self.authenticator.token_operator(login).await?;
+            Some(Caller {
+                token: Some(Arc::new(login.clone())),
+                ..self.caller(operator, source)?
+            })
         })
     }
 

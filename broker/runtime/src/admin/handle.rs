@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use prost::Message;
 use replicamq_config::Config;
 use replicamq_core::{ClientKind, Peer, Principal};
@@ -305,24 +306,26 @@ impl AdminHandle {
         answer
     }
 
-    async fn begin_transfer(
+    fn begin_transfer(
         &self,
         mut request: wire::TransferRequest,
-    ) -> Result<wire::TransferResponse, AdminError> {
-        let asked = |answer| Asked::Transfer {
-            to: (!request.to.is_empty()).then(|| NodeId::new(&request.to)),
-            dry_run: request.dry_run,
-            force: request.force,
-            answer,
-        };
-        match self.ask(asked).await {
-            Err(AdminError::NotMaster(master)) if !request.local => {
-                request.local = true;
-                let (mut client, request) = self.to_master(&master, request).await?;
-                forwarded(client.transfer(request).await)
+    ) -> BoxFuture<'_, Result<wire::TransferResponse, AdminError>> {
+        Box::pin(async move {
+            let asked = |answer| Asked::Transfer {
+                to: (!request.to.is_empty()).then(|| NodeId::new(&request.to)),
+                dry_run: request.dry_run,
+                force: request.force,
+                answer,
+            };
+            match self.ask(asked).await {
+                Err(AdminError::NotMaster(master)) if !request.local => {
+                    request.local = true;
+                    let (mut client, request) = self.to_master(&master, request).await?;
+                    forwarded(client.transfer(request).await)
+                }
+                answer => answer,
             }
-            answer => answer,
-        }
+        })
     }
 
     /// Lists the prepared transactions, after completing one of them if the request says so.
@@ -341,22 +344,24 @@ impl AdminHandle {
         answer
     }
 
-    async fn decide_and_list(
+    fn decide_and_list(
         &self,
         mut request: wire::TransactionsRequest,
-    ) -> Result<wire::TransactionsResponse, AdminError> {
-        let decided = transactions::decision(&request)?;
-        match self
-            .ask(|answer| Asked::Transactions { decided, answer })
-            .await
-        {
-            Err(AdminError::NotMaster(master)) if !request.local => {
-                request.local = true;
-                let (mut client, request) = self.to_master(&master, request).await?;
-                forwarded(client.transactions(request).await)
+    ) -> BoxFuture<'_, Result<wire::TransactionsResponse, AdminError>> {
+        Box::pin(async move {
+            let decided = transactions::decision(&request)?;
+            match self
+                .ask(|answer| Asked::Transactions { decided, answer })
+                .await
+            {
+                Err(AdminError::NotMaster(master)) if !request.local => {
+                    request.local = true;
+                    let (mut client, request) = self.to_master(&master, request).await?;
+                    forwarded(client.transactions(request).await)
+                }
+                answer => answer,
             }
-            answer => answer,
-        }
+        })
     }
 
     /// Asks the node loop.
@@ -428,36 +433,48 @@ impl AdminHandle {
         request: T,
         timeout: Duration,
     ) -> Result<(AdminClient<Channel>, Request<T>), AdminError> {
-        let channel = self
-            .shared
-            .trust
-            .endpoint(address)
-            .await
-            .map_err(|error| no_answer(address, &error))?
-            .connect_timeout(MASTER_TIMEOUT)
-            .timeout(timeout)
-            .connect()
-            .await
-            .map_err(|error| no_answer(address, &tls::explain(&error)))?;
-        let mut request = Request::new(request);
-        if let Some(token) = self.shared.guard.token() {
-            let value = token.reveal().parse();
-            let value = value.map_err(|error| no_answer(address, &error))?;
-            request.metadata_mut().insert(TOKEN, value);
-        }
-        let caller = wire::ForwardedCaller {
-            login: self.login_kind().await.to_owned(),
-            groups: self.external_groups().await,
-            user: self.caller.principal.name.clone(),
-            role: self.caller.role.map_or("", Role::name).to_owned(),
-            address: self.caller.origin(),
-            node: self.config().node.clone(),
-            process: self.incarnation().to_owned(),
-        };
-        let caller = MetadataValue::from_bytes(&caller.encode_to_vec());
-        request.metadata_mut().insert_bin(CALLER, caller);
-        let client = AdminClient::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX);
-        Ok((client, request))
+        let (client, empty) = self.connect_to_node(address, timeout).await?;
+        Ok((client, empty.map(|()| request)))
+    }
+
+    /// The request has the metadata of a forwarded call, and no message.
+    fn connect_to_node<'a>(
+        &'a self,
+        address: &'a str,
+        timeout: Duration,
+    ) -> BoxFuture<'a, Result<(AdminClient<Channel>, Request<()>), AdminError>> {
+        Box::pin(async move {
+            let channel = self
+                .shared
+                .trust
+                .endpoint(address)
+                .await
+                .map_err(|error| no_answer(address, &error))?
+                .connect_timeout(MASTER_TIMEOUT)
+                .timeout(timeout)
+                .connect()
+                .await
+                .map_err(|error| no_answer(address, &tls::explain(&error)))?;
+            let mut request = Request::new(());
+            if let Some(token) = self.shared.guard.token() {
+                let value = token.reveal().parse();
+                let value = value.map_err(|error| no_answer(address, &error))?;
+                request.metadata_mut().insert(TOKEN, value);
+            }
+            let caller = wire::ForwardedCaller {
+                login: self.login_kind().await.to_owned(),
+                groups: self.external_groups().await,
+                user: self.caller.principal.name.clone(),
+                role: self.caller.role.map_or("", Role::name).to_owned(),
+                address: self.caller.origin(),
+                node: self.config().node.clone(),
+                process: self.incarnation().to_owned(),
+            };
+            let caller = MetadataValue::from_bytes(&caller.encode_to_vec());
+            request.metadata_mut().insert_bin(CALLER, caller);
+            let client = AdminClient::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX);
+            Ok((client, request))
+        })
     }
 }
 

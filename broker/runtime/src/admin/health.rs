@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use replicamq_config::ZooKeeperState;
 use replicamq_proto::admin::v1 as wire;
 use replicamq_quorum::majority;
@@ -23,29 +24,34 @@ impl AdminHandle {
     }
 
     /// A caller without a role gets only [`Self::local_health`].
-    pub(super) async fn own_health(&self, request: wire::HealthRequest) -> wire::HealthResponse {
-        let mut health = self.local_health();
-        if self.caller.role.is_none() {
-            "this check needs a login: pass the security token or --config"
-                .clone_into(&mut health.cannot_stop_reason);
-            return health;
-        }
-        health.node.clone_from(&self.config().node);
-        if request.local {
-            return health;
-        }
-        let request = wire::StatusRequest {
-            without_destinations: true,
-            ..Default::default()
-        };
-        let obstacle = match timeout(STATUS_TIMEOUT, self.status(request)).await {
-            Ok(Ok(status)) => obstacle_to_stop(&status),
-            Ok(Err(error)) => Some(error.to_string()),
-            Err(_) => Some("the node is not responding".to_owned()),
-        };
-        health.can_stop = obstacle.is_none();
-        health.cannot_stop_reason = obstacle.unwrap_or_default();
-        health
+    pub(super) fn own_health(
+        &self,
+        request: wire::HealthRequest,
+    ) -> BoxFuture<'_, wire::HealthResponse> {
+        Box::pin(async move {
+            let mut health = self.local_health();
+            if self.caller.role.is_none() {
+                "this check needs a login: pass the security token or --config"
+                    .clone_into(&mut health.cannot_stop_reason);
+                return health;
+            }
+            health.node.clone_from(&self.config().node);
+            if request.local {
+                return health;
+            }
+            let request = wire::StatusRequest {
+                without_destinations: true,
+                ..Default::default()
+            };
+            let obstacle = match timeout(STATUS_TIMEOUT, self.status(request)).await {
+                Ok(Ok(status)) => obstacle_to_stop(&status),
+                Ok(Err(error)) => Some(error.to_string()),
+                Err(_) => Some("the node is not responding".to_owned()),
+            };
+            health.can_stop = obstacle.is_none();
+            health.cannot_stop_reason = obstacle.unwrap_or_default();
+            health
+        })
     }
 }
 

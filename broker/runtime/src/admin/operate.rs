@@ -1,5 +1,6 @@
 //! What operators do with queues, on its way to the broker and back.
 
+use futures::future::BoxFuture;
 use replicamq_core::{Action, Operation, Progress};
 use replicamq_panics::{Scope, contain};
 use replicamq_proto::admin::v1 as wire;
@@ -38,50 +39,54 @@ impl AdminHandle {
         to_completion(async move { admin.all_steps(request).await }).await
     }
 
-    async fn all_steps(
+    fn all_steps(
         &self,
         mut request: wire::OperateRequest,
-    ) -> Result<wire::OperateResponse, AdminError> {
-        if request.messages_max == 0 {
-            request.messages_max = u64::MAX;
-        }
-        let mut total = wire::OperateResponse::default();
-        while !total.is_done {
-            let step = self.operate(request.clone()).await?;
-            request.messages_max = request.messages_max.saturating_sub(step.done);
-            (request.next, request.end) = (step.next, step.end);
-            total = wire::OperateResponse {
-                done: total.done + step.done,
-                in_flight: total.in_flight + step.in_flight,
-                homeless: total.homeless + step.homeless,
-                is_done: step.is_done || request.messages_max == 0,
-                ..step
-            };
-        }
-        Ok(total)
+    ) -> BoxFuture<'_, Result<wire::OperateResponse, AdminError>> {
+        Box::pin(async move {
+            if request.messages_max == 0 {
+                request.messages_max = u64::MAX;
+            }
+            let mut total = wire::OperateResponse::default();
+            while !total.is_done {
+                let step = self.operate(request.clone()).await?;
+                request.messages_max = request.messages_max.saturating_sub(step.done);
+                (request.next, request.end) = (step.next, step.end);
+                total = wire::OperateResponse {
+                    done: total.done + step.done,
+                    in_flight: total.in_flight + step.in_flight,
+                    homeless: total.homeless + step.homeless,
+                    is_done: step.is_done || request.messages_max == 0,
+                    ..step
+                };
+            }
+            Ok(total)
+        })
     }
 
-    async fn step(
+    fn step(
         &self,
         mut request: wire::OperateRequest,
-    ) -> Result<wire::OperateResponse, AdminError> {
-        let operation = operation(&request)?;
-        match self
-            .ask(|answer| Asked::Operate {
-                operation,
-                user: self.caller.principal.name.clone(),
-                answer,
-            })
-            .await
-        {
-            Err(AdminError::NotMaster(_)) if request.local => Err(AdminError::no_master()),
-            Err(AdminError::NotMaster(master)) => {
-                request.local = true;
-                let (mut client, request) = self.to_master(&master, request).await?;
-                forwarded(client.operate(request).await)
+    ) -> BoxFuture<'_, Result<wire::OperateResponse, AdminError>> {
+        Box::pin(async move {
+            let operation = operation(&request)?;
+            match self
+                .ask(|answer| Asked::Operate {
+                    operation,
+                    user: self.caller.principal.name.clone(),
+                    answer,
+                })
+                .await
+            {
+                Err(AdminError::NotMaster(_)) if request.local => Err(AdminError::no_master()),
+                Err(AdminError::NotMaster(master)) => {
+                    request.local = true;
+                    let (mut client, request) = self.to_master(&master, request).await?;
+                    forwarded(client.operate(request).await)
+                }
+                progress => progress.map(response),
             }
-            progress => progress.map(response),
-        }
+        })
     }
 }
 

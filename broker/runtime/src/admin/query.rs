@@ -1,5 +1,6 @@
 //! The read-only queries: the status of the cluster, and pages of destinations and durable subscriptions.
 
+use futures::future::BoxFuture;
 use replicamq_config::MemberRole;
 use replicamq_core::{DestinationStatus, DurableStatus};
 use replicamq_proto::admin::v1 as wire;
@@ -21,41 +22,44 @@ impl AdminHandle {
     }
 
     /// Only the master has totals.
-    pub(super) async fn status_with_totals(
+    pub(super) fn status_with_totals(
         &self,
         request: wire::StatusRequest,
-    ) -> Result<(wire::StatusResponse, Option<wire::BrokerTotals>), AdminError> {
-        self.require_role()?;
-        let Answer { mut status, master } = self.ask(Asked::Status).await?;
-        self.add_process_fields(&mut status);
-        self.add_site(&mut status).await;
-        let totals = self.own_totals(&wire::TotalsRequest {}).await.ok();
-        let network = self.own_network(&wire::NetworkRequest {}).await.ok();
-        status.network = network.filter(|one| !one.peers.is_empty() || !one.addresses.is_empty());
-        // Only a serving master has these lists.
-        if !request.without_destinations {
-            status.destinations = self.all_destinations(true).await.unwrap_or_default();
-        }
-        if request.with_durables {
-            status.durables = self.all_durables(true).await.unwrap_or_default();
-        }
-        #[cfg(feature = "rocksdb")]
-        if let Some(directory) = &self.shared.directory {
-            directory.add_to(&mut status).await;
-        }
-        let mut masters_problems = None;
-        if let Some(master) = master.filter(|_| !request.local) {
-            match self.status_of_master(&master, request).await {
-                Ok(mut told) if told.node == status.master => {
-                    masters_problems = Some(std::mem::take(&mut told.problems));
-                    complete(&mut status, told);
-                }
-                Ok(other) => status.incomplete = mistaken(&status.master, &master, &other.node),
-                Err(error) => status.incomplete = error.to_string(),
+    ) -> BoxFuture<'_, Result<(wire::StatusResponse, Option<wire::BrokerTotals>), AdminError>> {
+        Box::pin(async move {
+            self.require_role()?;
+            let Answer { mut status, master } = self.ask(Asked::Status).await?;
+            self.add_process_fields(&mut status);
+            self.add_site(&mut status).await;
+            let totals = self.own_totals(&wire::TotalsRequest {}).await.ok();
+            let network = self.own_network(&wire::NetworkRequest {}).await.ok();
+            status.network =
+                network.filter(|one| !one.peers.is_empty() || !one.addresses.is_empty());
+            // Only a serving master has these lists.
+            if !request.without_destinations {
+                status.destinations = self.all_destinations(true).await.unwrap_or_default();
             }
-        }
-        self.add_problems(&mut status, totals.as_ref(), masters_problems);
-        Ok((status, totals))
+            if request.with_durables {
+                status.durables = self.all_durables(true).await.unwrap_or_default();
+            }
+            #[cfg(feature = "rocksdb")]
+            if let Some(directory) = &self.shared.directory {
+                directory.add_to(&mut status).await;
+            }
+            let mut masters_problems = None;
+            if let Some(master) = master.filter(|_| !request.local) {
+                match self.status_of_master(&master, request).await {
+                    Ok(mut told) if told.node == status.master => {
+                        masters_problems = Some(std::mem::take(&mut told.problems));
+                        complete(&mut status, told);
+                    }
+                    Ok(other) => status.incomplete = mistaken(&status.master, &master, &other.node),
+                    Err(error) => status.incomplete = error.to_string(),
+                }
+            }
+            self.add_problems(&mut status, totals.as_ref(), masters_problems);
+            Ok((status, totals))
+        })
     }
 
     async fn status_of_master(
@@ -68,59 +72,63 @@ impl AdminHandle {
         forwarded(client.status(request).await).map_err(|error| no_answer(address, &error))
     }
 
-    pub(crate) async fn destinations(
+    pub(crate) fn destinations(
         &self,
         mut request: wire::DestinationsRequest,
-    ) -> Result<Vec<wire::DestinationStatus>, AdminError> {
-        self.require_role()?;
-        let limit = page_size(request.limit);
-        let last = request.after.as_ref().map(destination_cursor).transpose()?;
-        let master = match self.destinations_after(last, limit).await {
-            Err(AdminError::NotMaster(master)) if !request.local => master,
-            page => return page,
-        };
-        request.local = true;
-        let after = request.after.clone();
-        let (mut client, request) = self.to_master(&master, request).await?;
-        match forwarded(client.destinations(request).await) {
-            Err(error) if error.is_unimplemented() => {
-                let status = self.status_of_master(&master, wire::StatusRequest::default());
-                let all = status.await?.destinations;
-                Ok(page_of(all, after.as_ref(), limit, |one| {
-                    (&one.kind, &one.name)
-                }))
+    ) -> BoxFuture<'_, Result<Vec<wire::DestinationStatus>, AdminError>> {
+        Box::pin(async move {
+            self.require_role()?;
+            let limit = page_size(request.limit);
+            let last = request.after.as_ref().map(destination_cursor).transpose()?;
+            let master = match self.destinations_after(last, limit).await {
+                Err(AdminError::NotMaster(master)) if !request.local => master,
+                page => return page,
+            };
+            request.local = true;
+            let after = request.after.clone();
+            let (mut client, request) = self.to_master(&master, request).await?;
+            match forwarded(client.destinations(request).await) {
+                Err(error) if error.is_unimplemented() => {
+                    let status = self.status_of_master(&master, wire::StatusRequest::default());
+                    let all = status.await?.destinations;
+                    Ok(page_of(all, after.as_ref(), limit, |one| {
+                        (&one.kind, &one.name)
+                    }))
+                }
+                page => Ok(page?.destinations),
             }
-            page => Ok(page?.destinations),
-        }
+        })
     }
 
-    pub(crate) async fn durables(
+    pub(crate) fn durables(
         &self,
         mut request: wire::DurablesRequest,
-    ) -> Result<Vec<wire::DurableStatus>, AdminError> {
-        self.require_role()?;
-        let limit = page_size(request.limit);
-        let last = request.after.as_ref().map(durable_cursor);
-        let master = match self.durables_after(last, limit).await {
-            Err(AdminError::NotMaster(master)) if !request.local => master,
-            page => return page,
-        };
-        request.local = true;
-        let after = request.after.clone();
-        let (mut client, request) = self.to_master(&master, request).await?;
-        match forwarded(client.durables(request).await) {
-            Err(error) if error.is_unimplemented() => {
-                let request = wire::StatusRequest {
-                    with_durables: true,
-                    ..Default::default()
-                };
-                let all = self.status_of_master(&master, request).await?.durables;
-                Ok(page_of(all, after.as_ref(), limit, |one| {
-                    (&one.client_id, &one.name)
-                }))
+    ) -> BoxFuture<'_, Result<Vec<wire::DurableStatus>, AdminError>> {
+        Box::pin(async move {
+            self.require_role()?;
+            let limit = page_size(request.limit);
+            let last = request.after.as_ref().map(durable_cursor);
+            let master = match self.durables_after(last, limit).await {
+                Err(AdminError::NotMaster(master)) if !request.local => master,
+                page => return page,
+            };
+            request.local = true;
+            let after = request.after.clone();
+            let (mut client, request) = self.to_master(&master, request).await?;
+            match forwarded(client.durables(request).await) {
+                Err(error) if error.is_unimplemented() => {
+                    let request = wire::StatusRequest {
+                        with_durables: true,
+                        ..Default::default()
+                    };
+                    let all = self.status_of_master(&master, request).await?.durables;
+                    Ok(page_of(all, after.as_ref(), limit, |one| {
+                        (&one.client_id, &one.name)
+                    }))
+                }
+                page => Ok(page?.durables),
             }
-            page => Ok(page?.durables),
-        }
+        })
     }
 
     pub(crate) async fn all_destinations(

@@ -6,6 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use futures::future::join_all;
 use replicamq_cluster::AccessDigest;
 use replicamq_config::Config;
@@ -148,15 +149,20 @@ impl AdminHandle {
         digest.send_if_modified(|old| std::mem::replace(old, new.clone()) != new);
     }
 
-    pub(super) async fn own_reload(&self, request: &ReloadRequest) -> ReloadResponse {
-        let is_alone = self.config().cluster.is_none() && !self.config().has_standbys();
-        let mut nodes = if request.local || is_alone {
-            vec![self.reload_here(request.dry_run).await]
-        } else {
-            self.reload_everywhere(request.dry_run).await
-        };
-        nodes.sort_by(|left, right| left.node.cmp(&right.node));
-        ReloadResponse { nodes }
+    pub(super) fn own_reload<'a>(
+        &'a self,
+        request: &'a ReloadRequest,
+    ) -> BoxFuture<'a, ReloadResponse> {
+        Box::pin(async move {
+            let is_alone = self.config().cluster.is_none() && !self.config().has_standbys();
+            let mut nodes = if request.local || is_alone {
+                vec![self.reload_here(request.dry_run).await]
+            } else {
+                self.reload_everywhere(request.dry_run).await
+            };
+            nodes.sort_by(|left, right| left.node.cmp(&right.node));
+            ReloadResponse { nodes }
+        })
     }
 
     async fn reload_everywhere(&self, dry_run: bool) -> Vec<NodeReload> {

@@ -3,6 +3,7 @@
 use std::task::Poll;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use replicamq_proto::admin::v1::{self as wire, SiteAction};
 use replicamq_proto::reported::{ReportedSiteRole, SiteState};
 use replicamq_site::{Outcome, Phase, Refusal, Request, Role as SiteRole, Status};
@@ -107,30 +108,32 @@ impl AdminHandle {
         self.audited_change(request, Call::ForceSwitchover).await
     }
 
-    async fn audited_change(
+    fn audited_change(
         &self,
         request: wire::ChangeSiteRequest,
         call: Call,
-    ) -> Result<wire::ChangeSiteResponse, AdminError> {
-        let target = match &self.config().site {
-            _ if !request.to.is_empty() => format!("to {}", request.to),
-            Some(site) => site.name.clone(),
-            None => "this site".to_owned(),
-        };
-        let action = match call {
-            Call::Change => audited(request.action()),
-            Call::ForceSwitchover => "force switchover",
-            Call::Yield => "yield site",
-        };
-        let change = self.authorize(Role::Admin, action, target)?;
-        // The change takes effect even if the caller disconnects, so it must get its audit line.
-        let admin = self.clone();
-        super::operate::to_completion(async move {
-            let answer = admin.change_on_leader(request, call).await;
-            change.record(answer.as_ref().map(|done| done.changed.into()));
-            answer
+    ) -> BoxFuture<'_, Result<wire::ChangeSiteResponse, AdminError>> {
+        Box::pin(async move {
+            let target = match &self.config().site {
+                _ if !request.to.is_empty() => format!("to {}", request.to),
+                Some(site) => site.name.clone(),
+                None => "this site".to_owned(),
+            };
+            let action = match call {
+                Call::Change => audited(request.action()),
+                Call::ForceSwitchover => "force switchover",
+                Call::Yield => "yield site",
+            };
+            let change = self.authorize(Role::Admin, action, target)?;
+            // The change takes effect even if the caller disconnects, so it must get its audit line.
+            let admin = self.clone();
+            super::operate::to_completion(async move {
+                let answer = admin.change_on_leader(request, call).await;
+                change.record(answer.as_ref().map(|done| done.changed.into()));
+                answer
+            })
+            .await
         })
-        .await
     }
 
     async fn change_on_leader(

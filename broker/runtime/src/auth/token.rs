@@ -16,6 +16,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use futures::future::join_all;
 use replicamq_config::Issuer;
 use replicamq_core::Principal;
@@ -223,29 +224,31 @@ impl Authenticator {
     }
 
     /// Verifies an access token. A failure is counted, and written to the audit log.
-    pub(crate) async fn log_in_with_token(
-        &self,
-        token: &str,
+    pub(crate) fn log_in_with_token<'a>(
+        &'a self,
+        token: &'a str,
         from: Option<IpAddr>,
-    ) -> Result<(Principal, TokenLogin), LoginError> {
-        let (sources, _) = self.sources();
-        let token = Unverified::parse(token).map_err(|it| self.reject(&it, None, from))?;
-        let Some(issuer) = self.issuer_of(&token, &sources.config.issuers).await else {
-            let reason = if sources.disabled_issuers.is_empty() {
-                "the token's iss claim is not the url of an [[issuer]]"
-            } else {
-                "this node has no definitions with \"token\" in identity_sources"
+    ) -> BoxFuture<'a, Result<(Principal, TokenLogin), LoginError>> {
+        Box::pin(async move {
+            let (sources, _) = self.sources();
+            let token = Unverified::parse(token).map_err(|it| self.reject(&it, None, from))?;
+            let Some(issuer) = self.issuer_of(&token, &sources.config.issuers).await else {
+                let reason = if sources.disabled_issuers.is_empty() {
+                    "the token's iss claim is not the url of an [[issuer]]"
+                } else {
+                    "this node has no definitions with \"token\" in identity_sources"
+                };
+                return Err(self.reject_token(&reason.into(), None, from, Some(&token)));
             };
-            return Err(self.reject_token(&reason.into(), None, from, Some(&token)));
-        };
-        let verify = async {
-            let claims = self.verify_token(&token, issuer, Audience::Broker).await?;
-            let login = claims.login(issuer)?;
-            Ok((sources.token_holder(&login).await?, login))
-        };
-        verify
-            .await
-            .map_err(|it| self.reject_token(&it, Some(issuer), from, Some(&token)))
+            let verify = async {
+                let claims = self.verify_token(&token, issuer, Audience::Broker).await?;
+                let login = claims.login(issuer)?;
+                Ok((sources.token_holder(&login).await?, login))
+            };
+            verify
+                .await
+                .map_err(|it| self.reject_token(&it, Some(issuer), from, Some(&token)))
+        })
     }
 
     /// The first table with the token's URL that accepts it, or else the one that best explains the refusal.

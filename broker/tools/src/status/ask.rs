@@ -5,6 +5,7 @@ pub(super) mod call;
 use std::path::Path;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use replicamq_proto::admin::v1::admin_client::AdminClient;
 use replicamq_proto::admin::v1::{
     HandOverRequest, HandOverResponse, HealthRequest, HealthResponse, OperateRequest,
@@ -220,27 +221,39 @@ async fn connect_within<T>(
     request: T,
     timeout: Duration,
 ) -> Result<(AdminClient<Channel>, Request<T>), AskError> {
-    let address = access.address.authority();
-    let endpoint = endpoint(access)?.connect_timeout(TIMEOUT).timeout(timeout);
-    let channel = endpoint
-        .connect()
-        .await
-        .map_err(|error| unreachable(access, &error))?;
-    let mut request = Request::new(request);
-    let credentials = [
-        ("authorization", &access.authorization),
-        ("replicamq-token", &access.token),
-    ];
-    if let Some((name, Some(token))) = credentials.iter().find(|(_, secret)| secret.is_some()) {
-        let mut value =
-            AsciiMetadataValue::try_from(token.reveal()).map_err(|_| AskError::TokenRefused {
-                address: address.clone(),
+    let (client, empty) = connect_and_log_in(access, timeout).await?;
+    Ok((client, empty.map(|()| request)))
+}
+
+/// The request has the credentials, and no message.
+fn connect_and_log_in(
+    access: &Access,
+    timeout: Duration,
+) -> BoxFuture<'_, Result<(AdminClient<Channel>, Request<()>), AskError>> {
+    Box::pin(async move {
+        let address = access.address.authority();
+        let endpoint = endpoint(access)?.connect_timeout(TIMEOUT).timeout(timeout);
+        let channel = endpoint
+            .connect()
+            .await
+            .map_err(|error| unreachable(access, &error))?;
+        let mut request = Request::new(());
+        let credentials = [
+            ("authorization", &access.authorization),
+            ("replicamq-token", &access.token),
+        ];
+        if let Some((name, Some(token))) = credentials.iter().find(|(_, secret)| secret.is_some()) {
+            let mut value = AsciiMetadataValue::try_from(token.reveal()).map_err(|_| {
+                AskError::TokenRefused {
+                    address: address.clone(),
+                }
             })?;
-        value.set_sensitive(true);
-        request.metadata_mut().insert(*name, value);
-    }
-    let client = AdminClient::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX);
-    Ok((client, request))
+            value.set_sensitive(true);
+            request.metadata_mut().insert(*name, value);
+        }
+        let client = AdminClient::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX);
+        Ok((client, request))
+    })
 }
 
 fn endpoint(access: &Access) -> Result<Endpoint, AskError> {

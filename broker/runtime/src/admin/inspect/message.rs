@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use futures::stream::{self, BoxStream, StreamExt};
 use replicamq_core::admin::{QueuedMessage, Request, Response};
 use replicamq_core::{CHUNK_BYTES, Transcoder, body_id};
@@ -106,76 +107,83 @@ impl AdminHandle {
         Ok(stream::try_unfold(chunks, Chunks::advance).boxed())
     }
 
-    async fn decoded_body(&self, message: Arc<Message>) -> Result<BodyStream, AdminError> {
-        let too_large = || {
-            let reason =
-                "the body cannot be decoded within 128 MiB: read it with a messaging client";
-            AdminError::Refused(reason.to_owned())
-        };
-        if message
-            .external_body
-            .as_ref()
-            .is_some_and(|body| body.length > DECODED_BYTES_MAX as u64)
-        {
-            return Err(too_large());
-        }
-        // Waiting for the permit while holding memory could block the permit's owner.
-        budget::release_response();
-        let permit = Arc::clone(&self.shared.decoding).acquire_owned().await;
-        budget::reserve_response(usize::MAX).await;
-        let stored = self.stored_body(&message, DECODED_BYTES_MAX).await?;
-        let decode = move || (Preview::of(&message, &stored, DECODED_BYTES_MAX), permit);
-        let decoded = tokio::task::spawn_blocking(inherit(decode)).await;
-        let (preview, permit) =
-            decoded.map_err(|error| AdminError::Unavailable(error.to_string()))?;
-        if preview.is_truncated {
-            return Err(too_large());
-        }
-        let parts = stream::unfold(
-            (Bytes::from(preview.content), permit),
-            |(mut rest, permit)| async move {
-                let data = rest.split_to(rest.len().min(CHUNK_BYTES));
-                (!data.is_empty()).then_some((Ok(wire::BodyPart { data }), (rest, permit)))
-            },
-        );
-        Ok(parts.boxed())
+    fn decoded_body(&self, message: Arc<Message>) -> BoxFuture<'_, Result<BodyStream, AdminError>> {
+        Box::pin(async move {
+            let too_large = || {
+                let reason =
+                    "the body cannot be decoded within 128 MiB: read it with a messaging client";
+                AdminError::Refused(reason.to_owned())
+            };
+            if message
+                .external_body
+                .as_ref()
+                .is_some_and(|body| body.length > DECODED_BYTES_MAX as u64)
+            {
+                return Err(too_large());
+            }
+            // Waiting for the permit while holding memory could block the permit's owner.
+            budget::release_response();
+            let permit = Arc::clone(&self.shared.decoding).acquire_owned().await;
+            budget::reserve_response(usize::MAX).await;
+            let stored = self.stored_body(&message, DECODED_BYTES_MAX).await?;
+            let decode = move || (Preview::of(&message, &stored, DECODED_BYTES_MAX), permit);
+            let decoded = tokio::task::spawn_blocking(inherit(decode)).await;
+            let (preview, permit) =
+                decoded.map_err(|error| AdminError::Unavailable(error.to_string()))?;
+            if preview.is_truncated {
+                return Err(too_large());
+            }
+            let parts = stream::unfold(
+                (Bytes::from(preview.content), permit),
+                |(mut rest, permit)| async move {
+                    let data = rest.split_to(rest.len().min(CHUNK_BYTES));
+                    (!data.is_empty()).then_some((Ok(wire::BodyPart { data }), (rest, permit)))
+                },
+            );
+            Ok(parts.boxed())
+        })
     }
 
-    async fn locate(&self, wanted: &wire::MessageLocator) -> Result<QueuedMessage, AdminError> {
-        let found = match wanted.kind.as_str() {
-            "queue" => {
-                let [position] = parse_cursor(&required("position", &wanted.position)?)?;
-                let page = Scan::new(self, &wanted.name, position)?.page(1).await?;
-                page.into_iter()
-                    .flatten()
-                    .find(|one| one.position == position)
-            }
-            "durable" => {
-                let position = required("position", &wanted.position)?;
-                let mut backlog = Backlog::new(&wanted.client_id, &wanted.name, &position)?;
-                let first = backlog.page(self).await?.messages.into_iter().next();
-                first.filter(|one| backlog.position(one.position) == position)
-            }
-            "history" => {
-                let [position] = parse_cursor(&required("position", &wanted.position)?)?;
-                super::history::entry_at(self, position)
-                    .await?
-                    .as_ref()
-                    .map(super::history::queued)
-            }
-            "scheduled" => {
-                self.scheduled_message(&wanted.name, &wanted.position)
-                    .await?
-            }
-            _ => {
-                return Err(AdminError::Invalid(
-                    "kind must be queue, durable, scheduled or history".to_owned(),
-                ));
-            }
-        };
-        found
-            .filter(|one| wanted.id.is_empty() || one.message.id == wanted.id)
-            .ok_or_else(gone)
+    fn locate<'a>(
+        &'a self,
+        wanted: &'a wire::MessageLocator,
+    ) -> BoxFuture<'a, Result<QueuedMessage, AdminError>> {
+        Box::pin(async move {
+            let found = match wanted.kind.as_str() {
+                "queue" => {
+                    let [position] = parse_cursor(&required("position", &wanted.position)?)?;
+                    let page = Scan::new(self, &wanted.name, position)?.page(1).await?;
+                    page.into_iter()
+                        .flatten()
+                        .find(|one| one.position == position)
+                }
+                "durable" => {
+                    let position = required("position", &wanted.position)?;
+                    let mut backlog = Backlog::new(&wanted.client_id, &wanted.name, &position)?;
+                    let first = backlog.page(self).await?.messages.into_iter().next();
+                    first.filter(|one| backlog.position(one.position) == position)
+                }
+                "history" => {
+                    let [position] = parse_cursor(&required("position", &wanted.position)?)?;
+                    super::history::entry_at(self, position)
+                        .await?
+                        .as_ref()
+                        .map(super::history::queued)
+                }
+                "scheduled" => {
+                    self.scheduled_message(&wanted.name, &wanted.position)
+                        .await?
+                }
+                _ => {
+                    return Err(AdminError::Invalid(
+                        "kind must be queue, durable, scheduled or history".to_owned(),
+                    ));
+                }
+            };
+            found
+                .filter(|one| wanted.id.is_empty() || one.message.id == wanted.id)
+                .ok_or_else(gone)
+        })
     }
 }
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use anyhow::Context;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
+use futures::future::BoxFuture;
 use replicamq_config::{ConsoleClient, Issuer};
 use replicamq_panics::inherit;
 use replicamq_transport::clock::{monotonic_ms, unix_ms};
@@ -158,71 +159,75 @@ fn exchange(
 }
 
 impl Authenticator {
-    pub(crate) async fn authorization_endpoint(
-        &self,
-        issuer: &Issuer,
+    pub(crate) fn authorization_endpoint<'a>(
+        &'a self,
+        issuer: &'a Issuer,
         from: IpAddr,
-    ) -> Result<String, LoginError> {
-        let metadata = self.code_flow.metadata(issuer).await;
-        let url = metadata.and_then(|it| {
-            it.endpoint(issuer, "authorization_endpoint")
-                .map(str::to_owned)
-        });
-        url.map_err(|error| self.reject(&Rejection::Provider(error), Some(issuer), Some(from)))
+    ) -> BoxFuture<'a, Result<String, LoginError>> {
+        Box::pin(async move {
+            let metadata = self.code_flow.metadata(issuer).await;
+            let url = metadata.and_then(|it| {
+                it.endpoint(issuer, "authorization_endpoint")
+                    .map(str::to_owned)
+            });
+            url.map_err(|error| self.reject(&Rejection::Provider(error), Some(issuer), Some(from)))
+        })
     }
 
     /// Exchanges a code for an ID token, and verifies it. A failure is counted, and written to the audit log.
-    pub(crate) async fn log_in_with_code(
-        &self,
-        issuer: &Issuer,
+    pub(crate) fn log_in_with_code<'a>(
+        &'a self,
+        issuer: &'a Issuer,
         code: AuthorizationCode,
         from: IpAddr,
-    ) -> Result<TokenLogin, LoginError> {
-        let verify = async {
-            let client = issuer
-                .console
-                .as_ref()
-                .ok_or("the issuer has no client_id")?;
-            let nonce = code.nonce.clone();
-            let tokens = self.code_flow.tokens(issuer, client.clone(), code).await;
-            let tokens = tokens.map_err(Rejection::Provider)?;
-            let token = Unverified::parse(&tokens.id)?;
-            let claims = self
-                .verify_token(&token, issuer, Audience::Client(&client.id))
-                .await?;
-            if claims.text("nonce") != Some(&nonce)
-                || claims.text("azp").is_some_and(|it| it != client.id)
-            {
-                return Err(Rejection::Invalid(
-                    "the ID token belongs to another login or client",
-                ));
-            }
-            let mut login = claims.login(issuer)?;
-            login.display_name = claims.display_name().filter(|it| *it != login.subject);
-            if let Some(session) = client.session {
-                login.expires_ms = unix_ms() + session.as_secs() * 1_000;
-            }
-            // Keycloak puts roles only into the access token.
-            let verify = |it: Unverified<'_>| {
-                it.verify(issuer, Audience::Any, &self.keys.cached(issuer), unix_ms())
+    ) -> BoxFuture<'a, Result<TokenLogin, LoginError>> {
+        Box::pin(async move {
+            let verify = async {
+                let client = issuer
+                    .console
+                    .as_ref()
+                    .ok_or("the issuer has no client_id")?;
+                let nonce = code.nonce.clone();
+                let tokens = self.code_flow.tokens(issuer, client.clone(), code).await;
+                let tokens = tokens.map_err(Rejection::Provider)?;
+                let token = Unverified::parse(&tokens.id)?;
+                let claims = self
+                    .verify_token(&token, issuer, Audience::Client(&client.id))
+                    .await?;
+                if claims.text("nonce") != Some(&nonce)
+                    || claims.text("azp").is_some_and(|it| it != client.id)
+                {
+                    return Err(Rejection::Invalid(
+                        "the ID token belongs to another login or client",
+                    ));
+                }
+                let mut login = claims.login(issuer)?;
+                login.display_name = claims.display_name().filter(|it| *it != login.subject);
+                if let Some(session) = client.session {
+                    login.expires_ms = unix_ms() + session.as_secs() * 1_000;
+                }
+                // Keycloak puts roles only into the access token.
+                let verify = |it: Unverified<'_>| {
+                    it.verify(issuer, Audience::Any, &self.keys.cached(issuer), unix_ms())
+                };
+                if login.groups.is_empty()
+                    && let Ok(access) = Unverified::parse(&tokens.access).and_then(verify)
+                    && access.text("sub") == claims.text("sub")
+                {
+                    login.groups = access.groups(issuer);
+                }
+                if login.groups.is_empty()
+                    && let Some(info) = self.code_flow.user_info(issuer, tokens.access).await
+                    && info.text("sub") == claims.text("sub")
+                {
+                    login.groups = info.groups(issuer);
+                }
+                self.sources().0.token_holder(&login).await?;
+                Ok(login)
             };
-            if login.groups.is_empty()
-                && let Ok(access) = Unverified::parse(&tokens.access).and_then(verify)
-                && access.text("sub") == claims.text("sub")
-            {
-                login.groups = access.groups(issuer);
-            }
-            if login.groups.is_empty()
-                && let Some(info) = self.code_flow.user_info(issuer, tokens.access).await
-                && info.text("sub") == claims.text("sub")
-            {
-                login.groups = info.groups(issuer);
-            }
-            self.sources().0.token_holder(&login).await?;
-            Ok(login)
-        };
-        verify
-            .await
-            .map_err(|it| self.reject(&it, Some(issuer), Some(from)))
+            verify
+                .await
+                .map_err(|it| self.reject(&it, Some(issuer), Some(from)))
+        })
     }
 }
