@@ -32,11 +32,11 @@ sim-sites: ## simulate a primary and its standby site under faults, with the sam
 
 .PHONY: disk
 disk: ## crash the log on a simulated disk: SEEDS=n [FROM=m] runs many seeds, SEED=17 prints one
-	@cargo test --release --locked --package replicamq-simulation --test disk -- --exact every_seed_keeps_the_promises --nocapture
+	@cargo test --profile sim --locked --package replicamq-simulation --test disk -- --exact every_seed_keeps_the_promises --nocapture
 
 .PHONY: model
 model: ## model-check a small cluster: TIMEOUTS=n CRASHES=n PROPOSALS=n BREAKS=n
-	cargo test --release --locked --package replicamq-simulation --test model -- --nocapture
+	cargo test --profile sim --locked --package replicamq-simulation --test model -- --nocapture
 
 .PHONY: nemesis
 nemesis: deps build ## inject faults into real processes for MINUTES=n (default: each kind once); SEED=n, FAULT=kind, REPORT=file

@@ -6,7 +6,7 @@
 //! ```
 //! use replicamq::Broker;
 //!
-//! #[tokio::main]
+//! #[tokio::main(flavor = "current_thread")]
 //! async fn main() -> Result<(), replicamq::Error> {
 //!     let broker = Broker::builder().memory().start().await?;
 //!     let connection = broker.connect().await?;

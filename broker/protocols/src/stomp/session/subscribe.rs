@@ -258,7 +258,7 @@ impl<'a> Durable<'a> {
 }
 
 fn durable_name(frame: &Frame) -> Option<Durable<'_>> {
-    debug_assert!(matches!(frame.verb, Verb::Subscribe | Verb::Unsubscribe));
+    assert!(matches!(frame.verb, Verb::Subscribe | Verb::Unsubscribe));
     let mut names = DURABLE_NAMES.into_iter();
     if let Some(name) = names.find_map(|name| frame.header(name)) {
         return (!name.is_empty()).then_some(Durable::Named(name));
