@@ -29,7 +29,8 @@ def public_items() -> set[str]:
         rustdoc.write_text(RUSTDOC)
         rustdoc.chmod(0o755)
         variables = os.environ | {"RUSTDOC": str(rustdoc), "RUSTDOCFLAGS": RUSTDOC_FLAGS}
-        command = ["deploy/with-rocksdb", "cargo", "doc", "--locked", "--workspace", "--no-deps"]
+        # `--examples` selects the same features as clippy, whose check of the dependencies is then reused.
+        command = ["deploy/with-rocksdb", "cargo", "doc", "--locked", "--workspace", "--no-deps", "--lib", "--examples"]
         subprocess.run(command, cwd=ROOT, env=variables, check=True)
     metadata = json.loads(subprocess.check_output(["cargo", "metadata", "--no-deps", "--format-version=1"], cwd=ROOT))
     libraries = [
