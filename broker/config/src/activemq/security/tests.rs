@@ -6,6 +6,8 @@ use toml::Table;
 
 use crate::activemq::{Context, XmlOptions, convert_bytes};
 
+mod ldap;
+
 const TLS: &str = r#"<sslContext><sslContext keyStore="file:/ks" keyStorePassword="hunter2" trustStore="file:/ts"/></sslContext>"#;
 const PROPERTIES: &str = "org.apache.activemq.jaas.PropertiesLoginModule";
 const GUEST: &str = "org.apache.activemq.jaas.GuestLoginModule";
