@@ -2,6 +2,8 @@
 
 import time
 
+import pytest
+
 from bridging import assert_receives, consumer, produce
 from observations import DURABLE, drain, frames, texts
 from variation import scenario
@@ -13,6 +15,7 @@ def is_confirmed(client):
 
 
 @scenario("broker", "broker brokerName", outcomes={"east": "east", "west": "west"})
+@pytest.mark.long
 def test_name(broker, value, expected):
     watcher = consumer(broker.serve(brokerName=value), "/topic/ActiveMQ.Advisory.Queue")
     produce(broker)
@@ -58,6 +61,7 @@ def test_scheduler(broker, value, expected):
 
 
 @scenario("broker maxSchedulerRepeatAllowed", outcomes={"5": True, "4": False})
+@pytest.mark.long
 def test_repeat_limit(broker, value, expected):
     client = broker.serve(schedulerSupport="true", maxSchedulerRepeatAllowed=value).stomp()
     client.connection.send(
@@ -98,6 +102,7 @@ def test_offline_subscriptions(broker, value, expected):
 
 
 @scenario("queue", "topic", outcomes={"queue": 1, "topic": 0})
+@pytest.mark.long
 def test_startup_destinations(broker, value, expected):
     broker.serve(f'<destinations><{value} physicalName="orders"/></destinations>')
     watcher = consumer(broker, f"/topic/ActiveMQ.Advisory.{value.title()}")

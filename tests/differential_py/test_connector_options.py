@@ -72,6 +72,7 @@ def test_wildcard_address_serves_both_families(broker, value, expected):
 
 
 @scenario("transportConnector discoveryUri", outcomes={"east": b"east", "west": b"west"})
+@pytest.mark.long
 def test_discovery_group(broker, value, expected):
     broker.properties["java.net.preferIPv4Stack"] = "true"
     with multicast_namespace(), socket.socket(type=socket.SOCK_DGRAM) as listener:
@@ -108,6 +109,7 @@ def test_enabled_protocols(broker, value, expected):
         "mqtt.maxFrameSize=2000": [True, False],
     },
 )
+@pytest.mark.long
 def test_frame_size(broker, value, expected):
     broker.serve(connectors=connector("stomp", f"wireFormat.{value}", "auto"))
     sender, device = stomp(broker)[0], dial(broker, "stomp", mqtt_connect())
@@ -119,6 +121,7 @@ def test_frame_size(broker, value, expected):
 
 
 @scenario("transportConnector uri?wireFormat.default.maxFrameSize", outcomes={"2000": 0, "9000": 1})
+@pytest.mark.long
 def test_openwire_frame_size(broker, shell, value, expected):
     broker.serve(connectors=connector("openwire", f"wireFormat.default.maxFrameSize={value}", "auto"))
     assert successes(Jms(shell, broker.url), 1, "send", "/queue/q", "x" * 4000) == expected
@@ -150,6 +153,7 @@ def test_mqtt_takeover(broker, value, expected):
 
 
 @scenario("transportConnector maximumConsumersAllowedPerConnection", outcomes={"0": (0, 0), "2": (1, 2)})
+@pytest.mark.long
 def test_maximum_consumers(broker, shell, value, expected):
     """The Java client's advisory consumer counts, but is not refused."""
     limit = f'maximumConsumersAllowedPerConnection="{value}"'
@@ -160,6 +164,7 @@ def test_maximum_consumers(broker, shell, value, expected):
 
 
 @scenario("transportConnector maximumProducersAllowedPerConnection", outcomes={"1": 1, "2": 2})
+@pytest.mark.long
 def test_maximum_producers(broker, value, expected):
     broker.serve(connectors=connector("openwire", attributes=f'maximumProducersAllowedPerConnection="{value}"'))
     ids = [nested(PRODUCER_ID, "ID:c") + struct.pack(">qq", number, 1) for number in range(3)]
@@ -168,6 +173,7 @@ def test_maximum_producers(broker, value, expected):
 
 
 @scenario("transportConnector updateClusterClients", outcomes={"true": True, "false": False})
+@pytest.mark.long
 def test_cluster_updates_apply_to_one_connector(broker, value, expected):
     other = connector("nio", attributes='updateClusterClients="true"')
     client = OpenWire(
@@ -180,6 +186,7 @@ def test_cluster_updates_apply_to_one_connector(broker, value, expected):
 
 
 @scenario("transportConnector uri?wireFormat.maxInactivityDuration", outcomes={"7000": 7000, "0": 0})
+@pytest.mark.long
 def test_offered_inactivity_duration(broker, value, expected):
     broker.serve(connectors=connector("openwire", f"wireFormat.maxInactivityDuration={value}"))
     assert int.from_bytes(OpenWire(broker).offer.split(b"MaxInactivityDuration\x06")[1][:8]) == expected
@@ -194,12 +201,14 @@ def test_offered_inactivity_duration(broker, value, expected):
         "defaultHeartBeat=5000,7000": "0,0",
     },
 )
+@pytest.mark.long
 def test_default_heartbeat(broker, value, expected):
     broker.serve(connectors=connector("stomp", value))
     assert header(stomp(broker, "accept-version:1.2\n")[1], "heart-beat") == expected
 
 
 @scenario("transportConnector uri?transport.hbGracePeriodMultiplier", outcomes={"1.5": True, "100": False})
+@pytest.mark.long
 def test_heartbeat_grace_applies_to_one_connector(broker, value, expected):
     option = "transport.hbGracePeriodMultiplier="
     broker.serve(connectors=connector("stomp", option + value) + connector("other", option + "1", "stomp"))
@@ -213,6 +222,7 @@ def test_heartbeat_grace_applies_to_one_connector(broker, value, expected):
         "transport.connectAttemptTimeout=0&connectionTimeout=1000": False,
     },
 )
+@pytest.mark.long
 def test_connect_timeout_applies_to_one_connector(broker, value, expected):
     broker.serve(connectors=connector("stomp", value) + connector("mqtt", "transport.connectAttemptTimeout=1000"))
     assert closes(dial(broker, "stomp"), expected) == expected
@@ -222,6 +232,7 @@ def test_connect_timeout_applies_to_one_connector(broker, value, expected):
     "transportConnector uri?transport.defaultKeepAlive",
     outcomes={"1000": True, "60000": False, "1000&transport.useInactivityMonitor=false": False},
 )
+@pytest.mark.long
 def test_default_keep_alive(broker, value, expected):
     broker.serve(connectors=connector("mqtt", f"transport.defaultKeepAlive={value}"))
     assert closes(dial(broker, "mqtt", mqtt_connect()), expected, 2) == expected
@@ -246,6 +257,7 @@ def test_amqp_without_sasl(broker, value, protocol_id):
 
 
 @only_replicamq
+@pytest.mark.long
 def test_dual_stack_port_logs_ipv4_clients_with_ipv4_addresses(broker):
     with network_namespace():
         broker.serve(connectors=connector("auto", "auto.protocols=mqtt", host="0.0.0.0"))

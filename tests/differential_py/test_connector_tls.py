@@ -84,6 +84,7 @@ def log_in(broker, stores, identity=None, version=ssl.TLSVersion.TLSv1_3):
 
 
 @scenario("sslContext keyStore", outcomes={"own": True, "foreign": False})
+@pytest.mark.long
 def test_key_store(broker, stores, value, expected):
     serve(broker, stores, keyStore=stores / value / "ks")
     assert bool(log_in(broker, stores)) == expected
@@ -106,6 +107,7 @@ def test_trust_store(broker, stores, value, expected):
         "trustStorePassword=wrong": False,
     },
 )
+@pytest.mark.long
 def test_store_passwords(broker, stores, value, expected):
     passwords = dict([value.split("=")])
     if expected:
@@ -125,6 +127,7 @@ def test_store_passwords(broker, stores, value, expected):
         "foreign/empty.crl": [],
     },
 )
+@pytest.mark.long
 def test_revocation_list(broker, stores, value, expected):
     serve(broker, stores, "needClientAuth=true", crlPath=stores / value)
     assert [name for name in ("orders", "billing") if log_in(broker, stores, f"own/{name}")] == expected
@@ -172,6 +175,7 @@ def test_cipher_suites(broker, stores, value, expected):
         ("TLS_AES_128_GCM_SHA256", "refuses TLSv1.2", False),
     ],
 )
+@pytest.mark.long
 def test_cipher_lists_that_lock_clients_out_are_named(broker, stores, suites, warning, serves_1_2):
     serve(broker, stores, f"transport.enabledCipherSuites={suites}")
     assert warning in (broker.folder / "log").read_text()

@@ -3,6 +3,8 @@
 import ast
 import tomllib
 
+import pytest
+
 from applied_settings import HERE, applied, canonical, literals, samples, schema
 
 REASONS = {"missing_in_debian", "not_observable"}
@@ -20,6 +22,7 @@ def excepted():
     return {canonical(setting) for file in files for table in file.values() for setting in table}
 
 
+@pytest.mark.long
 def test_every_applied_setting_has_a_scenario_or_a_reason(tmp_path):
     (tmp_path / "conf").mkdir()
     found = {setting for sample in samples() for setting in applied(sample, tmp_path / "conf/activemq.xml")}

@@ -63,6 +63,7 @@ def test_discarding(broker, value, expected):
     outcomes={"true": ["order"], "false": []},
 )
 @each_strategy
+@pytest.mark.long
 def test_non_persistent_messages(broker, strategy, queue, value, expected):
     reject(broker, f'<{strategy} processNonPersistent="{value}"/>', persistent="false")
     assert texts(broker, queue) == expected
@@ -74,6 +75,7 @@ def test_non_persistent_messages(broker, strategy, queue, value, expected):
     outcomes={"3600000": True, "0": False},
 )
 @each_strategy
+@pytest.mark.long
 def test_expiration(broker, strategy, queue, value, expected):
     reject(broker, f'<{strategy} expiration="{value}"/>')
     [frame] = frames(broker, queue)
@@ -99,6 +101,7 @@ def test_expired_messages(broker, strategy, queue, value, expected):
     "individualDeadLetterStrategy topicSuffix",
     outcomes={"": "/queue/ActiveMQ.DLQ.Topic.t", 'topicPrefix="dead." topicSuffix=".old"': "/queue/dead.t.old"},
 )
+@pytest.mark.long
 def test_individual_queue_of_a_topic(broker, value, expected):
     reject_at(broker.serve(policies(entry(f"<individualDeadLetterStrategy {value}/>", 'topic="t"'))), "/topic/t")
     assert texts(broker, expected) == ["order"]
@@ -115,6 +118,7 @@ def test_individual_queue_of_a_topic(broker, value, expected):
         'dropAll="false" dropOnly="b" dropTemporaryQueues="false"': ["a", "t"],
     },
 )
+@pytest.mark.long
 def test_discarding_plugin(broker, value, expected):
     temporary = policies(entry('<sharedDeadLetterStrategy processNonPersistent="true"/>', 'tempQueue="true"'))
     broker.serve(f"{temporary}<plugins><discardingDLQBrokerPlugin {value}/></plugins>")

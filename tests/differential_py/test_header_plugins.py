@@ -2,6 +2,8 @@
 
 import time
 
+import pytest
+
 from bridging import send_over_bridge
 from observations import frames, texts
 from variation import scenario
@@ -22,11 +24,13 @@ def test_default_time_to_live(broker, value, expected):
 
 
 @scenario("timeStampingBrokerPlugin ttlCeiling", outcomes={f"{HOUR_MS}": 1, f"{9 * HOUR_MS}": 5})
+@pytest.mark.long
 def test_longest_time_to_live(broker, value, expected):
     assert hours_to_live(broker, f'ttlCeiling="{value}"', expires=int(time.time() * 1000) + 5 * HOUR_MS) == expected
 
 
 @scenario("forcePersistencyModeBrokerPlugin", outcomes={"true": ["true", "false"], "false": []})
+@pytest.mark.long
 def test_forced_delivery_mode(broker, value, expected):
     client = broker.serve(f'<plugins><forcePersistencyModeBrokerPlugin persistenceFlag="{value}"/></plugins>').stomp()
     for persistent in ("true", "false"):
@@ -49,6 +53,7 @@ def test_producer_whose_clock_is_ahead(broker, value, expected):
 
 
 @scenario("timeStampingBrokerPlugin processNetworkMessages", outcomes={"true": False, "false": True})
+@pytest.mark.long
 def test_timestamp_from_another_broker(install, broker, value, expected):
     client = broker.serve(f'<plugins><timeStampingBrokerPlugin processNetworkMessages="{value}"/></plugins>').stomp()
     client.subscribe("/queue/q")

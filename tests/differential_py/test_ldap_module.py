@@ -71,6 +71,16 @@ def serve(broker, url, changes=""):
         "expandRoles=true;expandRolesMatching=(member={0})": "ann red blue",
         "expandRoles=true;expandRolesMatching=(owner={0})": "ann red",
     },
+    # replicamq-config tests the translation of each option.
+    long=[
+        f"connectionUsername=cn=nobody,{BASE}",
+        f"userBase={BASE};userSearchSubtree=true",
+        "userSearchMatching=(cn={0})",
+        "roleName=description",
+        f"roleBase={BASE};roleSearchSubtree=true",
+        "roleSearchMatching=(description={1})",
+        "expandRoles=true;expandRolesMatching=(owner={0})",
+    ],
 )
 def test_option(broker, slapd, value, expected):
     serve(broker, slapd.url, value)
@@ -78,6 +88,7 @@ def test_option(broker, slapd, value, expected):
 
 
 @scenario("LDAPLoginModule connectionURL", outcomes={BASE: "ann red", "dc=other": REFUSED})
+@pytest.mark.long
 def test_bases_are_relative_to_the_url(broker, slapd, value, expected):
     serve(broker, f"{slapd.url}/{value}", "userBase=ou=people;roleBase=ou=groups")
     assert identity(broker) == expected

@@ -43,6 +43,7 @@ def test_only_a_retroactive_consumer_gets_the_retained_message(broker):
     assert seen(publisher.receive()) == ("s/2", b"off", True)
 
 
+@pytest.mark.long
 def test_other_retroactive_consumers_get_the_retained_message(broker):
     publisher = device(serve(broker, policies('<policyEntry topic="always" alwaysRetroactive="true"/>')), "publisher")
     for topic in ("always", "durable", "VirtualTopic/v"):
@@ -55,6 +56,7 @@ def test_other_retroactive_consumers_get_the_retained_message(broker):
     assert marks(durable.take(1)) == expected
 
 
+@pytest.mark.long
 def test_a_retroactive_jms_consumer_gets_the_retained_message(broker, connect_jms):
     device(serve(broker), "publisher").publish("s/1", "on", retain=True)
     for topic in ("s.1", "s.>"):
@@ -107,6 +109,7 @@ def test_retained_messages_cross_between_replicamq_and_activemq(request, tmp_pat
     assert_retained_messages_cross(*map(brokers.get, direction), clean)
 
 
+@pytest.mark.long
 def test_a_bridge_sends_the_retained_message_once_for_concurrent_consumers(install):
     a, b = line(install, "ab")
     publisher, first, second = device(a, "publisher"), b.stomp(), device(b, "second")
@@ -139,6 +142,7 @@ def test_subscription_strategy(broker, value, expected):
     assert ([frame.body for frame in drain(service, queue)], command.payload) == expected
 
 
+@pytest.mark.long
 def test_devices_do_not_see_the_prefix_of_virtual_topics(broker):
     serve(broker, options="?transport.subscriptionStrategy=mqtt-virtual-topic-subscriptions")
     listener, publisher = device(broker, "listener"), device(broker, "publisher")
@@ -153,6 +157,7 @@ def test_devices_do_not_see_the_prefix_of_virtual_topics(broker):
     assert seen(listener.receive()) == ("c", b"gone", False)
 
 
+@pytest.mark.long
 def test_a_topic_name_of_32_kib(broker):
     client, name = device(serve(broker), "device"), "n" * (32 << 10)
     client.subscribe(name, 0)

@@ -49,6 +49,7 @@ def bridge_filter(attributes):
 
 
 @scenario("networkConnector", "networkConnector uri", outcomes={"static": 1, "masterslave": 0})
+@pytest.mark.long
 def test_second_address(install, value, expected):
     b, c = install("b").serve(), install("c").serve()
     a = install("a").serve(network(f'<networkConnector uri="{value}:({b.url},{c.url})"/>'))
@@ -66,6 +67,7 @@ def test_second_address(install, value, expected):
         "initialReconnectDelay=30000": 1,
     },
 )
+@pytest.mark.long
 def test_reconnect_delay(broker, value, expected):
     with socket.create_server(broker.address("peer")) as peer:
         uri = f"static:(tcp://127.0.0.1:@peer@)?minConnectTime=60000&amp;{value}"
@@ -80,6 +82,7 @@ def test_reconnect_delay(broker, value, expected):
 
 
 @scenario("networkConnector name", outcomes={"one": b"name=one", "two": b"name=two"})
+@pytest.mark.long
 def test_name_in_the_handshake(broker, install, value, expected):
     remote = install("remote")
     with socket.create_server(remote.address("openwire")) as listener:
@@ -127,6 +130,7 @@ def test_excluded_destinations(install, value, expected):
 
 
 @scenario("dynamicallyIncludedDestinations", outcomes={"prices.*": 1, "news.*": 0})
+@pytest.mark.long
 def test_included_destinations(install, value, expected):
     listed = f'{MARKERS}<topic physicalName="{value}"/>'
     a, b = pair(install, content=f"<dynamicallyIncludedDestinations>{listed}</dynamicallyIncludedDestinations>")
@@ -138,6 +142,7 @@ def static(listed=""):
 
 
 @scenario("staticallyIncludedDestinations", outcomes={"q": 1, "other": 0})
+@pytest.mark.long
 def test_static_destinations(install, value, expected):
     assert_forwards(*pair(install, 'staticBridge="true"', static(f'<queue physicalName="{value}"/>')), expected)
 
@@ -148,12 +153,14 @@ def test_static_bridge(install, value, expected):
 
 
 @scenario("broker advisorySupport", outcomes={"true": 1, "false": 0})
+@pytest.mark.long
 def test_demand_needs_advisories(install, value, expected):
     b = install("b").serve(advisorySupport=value)
     assert_forwards(install("a").serve(network(connector(b, content=static()))), b, expected)
 
 
 @scenario("networkConnector bridgeTempDestinations", outcomes={"true": 1, "false": 0})
+@pytest.mark.long
 def test_replies(install, value, expected):
     a, b = pair(install, f'duplex="true" bridgeTempDestinations="{value}"')
     requester, service = consumer(a, "/temp-queue/replies"), consumer(b)
@@ -223,6 +230,7 @@ def test_share_of_a_consumer_with_two_routes(install, value, expected):
 
 
 @scenario("networkConnector prefetchSize", outcomes={"2": 8, "5": 5})
+@pytest.mark.long
 def test_messages_left_by_a_stalled_bridge(install, value, expected):
     b = install("b").serve()
     with closing(Link([b.address("openwire")])) as link:
@@ -274,6 +282,7 @@ def strand(install, attributes):
         'replayWhenNoConsumers="true" replayDelay="800"': 2,
     },
 )
+@pytest.mark.long
 def test_replay(install, value, expected):
     a, b = strand(install, value)
     client = consumer(a)
@@ -282,6 +291,7 @@ def test_replay(install, value, expected):
 
 
 @scenario("conditionalNetworkBridgeFilterFactory selectorAware", outcomes={"true": 2, "false": 0})
+@pytest.mark.long
 def test_replay_beside_a_consumer_with_a_selector(install, value, expected):
     a, b = strand(install, f'replayWhenNoConsumers="true" selectorAware="{value}"')
     consumer(b, selector="number = 'none'")
@@ -299,6 +309,7 @@ def test_replay_beside_a_consumer_with_a_selector(install, value, expected):
         'rateLimit="2" rateDuration="100"': 5,
     },
 )
+@pytest.mark.long
 def test_rate_limit(install, value, expected):
     a, b = pair(install, dialer=bridge_filter(value))
     remote = consumer(b)

@@ -47,6 +47,7 @@ def send_and_consume(broker, destination):
     outcomes={'advisoryForDelivery="true"': "MessageDelivered", 'advisoryForConsumed="true"': "MessageConsumed"},
 )
 @pytest.mark.parametrize("kind", ["queue", "topic"])
+@pytest.mark.long
 def test_delivery_and_consumption(broker, watch, value, expected, kind):
     watcher = watch(kind, value, ["MessageDelivered", "MessageConsumed", "MessageDispatched"])
     send_and_consume(broker, f"/{kind}/d")
@@ -54,6 +55,7 @@ def test_delivery_and_consumption(broker, watch, value, expected, kind):
 
 
 @pytest.mark.parametrize("kind", ["queue", "topic"])
+@pytest.mark.long
 def test_dispatch_on_replicamq(request, tmp_path, kind):
     broker = ReplicaMQ(tmp_path / "b")
     request.addfinalizer(broker.stop)
@@ -90,6 +92,7 @@ def test_no_consumer(broker, watch, value, expected, kind):
         "advisoryForDiscardingMessages": "MessageDiscarded.Topic.d",
     },
 )
+@pytest.mark.long
 def test_slow_subscriber(broker, watch, value, expected):
     limit = '<constantPendingMessageLimitStrategy limit="3"/>'
     content = f"<pendingMessageLimitStrategy>{limit}</pendingMessageLimitStrategy>"
@@ -106,6 +109,7 @@ def test_slow_subscriber(broker, watch, value, expected):
     "policyEntry advisoryForFastProducers",
     outcomes={"advisoryWhenFull": "FULL.Queue.d", "advisoryForFastProducers": "FastProducer.Queue.d"},
 )
+@pytest.mark.long
 def test_full_queue(broker, watch, value, expected):
     cursor = "<pendingQueuePolicy><vmQueueCursor/></pendingQueuePolicy>"
     watcher = watch("queue", f'{value}="true" memoryLimit="10kb"', ["FULL", "FastProducer"], cursor)

@@ -96,6 +96,7 @@ def test_directory(broker, name, value, expected):
     "statements messageTableName",
     outcomes={"EAST_ ORDERS": KEPT, "WEST_ ORDERS": GONE, "EAST_ BILLS": GONE},
 )
+@pytest.mark.long
 def test_table_names(database, broker, value, expected):
     adapter = """<jdbcPersistenceAdapter dataSource="#source">
       <statements><statements tablePrefix="{}" messageTableName="{}"/></statements></jdbcPersistenceAdapter>"""
@@ -111,6 +112,7 @@ def test_table_names(database, broker, value, expected):
     "journalPersistenceAdapterFactory createTablesOnStartup",
     outcomes={"true": [], "false": NO_SERVICE},
 )
+@pytest.mark.long
 def test_creation_of_tables(database, broker, name, value, expected):
     # With the lock, ActiveMQ would wait for the tables forever.
     attributes = f'dataDirectory="{broker.folder}" useDatabaseLock="false" createTablesOnStartup="{value}"'
@@ -132,6 +134,7 @@ def test_url(database, broker, value, expected):
     "PGSimpleDataSource password",
     outcomes={"user={}": [], "user=nobody": NO_SERVICE, "password=wrong": NO_SERVICE},
 )
+@pytest.mark.long
 def test_database_login(database, broker, kind, value, expected):
     name, text = value.split("=")
     assert stored(broker, JDBC, data_source(database, kind, **{name: text})) == expected
@@ -143,6 +146,7 @@ def test_database_login(database, broker, kind, value, expected):
     "journalPersistenceAdapterFactory dataDirectoryFile",
     outcomes={"journal": KEPT, "conf/activemq.xml": NO_SERVICE},
 )
+@pytest.mark.long
 def test_journal_directory(database, broker, attribute, value, expected):
     def adapter(directory):
         return f'<journalPersistenceAdapterFactory dataSource="#source" {attribute}="{broker.folder / directory}"/>'
@@ -152,6 +156,7 @@ def test_journal_directory(database, broker, attribute, value, expected):
 
 
 @scenario("journalPersistenceAdapter", outcomes={"journalPersistenceAdapter": KEPT, "kahaDB": GONE})
+@pytest.mark.long
 def test_journal_around_another_adapter(database, broker, value, expected):
     journal = f"""<bean xmlns="http://www.springframework.org/schema/beans"
       class="org.apache.activeio.journal.active.JournalImpl">

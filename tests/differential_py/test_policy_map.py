@@ -2,6 +2,8 @@
 
 import time
 
+import pytest
+
 from observations import texts
 from support.activemq.xml_file import policies
 from support.brokers.nodes import until
@@ -44,11 +46,13 @@ def prioritized(selection):
         'tempTopic="true"': ["temp-topic"],
     },
 )
+@pytest.mark.long
 def test_selection(broker, value, expected):
     broker.serve(policies(prioritized(value)))
     assert [kind for kind in KINDS if prioritizes(broker, f"/{kind}/a.b")] == expected
 
 
+@pytest.mark.long
 def test_a_subscriber_policy_lets_a_topic_prioritize(broker):
     cursor = "<pendingSubscriberPolicy><vmCursor/></pendingSubscriberPolicy>"
     broker.serve(policies(f'<policyEntry topic="t" prioritizedMessages="true">{cursor}</policyEntry>'))
@@ -63,6 +67,7 @@ def test_the_default_entry_applies_where_no_other_does(broker, value, expected):
 
 
 @scenario("policyEntry maxDestinations", outcomes={"1": True, "2": False})
+@pytest.mark.long
 def test_max_destinations(broker, value, expected):
     client = broker.serve(policies(f'<policyEntry queue="a.>" maxDestinations="{value}"/>')).stomp()
     for name in ("other", "a.1", "a.1"):

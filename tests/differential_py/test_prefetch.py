@@ -2,6 +2,8 @@
 
 import time
 
+import pytest
+
 from support.activemq.xml_file import policies
 from support.brokers.nodes import until
 from variation import scenario
@@ -31,6 +33,7 @@ def test_a_second_worker_gets_the_rest(broker, connect_jms, value, expected):
     "policyEntry queueBrowserPrefetch",
     outcomes={"1 2 3 4": [1, 2, 3, 4, 9], "8 7 6 5": [8, 7, 6, 5, 9]},
 )
+@pytest.mark.long
 def test_each_kind_of_consumer_has_its_prefetch(broker, connect_jms, value, expected):
     entries = """<policyEntry topic="t" topicPrefetch="{}" durableTopicPrefetch="{}"/>
         <policyEntry queue=">" queueBrowserPrefetch="{}" queuePrefetch="{}"/>"""
@@ -48,6 +51,7 @@ def test_each_kind_of_consumer_has_its_prefetch(broker, connect_jms, value, expe
 
 
 @scenario("policyEntry usePrefetchExtension", outcomes={"true": 1, "false": 0})
+@pytest.mark.long
 def test_prefetch_extension(broker, connect_jms, value, expected):
     broker.serve(policies(f'<policyEntry queue=">" usePrefetchExtension="{value}"/>'))
     consumer = connect_jms("?jms.prefetchPolicy.all=1")
@@ -59,6 +63,7 @@ def test_prefetch_extension(broker, connect_jms, value, expected):
 
 
 @scenario("policyEntry maxBrowsePageSize", outcomes={"2": [b"a", b"b"], "9": [b"a", b"b", b"c"]})
+@pytest.mark.long
 def test_browse_limit(broker, value, expected):
     client = broker.serve(policies(f'<policyEntry queue=">" maxBrowsePageSize="{value}"/>')).stomp()
     for body in "abc":

@@ -2,6 +2,8 @@
 
 from contextlib import suppress
 
+import pytest
+
 from identities import simple
 from variation import scenario
 
@@ -43,17 +45,20 @@ def test_order(broker, value, expected):
 
 
 @scenario("PropertySourcesPlaceholderConfigurer", outcomes={"false": "one", "true": "two"})
+@pytest.mark.long
 def test_local_override(broker, value, expected):
     beans = configurer(SOURCES, location=file(broker, "one"), properties="password=two", localOverride=value)
     assert resolved(broker, beans) == expected
 
 
 @scenario("PropertyPlaceholderConfigurer trimValues", outcomes={"true": "one", "false": None})
+@pytest.mark.long
 def test_trim_values(broker, value, expected):
     assert resolved(broker, configurer(location=file(broker, "one "), trimValues=value)) == expected
 
 
 @scenario("PropertyPlaceholderConfigurer systemPropertiesMode", outcomes={"1": "one", "2": "two"})
+@pytest.mark.long
 def test_the_environment_can_override_files(broker, monkeypatch, value, expected):
     monkeypatch.setenv("password", "two")
     broker.properties["source"] = file(broker, "one")
@@ -61,6 +66,7 @@ def test_the_environment_can_override_files(broker, monkeypatch, value, expected
 
 
 @scenario("property-placeholder", outcomes={"one two": "two", "two one": "one"})
+@pytest.mark.long
 def test_the_last_file_wins(broker, value, expected):
     locations = ",".join(file(broker, password) for password in value.split())
     schema = f'xmlns:context="{CONTEXT}" xsi:schemaLocation="{CONTEXT} {CONTEXT}/spring-context.xsd"'

@@ -2,6 +2,8 @@
 
 import time
 
+import pytest
+
 from installation import ActiveMQ
 from support.activemq.xml_file import policies
 from support.brokers.nodes import WAIT_SECONDS
@@ -33,10 +35,12 @@ def distribute(broker, attributes, **second):
 
 
 @scenario("policyEntry strictOrderDispatch", outcomes={"true": "aaab", "false": "abab"})
+@pytest.mark.long
 def test_strict_order(broker, value, expected):
     assert receivers(distribute(broker, f'strictOrderDispatch="{value}"'), 4) == expected
 
 
+@pytest.mark.long
 def test_strict_order_returns_to_the_oldest_consumer(broker):
     client = distribute(broker, 'strictOrderDispatch="true"', selector="JMSPriority = 4")
     client.ack(next(it for it in client.take(4) if it.body == b"3"))
@@ -46,6 +50,7 @@ def test_strict_order_returns_to_the_oldest_consumer(broker):
 
 
 @scenario("policyEntry useConsumerPriority", outcomes={"true": "bbbb", "false": "abab"})
+@pytest.mark.long
 def test_consumer_priority(broker, value, expected):
     assert receivers(distribute(broker, f'useConsumerPriority="{value}"', **{"activemq.priority": 5}), 4) == expected
 
@@ -58,6 +63,7 @@ def test_exclusive_consumers(broker, value, expected):
 
 
 @scenario("policyEntry consumersBeforeDispatchStarts", outcomes={"2": "ab", "1": "aa"})
+@pytest.mark.long
 def test_consumers_before_dispatch(broker, value, expected):
     attributes = f'consumersBeforeDispatchStarts="{value}" timeBeforeDispatchStarts="60000"'
     client = broker.serve(policies(f'<policyEntry queue=">" {attributes}/>')).stomp()
@@ -72,6 +78,7 @@ def test_consumers_before_dispatch(broker, value, expected):
 
 
 @scenario("policyEntry timeBeforeDispatchStarts", outcomes={"200": 0.15, "1500": 1.4})
+@pytest.mark.long
 def test_time_before_dispatch(broker, value, expected):
     attributes = f'consumersBeforeDispatchStarts="2" timeBeforeDispatchStarts="{value}"'
     client = broker.serve(policies(f'<policyEntry queue=">" {attributes}/>')).stomp()

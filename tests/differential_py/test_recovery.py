@@ -35,6 +35,7 @@ def received(broker, destination, marked, **headers):
         'timedSubscriptionRecoveryPolicy recoverDuration="3600000"': ["a", "b", "c"],
     },
 )
+@pytest.mark.long
 def test_recovery_policy(broker, value, expected):
     publish(broker, value)
     assert texts(broker, "/topic/t", **RETROACTIVE) == expected
@@ -58,12 +59,14 @@ def test_a_wrapped_policy_recovers_after_the_retained_message(broker, wrapping):
 
 @scenario("policyEntry alwaysRetroactive", outcomes={"true": b"abc", "false": b""})
 @pytest.mark.parametrize("source", ["/topic/VirtualTopic.t", "/topic/*.t", "/queue/Consumer.A.VirtualTopic.t"])
+@pytest.mark.long
 def test_always_retroactive(broker, value, expected, source):
     publish(broker, attributes=f'alwaysRetroactive="{value}"', topic="VirtualTopic.t")
     assert received(broker, source, "/topic/VirtualTopic.t") == expected
 
 
 @pytest.mark.parametrize("source", ["/topic/a.t", "/topic/a.*"])
+@pytest.mark.long
 def test_a_durable_subscription_is_retroactive_only_on_request(broker, source):
     publish(broker, attributes='alwaysRetroactive="true"', topic="a.t", persistent="false")
     other = broker.stomp(headers={"client-id": "other"})

@@ -1,5 +1,7 @@
 """What the redelivery plugin does with a rejected message."""
 
+import pytest
+
 from observations import DLQ, texts
 from variation import scenario
 
@@ -36,6 +38,7 @@ def test_delays_before_the_dead_letter(broker, value, expected):
 
 
 @scenario("redeliveryPlugin", outcomes={"true": ["order"], "false": []})
+@pytest.mark.long
 def test_without_a_policy(broker, value, expected):
     client = consumer(broker, 'queue="other"', f'fallbackToDeadLetter="{value}"')
     client.nack(client.take(1)[0])

@@ -67,6 +67,7 @@ def test_consumers_that_do_not_acknowledge(broker, value, expected):
     "abortSlowConsumerStrategy checkPeriod",
     outcomes={"strict": True, "lenient": False},
 )
+@pytest.mark.long
 def test_consumers_with_a_backlog(broker, value, expected):
     ms, limit, messages = (100, 1, 7) if value == "strict" else (HOUR_MS, -1, 1)
     cases = [
@@ -83,6 +84,7 @@ def test_a_queue_consumer_without_a_backlog_stays(broker):
 
 
 @pytest.mark.parametrize("install", ["on_replicamq"], indirect=True)
+@pytest.mark.long
 def test_a_queue_consumer_with_a_backlog_is_aborted(broker):
     """ActiveMQ 5.17 never marks a queue's consumer as slow."""
     assert_aborted(broker, BY_BACKLOG, [("/queue/q", {}, 3)], expected=True)
@@ -93,6 +95,7 @@ def test_a_queue_consumer_with_a_backlog_is_aborted(broker):
     "abortSlowAckConsumerStrategy abortConnection",
     outcomes={"true": "disconnected", "false": "closed"},
 )
+@pytest.mark.long
 def test_abort_connection(broker, connect_jms, value, expected):
     strategies = {"/topic/t": BY_BACKLOG, "/queue/q": BY_ACK}
     broker.serve(policies(*(entry(*it, abortConnection=value) for it in strategies.items())))

@@ -49,11 +49,13 @@ DISK_LIMITS = {
 
 
 @scenario("storeUsage limit", "storeUsage percentLimit", "storeUsage total", outcomes=DISK_LIMITS)
+@pytest.mark.long
 def test_store_limit(broker, value, expected):
     assert fill(broker.serve(SMALL_FILES + usage(store=value)), 6) == expected
 
 
 @scenario("tempUsage limit", "tempUsage percentLimit", "tempUsage total", outcomes=DISK_LIMITS)
+@pytest.mark.long
 def test_temp_limit(broker, value, expected):
     broker.serve(SMALL_FILES + usage(memory=SMALL_MEMORY, temp=value))
     assert fill(broker, 18, persistent="false") == expected
@@ -73,6 +75,7 @@ def test_non_persistent_messages_do_not_count_as_store_usage(broker):
 
 
 @pytest.mark.parametrize("destination", ["/queue/q", "/topic/t"])
+@pytest.mark.long
 def test_consumed_messages_do_not_count_as_temp_usage(broker, destination):
     broker.serve(SMALL_FILES + usage("", memory=SMALL_MEMORY, temp='limit="4 mb"'))
     headers = {"activemq.subscriptionName": "s"} if "topic" in destination else {}
@@ -93,11 +96,13 @@ def test_consumed_messages_do_not_count_as_temp_usage(broker, destination):
         'percentOfJvmHeap="6"': "accepted",
     },
 )
+@pytest.mark.long
 def test_memory_limit(broker, value, expected):
     assert fill(broker.serve(usage(memory=value), persistent="false"), 22) == expected
 
 
 @scenario("vmQueueCursor", outcomes={VM_CURSOR: "failed", "": "accepted"})
+@pytest.mark.long
 def test_queue_in_memory(broker, value, expected):
     broker.serve(policies(f'<policyEntry queue="q">{value}</policyEntry>') + usage(memory=SMALL_MEMORY))
     assert fill(broker, 18) == expected
@@ -111,6 +116,7 @@ DESTINATION_LIMITS = {
 
 
 @scenario("policyEntry memoryLimit", "policyEntry producerFlowControl", outcomes=DESTINATION_LIMITS)
+@pytest.mark.long
 def test_queue_limit(broker, value, expected):
     broker.serve(policies(f'<policyEntry queue="q" {value}>{VM_CURSOR}</policyEntry>') + usage())
     assert fill(broker, 2) == expected
@@ -134,6 +140,7 @@ def test_send_to_a_full_store(broker, value, expected):
 
 
 @scenario("systemUsage sendFailIfNoSpace", "systemUsage sendFailIfNoSpaceAfterTimeout", outcomes=WITHOUT_SPACE)
+@pytest.mark.long
 def test_send_to_a_full_queue(broker, value, expected):
     broker.serve(policies(f'<policyEntry queue="q" memoryLimit="200kb">{VM_CURSOR}</policyEntry>') + usage(value))
     client = broker.stomp()

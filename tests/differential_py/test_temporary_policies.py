@@ -21,6 +21,7 @@ from test_wire_details import only_replicamq
         ('allConsumersExclusiveByDefault="true"', 0, "aaaa"),
     ],
 )
+@pytest.mark.long
 def test_dispatch(broker, attributes, priority, expected):
     client = broker.serve(policies(f'<policyEntry tempQueue="true" {attributes}/>')).stomp()
     client.subscribe("/temp-queue/q", id="a")
@@ -48,6 +49,7 @@ def subjects(watcher):
         ("Topic", ["MessageDelivered.TempTopic", "NoConsumer.Topic"]),
     ],
 )
+@pytest.mark.long
 def test_advisories(broker, connect_jms, kind, expected):
     attributes = 'advisoryForDelivery="true" advisoryForConsumed="true" sendAdvisoryIfNoConsumers="true"'
     client = broker.serve(policies(f'<policyEntry temp{kind}="true" {attributes}/>')).stomp()
@@ -64,6 +66,7 @@ def test_advisories(broker, connect_jms, kind, expected):
 @pytest.mark.parametrize(
     ("is_on", "expected"), [("true", ["MessageDiscarded.TempTopic", "SlowConsumer.TempTopic"]), ("false", [])]
 )
+@pytest.mark.long
 def test_advisories_for_a_slow_subscriber(broker, connect_jms, is_on, expected):
     attributes = f'advisoryForSlowConsumers="{is_on}" advisoryForDiscardingMessages="{is_on}"'
     limit = (
@@ -79,6 +82,7 @@ def test_advisories_for_a_slow_subscriber(broker, connect_jms, is_on, expected):
 
 
 @pytest.mark.parametrize("kind", ["Queue", "Topic"])
+@pytest.mark.long
 def test_slow_consumer(broker, kind):
     times = 'checkPeriod="50" maxSlowDuration="100" maxTimeSinceLastAck="100"'
     strategy = f'<abortSlowAckConsumerStrategy abortConnection="true" {times}/>'

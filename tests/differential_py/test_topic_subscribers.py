@@ -34,6 +34,7 @@ def test_constant_limit(broker, value, expected):
 
 
 @scenario("prefetchRatePendingMessageLimitStrategy", outcomes={"0.5": b"e", "1.5": b"cde"})
+@pytest.mark.long
 def test_limit_by_prefetch(broker, value, expected):
     assert survivors(broker, f'prefetchRatePendingMessageLimitStrategy multiplier="{value}"', prefetch=2) == expected
 
@@ -49,6 +50,7 @@ def test_limit_by_prefetch(broker, value, expected):
         'uniquePropertyMessageEvictionStrategy propertyName="absent"': b"bcde",
     },
 )
+@pytest.mark.long
 def test_eviction(broker, value, expected):
     assert survivors(broker, 'constantPendingMessageLimitStrategy limit="4"', value) == expected
 
@@ -65,6 +67,7 @@ def test_eviction(broker, value, expected):
     },
 )
 @pytest.mark.parametrize("headers", [{}, {"activemq.subscriptionName": "s"}], ids=["plain", "durable"])
+@pytest.mark.long
 def test_dispatch_policy(broker, value, expected, headers):
     broker.serve(policies(f'<policyEntry topic=">"><dispatchPolicy><{value}/></dispatchPolicy></policyEntry>'))
     client = broker.stomp(headers={"client-id": "me"})

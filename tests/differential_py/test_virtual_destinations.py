@@ -2,6 +2,8 @@
 
 from contextlib import closing
 
+import pytest
+
 from bridging import send_over_bridge
 from observations import drain, texts
 from support.clients.jms import Jms
@@ -33,18 +35,21 @@ def test_default_virtual_topics(broker, value, expected):
 
 
 @scenario("virtualTopic", "virtualTopic name", outcomes={"orders.>": True, "other.>": False})
+@pytest.mark.long
 def test_virtual_topic_name(broker, value, expected):
     broker.serve(virtual(f'<virtualTopic name="{value}"/>'))
     assert is_copied(broker, "/topic/orders.new", "/queue/Consumer.A.orders.new") == expected
 
 
 @scenario("virtualTopic prefix", outcomes={"App.*.": True, "Other.*.": False})
+@pytest.mark.long
 def test_virtual_topic_prefix(broker, value, expected):
     broker.serve(virtual(f'<virtualTopic name="t" prefix="{value}"/>'))
     assert is_copied(broker, "/topic/t", "/queue/App.A.t") == expected
 
 
 @scenario("virtualTopic postfix", outcomes={".in": True, ".out": False})
+@pytest.mark.long
 def test_virtual_topic_postfix(broker, value, expected):
     broker.serve(virtual(f'<virtualTopic name="t" postfix="{value}"/>'))
     assert is_copied(broker, "/topic/t", "/queue/Consumer.A.t.in") == expected
@@ -67,6 +72,7 @@ def test_composite_kind(broker, value, expected):
 
 
 @scenario("filteredDestination selector", outcomes={"color = 'red'": ["red"], "color = 'blue'": ["blue"]})
+@pytest.mark.long
 def test_filtered_destination(broker, value, expected):
     target = f'<forwardTo><filteredDestination selector="{value}" queue="copy"/></forwardTo>'
     client = broker.serve(virtual(f'<compositeQueue name="in">{target}</compositeQueue>')).stomp()
@@ -95,12 +101,14 @@ def test_mirrored_queues(broker, value, expected):
     "mirroredQueue postfix",
     outcomes={'prefix="a." postfix=".z"': True, 'prefix="b." postfix=".z"': False, 'prefix="a." postfix=".y"': False},
 )
+@pytest.mark.long
 def test_mirror_name(broker, value, expected):
     broker.serve(interceptors(f"<mirroredQueue {value}/>"))
     assert is_copied(broker, "/queue/q", "/topic/a.q.z") == expected
 
 
 @scenario("virtualDestinationInterceptor", outcomes={"": True, virtual('<virtualTopic name="other"/>'): False})
+@pytest.mark.long
 def test_an_interceptor_replaces_the_default(broker, value, expected):
     assert is_copied(broker.serve(value), "/topic/VirtualTopic.t", "/queue/Consumer.A.VirtualTopic.t") == expected
 
@@ -116,6 +124,7 @@ def test_unmatched_messages(broker, value, expected):
 
 
 @scenario("virtualTopic local", outcomes={"true": [], "false": [b"order"]})
+@pytest.mark.long
 def test_virtual_topic_for_local_messages(install, broker, value, expected):
     forward = '<compositeQueue name="in"><forwardTo><topic physicalName="t"/></forwardTo></compositeQueue>'
     broker.serve(virtual(f'{forward}<virtualTopic name="t" local="{value}"/>'))
@@ -128,6 +137,7 @@ def test_virtual_topic_for_local_messages(install, broker, value, expected):
 
 
 @scenario("queue", outcomes={"A": ["order"], "B": []})
+@pytest.mark.long
 def test_startup_queue(broker, value, expected):
     broker.serve(f'<destinations><queue physicalName="Consumer.{value}.VirtualTopic.t"/></destinations>')
     broker.stomp().send("/topic/VirtualTopic.t", "order")
@@ -135,6 +145,7 @@ def test_startup_queue(broker, value, expected):
 
 
 @scenario("topic", outcomes={"prices": "topic://prices", "other": "topic://other"})
+@pytest.mark.long
 def test_startup_topic(broker, shell, value, expected):
     broker.serve(f'<destinations><topic physicalName="{value}"/></destinations>')
     with closing(Jms(shell, broker.url)) as jms:

@@ -76,6 +76,7 @@ def temporary_queue(number, *, delete=False):
     return DESTINATION_INFO, names + bytes([delete]) + bytes(9)
 
 
+@pytest.mark.long
 def test_a_repeated_connection_info_closes_the_socket_after_a_delay(broker):
     client = OpenWire(broker.serve())
     assert client.request(CONNECT)[0][0] == RESPONSE
@@ -93,6 +94,7 @@ def test_a_client_that_offers_version_13_gets_12(broker):
     assert [frame[0] for frame in client.request(CONNECT, OPEN_SESSION)] == [RESPONSE] * 2
 
 
+@pytest.mark.long
 def test_a_connection_has_more_than_a_thousand_temporary_queues(broker):
     client = OpenWire(broker.serve())
     responses = client.request(CONNECT, *map(temporary_queue, range(1_100)))
@@ -129,6 +131,7 @@ def test_the_session_is_the_client_id_or_a_generated_id(broker, version):
     [("on_replicamq", 0), ("on_replicamq", 60000), pytest.param("on_activemq", 60000, marks=pytest.mark.long)],
     indirect=["install"],
 )
+@pytest.mark.long
 def test_heartbeats_are_not_early(broker, offered):
     broker.serve()
     started = time.monotonic()
