@@ -8,6 +8,8 @@ import subprocess
 from collections import Counter
 from contextlib import ExitStack
 
+import pytest
+
 from remote_session import SOURCES
 from support.brokers.nodes import Cluster, until
 from support.brokers.servers import accepts
@@ -97,6 +99,7 @@ def report(output, trace):
     return totals, faults
 
 
+@pytest.mark.long
 def test_competing_consumers_finish_every_message_across_failovers(tmp_path, pytestconfig, long):
     kills = pytestconfig.getoption("kills") or (200 if long else 5)
     commands = {client.namespace: client.java(SOURCES) for client in CLIENTS}
