@@ -2,12 +2,25 @@
 
 import random
 from collections.abc import Callable
+from typing import Any
 
 from support.clients.jms import Jms
-from support.networks.network import Member, settle
+from support.networks.network import Group, Member, settle
 from support.networks.traffic import Durable, leave, numbered, remaining, take_and_leave
 
 Connect = Callable[[Member], Jms]
+
+
+def in_sync(status: dict[str, Any]) -> bool:
+    """Under continuous load, a replica may always be a few entries behind."""
+    roles = [it["role"] for it in status["members"] if it["connected"] and it["is_in_sync"]]
+    return sorted(roles) == ["master", "replica", "replica"]
+
+
+def fail_over_under_load(group: Group) -> None:
+    """Like `Group.fail_over`, but does not wait for a moment without replication lag."""
+    group.cluster.restart(group.kill_master())
+    group.cluster.until("every replica is in sync", in_sync)
 
 
 def queue_messages_follow_a_consumer(source: Member, target: Member, queue: str, persistent: str) -> None:

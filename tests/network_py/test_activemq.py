@@ -76,11 +76,13 @@ two_way = pytest.fixture(route, name="two_way", params=BOTH_WAYS)
 
 
 @persistence
+@pytest.mark.matrix
 def test_queue_messages_follow_a_consumer(pair, queue, persistent):
     scenarios.queue_messages_follow_a_consumer(*pair, queue, persistent)
 
 
 @pytest.mark.parametrize("has_own_id", [False, True])
+@pytest.mark.matrix
 def test_a_stomp_consumer_acknowledges_a_forwarded_message(pair, queue, has_own_id):
     source, target = pair
     source.send(queue, [b"order"], **({"message_id": f"order {queue}"} if has_own_id else {}))
@@ -89,6 +91,7 @@ def test_a_stomp_consumer_acknowledges_a_forwarded_message(pair, queue, has_own_
 
 
 @persistence
+@pytest.mark.matrix
 def test_every_subscriber_gets_one_copy(pair, topic, persistent):
     scenarios.every_subscriber_gets_one_copy(*pair, topic, persistent)
 
@@ -98,6 +101,7 @@ def test_an_offline_durable_subscriber_misses_nothing(pair, topic):
 
 
 @kinds
+@pytest.mark.matrix
 def test_wildcards_match_new_destinations(pair, kind, request):
     scenarios.wildcards_match_new_destinations(*pair, request.getfixturevalue(kind))
 
@@ -111,15 +115,18 @@ def test_jms_messages_are_unchanged(pair, queue, jms):
 
 
 @kinds
+@pytest.mark.matrix
 def test_stomp_request_and_reply(two_way, queue, kind):
     scenarios.stomp_request_and_reply(*two_way, queue, kind, wait=True)
 
 
 @kinds
+@pytest.mark.matrix
 def test_jms_request_and_reply(two_way, queue, kind, jms):
     scenarios.jms_request_and_reply(*two_way, queue, kind, jms, wait=True)
 
 
+@pytest.mark.long
 def test_messages_are_replayed_back_and_forth(two_way, queue):
     scenarios.messages_follow_a_consumer_back_and_forth(*two_way, f"{queue}.replay")
 
@@ -191,6 +198,7 @@ def test_activemq_is_refused_with_a_wrong_password(members, queue):
 
 
 @pytest.mark.parametrize("dialer", ["group", pytest.param("apache", marks=pytest.mark.long)])
+@pytest.mark.long
 def test_nothing_is_lost_when_either_end_is_killed(network, dialer):
     group, apache = network.group("group"), network.activemq("apache")
     if dialer == "group":
@@ -203,7 +211,7 @@ def test_nothing_is_lost_when_either_end_is_killed(network, dialer):
     senders = {queue: Sender(source, queue, receivers[queue]) for queue, (source, _) in routes.items()}
     for sender in senders.values():
         network.callback(sender.worker.stopping.set)
-    for fault in (lambda: None, group.fail_over, lambda: (apache.stop(), apache.start())):
+    for fault in (lambda: None, lambda: scenarios.fail_over_under_load(group), lambda: (apache.stop(), apache.start())):
         fault()
         for receiver in receivers.values():
             receiver.progress(LEAD_MAX + 20)
@@ -212,6 +220,7 @@ def test_nothing_is_lost_when_either_end_is_killed(network, dialer):
         until(f"every message of {queue} arrives", lambda sent=sent, queue=queue: not missing(sent, receivers[queue]))
 
 
+@pytest.mark.long
 def test_a_restarted_activemq_gets_the_collected_messages_and_applies_selectors(network, topic, queue):
     """ActiveMQ has a new broker id after the restart. Without conduits, it forwards only selected messages."""
     ours, apache = network.broker("ours"), network.activemq("apache")

@@ -3,6 +3,9 @@
 import random
 from functools import partial
 
+import pytest
+
+from scenarios import fail_over_under_load
 from support.brokers.nodes import until
 from support.clients import mqtt
 from support.clients.workers import Ledger, MqttWorker, amqp_worker, connect_once, stomp_worker
@@ -28,6 +31,7 @@ class PacedSender(Sender):
             self.producer.flush()
 
 
+@pytest.mark.long
 def test_the_workers_finish_every_job(network, long):
     east, west = network.group("east", REPLAY), network.group("west", REPLAY)
     east.dial(west, duplex=True)
@@ -58,7 +62,7 @@ def test_the_workers_finish_every_job(network, long):
 
     for group in (west, east) * (15 if long else 1):
         progress()
-        group.fail_over()
+        fail_over_under_load(group)
     progress()
     sent = {name: set(sender.finish()) for name, sender in senders.items()}
     for name, jobs in sent.items():

@@ -27,6 +27,7 @@ def test_a_wrong_address_is_logged_once_and_dialed_until_a_broker_answers(networ
     assert len(lines(a, "lost its bridge")) == 1
 
 
+@pytest.mark.long
 def test_a_port_of_another_protocol_is_logged_once(network):
     a, b = network.brokers("ab")
     a.dial(static(b.node.address("admin")) + QUICKLY)
@@ -36,6 +37,7 @@ def test_a_port_of_another_protocol_is_logged_once(network):
     assert len(lines(a, "cannot connect")) == 1
 
 
+@pytest.mark.long
 def test_the_own_address_is_dialed_once(network):
     a, absent = network.brokers("ab")
     a.dial(static(*a.addresses, *absent.addresses) + QUICKLY).start()
@@ -46,6 +48,7 @@ def test_the_own_address_is_dialed_once(network):
     assert a.api("network")["peers"] == []
 
 
+@pytest.mark.long
 def test_two_addresses_of_one_broker_keep_one_bridge(network):
     a, b, absent = network.brokers("abc")
     a.dial(f"static:({url(b)},{url(b, host='localhost')},{url(absent)}){QUICKLY}")
@@ -77,6 +80,7 @@ def test_a_masterslave_list_passes_a_silent_address_and_keeps_one_bridge(network
         assert [one["address"] for one in entries(a)] == [url(c)]
 
 
+@pytest.mark.long
 def test_a_frozen_master_is_replaced_without_waiting_for_its_heartbeats(network):
     group = network.group("group").start()
     # Without heartbeats, only the discovery of the new master can end the old bridge.
@@ -123,6 +127,7 @@ def test_a_refused_login_is_logged_once_and_retried(network, tmp_path, refusing)
     assert LOGIN["password"] not in shown + a.log() + b.log() + str(a.api("network"))
 
 
+@pytest.mark.long
 def test_a_reload_reports_that_a_new_connector_needs_a_restart(network):
     a, b = network.brokers("ab")
     a.start().dial(b).node.reload()

@@ -66,6 +66,7 @@ def test_a_login_goes_only_to_allowed_or_verified_addresses(multicast_network, t
         entry(a, connector=connector, address=url(a), state="own_broker")
 
 
+@pytest.mark.long
 def test_a_broker_announces_its_hostname_until_it_stops(multicast_network):
     port = free_ports(1)[0]
     keys = f'hostname = "{ADDRESS}"\nopenwire = "tcp://0.0.0.0:{port}"\n'
@@ -85,6 +86,7 @@ def test_a_broker_announces_its_hostname_until_it_stops(multicast_network):
 
 
 @pytest.mark.timing
+@pytest.mark.long
 def test_a_withdrawn_address_is_forgotten_but_keeps_its_bridge(multicast_network):
     a, b, absent = multicast_network.brokers("abc")
     b.start()
@@ -104,6 +106,7 @@ def test_a_withdrawn_address_is_forgotten_but_keeps_its_bridge(multicast_network
     until("the search starts again", lambda: [one["state"] for one in entries(a)] == ["searching"])
 
 
+@pytest.mark.long
 def test_a_machine_without_a_multicast_route_is_told_once(tmp_path):
     with network_namespace(), Network(tmp_path) as network:
         a = network.broker("a", f'discovery_uri = "{MULTICAST}?keepAliveInterval=10"').dial(MULTICAST).start()

@@ -6,7 +6,7 @@ from support.networks.network import settle
 from support.networks.traffic import Durable, numbered, quiet, remaining
 
 
-@pytest.fixture(params=["one-way", "dynamic_only", "duplex, reverse"])
+@pytest.fixture(params=["one-way", "dynamic_only", pytest.param("duplex, reverse", marks=pytest.mark.long)])
 def linked(request, network):
     """The producers' broker, the subscriber's broker and the link between them."""
     source, target = network.brokers("ab")
@@ -128,6 +128,7 @@ def test_a_subscription_two_bridges_away_survives_a_restart_of_the_middle_broker
     assert_receives(durable, a, numbered(15))
 
 
+@pytest.mark.long
 def test_unsubscribing_in_a_mesh_leaves_no_collection_behind(network, topic):
     brokers = network.brokers("abc")
     for one in brokers:

@@ -3,6 +3,9 @@
 import random
 from contextlib import closing
 
+import pytest
+
+from scenarios import in_sync
 from support.brokers.nodes import until
 from support.networks.ledger import Receiver, Sender, duplicates, missing
 from support.networks.network import settle
@@ -13,12 +16,6 @@ PROGRESS = 30
 LONG_ROUNDS = 15
 # The groups whose master is killed, and whether confirmations are lost first. The link is cut if none is killed.
 FAULTS = [(victims, is_frozen) for victims in ("", "east", "west", "east west") for is_frozen in (False, True)]
-
-
-def in_sync(status):
-    """Under continuous load, a replica may always be a few entries behind."""
-    roles = [it["role"] for it in status["members"] if it["connected"] and it["is_in_sync"]]
-    return sorted(roles) == ["master", "replica", "replica"]
 
 
 def inject(east, west, link, victims, is_frozen):
@@ -38,6 +35,7 @@ def inject(east, west, link, victims, is_frozen):
     return dead
 
 
+@pytest.mark.long
 def test_nothing_is_lost_duplicated_or_reordered(network, long):
     """Four streams cross one duplex bridge.
 

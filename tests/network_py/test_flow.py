@@ -108,6 +108,7 @@ def test_messages_in_doubt_go_to_no_other_consumer(in_doubt, queue, is_restarted
     assert remaining(b.consumer(queue), b, queue) == numbered(10)
 
 
+@pytest.mark.long
 def test_both_ends_give_up_a_silent_link_and_forward_again_when_it_returns(network, queue):
     a, b = network.brokers("ab")
     link = network.link(b)

@@ -122,6 +122,7 @@ def test_a_wrong_address_and_a_refused_login_are_problems(network, tmp_path):
     assert shown.count(f"warning: {login}") == 2 and PASSWORD not in shown
 
 
+@pytest.mark.long
 def test_a_discovered_address_that_is_not_allowed_is_a_problem(multicast_network):
     a = multicast_network.broker("a").dial("multicast://default", user="bridge", password=PASSWORD)
     b = multicast_network.broker("b", 'discovery_uri = "multicast://default"')
@@ -129,6 +130,7 @@ def test_a_discovered_address_that_is_not_allowed_is_a_problem(multicast_network
     assert f":{b.addresses[0][1]}, but does not dial it" in problem(a.master(), "bridge_not_allowed")
 
 
+@pytest.mark.long
 def test_a_duplicate_name_and_a_full_queue_are_problems(network, queue):
     a = network.broker("a")
     twin = network.broker("twin", 'broker_name = "a"' + table("policy", queue=">", queue_bytes_max="4KiB"))

@@ -55,6 +55,7 @@ def test_the_ttls_limit_how_far_a_consumer_reaches(network, kind, options, reach
         assert sum(broker.depth(destination) for broker in brokers[:-1]) == 3 - reach
 
 
+@pytest.mark.long
 def test_prefetch_limits_the_messages_that_a_stalled_bridge_takes(network, queue):
     a, b = network.brokers("ab")
     link = network.link(b)
@@ -76,6 +77,7 @@ def test_prefetch_limits_the_messages_that_a_stalled_bridge_takes(network, queue
     [({}, 30), ({"conduit_subscriptions": False}, 20), ({"decrease_network_consumer_priority": True}, 60)],
     ids=str,
 )
+@pytest.mark.long
 def test_the_share_of_a_local_consumer_beside_two_remote_ones(network, queue, options, local_share):
     a, b = start_chain(network, "ab", **options)
     consumers = [broker.consumer(queue) for broker in (a, b, b)]
@@ -84,6 +86,7 @@ def test_the_share_of_a_local_consumer_beside_two_remote_ones(network, queue, op
     assert [len(share) for share in shares(60, *consumers)] == [local_share, *[(60 - local_share) // 2] * 2]
 
 
+@pytest.mark.long
 def test_a_remote_consumer_of_lower_priority_gets_what_the_local_one_cannot_take(network, queue):
     a, b = start_chain(network, "ab", decrease_network_consumer_priority=True)
     local, remote = a.consumer(queue, ack="client", **{"activemq.prefetchSize": "2"}), b.consumer(queue)
@@ -92,6 +95,7 @@ def test_a_remote_consumer_of_lower_priority_gets_what_the_local_one_cannot_take
     assert shares(10, local, remote) == [numbered(2), numbered(8, 2)]
 
 
+@pytest.mark.long
 def test_a_near_consumer_has_priority_over_a_distant_one(network, queue):
     a, near, middle, far = brokers = network.brokers(["a", "near", "middle", "far"])
     for dialer, acceptor in ((a, near), (a, middle), (middle, far)):
@@ -106,6 +110,7 @@ def test_a_near_consumer_has_priority_over_a_distant_one(network, queue):
 
 
 @pytest.mark.parametrize("is_suppressed", [False, True])
+@pytest.mark.long
 def test_duplicate_suppression_uses_the_detour_only_when_the_direct_route_is_down(network, queue, is_suppressed):
     a, detour, c = brokers = network.brokers(["a", "detour", "c"])
     direct = network.link(c)
@@ -138,6 +143,7 @@ def test_a_static_bridge_forwards_its_destinations_and_ignores_consumers(network
     assert b.peer(a)["demand_sent"] == 0
 
 
+@pytest.mark.long
 def test_static_destinations_are_forwarded_besides_those_in_demand(network):
     a, b = start_chain(network, "ab", statically_included_destinations=["queue://out", "topic://news"])
     subscriber = b.consumer("/topic/news")
@@ -184,6 +190,7 @@ def test_destination_filters_hold_for_a_consumer_of_many_destinations(network, k
     assert a.depth("shop.secret.1") == (kind == "queue")
 
 
+@pytest.mark.long
 def test_two_connectors_to_one_broker_divide_the_destinations(network, queue, topic):
     a, b = network.brokers("ab")
     a.dial(b, name="queues", excluded_destinations=["topic://>"])
@@ -230,6 +237,7 @@ def test_messages_do_not_return_without_replay(network):
     assert consumer.bodies(1) == [b"from b"]
 
 
+@pytest.mark.long
 def test_replay_waits_for_the_last_local_consumer_to_leave(network, queue):
     a, b = start_chain(network, "ab", REPLAY, duplex=True)
     busy = b.consumer(queue, ack="client", **{"activemq.prefetchSize": "1"})

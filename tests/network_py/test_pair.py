@@ -38,11 +38,13 @@ def two_way(request, pairs):
 
 
 @persistence
+@pytest.mark.matrix
 def test_queue_messages_follow_a_consumer(pair, queue, persistent):
     scenarios.queue_messages_follow_a_consumer(*pair, queue, persistent)
 
 
 @persistence
+@pytest.mark.matrix
 def test_every_subscriber_gets_one_copy(pair, topic, persistent):
     scenarios.every_subscriber_gets_one_copy(*pair, topic, persistent)
 
@@ -52,12 +54,14 @@ def test_an_offline_durable_subscriber_misses_nothing(pair, topic):
 
 
 @kinds
+@pytest.mark.matrix
 def test_wildcards_match_new_destinations(pair, kind, request):
     scenarios.wildcards_match_new_destinations(*pair, request.getfixturevalue(kind))
 
 
 @kinds
 @persistence
+@pytest.mark.matrix
 def test_a_large_message_arrives_intact(pairs, kind, persistent, request):
     scenarios.a_large_message_arrives_intact(*pairs["one-way"], request.getfixturevalue(kind), persistent)
 
@@ -67,11 +71,13 @@ def test_jms_messages_are_unchanged(pair, queue, jms):
 
 
 @kinds
+@pytest.mark.matrix
 def test_stomp_request_and_reply(two_way, queue, kind):
     scenarios.stomp_request_and_reply(*two_way, queue, kind)
 
 
 @kinds
+@pytest.mark.matrix
 def test_jms_request_and_reply(two_way, pairs, queue, kind, jms):
     # Over two connections, a request can overtake the demand of a new topic subscriber.
     needs_demand = kind == "topic" and two_way == tuple(pairs["two bridges"])

@@ -100,6 +100,7 @@ def test_a_ring_routes_around_a_dead_broker(network, queue, topic):
             neighbour.bridged(dead)
 
 
+@pytest.mark.long
 def test_brokers_that_name_each_other_by_the_wildcard_address(network, queue):
     a, b = network.brokers("ab")
     for dialer, acceptor in ((a, b), (b, a)):
@@ -109,6 +110,7 @@ def test_brokers_that_name_each_other_by_the_wildcard_address(network, queue):
     scenarios.queue_messages_follow_a_consumer(b, a, f"{queue}.back", "true")
 
 
+@pytest.mark.long
 def test_one_list_of_all_brokers_on_every_broker_with_replay(network, queue):
     a, b = network.brokers("ab", table("policy", queue=">", replay_when_no_consumers=True))
     for broker in (a, b):
