@@ -163,6 +163,7 @@ def test_only_the_master_accepts_clients_and_every_node_is_listed(cluster):
 
 
 @pytest.mark.parametrize("key", ["mqtt", "amqp"])
+@pytest.mark.long
 def test_an_idle_connection_takes_less_than_20_kib(start_broker, long, key):
     broker = start_broker()
     count = 10_000 if long else 1_000

@@ -103,6 +103,7 @@ def proxy(request, broker, tmp_path_factory):
 
 
 @pytest.mark.parametrize("scheme", SCHEMES["mqtt"])
+@pytest.mark.matrix
 def test_paho_has_its_own_address_in_the_api_and_the_console(broker, proxy, certificates, name, scheme):
     with mqtt(proxy["mqtt", scheme], scheme, certificates / "ca.pem", name) as client:
         client.subscribe(name)
@@ -114,6 +115,7 @@ def test_paho_has_its_own_address_in_the_api_and_the_console(broker, proxy, cert
 
 
 @pytest.mark.parametrize("scheme", SCHEMES["amqp"])
+@pytest.mark.matrix
 def test_proton_has_its_own_address(broker, proxy, certificates, name, scheme):
     with amqp(proxy["amqp", scheme], certificates / "ca.pem" if scheme == "ssl" else None) as connection:
         assert amqp_round_trip(connection, name, "hello") == "hello"
@@ -132,6 +134,7 @@ def test_slixmpp_keeps_its_address_after_starttls(broker, proxy, certificates):
 
 
 @pytest.mark.parametrize("scheme", ["http", "https"])
+@pytest.mark.matrix
 def test_the_http_gateways_see_the_client(broker, proxy, certificates, name, scheme):
     ca = str(certificates / "ca.pem")
     url = "{}://{}:{}".format(scheme, *proxy["openwire", scheme])

@@ -17,6 +17,7 @@ def node(tmp_path_factory):
 @pytest.mark.parametrize("source", PROTOCOLS)
 # MQTT clients cannot consume from queues.
 @pytest.mark.parametrize("target", [it for it in PROTOCOLS if it != "mqtt"])
+@pytest.mark.matrix
 def test_the_replay_names_the_original(node, name, source, target):
     with peers() as connect:
         consumer = connect(target, node)

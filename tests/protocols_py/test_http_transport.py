@@ -126,6 +126,7 @@ def test_logins_and_permissions_apply(java, start_broker):
     assert "JMSSecurityException" in java.attempt("send", f"{login}secret", "closed.a", 1)
 
 
+@pytest.mark.long
 def test_a_failover_loses_no_confirmed_message(java, tmp_path):
     cluster = ProtocolCluster(tmp_path)
     ports = dict(zip(cluster.members, free_ports(3), strict=True))

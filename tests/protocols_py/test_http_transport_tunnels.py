@@ -64,6 +64,7 @@ def test_a_tunnel_is_listed_until_it_shuts_down(broker, tunnel):
 
 
 @pytest.mark.timing
+@pytest.mark.long
 def test_an_idle_tunnel_lives_while_it_polls_and_an_abandoned_one_ends(broker, tunnel, name):
     consumer = Tunnel(broker.urls["brief"]).log_in().subscribe(name)
     # This takes longer than the connector's inactivity duration.
@@ -263,6 +264,7 @@ def test_markup_that_the_broker_skips_is_limited_too(tunnel, item, count, reason
     assert (response.status, reason in response.text) == (400, True), response.text
 
 
+@pytest.mark.long
 def test_a_delivery_that_waits_for_memory_is_preceded_by_keep_alives(broker, tunnel, name):
     tunnel.send(f"{name}.stalled", bytes(12_000_000))
     tunnel.send(name, bytes(200_000))

@@ -49,6 +49,7 @@ def test_stored_parked_redeliveries_return_with_their_counts(tmp_path):
         until("all have failed twice", lambda: metric(broker, 'removed_total{reason="dead_lettered"}') == FAILED)
 
 
+@pytest.mark.long
 def test_a_busy_group_keeps_its_owner_and_the_limit_is_reported(start_broker):
     broker = start_broker()
     with closing(Client(broker.stomp)) as owner, Bulk(broker.stomp) as other:
@@ -64,6 +65,7 @@ def test_a_busy_group_keeps_its_owner_and_the_limit_is_reported(start_broker):
     assert metric(broker, 'limits_reached_total{limit="the number of message groups"}') == 66_001 - 65_536
 
 
+@pytest.mark.long
 def test_messages_of_many_queues_expire_after_a_restart(start_broker):
     broker = start_broker()
     with Bulk(broker.stomp) as producer:
@@ -77,6 +79,7 @@ DELETIONS = ["purge", "delete", "consume", "restart", "large", "scattered"]
 
 
 @pytest.mark.parametrize("deletion", long_except(DELETIONS, "purge"))
+@pytest.mark.long
 def test_a_quiet_broker_frees_the_space_of_deleted_messages(start_broker, deletion):
     broker, count = start_broker('log_segment_bytes = "4MiB"'), 50 if deletion == "large" else 1000
 

@@ -78,6 +78,7 @@ def test_text_bytes_properties_and_correlation_id(carry, source, target):
 
 
 @every_pair
+@pytest.mark.matrix
 def test_large_bodies(carry):
     for body in (LARGE_TEXT, LARGE_BYTES):
         note = carry(Note(body, {"after": "the body"}))
@@ -108,6 +109,7 @@ def test_a_body_above_the_limit_of_a_stored_message(start_broker, connect, topic
 
 
 @every_pair
+@pytest.mark.matrix
 def test_request_and_reply(connect, topic, source, target):
     requester, responder = connect(source), connect(target)
     responder.subscribe(topic)
@@ -221,6 +223,7 @@ def test_an_mqtt_3_client_gets_the_payload(connect, topic, source):
 
 
 @pytest.mark.parametrize(("source", "target"), [pair for pair in PAIRS if pair[1] != "mqtt"])
+@pytest.mark.matrix
 def test_selectors(connect, topic, source, target):
     producer, consumer = connect(source), connect(target)
     size = "size > 5" if source in TYPED else "size = '7'"

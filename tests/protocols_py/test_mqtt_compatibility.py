@@ -291,6 +291,7 @@ def test_long_names_have_a_total_limit_that_unused_topics_do_not_exhaust(start_b
     assert client.publish(names[0], "x") == 0
 
 
+@pytest.mark.long
 def test_other_protocols_and_brokers_get_many_retained_messages_after_a_restart(start_broker, paho, raw_mqtt):
     source, topics = start_broker(COMPATIBLE), sorted([*(f"s/{number}" for number in range(2_100)), "s/" + "n" * 5_000])
     publisher = raw_mqtt(source.mqtt, "publisher")

@@ -20,6 +20,7 @@ def payloads(subscriber, count):
     return [message.payload.decode() for message in subscriber.consume(count)]
 
 
+@pytest.mark.long
 def test_a_topic_per_device(start_broker, raw_mqtt, long):
     """The long run also takes a session's packet ids past their end."""
     broker = start_broker()

@@ -214,6 +214,7 @@ FULL = '[[policy]]\nqueue = "full"\nqueue_messages_max = 1\n'
 
 
 @pytest.mark.timing
+@pytest.mark.long
 def test_a_blocked_publisher_gets_pingresp_and_continues(start_broker, raw_mqtt):
     broker = start_broker(FULL)
     blocked = raw_mqtt(broker.mqtt, "blocked", keep_alive=1)

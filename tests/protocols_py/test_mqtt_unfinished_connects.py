@@ -3,6 +3,8 @@
 import select
 from contextlib import ExitStack, suppress
 
+import pytest
+
 from support.clients.mqtt import CONNACK, PUBACK, Raw, connect_packet, publish_packet, string
 
 SMALL_BUDGET = 'compatibility = "activemq"\nconnection_bytes_max = "32MiB"\n'
@@ -32,6 +34,7 @@ def test_unfinished_connects_delay_only_other_large_connects(start_broker):
         assert large.expect(CONNACK)[1] == 0
 
 
+@pytest.mark.long
 def test_connects_that_wait_for_memory_time_out(start_broker):
     broker = start_broker(SMALL_BUDGET + 'connect_timeout = "2s"')
     with ExitStack() as unfinished:

@@ -265,6 +265,7 @@ def test_presettled_amqp_sends_are_slowed(site):
     assert site.watcher("/queue/q").bodies(101) == numbers(101)
 
 
+@pytest.mark.long
 def test_a_group_shares_its_rate_across_reconnects_and_rest(site):
     site.configure(quota(group="team", messages_per_second=4))
     with at_least(1.25):
@@ -275,6 +276,7 @@ def test_a_group_shares_its_rate_across_reconnects_and_rest(site):
 
 
 @pytest.mark.parametrize("size", [1_000, 500_000, 3_000_000])
+@pytest.mark.long
 def test_a_message_may_exceed_the_bytes_of_a_second(site, size):
     site.limit(bytes_per_second=size // 2)
     client, bodies = site.stomp(), [b"a" * size, b"b" * size]
@@ -297,6 +299,7 @@ def test_a_throttled_connection_receives_and_a_reload_releases_it(site):
     assert client.bodies(1) == [b"delayed"]
 
 
+@pytest.mark.long
 def test_heartbeats_continue_and_silence_is_tolerated(start_broker, raw_mqtt):
     broker = start_broker(quota(user="anonymous", bytes_per_second=1_000))
     device = raw_mqtt(broker.mqtt, "device", keep_alive=1)

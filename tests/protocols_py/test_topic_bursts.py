@@ -136,6 +136,7 @@ def test_mqtt(broker, name, policy, qos):
 
 
 @policies
+@pytest.mark.long
 def test_xmpp(broker, name, policy):
     with Slix(broker.xmpp, f"{policy}.{name}", None) as client:
         client.ping()
@@ -144,6 +145,7 @@ def test_xmpp(broker, name, policy):
 
 
 @policies
+@pytest.mark.long
 def test_rest(broker, name, policy):
     path = f"/api/message/{policy}.{name}?type=topic&clientId={name}&readTimeout=1"
     assert broker.get(path).status == 204
@@ -177,6 +179,7 @@ def test_the_http_transport(start_broker, http_client, policy, prefetch):
 
 
 @policies
+@pytest.mark.long
 def test_ws_notification_push(tmp_path, policy):
     published = threading.Event()
 

@@ -77,6 +77,7 @@ def test_the_variables_apply_only_with_the_key(start_broker, collector, monkeypa
     assert collector.spans("off store") == []
 
 
+@pytest.mark.long
 def test_a_silent_collector_costs_only_spans(start_broker):
     with socket.create_server(("127.0.0.1", 0)) as silent:
         node = start_broker(f'otlp_endpoint = "http://127.0.0.1:{silent.getsockname()[1]}"')

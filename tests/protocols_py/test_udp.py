@@ -85,6 +85,7 @@ def test_thousands_of_messages_arrive_once_and_in_order(client, broker, name):
     until("every message is acknowledged", lambda: depth(broker, name) == 0)
 
 
+@pytest.mark.long
 def test_messages_of_every_size_around_a_datagram(client, name):
     for size in range(3700, 4100):
         client.send(name, range(size, size + 1), size)
@@ -99,6 +100,7 @@ def test_large_messages(client, name, size):
 
 
 @pytest.mark.parametrize("size", [100, 10_000])
+@pytest.mark.long
 def test_threads_share_a_connection(client, name, size):
     need_receive_buffer()
     client("send-in-threads", name, 4, 100, size)
@@ -176,6 +178,7 @@ def test_limits_of_the_connector(java, tmp_path):
         assert "maximumConnections" in limited.log()
 
 
+@pytest.mark.long
 def test_the_messages_of_a_silent_client_are_redelivered(java, tmp_path):
     with UdpBroker(tmp_path, options="?wireFormat.maxInactivityDuration=4000") as impatient:
         with Java() as doomed:
@@ -260,6 +263,7 @@ def test_bad_input_ends_only_its_own_connection(client, broker, name):
     assert client("request", name) == "ping-pong"
 
 
+@pytest.mark.long
 def test_datagrams_behind_a_gap_are_held_within_the_memory_budget(tmp_path):
     need_receive_buffer()
     with UdpBroker(tmp_path, 'connection_bytes_max = "32MiB"') as small:
@@ -274,6 +278,7 @@ def test_datagrams_behind_a_gap_are_held_within_the_memory_budget(tmp_path):
                 assert f"no buffer space for more than {limit} bytes".encode() in peer.expect(udp.CONNECTION_ERROR)
 
 
+@pytest.mark.long
 def test_no_confirmed_send_is_lost_when_the_master_is_killed(java, tmp_path):
     cluster = ProtocolCluster(tmp_path)
     urls = {}
@@ -345,6 +350,7 @@ def lossy_network(folder, percent):
         assert dropped_packets() > 0
 
 
+@pytest.mark.long
 def test_five_percent_packet_loss(tmp_path, long):
     with lossy_network(tmp_path, 5) as (java, _):
         backlog = range(5000 if long else 500)

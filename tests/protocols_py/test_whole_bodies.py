@@ -58,6 +58,7 @@ def test_a_map_in_the_chunks_of_keyspace_7_is_read(tmp_path):
         assert [one.body == MAP for one in client.receiver("maps").take()] == [True]
 
 
+@pytest.mark.long
 def test_sessions_with_small_windows_take_turns_and_release_their_memory(start_broker, connect):
     broker = start_broker(SMALL_BUDGET)
     producer = connect("openwire", broker)

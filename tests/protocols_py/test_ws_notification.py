@@ -318,6 +318,7 @@ def test_the_limits_of_the_connector_apply(tmp_path):
         until("the port is full", is_full)
 
 
+@pytest.mark.long
 def test_a_stalled_request_is_ended(tmp_path):
     with (
         SoapBroker(tmp_path, 'connect_timeout = "1s"') as broker,
