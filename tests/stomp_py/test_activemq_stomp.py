@@ -16,8 +16,9 @@ from support.lacking import not_tested
 DEFAULT, COMPATIBLE, ACTIVEMQ = "default", "compatible", "activemq"
 DURABLE = {"activemq.subscriptionName": "d"}
 
-like_activemq = pytest.mark.parametrize("kind", [COMPATIBLE, ACTIVEMQ])
-in_every_mode = pytest.mark.parametrize("kind", [DEFAULT, COMPATIBLE, ACTIVEMQ])
+REFERENCE = pytest.param(ACTIVEMQ, marks=pytest.mark.long)
+like_activemq = pytest.mark.parametrize("kind", [COMPATIBLE, REFERENCE])
+in_every_mode = pytest.mark.parametrize("kind", [DEFAULT, COMPATIBLE, REFERENCE])
 Host = tuple[str, int]
 Connect = Callable[..., Any]
 

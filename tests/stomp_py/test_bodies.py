@@ -15,6 +15,7 @@ BODIES = {
 
 @pytest.mark.parametrize("version", ["1.0", "1.1", "1.2"])
 @pytest.mark.parametrize("name", BODIES)
+@pytest.mark.matrix
 def test_bodies(client, queue, name, version):
     one = client(version)
     one.send(queue, BODIES[name])

@@ -102,6 +102,7 @@ def test_a_page_sends_and_receives(cluster, page, queue):
 
 
 @pytest.mark.restarts_broker
+@pytest.mark.long
 def test_a_page_goes_on_with_the_next_master(cluster, page, queue):
     page, scheme = page
     brokers = [f"{scheme}://{host}/ws" for host in doors.of(cluster, scheme).values()]

@@ -109,6 +109,7 @@ def test_what_was_consumed_does_not_come_back(cluster, client, queue, rounds):
 
 
 @pytest.mark.timing
+@pytest.mark.long
 def test_a_replica_that_dies_is_not_noticed(cluster, client, queue):
     status = cluster.complete()
     replica = next(member["node"] for member in status["members"] if member["role"] in ("replica", "standby"))

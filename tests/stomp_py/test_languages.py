@@ -61,6 +61,7 @@ def test_a_client_of_another_language_sends_and_receives(cluster, led, queue):
 
 
 @pytest.mark.restarts_broker
+@pytest.mark.long
 def test_a_client_of_another_language_goes_on_with_the_next_master(cluster, led, queue):
     brokers = [f"{host}:{port}" for host, port in cluster.clients().values()]
     goes_on_with_the_next_master(cluster, led, queue, brokers, count=20)

@@ -18,6 +18,7 @@ def disk_bytes(folder):
 
 @pytest.mark.restarts_broker
 @pytest.mark.timing
+@pytest.mark.long
 def test_100_mib_reach_many_virtual_topic_queues_through_a_failover(cluster, client, names):
     topic = f"VirtualTopic.{next(names)}"
     queues = [f"/queue/Consumer.app{number}.{topic}" for number in range(40)]

@@ -41,6 +41,7 @@ def test_what_waits_lets_others_pass(client, queue_with):
 
 
 @pytest.mark.restarts_broker
+@pytest.mark.long
 def test_the_next_master_counts_on(cluster, client, queue_with):
     queue = queue_with("patient")
     one = client()

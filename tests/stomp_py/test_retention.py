@@ -50,6 +50,7 @@ def test_absent_consumers_get_exactly_their_messages_after_a_failover(cluster, c
     assert wildcard.removeprefix("/queue/") not in operate(cluster, "queue", "list")
 
 
+@pytest.mark.long
 def test_single_use_names_do_not_lock_out_new_destinations(client):
     requester = client()
     for number in range(10_500):

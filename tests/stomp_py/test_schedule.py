@@ -75,6 +75,7 @@ def test_a_line_that_is_none_is_explained(client, queue):
 
 @pytest.mark.restarts_broker
 @pytest.mark.timing
+@pytest.mark.long
 def test_a_new_master_delivers_what_the_old_one_was_to_deliver(cluster, client, queue):
     count = 200
     one = client()
